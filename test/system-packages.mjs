@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /** Each: which test files need it, how to see that it is there, and Debian's packages that bring it. */
@@ -23,12 +23,15 @@ const needs = [
   },
   { files: /amqp-clients/, probe: ['ruby', ['-e', 'require "bunny"']], packages: ['ruby-bunny'] },
   { files: /amqp-clients/, probe: ['amqp-publish', ['--help']], packages: ['amqp-tools'] },
+  { files: /cluster|bench/, probe: ['nats-server', ['--version']], packages: ['nats-server'] },
   { files: /terminal/, probe: ['tmux', ['-V']], packages: ['tmux', 'procps'] },
   { files: /completion/, probe: ['zsh', ['--version']], packages: ['zsh'] },
   { files: /completion/, probe: ['fish', ['--version']], packages: ['fish'] },
 ];
 
-const works = ([program, args]) => spawnSync(program, args, { stdio: 'ignore' }).status === 0;
+/** Debian has servers where only root looks. */
+const withServers = { ...process.env, PATH: `${process.env.PATH}${delimiter}/usr/sbin` };
+const works = ([program, args]) => spawnSync(program, args, { stdio: 'ignore', env: withServers }).status === 0;
 const missing = (files) =>
   needs
     .filter((need) => files.some((file) => need.files.test(file)) && !works(need.probe))
