@@ -45,7 +45,7 @@ export function openDatabase(file: string, known: boolean, logBytes: number): Da
       PRAGMA wal_autocheckpoint = 0;
       PRAGMA journal_size_limit = ${logBytes};
       PRAGMA temp_store = MEMORY;
-      PRAGMA cache_size = -16000`);
+      PRAGMA cache_size = -2000`);
     return database;
   } catch (error) {
     database.close();
