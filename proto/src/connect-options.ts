@@ -1,7 +1,7 @@
 import { shown, text } from './checks.js';
 import { TrunklineError } from './errors.js';
 import { KnownOptions } from './known-options.js';
-import type { Log, Transport } from './ports.js';
+import type { Log, Random, Transport } from './ports.js';
 import { Connection, type ConnectionOptions } from './sessions/connection.js';
 import {
   defaultSessionLimits,
@@ -40,6 +40,8 @@ export interface ConnectOptions {
   readonly limits?: Partial<SessionLimits>;
   /** How long one of several addresses is tried before the next, ms. Default 2,000. */
   readonly attemptMs?: number;
+  /** Tries several addresses in an order by chance, so that clients spread over the nodes of a cluster. Default: as they stand. */
+  readonly shuffle?: boolean;
   /** Encrypts, and proves who both ends are (ZeroMQ's CURVE); docs/security.md. Default: neither. */
   readonly curve?: ConnectCurve;
   /** Another transport than the scheme of the address stands for, closed with the connection. */
@@ -55,6 +57,7 @@ const known = new KnownOptions<ConnectOptions>('connect', {
   log: true,
   limits: true,
   attemptMs: true,
+  shuffle: true,
   curve: true,
   transport: true,
 });
@@ -92,6 +95,11 @@ function between(name: string, value: unknown, low: number, high: number): numbe
   );
 }
 
+function shuffled(addresses: readonly string[], random: Random): string[] {
+  const left = [...addresses];
+  return addresses.flatMap(() => left.splice(Math.floor(random.next() * left.length), 1));
+}
+
 /** What a connection is made with. */
 export interface ConnectionParts {
   readonly log: Log;
@@ -121,7 +129,9 @@ export function connectionOf(target: ConnectTarget, options: ConnectOptions, par
   return new Connection({
     context,
     transport,
-    addresses,
+    ...(options.shuffle === true
+      ? { addresses: shuffled(addresses, context.random), order: 'shuffled' }
+      : { addresses }),
     log,
     dispose: () => transport.close(),
     ...(parts.prove === undefined ? {} : { prove: parts.prove }),

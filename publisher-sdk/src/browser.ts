@@ -10,14 +10,14 @@ export * from './core.js';
 
 import { TrunklineError } from '@trunkline/proto';
 import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } from '@trunkline/proto/browser';
-import { openedProvider } from './opened.js';
+import { type OfferOptions, openedProvider } from './opened.js';
 import type { Provider } from './provider.js';
 
 export { TrunklineError };
 
 /** As `connect` of programs, by the WebSocket of the browser: `wss://trunkline.example.com`. */
-export async function connect(target: ConnectTarget, options: ConnectOptions = {}): Promise<Provider> {
-  return openedProvider(() => openConnection(target, options), options, options.log ?? consoleLog);
+export async function connect(target: ConnectTarget, options: ConnectOptions & OfferOptions = {}): Promise<Provider> {
+  return openedProvider<ConnectOptions>(openConnection, target, options, options.log ?? consoleLog);
 }
 
 /** There for programs that run in both worlds. @throws TrunklineError OPTION_INVALID: a page cannot listen */

@@ -1,5 +1,5 @@
 import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } from '@trunkline/proto/connect';
-import { openedProvider } from './opened.js';
+import { type OfferOptions, openedProvider } from './opened.js';
 import type { Provider } from './provider.js';
 
 /**
@@ -8,6 +8,6 @@ import type { Provider } from './provider.js';
  * provider reconnects by itself (rule 11).
  * @throws TrunklineError ADDRESS_INVALID, OPTION_INVALID, TIMEOUT, ABORTED, or why the dispatcher will not have it
  */
-export async function connect(target: ConnectTarget, options: ConnectOptions = {}): Promise<Provider> {
-  return openedProvider(() => openConnection(target, options), options, options.log ?? consoleLog);
+export async function connect(target: ConnectTarget, options: ConnectOptions & OfferOptions = {}): Promise<Provider> {
+  return openedProvider<ConnectOptions>(openConnection, target, options, options.log ?? consoleLog);
 }

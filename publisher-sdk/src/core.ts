@@ -1,4 +1,6 @@
 /** The provider without any runtime: give it a connection, or its host to a transport. */
+
+export type { OfferOptions } from './opened.js';
 export * from './provider.js';
 export type { Reply } from './provider-session.js';
 export { PublishManyError, type PublishMessage } from './publish-many.js';

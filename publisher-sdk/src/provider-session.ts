@@ -224,7 +224,9 @@ export class ProviderSession {
       this.side.known(message);
       return true;
     }
-    this.side.waiting({ code: knownCode(code, 'UNKNOWN_SERVICE'), message: `provided and not asked for: ${message}` });
+    // DISCONNECTED is about what it publishes
+    const text = code === 'DISCONNECTED' ? message : `provided and not asked for: ${message}`;
+    this.side.waiting({ code: knownCode(code, 'UNKNOWN_SERVICE'), message: text });
     return true;
   }
 

@@ -262,9 +262,14 @@ export class Provider implements AsyncDisposable {
     if (this.connection !== undefined || taken.has(connection)) {
       throw new TrunklineError('HANDLER_EXISTS', 'a connection has one provider, and a provider one connection');
     }
-    taken.add(connection);
     this.connection = connection;
     this.publishing.use(connection.context);
+    this.offerAt(connection);
+  }
+
+  /** @internal Answers at this connection, too. It publishes by one of them. */
+  offerAt(connection: Connection): void {
+    taken.add(connection);
     let current: Session | undefined;
     let welcomed = false;
     const role: Role = {
@@ -335,6 +340,7 @@ export class Provider implements AsyncDisposable {
 
   private control(session: Session, type: number, batch: Uint8Array, at: number): boolean {
     if (type === Type.PUBLISHED) return this.publishing.published(session, batch, at);
+    if (type === Type.AGAIN) return this.publishing.again(session, batch, at);
     return this.sessions.get(session)?.onControl(type, batch, at) ?? false;
   }
 

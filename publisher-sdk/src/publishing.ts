@@ -317,6 +317,20 @@ export class Publishing {
     return true;
   }
 
+  /** AGAIN: what is not confirmed of a code may not have reached its queue. Returns whether it is for this publisher. */
+  again(session: Session, batch: Uint8Array, at: number): boolean {
+    const line = readU32(batch, at + OFFSET.line);
+    if (line !== this.index || session.decode(payload.again, batch, at)?.request !== 0) return false;
+    const code = readU32(batch, at + OFFSET.code);
+    session.send({ type: Type.AGAIN, code, line });
+    const backlog = this.backlogs.get(code);
+    if (backlog === undefined || session !== this.session) return true;
+    backlog.next = backlog.first;
+    this.sendAll();
+    this.roomCame();
+    return true;
+  }
+
   /** PUBLISHED. Returns whether it is for this publisher. */
   published(session: Session, batch: Uint8Array, at: number): boolean {
     if (readU32(batch, at + OFFSET.line) !== this.index) return false;

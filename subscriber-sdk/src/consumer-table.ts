@@ -74,7 +74,10 @@ export class ConsumerTable {
   private remove(entry: ConsumerEntry): void {
     this.entries.delete(entry.request);
     this.release(entry.request);
-    const { target } = entry.consumption;
+    this.closeLine(entry.consumption);
+  }
+
+  private closeLine({ target }: Consumption): void {
     if (target === undefined) return;
     this.lines.delete(target.line);
     target.share.close();
@@ -124,6 +127,8 @@ export class ConsumerTable {
     if (this.entries.size === 0 && type !== Type.SETTLED) return false;
     if (type === Type.ACCEPTED) return this.accepted(session, batch, at);
     if (type === Type.REFUSED) return this.refused(session, batch, at);
+    if (type === Type.AGAIN) return this.again(session, batch, at);
+    if (type === Type.NOTICE) return this.notice(session, batch, at);
     const consumption = this.lines.get(readU32(batch, at + OFFSET.line));
     if (type === Type.SETTLED) {
       const settled = session.decode(payload.settled, batch, at);
@@ -142,6 +147,26 @@ export class ConsumerTable {
       const end = session.decode(payload.end, batch, at);
       if (end !== undefined) this.end(consumption, end.code, end.message);
     }
+    return true;
+  }
+
+  /** The dispatcher has lost the node that has the queue: for this consumption that is as a lost session. */
+  private again(session: Session, batch: Uint8Array, at: number): boolean {
+    const entry = this.entries.get(session.decode(payload.again, batch, at)?.request ?? 0);
+    if (entry?.consumption.target === undefined) return false;
+    this.closeLine(entry.consumption);
+    entry.consumption.lost();
+    // A listener may have closed it.
+    if (this.entries.get(entry.request) === entry) this.send(entry);
+    return true;
+  }
+
+  /** A NOTICE for a consumer names that one alone. */
+  private notice(session: Session, batch: Uint8Array, at: number): boolean {
+    const { ranges = [], code = '', message = '' } = session.decode(payload.notice, batch, at) ?? {};
+    const consumption = this.entries.get(ranges[0] ?? 0)?.consumption;
+    if (consumption?.code !== readU32(batch, at + OFFSET.code)) return false;
+    consumption.waits({ code: knownCode(code, 'DISCONNECTED'), message });
     return true;
   }
 

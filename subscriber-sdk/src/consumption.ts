@@ -10,6 +10,7 @@ import {
   sameBytes,
   TrunklineError,
   Waiters,
+  type WaitingEvent,
 } from '@trunkline/proto';
 import { type CallablePromise, callablePromise } from './callable-promise.js';
 import { Events } from './events.js';
@@ -408,6 +409,11 @@ export class Consumption
     for (const sequence of this.open) if (sequence >= gap.first && sequence <= gap.last) this.open.delete(sequence);
     // One without a count names messages that became dead letters.
     if (gap.count > 0 || gap.first === 0) this.emit('gap', gap);
+  }
+
+  /** @internal */
+  waits(waiting: WaitingEvent): void {
+    if (!this.emit('waiting', waiting)) this.side.log.warn({ code: waiting.code }, waiting.message);
   }
 
   /** @internal The session is gone: what it held comes again. */

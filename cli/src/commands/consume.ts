@@ -128,10 +128,12 @@ class Reader {
         watch.answered();
         this.startIdle();
       } else if (state === 'disconnected' && !watch.over) {
-        complain(`disconnected: waiting for a dispatcher at ${watch.where}`);
+        if (watch.client.connection.state !== 'open')
+          complain(`disconnected: waiting for a dispatcher at ${watch.where}`);
         watch.waitAtMost();
       }
     });
+    consumption.on('waiting', ({ message }) => complain(`waiting: ${message}`));
     consumption.on('gap', (gap) => this.event(gapFields(gap), gapText(gap)));
     consumption.on('error', ({ code, message }) =>
       this.event({ event: 'error', code, message }, `${code}: ${message}`),

@@ -19,6 +19,7 @@ export const provide: Command = {
   options: {
     connect: { value: 'ADDRESS', help: 'dial in to the dispatcher there; the same as --dispatcher' },
     bind: { value: 'ADDRESS', help: 'listen there instead, for a dispatcher whose forwarding table names the address' },
+    everywhere: { help: 'dial in to all addresses at once, which are nodes of one cluster' },
     'timeout-kill': { value: 'DURATION', help: 'from SIGTERM to SIGKILL when a command has to end; default 5s' },
     ...connectionOptions,
     'curve-allowed-keys-file': {
@@ -119,6 +120,7 @@ async function open(input: Input, signal: AbortSignal): Promise<Provider | undef
     const onWaiting = ({ message }: { readonly message: string }) => complain(message);
     return await connect(target === undefined ? addressesOf(input) : target.split(','), {
       ...options,
+      everywhere: input.flag('everywhere'),
       signal,
       onWaiting,
     });

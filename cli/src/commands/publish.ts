@@ -102,8 +102,13 @@ class LinePublisher {
       const { code, message } = provider.closedBy!;
       this.end(new Failure(Exit.FAILED, `${code}: ${message}`));
     });
-    provider.on('waiting', () => {
-      if (!this.over) complain(`waiting for a dispatcher at ${provider.connection!.address}`);
+    provider.on('waiting', ({ message }) => {
+      if (this.over) return;
+      complain(
+        provider.state === 'connected'
+          ? `waiting: ${message}`
+          : `waiting for a dispatcher at ${provider.connection!.address}`,
+      );
     });
     const size = fileSize(0);
     const off = onSignal((signal) => {

@@ -30,7 +30,9 @@ export interface ConnectionOptions {
   readonly transport: Transport;
   /** Tried in order, again and again. */
   readonly addresses: readonly string[];
-  /** ShownCredentials; a function is asked anew for each session, and may take its time. */
+  /** `shuffled`: none is preferred, so none is waited for. `ways`: all lead to one peer. Default: as the peer says. */
+  readonly order?: 'shuffled' | 'ways';
+  /** Credentials; a function is asked anew for each session, and may take its time. */
   readonly token?: string | (() => string | Promise<string>);
   /** Shows an address which key this end has, for a session with this nonce. */
   readonly prove?: (address: string, nonce: Uint8Array) => ShownCredentials;
@@ -51,6 +53,8 @@ const QUIET = 1000;
 /** A session that stood for this long, ms, shows that the peer is well: what failed before it counts no more. */
 const STEADY = 1000;
 const PATIENCE = 5;
+/** Where any address is as good as another one, one that has no connection after so long is passed over once, ms. */
+const HURRY = 300;
 
 export type ConnectionState = 'connecting' | 'open' | 'closed';
 
@@ -74,6 +78,9 @@ export class Connection implements TimerOwner {
   /** A token was asked for and is not there yet. */
   private fetching = false;
   private index = 0;
+  /** How many more addresses may be passed over in a hurry. */
+  private hurried = 0;
+  private readonly hurryTimer = new Timer(this);
   /** When the time for the address began. */
   private triedSince = 0;
   /** Attempts and short sessions that failed in a row. */
@@ -112,6 +119,7 @@ export class Connection implements TimerOwner {
       onDown: (link, reason) => this.down(link, reason),
       onStepEnd: () => this.options.context.flusher.endStep(),
     };
+    if (options.order === 'shuffled') this.hurried = options.addresses.length - 1;
     this.dial();
     options.context.timers.start(this.quietTimer, QUIET);
   }
@@ -183,6 +191,9 @@ export class Connection implements TimerOwner {
     this.linkUp = false;
     this.link = this.options.transport.dial(this.address, this.linkEvents);
     this.startAttempt();
+    if (this.hurried === 0) return;
+    this.hurried--;
+    this.context.timers.start(this.hurryTimer, HURRY);
   }
 
   /**
@@ -208,6 +219,7 @@ export class Connection implements TimerOwner {
   private up(link: Link): void {
     if (link !== this.link || this.state === 'closed') return;
     this.linkUp = true;
+    this.context.timers.stop(this.hurryTimer);
     if (this.single && this.state === 'connecting') this.startAttempt();
     if (this.session === undefined) this.helloSoon();
     else this.session.ping();
@@ -319,6 +331,7 @@ export class Connection implements TimerOwner {
   private nextAddress(): void {
     const { addresses, context } = this.options;
     context.timers.stop(this.helloTimer);
+    context.timers.stop(this.hurryTimer);
     const { session, link } = this;
     this.session = undefined;
     this.link = undefined;
@@ -339,6 +352,7 @@ export class Connection implements TimerOwner {
   private opened(session: Session): void {
     if (this.session !== session) return;
     this.state = 'open';
+    this.hurried = 0;
     this.previous = session.nonce;
     this.openedAt = this.options.context.clock.now();
     this.refusedBy.clear();
@@ -380,6 +394,12 @@ export class Connection implements TimerOwner {
       if (this.closedBy !== undefined) return;
       this.startAttempt();
       this.options.context.timers.start(this.quietTimer, QUIET);
+      const { order, addresses } = this.options;
+      if (!this.single && (order === 'shuffled' || (order === undefined && session.peerFeatures.includes('node')))) {
+        this.hurried = addresses.length - 2;
+        this.nextAddress();
+        return;
+      }
     } else if (!this.single && this.linkUp) {
       // it is there and refuses: another one may not
       this.nextAddress();
@@ -402,6 +422,7 @@ export class Connection implements TimerOwner {
     const { timers } = this.options.context;
     timers.stop(this.attemptTimer);
     timers.stop(this.helloTimer);
+    timers.stop(this.hurryTimer);
     timers.stop(this.quietTimer);
     this.link?.close();
     this.link = undefined;

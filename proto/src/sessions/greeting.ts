@@ -7,7 +7,18 @@ import type { SessionContext } from './session-types.js';
  * What this end understands beyond the first edition of version 1. What a feature adds to the wire goes only to a peer
  * that named it (PROTOCOL.md §18).
  */
-export const FEATURES = ['notice', 'verbs', 'recall', 'flow', 'position', 'keys', 'known', 'relay'] as const;
+export const FEATURES = [
+  'notice',
+  'verbs',
+  'recall',
+  'flow',
+  'position',
+  'keys',
+  'known',
+  'relay',
+  'again',
+  'node',
+] as const;
 export type Feature = (typeof FEATURES)[number];
 
 /** Names that the initiator chose. */
@@ -21,7 +32,7 @@ export interface SessionNames {
 export type ShownCredentials = Partial<Pick<payload.Hello, 'token' | 'key' | 'proof'>>;
 
 /** What both ends say of themselves. */
-function greeting({ limits, identity }: SessionContext, nonce: Uint8Array): payload.Welcome {
+function greeting({ limits, identity, isNode }: SessionContext, nonce: Uint8Array): payload.Welcome {
   return {
     nonce,
     instance: identity.instance,
@@ -29,7 +40,7 @@ function greeting({ limits, identity }: SessionContext, nonce: Uint8Array): payl
     heartbeatMs: limits.heartbeat,
     maxMessage: limits.maxMessage,
     credit: limits.receiveWindow,
-    features: [...FEATURES],
+    features: FEATURES.filter((feature) => feature !== 'node' || isNode === true),
   };
 }
 

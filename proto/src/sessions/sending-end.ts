@@ -104,6 +104,11 @@ export abstract class SendingEnd implements Flushable {
     this.touch();
   }
 
+  /** Data bytes that the peer takes before it has consumed any. */
+  get peerWindow(): number {
+    return this.initialCredit;
+  }
+
   /** Data bytes sent that the peer has not consumed yet: the load of a member of a group. */
   get outstanding(): number {
     // a peer may grant more than it consumed

@@ -51,6 +51,8 @@ export interface SessionContext {
   readonly turns: Turns;
   readonly identity: Identity;
   readonly limits: SessionLimits;
+  /** It tells its peers that it is a node of a cluster, where any other one would do as well. */
+  readonly isNode?: boolean;
   readonly onFault?: FaultListener;
   /** Memory for messages: plain Uint8Arrays whose bytes may be anything, all of them are written. Default: zeroed. */
   readonly allocate?: (bytes: number) => Uint8Array;

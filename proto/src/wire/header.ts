@@ -51,6 +51,7 @@ export const Type = {
   NOTICE: 39,
   POSITION: 40,
   ROUTES: 41,
+  SHARE: 42,
   PUBLISH: 48,
   PUBLISHED: 49,
   ACK: 50,
@@ -59,6 +60,7 @@ export const Type = {
   SETTLED: 53,
   RECALL: 54,
   FLOW: 55,
+  AGAIN: 56,
 } as const;
 export const FIRST_APPLICATION_TYPE = 128;
 

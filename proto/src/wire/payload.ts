@@ -120,3 +120,6 @@ export const recall = tolerant(codec(trunkline.Recall as never, { ranges: [] as 
 export type Recall = ReturnType<typeof recall.decode>;
 export const flow = codec(trunkline.Flow as never, { request: 0, room: 0, held: 0, open: false });
 export type Flow = ReturnType<typeof flow.decode>;
+export const again = codec(trunkline.Again as never, { request: 0 });
+export const share = codec(trunkline.Share as never, { request: 0, lane: '', members: 0, before: 0, all: 0 });
+export type Share = ReturnType<typeof share.decode>;

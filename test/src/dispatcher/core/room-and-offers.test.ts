@@ -75,7 +75,7 @@ test('an answer of code 0 that the session has no credit for, or that is too lar
       [3, 'LIMIT_EXCEEDED', true],
     ],
   );
-  const small = await made.peer({ maxMessage: 150 });
+  const small = await made.peer({ maxMessage: 200 });
   small.request(0, 1, { params: { show: 'status' } });
   await made.settle();
   assert.equal(small.take('RESPONSE').length, 0);
