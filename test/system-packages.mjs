@@ -14,8 +14,8 @@ const needs = [
     packages: ['python3-zmq', 'python3-protobuf'],
   },
   { files: /[\\/]python[\\/]/, probe: ['protoc', ['--version']], packages: ['protobuf-compiler'] },
-  { files: /[\\/]browser[\\/]/, probe: ['chromium', ['--version']], packages: ['chromium'] },
-  { files: /[\\/]monitoring[\\/]/, probe: ['promtool', ['--version']], packages: ['prometheus'] },
+  { files: /[\\/]browser[\\/]|operators/, probe: ['chromium', ['--version']], packages: ['chromium'] },
+  { files: /[\\/]monitoring[\\/]|operators/, probe: ['promtool', ['--version']], packages: ['prometheus'] },
   {
     files: /amqp-clients/,
     probe: ['/usr/bin/python3', ['-c', 'import pika, kombu, celery']],
@@ -24,6 +24,13 @@ const needs = [
   { files: /amqp-clients/, probe: ['ruby', ['-e', 'require "bunny"']], packages: ['ruby-bunny'] },
   { files: /amqp-clients/, probe: ['amqp-publish', ['--help']], packages: ['amqp-tools'] },
   { files: /cluster|bench/, probe: ['nats-server', ['--version']], packages: ['nats-server'] },
+  // only root can use them
+  ...(process.getuid?.() === 0
+    ? [
+        { files: /partitions/, probe: ['nft', ['--version']], packages: ['nftables'] },
+        { files: /partitions/, probe: ['ip', ['-V']], packages: ['iproute2'] },
+      ]
+    : []),
   { files: /terminal/, probe: ['tmux', ['-V']], packages: ['tmux', 'procps'] },
   { files: /completion/, probe: ['zsh', ['--version']], packages: ['zsh'] },
   { files: /completion/, probe: ['fish', ['--version']], packages: ['fish'] },

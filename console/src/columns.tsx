@@ -8,6 +8,7 @@ import type {
   ChannelRow,
   ConnectionRow,
   GroupRow,
+  NodeRow,
   ProviderRow,
   QueueRow,
   ServiceRow,
@@ -47,6 +48,10 @@ const count = <R extends Row>(title: string, member: Member<R>, more: More<R> = 
 const bad = <R extends Row>(title: string, member: Member<R>, more: More<R> = {}): GridColumn<R> =>
   count(title, member, { value: ({ [member]: value }) => <Bad count={value as number} />, ...more });
 
+/** A column with the name of a node. */
+const place = <R extends Row>(title: string, member: Member<R>, from = 760): GridColumn<R> =>
+  text(title, member, { width: '6rem', from, inCluster: true });
+
 export const codesOf = ({ from, to }: Pick<ServiceRow, 'from' | 'to'>): string =>
   from === to ? String(from) : `${from}–${to}`;
 
@@ -59,7 +64,12 @@ export const Params = ({ text: params }: { readonly text: string }) =>
   );
 
 /** The address of a stream: code and params stay the same when it comes again; its line does not. */
-export function streamAddress({ code, params, line }: Pick<StreamRow, 'code' | 'params' | 'line'>): string {
+export function streamAddress({
+  code,
+  params,
+  line,
+  node,
+}: Pick<StreamRow, 'code' | 'params' | 'line' | 'node'>): string {
   try {
     // integers that a double does not hold would become another request
     if (params !== '' && /\d{16}/.test(params)) throw new RangeError();
@@ -67,7 +77,7 @@ export function streamAddress({ code, params, line }: Pick<StreamRow, 'code' | '
     if (params.length > 2000) throw new RangeError();
     return addressOf('stream', { code, params });
   } catch {
-    return addressOf('stream', { line });
+    return addressOf('stream', { line, node });
   }
 }
 
@@ -97,6 +107,8 @@ export const streamColumns: readonly GridColumn<StreamRow>[] = [
     ),
   },
   { title: 'status', member: 'status', width: '9rem', value: (row) => <Status row={row} /> },
+  place('node', 'node'),
+  place('owner', 'owner', 900),
   text('reason', 'reason', { from: 1200 }),
   count('subscribers', 'subscribers', { width: '8rem', from: 420 }),
   count('lanes', 'lanes', { width: '5rem', from: 1000, hint: 'different filters and ways of delivery' }),
@@ -109,8 +121,9 @@ export const sessionColumns: readonly GridColumn<SessionRow>[] = [
   {
     title: 'name',
     member: 'name',
-    value: ({ id, name }) => <a href={addressOf('session', { id })}>{name || '(no name)'}</a>,
+    value: ({ id, name, node }) => <a href={addressOf('session', { id, node })}>{name || '(no name)'}</a>,
   },
+  place('node', 'node'),
   text('user', 'user', { from: 1100, value: ({ user, role }) => [user, role].filter(Boolean).join(', ') }),
   text('from', 'link', { from: 900 }),
   text('since', 'since', { width: '6.5rem', from: 1000, value: ({ since }) => moment(since) }),
@@ -128,6 +141,7 @@ export const sessionColumns: readonly GridColumn<SessionRow>[] = [
 
 export const providerColumns: readonly GridColumn<ProviderRow>[] = [
   text('name', 'name', { value: ({ name }) => name || '(no name)' }),
+  place('node', 'node'),
   text('kind', 'kind', { width: '6rem', from: 500 }),
   text('state', 'up', { width: '6rem', value: ({ up }) => (up ? 'up' : <b class="alarm">away</b>) }),
   count('streams', 'streams', { width: '6.75rem' }),
@@ -141,6 +155,34 @@ export const providerColumns: readonly GridColumn<ProviderRow>[] = [
   }),
   count('waiting', 'waiting', { from: 640, hint: 'requests that wait their turn' }),
   count('starts', 'starts', { from: 640 }),
+];
+
+export const nodeColumns: readonly GridColumn<NodeRow>[] = [
+  text('node', 'node', {
+    value: ({ node, self }) => (
+      <>
+        <a href={addressOf('sessions', { find: `node == "${node}"` })}>{node}</a>{' '}
+        {self && <span class="quiet">serves this page</span>}
+      </>
+    ),
+  }),
+  text('state', 'state', {
+    width: '8rem',
+    value: ({ state }) => (['up', 'leaving', 'left'].includes(state) ? state : <b class="alarm">{state}</b>),
+  }),
+  text('since', 'since', { width: '6.5rem', value: ({ since }) => moment(since) }),
+  text('reached at', 'address', { from: 800 }),
+  text('services', 'differs', {
+    width: '7rem',
+    from: 640,
+    value: ({ differs }) => differs && <b class="alarm">differ</b>,
+  }),
+  text('version', 'version', { width: '6rem', from: 900 }),
+  count('taken', 'share', { from: 560, hint: 'how much of its part it has', value: ({ share }) => `${share} %` }),
+  count('streams', 'upstreams', {
+    from: 420,
+    hint: 'what the node that serves this page gets from it, or from providers',
+  }),
 ];
 
 /** A group and what waits for it, in a line. */
@@ -161,6 +203,7 @@ export const queueColumns: readonly GridColumn<QueueRow>[] = [
     member: 'name',
     value: ({ code, name }) => <a href={addressOf('queue', { code })}>{name}</a>,
   },
+  place('home', 'node'),
   count('messages', 'messages', { width: '7.5rem' }),
   count('size', 'bytes', { width: '6.5rem', from: 640, value: ({ bytes }) => bytesText(bytes) }),
   count('oldest', 'oldestAgeMs', {
@@ -228,6 +271,7 @@ export const auditColumns: readonly GridColumn<AuditRow>[] = [
     value: ({ session }) => (session === 0 ? '' : String(session)),
   }),
   text('address', 'address', { from: 700 }),
+  place('node', 'node'),
   text('action', 'action'),
   text('target', 'target', { from: 420 }),
   text('result', 'result', { value: ({ result }) => (result === 'ok' ? 'ok' : <span class="alarm">{result}</span>) }),
@@ -239,9 +283,9 @@ export const subscriptionColumns: readonly GridColumn<SubscriberRow>[] = [
   {
     title: 'params',
     member: 'params',
-    value: ({ code, params, stream }) => (
-      <a href={streamAddress({ code, params, line: stream })}>
-        <Params text={params} />
+    value: (row) => (
+      <a href={streamAddress({ ...row, line: row.stream })}>
+        <Params text={row.params} />
       </a>
     ),
   },

@@ -18,11 +18,15 @@ export interface GridColumn<R extends Row> {
   /** Shown where the table has at least so many pixels. */
   readonly from?: number;
   readonly hint?: string;
+  /** Shown only where rows are those of nodes. */
+  readonly inCluster?: true;
 }
 
 export interface GridAnswer<R> {
   readonly items: readonly R[];
   readonly total: number;
+  /** Of a cluster: so many of them can be shown. */
+  readonly reach?: number;
 }
 
 /** Height of a row, as in style.css. */
@@ -66,11 +70,12 @@ export function Grid<R extends Row>(props: GridProps<R>) {
   useEffect(() => {
     if (answer !== undefined) onAnswer?.(answer);
   }, [answer, onAnswer]);
+  const ofNodes = items[0]?.node !== undefined;
   const columns = useMemo(
-    () => props.columns.filter(({ from = 0 }) => from <= size.width),
-    [props.columns, size.width],
+    () => props.columns.filter(({ from = 0, inCluster }) => from <= size.width && (ofNodes || !inCluster)),
+    [props.columns, size.width, ofNodes],
   );
-  const total = Math.min(answer?.total ?? 0, MAX_ROWS);
+  const total = Math.min(answer?.total ?? 0, answer?.reach ?? MAX_ROWS);
   const rows = items.slice(
     Math.max(0, first - MARGIN - shownBlock),
     Math.max(0, first + inSight + STEP + MARGIN - shownBlock),
@@ -111,9 +116,9 @@ export function Grid<R extends Row>(props: GridProps<R>) {
         {error !== '' && <p class="alarm">{error}</p>}
         {answer !== undefined && total === 0 && error === '' && <div class="empty">{empty}</div>}
       </div>
-      {(answer?.total ?? 0) > MAX_ROWS && (
+      {(answer?.total ?? 0) > total && (
         <p>
-          The first {exactText(MAX_ROWS)} of {exactText(answer!.total)}: find something to see the others.
+          The first {exactText(total)} of {exactText(answer!.total)}: find something to see the others.
         </p>
       )}
     </>

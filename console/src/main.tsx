@@ -12,6 +12,7 @@ import { ConnectionPage } from './views/connection.js';
 import {
   AuditPage,
   ConnectionsPage,
+  NodesPage,
   ProvidersPage,
   QueuesPage,
   ServicesPage,
@@ -52,8 +53,15 @@ const pages: Readonly<Record<string, Page>> = {
   amqp: { title: 'AMQP', show: ({ route, me }) => <AmqpPage route={route} me={me} /> },
   connections: { title: 'Connections', part: 'amqp', show: ({ route }) => <ConnectionsPage route={route} /> },
   connection: { title: 'Connection', part: 'amqp', show: ({ route, me }) => <ConnectionPage route={route} me={me} /> },
+  nodes: { title: 'Nodes', show: ({ route }) => <NodesPage route={route} /> },
   audit: { title: 'Audit log', right: 'audit', show: ({ route }) => <AuditPage route={route} /> },
-  configuration: { title: 'Configuration', right: 'reload', show: () => <ConfigurationPage /> },
+  configuration: {
+    title: 'Configuration',
+    right: 'reload',
+    show: ({ route, me }) => (
+      <ConfigurationPage key={route.query.get('node')} node={route.query.get('node') ?? me.node} />
+    ),
+  },
 };
 
 function App() {
@@ -73,6 +81,7 @@ function App() {
       <nav aria-label="views">
         {Object.entries(pages)
           .filter(([, { part, right }]) => part === undefined && (right === undefined || me.rights.includes(right)))
+          .filter(([name]) => name !== 'nodes' || me.node !== undefined)
           .map(([name, { title }]) => (
             <a
               key={name}

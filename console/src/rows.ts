@@ -17,7 +17,22 @@ export type ServiceRow = Readonly<{
   requestsOpened: number;
 }>;
 
+export type NodeRow = Readonly<{
+  node: string;
+  self: boolean;
+  state: string;
+  share: number;
+  since: number;
+  version: string;
+  address: string;
+  upstreams: number;
+  differs: boolean;
+}>;
+
 export type StreamRow = Readonly<{
+  /** In a cluster: the node that has the row, and the one that asks the provider. */
+  node?: string;
+  owner?: string;
   code: number;
   service: string;
   params: string;
@@ -33,6 +48,7 @@ export type StreamRow = Readonly<{
 }>;
 
 export type SubscriberRow = Readonly<{
+  node?: string;
   session: number;
   name: string;
   code: number;
@@ -51,6 +67,7 @@ export type SubscriberRow = Readonly<{
 }>;
 
 export type SessionRow = Readonly<{
+  node?: string;
   id: number;
   name: string;
   user: string;
@@ -70,6 +87,7 @@ export type SessionRow = Readonly<{
 }>;
 
 export type ProviderRow = Readonly<{
+  node?: string;
   name: string;
   kind: string;
   up: boolean;
@@ -98,6 +116,7 @@ export type GroupRow = Readonly<{
 }>;
 
 export type QueueRow = Readonly<{
+  node?: string;
   code: number;
   name: string;
   /** Where AMQP clients know it, and by which name. */
@@ -167,6 +186,7 @@ export type ChannelRow = Readonly<{
 }>;
 
 export type AuditRow = Readonly<{
+  node?: string;
   time: number;
   session: number;
   name: string;

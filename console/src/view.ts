@@ -7,6 +7,9 @@ const LEAVE_AFTER = 300;
 /** Pause before it is asked again for what there was not, ms. */
 const ASK_AGAIN = 2000;
 
+/** What a view is about is gone and may come again, or its node; or too much was asked at once. */
+const PASSING: readonly string[] = ['PARAMS_INVALID', 'DISCONNECTED', 'SHUTTING_DOWN', 'LIMIT_EXCEEDED'];
+
 interface ViewAnswer {
   /** As it came: equal texts say the same. */
   readonly text: string;
@@ -49,8 +52,7 @@ class SharedView {
       if (this.subscription !== subscription) return;
       this.last = undefined;
       for (const watcher of this.watchers) watcher.onError?.(message);
-      // what it is about is gone and may come again, or too much was asked at once
-      if (code === 'PARAMS_INVALID' || code === 'LIMIT_EXCEEDED') setTimeout(() => this.again(), ASK_AGAIN);
+      if (PASSING.includes(code)) setTimeout(() => this.again(), ASK_AGAIN);
     });
     this.subscription = subscription;
   }
@@ -133,6 +135,8 @@ export interface Me {
   readonly name: string;
   readonly role: string;
   readonly session: number;
+  /** In a cluster: the node that serves the page. */
+  readonly node?: string;
   readonly rights: readonly string[];
 }
 

@@ -3,7 +3,7 @@ import { collectGarbageEarly, type LogOutput, nodeContext, proverOf } from '@tru
 import { systemUptime } from '@trunkline/proto/node';
 import { type CurveOptions, openTransport, type WebOptions } from '@trunkline/proto/transport';
 import { Credentials } from './access/credentials.js';
-import type { AmqpService } from './amqp/index.js';
+import type { AmqpDoor } from './amqp/index.js';
 import { AuditFile } from './audit-file.js';
 import type { ClusterDoor } from './cluster/index.js';
 import { readConfiguration, readQueueOptions } from './config/index.js';
@@ -12,6 +12,7 @@ import { Dispatcher, type ReloadReport, type StopReport } from './dispatcher.js'
 import type { Handlers } from './handlers/handlers.js';
 import { loadHandlers } from './handlers/load-handlers.js';
 import type { HttpServer } from './http/index.js';
+import type { Scrapes } from './http/scrapes.js';
 import { SqliteStore } from './stores/index.js';
 import { keptCurve } from './table/forwarding-table.js';
 import type { Configuration, CurveDefinition } from './table/service.js';
@@ -37,8 +38,8 @@ export class Daemon {
     private readonly transport: ReturnType<typeof openTransport>,
     private readonly handlers: Handlers,
     private readonly audit: AuditFile,
-    private readonly http: HttpServer | undefined,
-    private readonly amqp: AmqpService | undefined,
+    private readonly http: HttpServer | Scrapes | undefined,
+    private readonly amqp: AmqpDoor | undefined,
     private readonly cluster: ClusterDoor | undefined,
   ) {}
 
@@ -81,13 +82,14 @@ export class Daemon {
     dispatcher = new Dispatcher({ context, transport, configuration, handlers, log, ...more, ...node });
     const { counters } = dispatcher.core;
     if (output !== undefined) output.onDropped = () => counters.droppedLogLines++;
-    let http: HttpServer | undefined;
-    let amqp: AmqpService | undefined;
+    let http: HttpServer | Scrapes | undefined;
+    let amqp: AmqpDoor | undefined;
     try {
-      http = await openHttp(dispatcher, log);
+      const server = await openHttp(dispatcher, log);
+      http = server ?? (await openScrapes(dispatcher));
       await dispatcher.start();
       amqp = await openAmqp(dispatcher);
-      if (http !== undefined) http.remoteApi = amqp?.management;
+      if (server !== undefined) server.remoteApi = amqp?.management;
     } catch (error) {
       if (dispatcher.isReady) await dispatcher.stop();
       await http?.close();
@@ -217,13 +219,18 @@ async function openHttp(dispatcher: Dispatcher, log: Log): Promise<HttpServer | 
   return server;
 }
 
+/** A node without an HTTP port has metrics for those of the others. */
+async function openScrapes(dispatcher: Dispatcher): Promise<Scrapes | undefined> {
+  return dispatcher.cluster && new (await import('./http/scrapes.js')).Scrapes(dispatcher);
+}
+
 /** The ports for AMQP, whose code is loaded only if the configuration has them. @throws TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID */
-async function openAmqp(dispatcher: Dispatcher): Promise<AmqpService | undefined> {
+async function openAmqp(dispatcher: Dispatcher): Promise<AmqpDoor | undefined> {
   if (dispatcher.configuration.amqp === undefined) return undefined;
-  const { AmqpService } = await import('./amqp/index.js');
-  const service = await AmqpService.open(dispatcher);
-  dispatcher.amqpAddresses = service.listener.addresses;
-  return service;
+  const { openAmqpDoor } = await import('./amqp/index.js');
+  const door = await openAmqpDoor(dispatcher);
+  dispatcher.amqpAddresses = door.addresses;
+  return door;
 }
 
 function summary({ services }: ReloadReport['diff']): object {

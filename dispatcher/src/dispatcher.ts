@@ -26,6 +26,7 @@ import { toNative } from './amqp/broker/native-form.js';
 import type { ClusterOptions } from './cluster/ports.js';
 import { Core } from './core/core.js';
 import type { Handlers } from './handlers/handlers.js';
+import { OtherNodes } from './nodes/index.js';
 import { Drain } from './peers/drain.js';
 import type { Peer } from './peers/peer.js';
 import { PeerTable } from './peers/peer-table.js';
@@ -48,6 +49,7 @@ import { type ExchangePort, Recorder } from './streams/recorder.js';
 import { Registry } from './streams/registry.js';
 import { type CodeClash, CodeOwners, withoutClashes } from './table/code-owners.js';
 import { diffConfigurations, keptAmqp, keptCurve, keptListen } from './table/forwarding-table.js';
+import { QueueHomes } from './table/queue-homes.js';
 import type { Configuration } from './table/service.js';
 
 export type { ReloadReport };
@@ -102,10 +104,12 @@ export class Dispatcher implements Operated {
   readonly admin: Admin;
   /** The other nodes, in a cluster. */
   readonly cluster: Nodes | undefined = undefined;
+  readonly otherNodes: OtherNodes | undefined = undefined;
   private readonly recorder: Recorder;
   readonly readQueueOptions: (given: unknown) => QueueOptions;
   readonly startedAt: number;
   configuration: Configuration;
+  homes: QueueHomes;
   private readonly listeners: Listener[] = [];
   private readonly subscriptions: Subscriptions;
   private readonly queueMessages: QueueMessages;
@@ -127,6 +131,7 @@ export class Dispatcher implements Operated {
   constructor(readonly options: DispatcherOptions) {
     const { context, configuration, handlers, log } = options;
     this.configuration = configuration;
+    this.homes = new QueueHomes(configuration);
     this.startedAt = context.clock.now();
     const { store, date = () => 0, uptime, readQueueOptions = noOptions, credentials, writeAudit } = options;
     this.core = new Core(context, log, configuration.session.outboxBytes, new AuditTrail(date, writeAudit));
@@ -147,8 +152,10 @@ export class Dispatcher implements Operated {
     const compile = (filter: string) => compileFor(this.core, filter);
     this.queues = new Queues({ clock, timers, flusher, log, store, date, uptime, compile, readNative: toNative });
     this.owners = new CodeOwners(this.registry, this.queues);
+    this.otherNodes = this.reachNodes(options);
     this.admin = new Admin(this);
-    this.queueMessages = new QueueMessages(this.core, this.queues, configuration.session.maxSubscriptions);
+    const { maxSubscriptions } = configuration.session;
+    this.queueMessages = new QueueMessages(this.core, this.queues, maxSubscriptions, this.otherNodes?.queues);
     this.providers = new ProviderMessages(this.core);
     this.peerTable = new PeerTable(this.core, this.providers.currentHold, date);
     this.peers = this.peerTable.present;
@@ -157,7 +164,7 @@ export class Dispatcher implements Operated {
     this.offers = new OfferMessages(
       this.core,
       this.registry,
-      (code) => this.queueMessages.has(code),
+      (code) => this.isQueue(code),
       (provider, session) => this.providerSessions.up(provider, session),
     );
     this.relays = new Relays(this.core, this.providers, () => this.configuration.services);
@@ -166,8 +173,9 @@ export class Dispatcher implements Operated {
     this.providerSessions = new ProviderSessions(this.core, this.registry, this.relays, dialling);
     this.cluster = this.joinCluster(options.cluster);
     this.recorder = new Recorder(this.core, this.registry, this.queues, this.providers.currentHold);
+    if (this.otherNodes !== undefined) this.recorder.useNodes(this.otherNodes.calls, () => this.homes);
     this.host = new SessionHost({
-      context,
+      context: this.cluster === undefined ? context : { ...context, isNode: true },
       events: this.events,
       maxSessions: configuration.session.maxSessions,
       authenticate: (hello, link) => admit(this.doorkeeper, this.core.limits, hello, link),
@@ -196,13 +204,36 @@ export class Dispatcher implements Operated {
     }
     this.statics.update(this.configuration.services);
     this.recorder.update(this.configuration.services);
-    this.cluster?.open();
+    this.cluster?.open(this.homes.text);
     this.started = true;
   }
 
   private joinCluster(options: ClusterOptions | undefined): Nodes | undefined {
     if (options === undefined) return undefined;
     return new Nodes(this.core, this.registry, this.providers, this.providerSessions, options, this.doorkeeper);
+  }
+
+  private reachNodes({ cluster, transport }: DispatcherOptions): OtherNodes | undefined {
+    if (cluster === undefined) return undefined;
+    const wayTo = (node: string) => this.cluster?.wayTo(node);
+    return new OtherNodes({ core: this.core, transport, self: cluster.node, wayTo }, (code) => this.homeOf(code));
+  }
+
+  /** Whether the code is known to be that of a queue, here or at another node. */
+  private isQueue(code: number): boolean {
+    return this.queues.find(code) !== undefined || (this.cluster !== undefined && this.homes.has(code));
+  }
+
+  /** Whether a request may be for a queue that was declared at run time at another node, which alone knows. */
+  private mayBeQueue({ session, isNode }: Peer, code: number, batch: Uint8Array, at: number): boolean {
+    if (this.homes.main === undefined || isNode || this.owners.find(code)?.kind === 'service') return false;
+    if (!session.peerFeatures.includes('verbs')) return this.registry.service(code) === undefined;
+    return (session.decode(payload.request, batch, at)?.window ?? 0) > 0;
+  }
+
+  /** The other node that has the queue with this code, if there is such a queue. Undefined: it is here, or would be. */
+  homeOf(code: number): string | undefined {
+    return this.queues.find(code) === undefined ? this.homes.of(code) : undefined;
   }
 
   /** There is a broker for AMQP clients: services can be recorded into its exchanges. */
@@ -237,6 +268,8 @@ export class Dispatcher implements Operated {
   // ---- sessions ----
 
   private credit(peer: Peer): void {
+    // deliveries from other nodes first: their time runs
+    this.otherNodes?.wake(peer);
     peer.drain();
     if (peer.consumers.size > 0) this.queueMessages.wake(peer);
   }
@@ -244,7 +277,13 @@ export class Dispatcher implements Operated {
   private busyChanged({ owner, busy }: Session): void {
     const peer = owner as Peer;
     const { id, name, provider } = peer;
+    if (peer.isNode) {
+      // its own clients have given it up by now, and what it holds is theirs
+      peer.session.giveUp('the node is silent');
+      return;
+    }
     peer.busyChanged();
+    this.otherNodes?.wake(peer);
     this.core.log.info({ session: id, peer: name }, busy ? 'session silent: the peer may be busy' : 'session goes on');
     if (provider !== undefined && !this.core.stopping) this.providerSessions.busyChanged(provider, busy);
   }
@@ -255,6 +294,7 @@ export class Dispatcher implements Operated {
     this.relays.closed(peer);
     if (reason.code === 'SHUTTING_DOWN') this.drain?.count(peer);
     this.peerTable.closed(peer, reason);
+    this.otherNodes?.closed(peer, reason.code === 'SESSION_LOST');
     const { provider } = peer;
     // a static provider that was back for a moment may not have been up
     if (provider?.session !== session) return;
@@ -283,6 +323,12 @@ export class Dispatcher implements Operated {
       case Type.ROUTES:
         this.relays.asked(peer);
         return;
+      case Type.SHARE:
+        this.subscriptions.share(peer, batch, at);
+        return;
+      case Type.AGAIN:
+        this.otherNodes?.queues.again(peer, batch, at);
+        return;
       case Type.ACK:
       case Type.NACK:
       case Type.EXTEND:
@@ -304,6 +350,10 @@ export class Dispatcher implements Operated {
       if (!this.core.stopping) this.queueMessages.publishes(peer, batch, start, end);
       return;
     }
+    if (peer.isNode) {
+      this.otherNodes!.receive(peer, batch, start, end);
+      return;
+    }
     if (type >= FIRST_APPLICATION_TYPE) {
       for (let at = start; at < end; at += readU32(batch, at)) this.application.receive(peer, type, batch, at);
     } else {
@@ -323,7 +373,7 @@ export class Dispatcher implements Operated {
       return;
     }
     if (code === 0) answerAdmin(this.admin, peer, batch, at);
-    else if (this.queueMessages.has(code)) this.queueMessages.request(peer, batch, at);
+    else if (this.isQueue(code) || this.mayBeQueue(peer, code, batch, at)) this.queueMessages.request(peer, batch, at);
     else this.subscriptions.request(peer, batch, at);
   }
 
@@ -345,11 +395,14 @@ export class Dispatcher implements Operated {
     const amqp = keptAmqp(this.configuration.amqp, configuration.amqp);
     this.configuration = { ...configuration, listen, http, amqp, cluster, session, modules, dataDirectory, curve };
     const queues = new Set([...this.queues.all()].map(({ declaration }) => declaration.code));
-    const before: CodeUse = { table: this.registry.table, isQueue: (code) => queues.has(code) };
+    const { homes } = this;
+    const before: CodeUse = { table: this.registry.table, isQueue: (code) => queues.has(code) || homes.has(code) };
     const applied = this.registry.replace(configuration.services, handlers);
     this.statics.update(configuration.services);
     this.relays.reloaded();
-    this.cluster?.tableChanged();
+    this.homes = new QueueHomes(this.configuration);
+    if (this.homes.movesFrom(homes)) this.otherNodes?.queues.homesChanged();
+    this.cluster?.tableChanged(this.homes.text);
     this.configureQueues(configuration, clashes);
     this.recorder.update(configuration.services);
     this.doorkeeper.reload(configuration);
@@ -374,6 +427,10 @@ export class Dispatcher implements Operated {
     this.owners.refuseAdded(clashes, this.configuration);
     this.queues.checkConfiguration(withoutClashes(configuration, clashes));
     const diff = diffConfigurations(this.configuration, configuration);
+    const moved = diff.services.changed.find(({ fields }) => fields.includes('upstream'));
+    if (moved !== undefined && this.cluster !== undefined) {
+      throw new TrunklineError('CONFIG_INVALID', `another "upstream" for service ${moved.after.name} needs a restart`);
+    }
     const removed = diff.services.removed.map(({ name }) => name);
     return { diff, removed, ...this.registry.moving(configuration.services) };
   }
@@ -382,7 +439,7 @@ export class Dispatcher implements Operated {
   private configureQueues(configuration: Configuration, clashes: readonly CodeClash[]): void {
     for (const { code, message } of clashes) this.core.log.error({ code }, message);
     const queues = withoutClashes(configuration, clashes);
-    this.queues.configure(queues);
+    this.queues.configure(queues.filter(({ code }) => this.homes.of(code) === undefined));
     for (const { code } of queues) this.registry.giveUp(code);
   }
 
@@ -415,6 +472,7 @@ export class Dispatcher implements Operated {
     this.host.refuseNew();
     // requests that wait their turn are not begun any more
     for (const { provider } of this.peers.values()) if (provider !== undefined) provider.pacer.paused = true;
+    for (const peer of this.peers.values()) this.otherNodes?.wake(peer);
     const inFlight = () => this.queueMessages.inFlightCount > 0;
     const drain = new Drain(this.core, this.peers, this.configuration.drain, inFlight);
     this.drain = drain;
@@ -433,6 +491,7 @@ export class Dispatcher implements Operated {
     this.recorder.close();
     this.admin.close();
     this.registry.close();
+    this.otherNodes?.calls.close();
     await this.cluster?.close();
     await this.closeListeners();
     await this.queues.close();

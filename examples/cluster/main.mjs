@@ -78,7 +78,7 @@ const nodes = ['a', 'b', 'c'].map((name, index) => {
 const clients = await Promise.all(nodes.map(({ address }) => connect(address)));
 const rowsOf = async (client) => (await client.request(0, { params: { show: 'nodes' } })).json().items;
 const seeEachOther = async (client, count) => {
-  const rows = await rowsOf(client);
+  const rows = (await rowsOf(client)).filter(({ state }) => state !== 'lost');
   return rows.length === count && rows.every(({ state, share, behind }) => state === 'up' && share === 100 && !behind);
 };
 await until(

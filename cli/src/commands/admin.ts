@@ -4,7 +4,7 @@ import { connectionOptions, openClient, refusalOf } from '../client.js';
 import { type Command, type Input, integerOf } from '../command.js';
 import { Exit, Failure } from '../exit.js';
 import { toJson } from '../json.js';
-import { stdout } from '../output.js';
+import { complain, stdout } from '../output.js';
 import { onSignal } from '../signals.js';
 import { statusLines } from '../status-lines.js';
 import { table } from '../table.js';
@@ -18,14 +18,28 @@ type ViewRow = Readonly<Record<string, unknown>>;
 export const adminOptions = {
   json: { help: 'everything, as JSON' },
   timeout: { value: 'DURATION', help: 'how long to wait for an answer; default 5s' },
+  node: { value: 'NAME', help: 'in a cluster: the node that it is for' },
   ...connectionOptions,
 } as const;
+
+/** What `--node` adds to a question. */
+export function nodeOf(input: Input): { readonly node?: string } {
+  const node = input.text('node');
+  return node === undefined ? {} : { node };
+}
+
+/** Says where an answer of a cluster is not that of all nodes. */
+function checked(answer: unknown): ViewRow {
+  const { missing = [] } = answer as { missing?: string[] };
+  if (missing.length > 0) complain(`no answer from ${missing.join(', ')}: what is there is left out`);
+  return answer as ViewRow;
+}
 
 /** Asks the dispatcher itself, service code 0. */
 export async function ask(client: Client, input: Input, params: object): Promise<ViewRow> {
   const timeoutMs = input.duration('timeout') ?? DEFAULT_TIMEOUT;
   try {
-    return (await client.request(0, { params, timeoutMs })).json() as ViewRow;
+    return checked((await client.request(0, { params: { ...params, ...nodeOf(input) }, timeoutMs })).json());
   } catch (error) {
     if (!(error instanceof TrunklineError)) throw error;
     if (error.code !== 'TIMEOUT') throw new Failure(Exit.REFUSED, `${error.code}: ${error.message}`);
@@ -46,7 +60,7 @@ const listOptions = {
 /** The question of a list, as the options have it. */
 function questionOf(input: Input, params: object): object {
   const given = (['sort', 'where', 'find'] as const).map((name) => [name, input.text(name)] as const);
-  return { ...params, ...Object.fromEntries(given.filter(([, text]) => text !== undefined)) };
+  return { ...params, ...nodeOf(input), ...Object.fromEntries(given.filter(([, text]) => text !== undefined)) };
 }
 
 /** All rows, or the first `--limit` of them, with what else the answer says. */
@@ -79,7 +93,7 @@ async function show(
   const ended = onSignal(() => void answers.unsubscribe());
   try {
     for await (const message of answers) {
-      print(message.json() as ViewRow & { items: ViewRow[] });
+      print(checked(message.json()) as ViewRow & { items: ViewRow[] });
       if (!input.flag('json')) stdout.line('');
     }
   } catch (error) {
@@ -102,6 +116,10 @@ function printTable(input: Input, usual: readonly Column[], rows: readonly ViewR
     if (unknown !== undefined) {
       throw new Failure(Exit.USAGE, `there is no ${JSON.stringify(unknown[0])}, but ${Object.keys(row).join(', ')}`);
     }
+  }
+  // rows of a cluster say where they are
+  for (const name of names === undefined ? ['node', 'owner'] : []) {
+    if (row?.[name] !== undefined && !columns.some(([title]) => title === name)) columns.push(field(name));
   }
   if (sort !== undefined && !columns.some(([, , member]) => member === sort)) columns.push(field(sort));
   const titles = columns.map(([title]) => title);

@@ -8,9 +8,9 @@ import { toJson } from '../json.js';
 import { stdout } from '../output.js';
 import { onSignal } from '../signals.js';
 import { table as tableLines } from '../table.js';
-import { type TopTable, tables } from '../top/tables.js';
+import { columnsOf, type TopTable, tables } from '../top/tables.js';
 import { Top } from '../top/top.js';
-import { adminOptions, ask, withClient } from './admin.js';
+import { adminOptions, ask, nodeOf, withClient } from './admin.js';
 
 const views = tables.map(({ view }) => view);
 const DEFAULT_LIMIT = 20;
@@ -56,8 +56,9 @@ function printOnce(input: Input, table: TopTable): Promise<number> {
     stdout.line(overview.sentence);
     for (const { text } of overview.items) stdout.line(`! ${text}`);
     stdout.line('');
-    const titles = table.columns.map(({ title }) => title);
-    const cells = rows.map((row) => table.columns.map(({ value }) => value(row)));
+    const columns = columnsOf(table, rows);
+    const titles = columns.map(({ title }) => title);
+    const cells = rows.map((row) => columns.map(({ value }) => value(row)));
     for (const line of tableLines(titles, cells)) stdout.line(line);
     return Exit.OK;
   });
@@ -79,6 +80,7 @@ async function watch(input: Input, table: TopTable): Promise<number> {
     sort: input.text('sort'),
     find: input.text('find') ?? '',
     every: input.text('every') ?? '1s',
+    ...nodeOf(input),
   };
   const shown = new Top(client, options, () => end());
   const off = onSignal(() => end());

@@ -88,8 +88,8 @@ export const tables: readonly TopTable[] = [
   {
     view: 'streams',
     sort: '-messagesOut',
-    key: ({ line }) => String(line),
-    more: ({ line }) => ({ show: 'stream', line }),
+    key: ({ node, line }) => `${node} ${line}`,
+    more: ({ node, line }) => ({ show: 'stream', line, node }),
     columns: [
       text('code', 'code', 6),
       text('params'),
@@ -103,8 +103,8 @@ export const tables: readonly TopTable[] = [
   {
     view: 'sessions',
     sort: '-outboxBytes',
-    key: ({ id }) => String(id),
-    more: ({ id }) => ({ show: 'session', id }),
+    key: ({ node, id }) => `${node} ${id}`,
+    more: ({ node, id }) => ({ show: 'session', id, node }),
     columns: [
       text('id', 'id', 6),
       text('name'),
@@ -118,7 +118,7 @@ export const tables: readonly TopTable[] = [
   {
     view: 'providers',
     sort: '-streams',
-    key: ({ name }) => String(name),
+    key: ({ node, name }) => `${node} ${name}`,
     columns: [
       text('name'),
       text('kind', 'kind', 7),
@@ -158,6 +158,11 @@ export const tables: readonly TopTable[] = [
     ],
   },
 ];
+
+/** The columns of a table; rows of a cluster say where they are. */
+export function columnsOf({ columns }: TopTable, [row]: readonly TopRow[]): readonly TopColumn[] {
+  return [...columns, ...['node', 'owner'].flatMap((name) => (row?.[name] === undefined ? [] : [text(name, name, 6)]))];
+}
 
 /** Who shares a stream, or what a session subscribes to. */
 export const memberTables: Readonly<Record<string, readonly TopColumn[]>> = {

@@ -5,11 +5,13 @@ import { fit, wrap } from './cells.js';
 import { keysOf } from './keys.js';
 import { LiveQuestion } from './live-question.js';
 import { Screen } from './screen.js';
-import { memberTables, type TopColumn, type TopRow, type TopTable, tables } from './tables.js';
+import { columnsOf, memberTables, type TopColumn, type TopRow, type TopTable, tables } from './tables.js';
 
 interface ListAnswer {
   readonly items: readonly TopRow[];
   readonly total: number;
+  /** Of a cluster: so many of them can be shown. */
+  readonly reach?: number;
 }
 
 /** Lines of troubles above the table. */
@@ -26,6 +28,7 @@ export interface TopOptions {
   readonly sort: string | undefined;
   readonly find: string;
   readonly every: string;
+  readonly node?: string;
 }
 
 /** What is typed at the bottom: a filter, or the answer to a question. */
@@ -43,6 +46,8 @@ export class Top {
   private head: Overview | undefined = undefined;
   private rows: readonly TopRow[] = [];
   private total = 0;
+  private reach = 0;
+  private readonly node: string | undefined;
   private first = 0;
   /** Key of the row that the cursor is on, and where that was last. */
   private selected = '';
@@ -54,12 +59,13 @@ export class Top {
 
   constructor(
     private readonly client: Client,
-    { table, sort, find, every }: TopOptions,
+    { table, sort, find, every, node }: TopOptions,
     private readonly quit: () => void,
   ) {
     this.table = table;
     this.sort = sort ?? table.sort;
     this.find = find;
+    this.node = node;
     this.screen = new Screen(
       (input) => {
         for (const key of keysOf(input)) this.press(key);
@@ -91,7 +97,7 @@ export class Top {
 
   open(): void {
     this.screen.open();
-    this.overview.ask({ show: 'overview' });
+    this.overview.ask({ show: 'overview', node: this.node });
     this.ask();
     this.draw();
   }
@@ -113,10 +119,11 @@ export class Top {
     const { table, details, sort, find, rates, first } = this;
     const limit = this.screen.rows;
     if (details !== undefined && table.more !== undefined) this.list.ask({ ...table.more(details), limit });
-    else this.list.ask({ show: table.view, sort, find, rates, after: first, limit });
+    else this.list.ask({ show: table.view, sort, find, rates, after: first, limit, node: this.node });
   }
 
-  private show({ items, total }: ListAnswer): void {
+  private show({ items, total, reach = total }: ListAnswer): void {
+    this.reach = Math.min(total, reach);
     this.rows = items;
     this.total = total;
     if (this.details === undefined) {
@@ -199,7 +206,7 @@ export class Top {
   private move(by: number): void {
     if (this.details !== undefined) return;
     const { visibleRows } = this;
-    const target = Math.max(0, Math.min(this.first + this.cursor + by, this.total - 1));
+    const target = Math.max(0, Math.min(this.first + this.cursor + by, this.reach - 1));
     if (target < this.first) this.first = target;
     else if (target >= this.first + visibleRows) this.first = target - visibleRows + 1;
     else {
@@ -228,13 +235,13 @@ export class Top {
     else if ([...key].length === 1) prompt.text += key;
   }
 
-  private answer({ id, name }: TopRow, key: string): void {
+  private answer({ id, name, node }: TopRow, key: string): void {
     this.prompt = undefined;
     if (key !== 'y') {
       this.notice = 'nothing was ended';
       return;
     }
-    this.client.request(0, { params: { do: 'kick', session: id }, timeoutMs: 5000 }).then(
+    this.client.request(0, { params: { do: 'kick', session: id, node }, timeoutMs: 5000 }).then(
       (answer) => {
         const { kicked } = answer.json() as { kicked: boolean };
         this.say(kicked ? `session ${id} (${name}) was ended` : `session ${id} was gone`);
@@ -279,7 +286,7 @@ export class Top {
 
   private tableLines(): string[] {
     const { table, rows, sort, rates, cursor, visibleRows } = this;
-    const columns = table.columns.map((column) =>
+    const columns = columnsOf(table, rows).map((column) =>
       rates && column.rate === true ? { ...column, title: `${column.title}/s` } : column,
     );
     const member = sort.replace(/^-/, '');

@@ -1,7 +1,10 @@
 import { counted } from '@trunkline/dispatcher/words';
 import { useState } from 'preact/hooks';
 import { act } from '../dispatcher.js';
+import type { GridAnswer } from '../grid.js';
 import { Action, Json } from '../parts.js';
+import { addressOf } from '../route.js';
+import type { NodeRow } from '../rows.js';
 import { useView } from '../view.js';
 
 interface ReloadAnswer {
@@ -16,13 +19,17 @@ interface ReloadAnswer {
 }
 
 /** What is in force, and the way to another one: first look what the file would change, then apply it. */
-export function ConfigurationPage() {
-  const { answer, error } = useView<Readonly<Record<string, unknown>>>({ show: 'configuration' }, '5s');
+export function ConfigurationPage({ node }: { readonly node: string | undefined }) {
+  const { answer: nodes } = useView<GridAnswer<NodeRow>>(
+    node === undefined ? undefined : { show: 'nodes', sort: 'node', where: 'share > 0' },
+    '5s',
+  );
+  const { answer, error } = useView<Readonly<Record<string, unknown>>>({ show: 'configuration', node }, '5s');
   const [rehearsed, setRehearsed] = useState<ReloadAnswer | undefined>(undefined);
   const [refusal, setRefusal] = useState('');
   const rehearse = async () => {
     try {
-      setRehearsed(await act<ReloadAnswer>({ do: 'reload', dryRun: true }));
+      setRehearsed(await act<ReloadAnswer>({ do: 'reload', dryRun: true, node }));
       setRefusal('');
     } catch (failure) {
       setRehearsed(undefined);
@@ -32,7 +39,14 @@ export function ConfigurationPage() {
   return (
     <section aria-labelledby="title">
       <div class="bar">
-        <h2 id="title">Configuration</h2>
+        <h2 id="title">Configuration{node !== undefined && ` of ${node}`}</h2>
+        {nodes?.items
+          .filter((other) => other.node !== node)
+          .map(({ node: name }) => (
+            <a key={name} class="button" href={addressOf('configuration', { node: name })}>
+              {name}
+            </a>
+          ))}
         <button type="button" onClick={() => void rehearse()}>
           What would a reload change?
         </button>
@@ -46,7 +60,7 @@ export function ConfigurationPage() {
               </>
             }
             run={async () => {
-              const done = await act<ReloadAnswer>({ do: 'reload' });
+              const done = await act<ReloadAnswer>({ do: 'reload', node });
               // now the file says what is in force
               setRehearsed({ ...done, unchanged: true });
               return done.unchanged ? 'There was nothing to change.' : 'It was applied.';

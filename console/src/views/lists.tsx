@@ -4,6 +4,7 @@ import { useCallback, useState } from 'preact/hooks';
 import {
   auditColumns,
   connectionColumns,
+  nodeColumns,
   providerColumns,
   queueColumns,
   serviceColumns,
@@ -60,7 +61,7 @@ function ListPage<R extends Row>({ route, view, title, columns, rowKey, sort, em
         label={title}
         question={{ show: view, find, rates: true }}
         columns={columns}
-        rowKey={rowKey}
+        rowKey={(row) => `${row.node} ${rowKey(row)}`}
         sort={sorted}
         onSort={(next) => adjust(route, { sort: next })}
         onAnswer={onAnswer}
@@ -131,6 +132,19 @@ export const ProvidersPage = ({ route }: { readonly route: Route }) => (
         <Command text="npx trunkline provide 3010 -- date" />
       </>
     }
+  />
+);
+
+export const NodesPage = ({ route }: { readonly route: Route }) => (
+  <ListPage
+    route={route}
+    view="nodes"
+    title="Nodes"
+    columns={nodeColumns}
+    rowKey={({ node }) => node}
+    sort="node"
+    filters={[['not up', 'state != "up"']]}
+    empty={<p>This dispatcher is in no cluster.</p>}
   />
 );
 

@@ -122,7 +122,7 @@ function Troubles({ overview, me }: { readonly overview: Overview | undefined; r
         <ul class="troubles">
           {items.map((trouble) => (
             <li
-              key={`${trouble.kind} ${trouble.code} ${trouble.session} ${trouble.group} ${trouble.code ?? trouble.session ?? trouble.text}`}
+              key={`${trouble.node} ${trouble.kind} ${trouble.code} ${trouble.session} ${trouble.group} ${trouble.code ?? trouble.session ?? trouble.text}`}
             >
               <TroubleText trouble={trouble} date={overview.date} />
               <TroubleActions trouble={trouble} me={me} />
@@ -151,16 +151,19 @@ function TroubleText({ trouble, date }: { readonly trouble: Trouble; readonly da
   );
 }
 
+/** Troubles that a whole list shows more of. */
+const lists: Partial<Record<Trouble['kind'], string>> = { store: 'queues', away: 'providers', node: 'nodes' };
+
 /** What can be done about it, as far as this operator may. */
 function TroubleActions({ trouble, me }: { readonly trouble: Trouble; readonly me: Me }) {
-  const { kind, code, session } = trouble;
+  const { kind, code, session, node } = trouble;
   if (kind === 'behind') {
     return (
       <div class="buttons">
-        <a class="button" href={addressOf('session', { id: session })}>
+        <a class="button" href={addressOf('session', { id: session, node })}>
           Look
         </a>
-        {me.rights.includes('kick') && <Kick session={session!} what={trouble.text} />}
+        {me.rights.includes('kick') && <Kick session={session!} node={node} what={trouble.text} />}
       </div>
     );
   }
@@ -173,14 +176,12 @@ function TroubleActions({ trouble, me }: { readonly trouble: Trouble; readonly m
       </div>
     );
   }
-  const address =
-    kind === 'store'
-      ? addressOf('queues')
-      : kind === 'away'
-        ? addressOf('providers')
-        : trouble.line === undefined
-          ? addressOf('streams', { find: trouble.where })
-          : addressOf('stream', { line: trouble.line });
+  const list = lists[kind];
+  const streams =
+    trouble.line === undefined
+      ? addressOf('streams', { find: trouble.where })
+      : addressOf('stream', { line: trouble.line, node });
+  const address = list === undefined ? streams : addressOf(list);
   return (
     <div class="buttons">
       <a class="button" href={address}>
@@ -191,7 +192,15 @@ function TroubleActions({ trouble, me }: { readonly trouble: Trouble; readonly m
 }
 
 /** Ends a session for good. */
-export function Kick({ session, what }: { readonly session: number; readonly what: string }) {
+export function Kick({
+  session,
+  node,
+  what,
+}: {
+  readonly session: number;
+  readonly node: string | undefined;
+  readonly what: string;
+}) {
   return (
     <Action
       name="End session"
@@ -202,7 +211,7 @@ export function Kick({ session, what }: { readonly session: number; readonly wha
         </>
       }
       run={async () => {
-        const { kicked } = await act<{ kicked: boolean }>({ do: 'kick', session });
+        const { kicked } = await act<{ kicked: boolean }>({ do: 'kick', session, node });
         return kicked ? 'It was ended.' : 'It was gone already.';
       }}
     />

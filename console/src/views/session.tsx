@@ -10,23 +10,31 @@ import { Kick } from './overview.js';
 /** One session: what it subscribes to, what waits for it and what it lost. */
 export function SessionPage({ route, me }: { readonly route: Route; readonly me: Me }) {
   const id = Number(route.query.get('id'));
-  const { answer, error } = useView<{ session: SessionRow }>({ show: 'session', id, limit: 1 });
+  const named = route.query.get('node') ?? undefined;
+  const { answer, error } = useView<{ session: SessionRow }>({ show: 'session', id, node: named, limit: 1 });
   if (answer === undefined) {
     return error === '' ? null : <p class="empty">Session {id} has ended.</p>;
   }
   const { session } = answer;
   const { name, user, role, link, since, requests, consumers, messagesOut, bytesOut, outboxBytes, lost, provider } =
     session;
+  const { node } = session;
+  const isMe = me.session === id && me.node === node;
   const who = [user, role].filter(Boolean).join(', ');
   return (
     <section class="list" aria-labelledby="title">
       <div class="bar">
         <h2 id="title">
-          {name || '(no name)'} <span class="quiet">session {id}</span>
+          {name || '(no name)'}{' '}
+          <span class="quiet">
+            session {id}
+            {node !== undefined && ` at ${node}`}
+          </span>
         </h2>
-        {me.rights.includes('kick') && me.session !== id && (
+        {me.rights.includes('kick') && !isMe && (
           <Kick
             session={id}
+            node={node}
             what={`${name}: ${counted(requests, 'subscription')}, ${counted(consumers, 'queue')}${provider ? ', and it provides services' : ''}.`}
           />
         )}
@@ -35,11 +43,11 @@ export function SessionPage({ route, me }: { readonly route: Route; readonly me:
         {who !== '' && `${who}, `}from {link} since {moment(since)}. It got {compactText(messagesOut)} messages,{' '}
         {bytesText(bytesOut)}. {outboxBytes > 0 && <b class="alarm">{bytesText(outboxBytes)} wait for it. </b>}
         {lost > 0 && <b class="alarm">{exactText(lost)} responses were lost. </b>}
-        {me.session === id && 'This is the page that you look at.'}
+        {isMe && 'This is the page that you look at.'}
       </p>
       <Grid
         label="subscriptions"
-        question={{ show: 'session', id, rates: true }}
+        question={{ show: 'session', id, node, rates: true }}
         columns={subscriptionColumns}
         rowKey={({ stream, lane }) => `${stream} ${lane}`}
         sort={route.query.get('sort') ?? '-lost'}

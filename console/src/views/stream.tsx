@@ -22,7 +22,7 @@ export function StreamPage({ route }: { readonly route: Route }) {
   const [line, code, params] = ['line', 'code', 'params'].map((name) => route.query.get(name) ?? '');
   const subject =
     code === ''
-      ? { line: Number(line) }
+      ? { line: Number(line), node: route.query.get('node') ?? undefined }
       : { code: Number(code), ...(params === '' ? {} : { params: JSON.parse(params!) as unknown }) };
   const { answer, error } = useView<StreamAnswer>({
     show: 'stream',
@@ -48,21 +48,22 @@ export function StreamPage({ route }: { readonly route: Route }) {
         </h2>
         <StreamMap answer={answer} />
       </section>
-      <Watch key={stream.line} stream={stream} />
+      <Watch key={`${stream.code} ${stream.params}`} stream={stream} />
     </>
   );
 }
 
 interface LaneOfMap {
-  readonly lane: number;
+  readonly lane: string;
   readonly members: readonly SubscriberRow[];
 }
 
 function lanesOf(items: readonly SubscriberRow[]): LaneOfMap[] {
-  const lanes = new Map<number, SubscriberRow[]>();
+  const lanes = new Map<string, SubscriberRow[]>();
   for (const item of items) {
-    const members = lanes.get(item.lane);
-    if (members === undefined) lanes.set(item.lane, [item]);
+    const lane = `${item.lane} ${item.node ?? ''}`.trimEnd();
+    const members = lanes.get(lane);
+    if (members === undefined) lanes.set(lane, [item]);
     else members.push(item);
   }
   return [...lanes].map(([lane, members]) => ({ lane, members })).sort((a, b) => b.members.length - a.members.length);
@@ -115,6 +116,7 @@ function StreamMap({ answer }: { readonly answer: StreamAnswer }) {
           <Status row={stream} />
           <span>{compactText(messagesIn)} in/s</span>
           <span class="quiet">{counted(subscribers, 'subscriber')}</span>
+          {stream.owner !== undefined && <span class="quiet">owner {stream.owner}</span>}
         </div>
       </div>
       <ul class="column" aria-label="lanes">
@@ -129,11 +131,12 @@ function StreamMap({ answer }: { readonly answer: StreamAnswer }) {
 
 function Lane({ lane, members, messagesIn }: LaneOfMap & { readonly messagesIn: number }) {
   const [first] = members;
-  const { filter, group, rate, messages, return: returned } = first!;
+  const { filter, group, rate, messages, node, return: returned } = first!;
   const how = [
     returned === 'broadcast' ? '' : returned,
     group === '' ? '' : `group ${group}`,
     rate === 0 ? '' : `${rate} a second`,
+    node === undefined ? '' : `at ${node}`,
   ].filter(Boolean);
   const slow = members.some(({ behind, lost }) => behind || lost > 0);
   const part = messagesIn === 0 ? '' : ` of ${compactText(messagesIn)}`;
@@ -147,7 +150,7 @@ function Lane({ lane, members, messagesIn }: LaneOfMap & { readonly messagesIn: 
       <ul>
         {members.slice(0, NAMED).map(({ session, name, behind, lost }) => (
           <li key={session}>
-            <a href={addressOf('session', { id: session })}>{name || session}</a>
+            <a href={addressOf('session', { id: session, node })}>{name || session}</a>
             {behind && <b class="alarm"> behind</b>}
             {lost > 0 && <b class="alarm"> loses {compactText(lost)}/s</b>}
           </li>

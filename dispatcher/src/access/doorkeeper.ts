@@ -48,9 +48,14 @@ export class Doorkeeper {
     return found instanceof Promise ? found.then(noted) : noted(found);
   }
 
+  /** Whether another node of the cluster shows this token. */
+  isNode(token: string): boolean {
+    return this.nodeKey !== undefined && sameText(token, this.nodeKey);
+  }
+
   /** One that does not know this process yet must not get in as anybody: requests could go round. */
   private identifyNode(token: string): Found {
-    return sameText(token, this.nodeKey!) ? NODE : new TrunklineError('UNAUTHENTICATED');
+    return this.isNode(token) ? NODE : new TrunklineError('UNAUTHENTICATED');
   }
 
   /** Finds who has a client certificate with this name. */

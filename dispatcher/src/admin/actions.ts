@@ -1,12 +1,13 @@
 import { brokerActions } from './broker-actions.js';
 import type { ReloadReport } from './operated.js';
-import type { Action } from './operation.js';
+import { type Action, atBroker } from './operation.js';
 import { queueActions } from './queue-actions.js';
 
 /** What an operator can do, by the name in `do`. */
 export const actions: Readonly<Record<string, Action>> = {
   kick: {
     right: 'kick',
+    at: 'named',
     summary: 'Ends a session for good: the peer does not come back by itself.',
     inputs: {
       session: {
@@ -28,7 +29,7 @@ export const actions: Readonly<Record<string, Action>> = {
     run: async (dispatcher, { dryRun }) => reportOf(await dispatcher.reread(dryRun as boolean)),
   },
   ...queueActions,
-  ...brokerActions,
+  ...atBroker(brokerActions),
 };
 
 function reportOf({ diff, ended, moved }: ReloadReport): object {

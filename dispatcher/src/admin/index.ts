@@ -1,14 +1,17 @@
 import { TrunklineError, writeJson } from '@trunkline/proto';
 import { actions } from './actions.js';
 import { type Caller, demand } from './caller.js';
+import { ClusterAdmin } from './cluster-admin.js';
 import { type Fields, type Inputs, invalid, readInputs } from './input.js';
 import { Lists, subjectOf } from './list.js';
 import { LiveViews, type Watcher } from './live-views.js';
+import { NodeAnswers } from './node-answers.js';
 import type { Operated } from './operated.js';
 import type { Action, View } from './operation.js';
-import { SharedRates } from './rates.js';
+import { type Rates, SharedRates } from './rates.js';
 import { KeptSelections } from './selection.js';
 import { views } from './views.js';
+import { shortName } from './words.js';
 
 export { actions } from './actions.js';
 export { type Caller, demand } from './caller.js';
@@ -27,6 +30,15 @@ export const everyInput = {
   },
 } as const satisfies Inputs;
 
+/** What every view and action takes. */
+export const nodeInput = {
+  node: {
+    description: 'In a cluster: the node that it is for. Left out: all of them, or the one that it is about.',
+    type: 'string',
+    pattern: '^[A-Za-z0-9_-]{1,255}$',
+  },
+} as const satisfies Inputs;
+
 /**
  * What operators see and do, once for every door: service code 0, HTTP and the command line. The tables of `views` and
  * `actions` say what there is.
@@ -36,6 +48,7 @@ export class Admin {
   private readonly lists: Lists;
   private readonly live: LiveViews;
   private readonly rates = new SharedRates();
+  private readonly cluster: ClusterAdmin | undefined = undefined;
   /** Number of the last live view that is for one caller alone. */
   private personal = 0;
 
@@ -43,6 +56,10 @@ export class Admin {
     this.kept = new KeptSelections(dispatcher.core);
     this.lists = new Lists(dispatcher, this.kept);
     this.live = new LiveViews(dispatcher.core);
+    const { calls } = dispatcher.otherNodes ?? {};
+    this.cluster =
+      calls &&
+      new ClusterAdmin(dispatcher, this.lists, calls, new NodeAnswers(dispatcher, this.lists, this.rates, calls));
   }
 
   /**
@@ -56,11 +73,30 @@ export class Admin {
     if (action !== undefined) {
       return this.noted(caller, given, async () => {
         demand(caller, action.right, dispatcher.tokens);
-        return writeJson(await action.run(dispatcher, readInputs(action.inputs, given)))!;
+        const [fields, node] = [readInputs(action.inputs, given), this.nodeOf(given)];
+        return (
+          this.cluster?.run(given.do as string, action, fields, node) ??
+          writeJson(await action.run(dispatcher, fields))!
+        );
       });
     }
     const view = this.viewFor(caller, given);
-    return view.show(dispatcher, readInputs(view.inputs, given), this.lists, undefined, caller);
+    return this.show(caller, view, given);
+  }
+
+  private show(caller: Caller, view: View, given: Fields, live?: { every: number; rates: Rates }): Promise<string> {
+    const [fields, node] = [readInputs(view.inputs, given), this.nodeOf(given)];
+    if (this.cluster === undefined || view.personal === true)
+      return view.show(this.dispatcher, fields, this.lists, live?.rates, caller);
+    return this.cluster.show(given.show as string, view, fields, node, live?.every);
+  }
+
+  /** @throws TrunklineError PARAMS_INVALID */
+  private nodeOf(given: Fields): string | undefined {
+    const { node } = readInputs(nodeInput, given) as { node?: string };
+    return node === undefined || this.cluster !== undefined
+      ? node
+      : invalid(`there is no node ${node}: the dispatcher is in no cluster`);
   }
 
   /**
@@ -72,11 +108,12 @@ export class Admin {
     const view = this.viewFor(caller, given);
     const fields = readInputs(view.inputs, given);
     const every = durationOf(readInputs(everyInput, given).every as string);
+    const node = this.nodeOf(given);
     const subject = subjectOf(given.show, fields);
     const rates = this.rates.take(subject);
     // the inputs are read in the order of the table, so equal questions are equal texts
-    const question = writeJson([given.show, every, fields, view.personal === true ? ++this.personal : 0])!;
-    const show = () => view.show(this.dispatcher, fields, this.lists, rates, caller);
+    const question = writeJson([given.show, every, fields, node, view.personal === true ? ++this.personal : 0])!;
+    const show = () => this.show(caller, view, given, { every, rates });
     let end: (() => void) | undefined;
     try {
       end = this.live.watch(question, every, show, watcher);
@@ -94,7 +131,8 @@ export class Admin {
   private async noted(caller: Caller, fields: Fields, run: () => Promise<string>): Promise<string> {
     const target = [fields.session, fields.code].find((each) => Number.isSafeInteger(each)) ?? '';
     const name = `${String(fields.do)}${fields.dryRun === true ? ' (dry run)' : ''}`;
-    const note = (result: string) => this.note(caller, name, String(target), result);
+    const at = this.cluster !== undefined && typeof fields.node === 'string' ? ` at ${shortName(fields.node)}` : '';
+    const note = (result: string) => this.note(caller, name, `${target}${at}`.trimStart(), result);
     try {
       const answer = await run();
       note('ok');
@@ -128,6 +166,7 @@ export class Admin {
   close(): void {
     this.live.close();
     this.kept.close();
+    this.cluster?.own.close();
   }
 }
 

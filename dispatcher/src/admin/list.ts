@@ -1,5 +1,6 @@
 import { writeJson } from '@trunkline/proto';
 import { Choice } from './choice.js';
+import { text } from './column.js';
 import { RowTexts } from './finder.js';
 import { type Fields, type Inputs, invalid } from './input.js';
 import type { Operated } from './operated.js';
@@ -29,6 +30,8 @@ export type Columns<Row> = Readonly<Record<string, ListColumn<Row>>>;
 /** A list of what the dispatcher has. */
 export interface List<Row> {
   readonly columns: Columns<Row>;
+  /** Columns that it has in a cluster, beside `node`. */
+  inCluster?(self: string): Columns<Row>;
   /** Every row. What comes and goes while they are read may or may not be among them. */
   all(dispatcher: Operated, fields: Fields): Iterable<Row>;
   /** What is remembered of a row until its page is asked for, and the row again, unless it is gone. */
@@ -68,18 +71,38 @@ export const listInputs = {
     description: 'Where the page begins: what "next" was in the answer before.',
     type: ['integer', 'string'],
     minimum: 0,
-    pattern: '^[0-9]{1,15}:[0-9]{1,15}$',
+    pattern: '^[0-9]{1,15}(:[0-9]{1,15}|(,[A-Za-z0-9_-]{1,255}=[0-9]{1,15}:-?[0-9]{1,15}){1,1000})$',
     default: 0,
   },
 } as const satisfies Inputs;
 
 /** The same text for lists with the same rows, whatever is asked of them. */
 export function subjectOf(view: unknown, fields: Fields): string {
-  return writeJson([view, Object.entries(fields).filter(([name]) => !Object.hasOwn(listInputs, name))])!;
+  return writeJson([
+    view,
+    Object.entries(fields).filter(([name, value]) => value !== undefined && !Object.hasOwn(listInputs, name)),
+  ])!;
 }
 
 /** A page of a list as JSON, without the braces around it. */
 type PageText = string;
+
+/** Rows of one dispatcher that follow each other. */
+export interface ListPart {
+  /** Each as JSON. */
+  readonly items: string[];
+  /** What each was sorted by. */
+  readonly values: unknown[];
+  /** Behind which row the list goes on, for whoever has taken none of them, one, and so on. */
+  readonly places: number[];
+  readonly total: number;
+  readonly more: boolean;
+  /** Under which number what was found is kept; undefined: it is not. */
+  readonly id?: number | undefined;
+}
+
+/** For whom what was found is kept: nobody, who needs a further page, or who may take only some of the rows. */
+type Keeping = 'never' | 'more' | 'any';
 
 /** Answers questions for lists: sorted, filtered and counted over all rows, in short turns, and a page at a time. */
 export class Lists {
@@ -98,8 +121,36 @@ export class Lists {
    * @throws TrunklineError PARAMS_INVALID, FILTER_INVALID
    */
   async page<Row>(name: string, list: List<Row>, fields: Fields, live?: Rates): Promise<PageText> {
+    return pageText(await this.rows(name, this.here(list), fields, live === undefined ? 'more' : 'never', live));
+  }
+
+  /** As `page`, for rows that are not those of this node. */
+  async pageOf<Row>(name: string, list: List<Row>, fields: Fields, isLive: boolean): Promise<PageText> {
+    return pageText(await this.rows(name, list, fields, isLive ? 'never' : 'more'));
+  }
+
+  /** As `page`, to be merged with the rows of other nodes. */
+  part<Row>(name: string, list: List<Row>, fields: Fields, live?: Rates): Promise<ListPart> {
+    return this.rows(name, this.here(list), fields, live === undefined ? 'any' : 'never', live);
+  }
+
+  /** In a cluster each row says where it is. */
+  private here<Row>(list: List<Row>): List<Row> {
+    const { self } = this.dispatcher.cluster ?? {};
+    if (self === undefined) return list;
+    const node = text<Row>('The node that has it.', () => self);
+    return { ...list, columns: { node, ...list.columns, ...list.inCluster?.(self) } };
+  }
+
+  private async rows<Row>(
+    name: string,
+    list: List<Row>,
+    fields: Fields,
+    keeping: Keeping,
+    live?: Rates,
+  ): Promise<ListPart> {
     const { after, limit } = fields as { after: number | string; limit: number };
-    const once = live !== undefined;
+    const once = keeping === 'never';
     if (fields.rates === true && !once) invalid('rates are told by a list with "every"');
     const rates = fields.rates === true ? live : undefined;
     const columns = rates === undefined ? list.columns : ratedColumns(list, rates);
@@ -115,17 +166,23 @@ export class Lists {
     // one more shows whether there is a further page
     const found = await selection.choose(this.dispatcher.core, from ?? -1, skipped, limit + 1);
     const rows = found.slice(0, limit);
-    const items: string[] = [];
-    const last = await this.write({ ...list, columns }, selection, rows, items);
+    const written: WrittenRows = { items: [], values: [], places: [from ?? -1] };
+    const last = await this.write({ ...list, columns }, selection, rows, written);
+    // rows that are gone are done with, too
+    if (last > 0) written.places[written.items.length] = rows[last - 1]!;
     const more = last < rows.length || found.length > limit;
-    const next =
-      more && !once && rows.length > 0 ? `,"next":"${id ?? this.kept.keep(name, selection)}:${rows[last - 1]}"` : '';
-    return `"items":[${items.join(',')}],"total":${selection.total}${next}`;
+    const isKept = rows.length > 0 && (keeping === 'any' || (keeping === 'more' && more));
+    return {
+      ...written,
+      total: selection.total,
+      more,
+      id: isKept ? (id ?? this.kept.keep(name, selection)) : undefined,
+    };
   }
 
   /** One row as JSON. */
-  row<Row>({ columns }: List<Row>, row: Row): string {
-    return rowText(Object.entries(columns), row, this.moment());
+  row<Row>(list: List<Row>, row: Row): string {
+    return rowText(Object.entries(this.here(list).columns), row, this.moment());
   }
 
   private moment(): Moment {
@@ -154,16 +211,23 @@ export class Lists {
   }
 
   /** Writes rows until the answer is long enough. Returns how many of them are done with. */
-  private async write<Row>(list: List<Row>, selection: Selection, rows: number[], items: string[]): Promise<number> {
+  private async write<Row>(
+    list: List<Row>,
+    selection: Selection,
+    rows: number[],
+    { items, values, places }: WrittenRows,
+  ): Promise<number> {
     const { dispatcher } = this;
     const entries = Object.entries(list.columns);
     const at = this.moment();
     let length = 0;
     let done = 0;
-    const write = (row: Row) => {
-      const text = rowText(entries, row, at);
-      items.push(text);
-      length += text.length;
+    const write = (row: Row, place: number) => {
+      const item = rowText(entries, row, at);
+      items.push(item);
+      values.push(selection.value(place));
+      places.push(place);
+      length += item.length;
     };
     if (list.read !== undefined) {
       for (const each of rows) {
@@ -171,7 +235,7 @@ export class Lists {
         done++;
         if (row === undefined) continue;
         await list.read(row);
-        write(row);
+        write(row, each);
         if (length >= MAX_ANSWER) break;
       }
       return done;
@@ -179,11 +243,17 @@ export class Lists {
     await dispatcher.core.background.each(rows.values(), (each) => {
       const row = list.find(dispatcher, selection.key(each));
       done++;
-      if (row !== undefined) write(row);
+      if (row !== undefined) write(row, each);
       return length >= MAX_ANSWER;
     });
     return done;
   }
+}
+
+type WrittenRows = Pick<ListPart, 'items' | 'values' | 'places'>;
+
+function pageText({ items, places, total, id }: ListPart): PageText {
+  return `"items":[${items.join(',')}],"total":${total}${id === undefined ? '' : `,"next":"${id}:${places.at(-1)}"`}`;
 }
 
 function rowText<Row>(columns: readonly (readonly [string, ListColumn<Row>])[], row: Row, at: Moment): string {

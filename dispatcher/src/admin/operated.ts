@@ -1,17 +1,25 @@
 import type { SessionHost } from '@trunkline/proto';
 import type { NodeState } from '../cluster/ports.js';
 import type { Core } from '../core/core.js';
+import type { OtherNodes } from '../nodes/index.js';
 import type { Peer } from '../peers/peer.js';
 import type { StaticProviders } from '../providers/static-providers.js';
 import type { QueueOptions, Queues } from '../queues/index.js';
 import type { AppliedChange, Registry } from '../streams/registry.js';
 import type { CodeOwners } from '../table/code-owners.js';
 import type { ConfigurationDiff } from '../table/forwarding-table.js';
+import type { QueueHomes } from '../table/queue-homes.js';
 import type { Configuration } from '../table/service.js';
 import type { OperatedBroker } from './broker.js';
 
 export interface ReloadReport extends AppliedChange {
   readonly diff: ConfigurationDiff;
+}
+
+export interface OperatedCluster {
+  /** Name of this node. */
+  readonly self: string;
+  nodes(): readonly NodeState[];
 }
 
 /** What an operator may look at and do: the dispatcher, as every door for operators sees it. */
@@ -26,7 +34,11 @@ export interface Operated {
   /** The broker for AMQP clients, if the configuration has one. */
   readonly broker: OperatedBroker | undefined;
   /** The cluster, if the dispatcher is in one. */
-  readonly cluster: { nodes(): readonly NodeState[] } | undefined;
+  readonly cluster: OperatedCluster | undefined;
+  readonly otherNodes: OtherNodes | undefined;
+  readonly homes: QueueHomes;
+  /** The other node that has the queue with this code, if there is such a queue. */
+  homeOf(code: number): string | undefined;
   readonly startedAt: number;
   /** Milliseconds since 1970. */
   date(): number;

@@ -10,6 +10,16 @@ interface Operation {
   readonly right: Right;
   readonly summary: string;
   readonly inputs: Inputs;
+  /**
+   * Which node of a cluster it is for, where the caller names none: the home of the queue, the home of the broker, or he has to name
+   * one. Undefined: the one that is asked.
+   */
+  readonly at?: 'queue' | 'broker' | 'named';
+}
+
+/** The same operations, for the node that has the broker. */
+export function atBroker<T extends Operation>(operations: Readonly<Record<string, T>>): Record<string, T> {
+  return Object.fromEntries(Object.entries(operations).map(([name, each]) => [name, { ...each, at: 'broker' }]));
 }
 
 /** Something that an operator can do to the dispatcher. */
@@ -25,4 +35,6 @@ export interface View extends Operation {
   readonly personal?: true;
   /** Returns the answer as JSON. @param live what it remembers, if it is asked again and again */
   show(dispatcher: Operated, fields: Fields, lists: Lists, live?: Rates, caller?: Caller): Promise<string>;
+  /** Of a view of the whole cluster: what one node adds to it. */
+  part?(dispatcher: Operated, fields: Fields, lists: Lists, live?: Rates): Promise<object>;
 }

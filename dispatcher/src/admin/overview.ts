@@ -1,6 +1,7 @@
 import type { Moment } from './list.js';
+import { nodeTroubles } from './node-troubles.js';
 import type { Operated } from './operated.js';
-import { type Findings, findTroubles, type Trouble } from './troubles.js';
+import { type Findings, findTroubles, type Trouble, Worst } from './troubles.js';
 import { counted, durationText, factorText } from './words.js';
 
 export interface SentencePart {
@@ -33,30 +34,64 @@ export interface Overview {
   readonly total: number;
 }
 
-export async function overviewOf(dispatcher: Operated): Promise<Overview> {
-  const { core, registry, startedAt } = dispatcher;
-  const at: Moment = { now: core.now(), date: dispatcher.date() };
-  const { troubles: items, total, ...found } = await findTroubles(dispatcher, at);
+const summed = ['subscribers', 'streams', 'upstreams', 'stale', 'unserved', 'behind', 'sessions'] as const;
+type Sums = Pick<Overview, (typeof summed)[number]>;
+
+/** What one dispatcher has. `lost`: there ever was a gap. */
+export type OverviewPart = Sums & Pick<Overview, 'noLossMs' | 'items' | 'total'> & { readonly lost: boolean };
+
+export async function overviewPart(dispatcher: Operated): Promise<OverviewPart> {
+  const { core, registry, startedAt, cluster } = dispatcher;
+  const { troubles, ...found } = await findTroubles(dispatcher, { now: core.now(), date: dispatcher.date() });
   let subscribers = 0;
   let upstreams = 0;
-  let stale = 0;
+  let streams = registry.streamCount;
   for (const service of registry.allServices()) {
     subscribers += service.subscribers;
-    stale += service.totals.streams.stale;
     upstreams += service.totals.upstreamCount;
+    streams -= service.totals.fromNodes;
   }
-  const numbers = {
+  return {
     subscribers,
-    streams: registry.streamCount,
+    streams,
     upstreams,
-    stale,
     ...found,
     sessions: dispatcher.peers.size,
     noLossMs: Math.round(core.now() - (core.lostAt ?? startedAt)),
+    lost: core.lostAt !== undefined,
+    items: cluster === undefined ? troubles : troubles.map((trouble) => atNode(trouble, cluster.self)),
   };
-  const parts = partsOf(numbers, core.lostAt !== undefined);
+}
+
+function atNode(trouble: Trouble, node: string): Trouble {
+  const { text, command, session } = trouble;
+  return {
+    ...trouble,
+    node,
+    text: `at ${node}: ${text}`,
+    command: session === undefined ? command : `${command} --node ${node}`,
+  };
+}
+
+/** @param found of this dispatcher, or of the nodes of its cluster @param silent nodes that have not answered */
+export function overviewOf(
+  dispatcher: Operated,
+  found: readonly OverviewPart[],
+  silent: ReadonlySet<string> = new Set(),
+): Overview {
+  const at: Moment = { now: dispatcher.core.now(), date: dispatcher.date() };
+  const sum = (name: keyof Sums | 'total') => found.reduce((all, part) => all + part[name], 0);
+  const losses = found.filter(({ lost }) => lost).map(({ noLossMs }) => noLossMs);
+  const noLossMs = losses.length > 0 ? Math.min(...losses) : Math.max(0, ...found.map((part) => part.noLossMs));
+  const numbers = { ...(Object.fromEntries(summed.map((name) => [name, sum(name)])) as Sums), noLossMs };
+  const ofNodes = nodeTroubles(dispatcher, silent, at);
+  const worst = new Worst();
+  for (const trouble of [...ofNodes, ...found.flatMap(({ items }) => items)]) worst.add(trouble);
+  const parts = partsOf(numbers, losses.length > 0);
+  if (dispatcher.cluster !== undefined) parts.push({ text: `on ${counted(found.length, 'node')}`, alarm: false });
+  if (ofNodes.length > 0) parts.push({ text: `${counted(ofNodes.length, 'node')} in trouble`, alarm: true });
   const sentence = parts.map(({ text }) => text).join('; ');
-  return { sentence, parts, date: at.date, ...numbers, items, total };
+  return { sentence, parts, date: at.date, ...numbers, items: worst.items, total: sum('total') + ofNodes.length };
 }
 
 type Numbers = Pick<Overview, 'subscribers' | 'upstreams' | 'stale' | 'noLossMs'> &

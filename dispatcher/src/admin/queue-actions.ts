@@ -37,7 +37,7 @@ const action = (
   summary: string,
   inputs: Inputs,
   run: (dispatcher: Operated, fields: Fields) => Promise<object>,
-): Action => ({ right: 'queues', summary, inputs: { ...code, ...inputs }, run });
+): Action => ({ right: 'queues', at: 'queue', summary, inputs: { ...code, ...inputs }, run });
 
 /** What can be done to queues, by the name in `do`. */
 export const queueActions: Readonly<Record<string, Action>> = {

@@ -69,6 +69,10 @@ export class Selection {
     return this.keys[row];
   }
 
+  value(row: number): unknown {
+    return this.values[row];
+  }
+
   private compare(a: number, b: number): number {
     const { values, numbers, direction } = this;
     return compareValues(values[a], values[b]) * direction || (numbers[a] ?? a) - (numbers[b] ?? b);
@@ -99,7 +103,7 @@ export class Selection {
 }
 
 /** Numbers and texts each among themselves; what is not there comes first. */
-function compareValues(a: unknown, b: unknown): number {
+export function compareValues(a: unknown, b: unknown): number {
   if (typeof a === 'number' && typeof b === 'number') return a - b;
   if (typeof a === 'string' && typeof b === 'string') return a < b ? -1 : a > b ? 1 : 0;
   return rank(a) - rank(b);

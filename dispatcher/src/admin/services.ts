@@ -63,6 +63,9 @@ export const services: List<Entry> = {
     forgottenKeys: counter('Keys that are not kept, as there are too many.', (entry) => totalsOf(entry).forgottenKeys),
     conflated: counter('Responses replaced by newer ones of the same key.', (entry) => totalsOf(entry).conflated),
   },
+  inCluster: () => ({
+    fromNodes: integer('Streams that come from other nodes.', (entry) => totalsOf(entry).fromNodes),
+  }),
   *all({ registry, queues }) {
     yield* registry.allServices();
     yield* queues.all();
@@ -70,3 +73,28 @@ export const services: List<Entry> = {
   key: (entry) => entry,
   find: (_, key) => key as Entry,
 };
+
+type SummedRow = Record<string, string | number>;
+
+/** The services of a whole cluster. @param rows those of all nodes, as JSON */
+export function summedServices(rows: readonly string[]): List<SummedRow> {
+  const names = Object.keys(services.columns);
+  const added = names.filter((name) => services.columns[name]!.type === 'integer' && name !== 'from' && name !== 'to');
+  const sums = new Map<string, SummedRow>();
+  for (const item of rows) {
+    const row = JSON.parse(item) as SummedRow;
+    row.streams = Number(row.streams) - Number(row.fromNodes);
+    const sum = sums.get(`${row.from} ${row.to}`);
+    if (sum === undefined) sums.set(`${row.from} ${row.to}`, row);
+    else for (const name of added) sum[name] = Number(sum[name]) + Number(row[name]);
+  }
+  const columns = names.map(
+    (name) => [name, { ...services.columns[name]!, value: (row: SummedRow) => row[name] }] as const,
+  );
+  return {
+    columns: Object.fromEntries(columns),
+    all: () => sums.values(),
+    key: (row) => row,
+    find: (_, key) => key as SummedRow,
+  };
+}

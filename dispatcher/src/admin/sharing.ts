@@ -1,6 +1,5 @@
 import { readJson, writeJson } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
-import type { Stream } from '../streams/stream.js';
 import { paramsText } from './column.js';
 import type { Operated } from './operated.js';
 
@@ -18,6 +17,20 @@ interface Saving {
   readonly saved: number;
 }
 
+interface Examined {
+  readonly params: string;
+  readonly subscribers: number;
+}
+
+/** The first streams of a code at one node of a cluster, and how many it asks providers for. */
+export interface SharingPart {
+  readonly streams: readonly Examined[];
+  readonly owned: number;
+}
+
+/** One node sends params of so many characters at most. */
+const MAX_PART = 1024 * 1024;
+
 const encoder = new TextEncoder();
 
 /** One member of the params, over all streams. */
@@ -34,7 +47,11 @@ class ParamsMember {
  * Why requests of a service that look alike do not share an upstream subscription. Each stream is the sum of numbers, one for
  * each member of its params and its value, so leaving a member out is a subtraction.
  */
-export async function sharingOf(dispatcher: Operated, code: number): Promise<object> {
+export async function sharingOf(
+  dispatcher: Operated,
+  code: number,
+  streams: Iterator<Examined> = dispatcher.registry.streamsOf(code),
+): Promise<object> {
   const { core, registry } = dispatcher;
   const sums: number[] = [];
   /** The same where `1` and `"1"` are one, and `null` is as good as nothing. */
@@ -42,10 +59,10 @@ export async function sharingOf(dispatcher: Operated, code: number): Promise<obj
   const members = new Map<string, ParamsMember>();
   let subscribers = 0;
   let total = 0;
-  const examine = (stream: Stream): undefined => {
+  const examine = (stream: Examined): undefined => {
     total++;
     if (sums.length >= MAX_EXAMINED) return;
-    subscribers += stream.members;
+    subscribers += stream.subscribers;
     const index = sums.length;
     let sum = 0;
     let looseSum = 0;
@@ -65,7 +82,7 @@ export async function sharingOf(dispatcher: Operated, code: number): Promise<obj
     sums.push(sum);
     loose.push(looseSum);
   };
-  await core.background.each(registry.streamsOf(code), examine);
+  await core.background.each(streams, examine);
 
   const savings: Saving[] = [];
   const all = [...members.values()];
@@ -96,6 +113,37 @@ export async function sharingOf(dispatcher: Operated, code: number): Promise<obj
       : {}),
     writtenDifferently: sums.length - (await distinct.count(loose)),
   };
+}
+
+export async function sharingPart({ core, registry }: Operated, code: number): Promise<SharingPart> {
+  const streams: Examined[] = [];
+  let length = 0;
+  let owned = 0;
+  await core.background.each(registry.streamsOf(code), ({ params, subscribers, service }) => {
+    if (service.places?.isHere(code, params) !== false) owned++;
+    length += params.length;
+    if (length <= MAX_PART) streams.push({ params, subscribers });
+    return undefined;
+  });
+  return { streams, owned };
+}
+
+/** As `sharingOf`, for a whole cluster. */
+export async function sharingOfParts(
+  dispatcher: Operated,
+  code: number,
+  parts: readonly SharingPart[],
+): Promise<object> {
+  const all = new Map<string, Examined>();
+  await dispatcher.core.background.each(parts.flatMap(({ streams }) => streams).values(), ({ params, subscribers }) => {
+    all.set(params, { params, subscribers: subscribers + (all.get(params)?.subscribers ?? 0) });
+    return undefined;
+  });
+  const streams = Math.max(
+    all.size,
+    parts.reduce((sum, { owned }) => sum + owned, 0),
+  );
+  return { ...(await sharingOf(dispatcher, code, all.values())), streams };
 }
 
 async function savingOf(

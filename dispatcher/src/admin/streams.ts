@@ -14,14 +14,15 @@ export const streams: List<Stream> = {
     since: integer('When its status began, milliseconds since 1970.', ({ since }, at) => dateOf(since, at)),
     reason: text('Why it is stale, or what it waits for.', reasonOf),
     generation: integer('Number of the upstream subscription that answered last.', ({ generation }) => generation),
-    subscribers: integer('Subscribers that share it.', ({ members }) => members),
+    subscribers: integer('Subscribers that share it.', ({ subscribers }) => subscribers),
     lanes: integer('Different filters and ways of delivery among them.', ({ laneCount }) => laneCount),
     upstreams: array('The providers that were asked, each with the state of its subscription.', ({ upstreams: all }) =>
       all.map(({ provider, state }) => ({ provider: provider.label, state })),
     ),
-    messagesIn: counter('Responses of providers.', ({ sequence }) => sequence),
+    messagesIn: counter('Responses of providers.', ({ messagesIn }) => messagesIn),
     messagesOut: counter('Responses for subscribers, once for each of them.', ({ messagesOut }) => messagesOut),
   },
+  inCluster: (self) => ({ owner: text(OWNER, (stream) => ownerOf(stream, self)) }),
   all: ({ registry }) => registry.allStreams(),
   key: ({ line }) => line,
   place: ({ line }) => slotOf(line),
@@ -30,6 +31,12 @@ export const streams: List<Stream> = {
     return owner instanceof Stream && owner.line === key ? owner : undefined;
   },
 };
+
+export const OWNER = 'The node that asks the provider.';
+
+export function ownerOf({ service: { places }, code, params }: Stream, self: string): string {
+  return places === undefined ? self : (places.ownerOf(code, params) ?? '');
+}
 
 function reasonOf({ status, reason, served, missing }: Stream): string {
   if (status !== 'pending') return reason;

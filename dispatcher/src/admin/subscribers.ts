@@ -5,7 +5,7 @@ import { counter, flag, integer, paramsText, text } from './column.js';
 import { type Fields, type Inputs, invalid } from './input.js';
 import type { List } from './list.js';
 import type { Operated } from './operated.js';
-import { streams } from './streams.js';
+import { OWNER, ownerOf, streams } from './streams.js';
 
 const columns: List<StreamMember>['columns'] = {
   session: integer('Id of the session.', ({ peer }) => peer.id),
@@ -24,12 +24,17 @@ const columns: List<StreamMember>['columns'] = {
   behind: flag('Whether responses wait for it.', ({ newestEntry }) => newestEntry !== undefined),
   messages: counter(
     'Responses that its filter let through since it joined; without a filter those of the stream.',
-    ({ tally, lane }) => tally?.total ?? lane.stream.sequence,
+    ({ tally, lane }) => tally?.total ?? lane.stream.messagesIn,
   ),
   lost: counter('Responses that it did not get.', (member) => member.peer.lostBy(member)),
 };
 
-const members = { columns, key: (member: StreamMember) => member, find } satisfies Partial<List<StreamMember>>;
+const members = {
+  columns,
+  inCluster: (self) => ({ owner: text(OWNER, ({ lane }) => ownerOf(lane.stream, self)) }),
+  key: (member: StreamMember) => member,
+  find,
+} satisfies Partial<List<StreamMember>>;
 
 function find(_: Operated, key: unknown): StreamMember | undefined {
   return key instanceof StreamMember && key.index >= 0 ? key : undefined;
@@ -40,7 +45,7 @@ export const subscribersOfStream: List<StreamMember> = {
   ...members,
   *all(dispatcher, fields) {
     for (const lane of findStream(dispatcher, fields).allLanes()) {
-      for (const member of lane.members) if (member.tally?.away !== true) yield member;
+      for (const member of lane.members) if (member.tally?.away !== true && !member.peer.isNode) yield member;
     }
   },
 };
@@ -70,7 +75,12 @@ export function findStream(dispatcher: Operated, { line, code, params }: Fields)
   if (line !== undefined) {
     return streams.find(dispatcher, line) ?? invalid(`there is no stream ${String(line)}: it may have ended`);
   }
+  return streamFor(dispatcher, { code, params }) ?? invalid(`nobody subscribes to ${code} with these params`);
+}
+
+/** @throws TrunklineError PARAMS_INVALID */
+export function streamFor({ registry }: Operated, { code, params }: Fields): Stream | undefined {
   if (code === undefined) return invalid('line is left out, or code and params');
   const key = Array.from(encodeParams(params), (byte) => String.fromCharCode(byte)).join('');
-  return dispatcher.registry.find(code as number, key) ?? invalid(`nobody subscribes to ${code} with these params`);
+  return registry.find(code as number, key);
 }

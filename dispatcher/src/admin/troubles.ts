@@ -15,7 +15,7 @@ const UNANSWERED_AFTER = 5000;
 const LOSS_TOLD = 60_000;
 
 /** The kinds of troubles, the worst first. */
-const kinds = ['store', 'stale', 'unserved', 'unanswered', 'away', 'behind', 'unread', 'dead'] as const;
+const kinds = ['store', 'node', 'stale', 'unserved', 'unanswered', 'away', 'behind', 'unread', 'dead'] as const;
 export type TroubleKind = (typeof kinds)[number];
 
 /** Something that is wrong, in words, with what it hits and what can be done. */
@@ -38,10 +38,12 @@ export interface Trouble {
   readonly line?: number;
   readonly session?: number;
   readonly group?: string;
+  /** In a cluster: the node that has it. */
+  readonly node?: string;
 }
 
 /** Keeps the worst troubles, and counts all. */
-class Worst {
+export class Worst {
   total = 0;
   private readonly kept: Trouble[] = [];
 
@@ -72,6 +74,8 @@ class Worst {
 export interface Findings {
   readonly troubles: readonly Trouble[];
   readonly total: number;
+  /** Streams whose provider is silent or gone. */
+  readonly stale: number;
   /** Requests that wait as nobody provides what they ask for. */
   readonly unserved: number;
   /** Sessions for which responses wait. */
@@ -83,11 +87,11 @@ export async function findTroubles(dispatcher: Operated, at: Moment): Promise<Fi
   const worst = new Worst();
   const { refusal } = dispatcher.queues.committer;
   if (refusal !== undefined) worst.add(storeTrouble(refusal));
-  const unserved = await addStreams(dispatcher, worst, at);
+  const streams = await addStreams(dispatcher, worst, at);
   addAbsent(dispatcher, worst);
   const behind = await addSessions(dispatcher, worst, at);
   await addQueues(dispatcher, worst, at);
-  return { troubles: worst.items, total: worst.total, unserved, behind };
+  return { troubles: worst.items, total: worst.total, ...streams, behind };
 }
 
 function storeTrouble({ code, message }: { readonly code: string; readonly message: string }): Trouble {
@@ -118,7 +122,7 @@ class Source {
 
   add(stream: Stream): void {
     this.streams++;
-    this.subscribers += stream.members;
+    this.subscribers += stream.subscribers;
     if (this.first === undefined || stream.since < this.first.since) this.first = stream;
   }
 
@@ -158,18 +162,23 @@ class Source {
   }
 }
 
-/** Returns how many requests wait for somebody who provides what they ask for. */
-async function addStreams({ core, registry }: Operated, worst: Worst, at: Moment): Promise<number> {
+/** A stream that comes from another node is counted there, and told here, too, for the subscribers that it hits. */
+async function addStreams(
+  { core, registry }: Operated,
+  worst: Worst,
+  at: Moment,
+): Promise<Pick<Findings, 'stale' | 'unserved'>> {
+  const counts = { stale: 0, unserved: 0 };
   let left = 0;
   for (const { totals } of registry.allServices()) left += totals.streams.stale + totals.streams.pending;
-  if (left === 0) return 0;
+  if (left === 0) return counts;
   const sources = new Map<Service, Partial<Record<SourceTrouble, Source>>>();
-  let unserved = 0;
   await core.background.each(registry.allStreams(), (stream) => {
     const { status, service } = stream;
     if (status === 'live') return false;
     const kind = troubleOf(stream, at.now);
-    if (kind === 'unserved') unserved++;
+    const isRelayed = service.places !== undefined && stream.upstreams[0]?.provider.isNode === true;
+    if ((kind === 'stale' || kind === 'unserved') && !isRelayed) counts[kind]++;
     if (kind !== undefined) {
       let ofService = sources.get(service);
       if (ofService === undefined) {
@@ -183,7 +192,7 @@ async function addStreams({ core, registry }: Operated, worst: Worst, at: Moment
   });
   for (const ofService of sources.values())
     for (const source of Object.values(ofService)) worst.add(source.trouble(at));
-  return unserved;
+  return counts;
 }
 
 function troubleOf({ status, served, missing, since }: Stream, now: number): SourceTrouble | undefined {

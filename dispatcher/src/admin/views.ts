@@ -11,14 +11,14 @@ import { invalid } from './input.js';
 import { type List, type Lists, listInputs } from './list.js';
 import { nodes } from './nodes.js';
 import type { Operated } from './operated.js';
-import type { View } from './operation.js';
-import { overviewOf } from './overview.js';
+import { atBroker, type View } from './operation.js';
+import { overviewOf, overviewPart } from './overview.js';
 import { queues } from './queues.js';
 import { services } from './services.js';
 import { providers, sessions } from './sessions.js';
-import { sharingOf } from './sharing.js';
+import { sharingOf, sharingPart } from './sharing.js';
 import { streams } from './streams.js';
-import { findStream, streamInputs, subscribersOfStream, subscriptionsOfSession } from './subscribers.js';
+import { findStream, streamFor, streamInputs, subscribersOfStream, subscriptionsOfSession } from './subscribers.js';
 
 /** What can be seen of a running dispatcher, by name. */
 export const views: Readonly<Record<string, View>> = {
@@ -32,24 +32,27 @@ export const views: Readonly<Record<string, View>> = {
     right: 'view',
     summary: 'How everything is in one sentence, and what is wrong, the worst first.',
     inputs: {},
-    show: async (dispatcher) => writeJson(await overviewOf(dispatcher))!,
+    show: async (dispatcher) => writeJson(overviewOf(dispatcher, [await overviewPart(dispatcher)]))!,
+    part: overviewPart,
   },
-  services: listView('services', 'Services and queues, with what each has done since the start.', services),
-  streams: listView('streams', 'Streams: one for each distinct request.', streams),
-  sessions: listView('sessions', 'Sessions, with what waits for each and what it lost.', sessions),
-  queues: listView('queues', 'Queues and their groups.', queues),
-  vhosts: listView('vhosts', 'Virtual hosts for AMQP clients.', vhosts),
-  exchanges: listView('exchanges', 'Exchanges for AMQP clients.', exchanges),
-  bindings: listView('bindings', 'Where messages go from exchanges.', bindings),
-  policies: listView('policies', 'Policies: arguments for all queues and exchanges whose names fit.', policies),
-  connections: listView('connections', 'Connections of AMQP clients.', connections),
-  channels: listView('channels', 'Channels of AMQP clients.', channels),
-  consumers: listView('consumers', 'Consumers of AMQP clients.', consumers),
-  definitions,
-  route,
-  providers: listView('providers', 'Providers.', providers),
+  services: wholeList('services', 'Services and queues, with what each has done since the start.', services),
+  streams: wholeList('streams', 'Streams: one for each distinct request.', streams),
+  sessions: wholeList('sessions', 'Sessions, with what waits for each and what it lost.', sessions),
+  queues: wholeList('queues', 'Queues and their groups.', queues),
+  ...atBroker({
+    vhosts: listView('vhosts', 'Virtual hosts for AMQP clients.', vhosts),
+    exchanges: listView('exchanges', 'Exchanges for AMQP clients.', exchanges),
+    bindings: listView('bindings', 'Where messages go from exchanges.', bindings),
+    policies: listView('policies', 'Policies: arguments for all queues and exchanges whose names fit.', policies),
+    connections: listView('connections', 'Connections of AMQP clients.', connections),
+    channels: listView('channels', 'Channels of AMQP clients.', channels),
+    consumers: listView('consumers', 'Consumers of AMQP clients.', consumers),
+    definitions,
+    route,
+  }),
+  providers: wholeList('providers', 'Providers.', providers),
   nodes: listView('nodes', 'Dispatchers of the cluster.', nodes),
-  audit: listView('audit', 'What was refused, and what operators did, the newest first.', audit, 'audit'),
+  audit: wholeList('audit', 'What was refused, and what operators did, the newest first.', audit, 'audit'),
   stream: {
     right: 'view',
     summary: 'One stream, and who shares it.',
@@ -59,6 +62,12 @@ export const views: Readonly<Record<string, View>> = {
       const found = findStream(dispatcher, fields);
       const page = await lists.page('stream', subscribersOfStream, { ...fields, line: found.line }, live);
       return `{"stream":${lists.row(streams, found)},${page}}`;
+    },
+    async part(dispatcher, fields, lists, live) {
+      const found = streamFor(dispatcher, fields);
+      if (found === undefined) return { items: [], values: [], places: [], total: 0, more: false };
+      const part = await lists.part('stream', subscribersOfStream, { ...fields, line: found.line }, live);
+      return { ...part, stream: lists.row(streams, found) };
     },
   },
   session: {
@@ -95,16 +104,18 @@ export const views: Readonly<Record<string, View>> = {
       code: { description: 'Service code.', type: 'integer', minimum: 1, maximum: 0xffff_ffff, required: true },
     } satisfies Inputs,
     show: async (dispatcher, { code }) => writeJson(await sharingOf(dispatcher, code as number))!,
+    part: (dispatcher, { code }) => sharingPart(dispatcher, code as number),
   },
 };
 
 /** What the caller may do with each right: a page shows the actions that there are for him. */
-function callerView({ tokens }: Operated, caller: Caller): object {
+function callerView({ tokens, cluster }: Operated, caller: Caller): object {
   const { name = '', role } = caller.principal ?? {};
   return {
     name,
     role: role?.name ?? '',
     session: caller.session ?? 0,
+    node: cluster?.self,
     rights: rights.filter((right) => may(caller, right, tokens)),
   };
 }
@@ -116,6 +127,14 @@ function listView<Row>(name: string, summary: string, list: List<Row>, right: Ri
     inputs: listInputs,
     columns: list.columns,
     show: async (_: Operated, fields, lists: Lists, live) => `{${await lists.page(name, list, fields, live)}}`,
+  };
+}
+
+/** A list that has the rows of all nodes, in a cluster. */
+function wholeList<Row>(name: string, summary: string, list: List<Row>, right: Right = 'view'): View {
+  return {
+    ...listView(name, summary, list, right),
+    part: (_, fields, lists, live) => lists.part(name, list, fields, live),
   };
 }
 

@@ -1,14 +1,18 @@
 import type { Doorkeeper } from '../access/doorkeeper.js';
 import type { Core } from '../core/core.js';
+import type { OtherNodes } from '../nodes/index.js';
 import type { Queues } from '../queues/index.js';
 import type { CodeOwners } from '../table/code-owners.js';
+import type { QueueHomes } from '../table/queue-homes.js';
 import type { Configuration } from '../table/service.js';
 import { dispatcherVersion } from '../version.js';
 import { Broker } from './broker/broker.js';
 import { DefinitionsImport } from './broker/definitions-import.js';
 import { BrokerOperator } from './broker/operator.js';
 import { AmqpListener } from './connection/listener.js';
+import { acceptTunnels } from './gateway.js';
 import { logIn } from './login.js';
+import { serveManagement } from './management/at-home.js';
 import { ManagementApi } from './management/management.js';
 
 /** Longest body of a message, bytes: that of RabbitMQ. */
@@ -21,6 +25,8 @@ export interface AmqpSubject {
   readonly core: Core;
   readonly queues: Queues;
   readonly owners: CodeOwners;
+  readonly homes: QueueHomes;
+  readonly otherNodes: OtherNodes | undefined;
   readonly tokens: readonly string[];
   readonly startedAt: number;
   /** Operators see the broker, and services can be recorded into its exchanges. */
@@ -45,7 +51,7 @@ export class AmqpService {
     const { context, log } = core;
     const { codes, definitions } = configuration.amqp!;
     const date = () => subject.date();
-    const isTaken = (code: number) => owners.find(code) !== undefined;
+    const isTaken = (code: number) => owners.find(code) !== undefined || subject.homes.has(code);
     const broker = new Broker({ queues, random: context.random, log, date, codes, isTaken });
     broker.open();
     if (definitions !== undefined) {
@@ -66,17 +72,27 @@ export class AmqpService {
       logIn: (login) => logIn(subject.doorkeeper, log, login),
     });
     log.info({ amqp: listener.addresses }, 'AMQP port open');
-    return new AmqpService(subject, broker, listener, new ManagementApi(broker, operator, subject));
+    const management = new ManagementApi(broker, operator, subject);
+    if (subject.otherNodes !== undefined) {
+      acceptTunnels(subject.otherNodes, listener);
+      serveManagement(subject.otherNodes.calls, management);
+    }
+    return new AmqpService(subject, broker, listener, management);
+  }
+
+  get addresses(): readonly string[] {
+    return this.listener.addresses;
   }
 
   /** The configuration has changed. */
   reload(): void {
-    const { tls } = this.subject.configuration.amqp!;
-    if (tls !== undefined) this.listener.renew(tls);
+    this.listener.ports.renew(this.subject.configuration.amqp!);
     this.listener.review();
   }
 
   async close(): Promise<void> {
+    const { otherNodes } = this.subject;
+    if (otherNodes !== undefined) otherNodes.tunnels.accept = undefined;
     await this.listener.close();
     this.broker.close();
   }

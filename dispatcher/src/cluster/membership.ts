@@ -1,6 +1,7 @@
 import { type Log, type SessionContext, Timer, type TimerOwner, TrunklineError } from '@trunkline/proto';
 import { CommonHistory } from './common-history.js';
 import { Fence } from './fence.js';
+import { FormerNodes } from './former-nodes.js';
 import { KnownNodes } from './known-nodes.js';
 import { OwnLease, type SelfDescription } from './own-lease.js';
 import { type Candidate, isSameMember, OwnerTable } from './owner.js';
@@ -47,6 +48,7 @@ export class Membership implements MemberEvents, TimerOwner {
   term = 0;
   readonly history: CommonHistory;
   readonly nodes: KnownNodes;
+  readonly former = new FormerNodes();
   private readonly own: OwnLease;
   private readonly fence: Fence;
   private readonly past: PastOwners;
@@ -184,6 +186,7 @@ export class Membership implements MemberEvents, TimerOwner {
     const { log, cluster } = this.options;
     const { node, version } = (after ?? before)!;
     if (before?.incarnation !== after?.incarnation && node !== cluster.node) {
+      this.former.changed(before, after, this.now());
       log.info({ node, version, nodes: this.nodes.size }, after === undefined ? 'node gone' : 'node joined');
     }
     if (node === cluster.node && this.state === 'leaving' && after?.share === 0) this.leavingSince = this.revision;

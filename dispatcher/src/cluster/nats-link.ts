@@ -1,4 +1,4 @@
-import type { Link, LinkEvents } from '@trunkline/proto';
+import { joinBytes, type Link, type LinkEvents } from '@trunkline/proto';
 import type { NatsPort } from './nats-transport.js';
 
 /** What a link needs of its transport. */
@@ -90,7 +90,7 @@ export class NatsLink implements Link {
     }
     this.lastPart = performance.now();
     parts.push(data);
-    return parts.length < count ? undefined : join(parts.splice(0));
+    return parts.length < count ? undefined : joinBytes(parts.splice(0));
   }
 
   partSilence(): number {
@@ -123,14 +123,4 @@ export class NatsLink implements Link {
     clearTimeout(this.retry);
     this.owner.forget(this);
   }
-}
-
-function join(parts: readonly Uint8Array[]): Uint8Array {
-  const whole = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
-  let at = 0;
-  for (const part of parts) {
-    whole.set(part, at);
-    at += part.length;
-  }
-  return whole;
 }

@@ -36,6 +36,9 @@ export class OwnerTable {
   /** The last result of `serving`, as many requests mostly have one code. */
   private lastCode = -1;
   private lastServing: OwnerTable['members'] = [];
+  /** The last request and its owner: it is asked for several times in a row. */
+  private lastParams: string | undefined = undefined;
+  private lastOwner: Candidate | undefined = undefined;
 
   constructor(candidates: Iterable<Candidate>) {
     this.members = [...candidates]
@@ -48,6 +51,14 @@ export class OwnerTable {
    * together. Undefined without nodes.
    */
   ownerOf(code: number, params: string): Candidate | undefined {
+    if (code !== this.lastCode || params !== this.lastParams) {
+      this.lastOwner = this.choose(code, params);
+      this.lastParams = params;
+    }
+    return this.lastOwner;
+  }
+
+  private choose(code: number, params: string): Candidate | undefined {
     const serving = this.serving(code);
     if (serving.length <= 1) return serving[0]?.candidate;
     const request = mix(hashOf(params) ^ code);

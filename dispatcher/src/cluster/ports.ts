@@ -74,15 +74,22 @@ export interface ClusterOptions {
   readonly alone: 'keep' | 'stop';
 }
 
+/** Where another node is dialled, and what it is shown. */
+export interface NodeWay {
+  readonly address: string;
+  readonly token: string;
+}
+
 /** A node as operators see it. */
 export interface NodeState {
   readonly node: string;
   readonly self: boolean;
   /**
    * `joining`: it owns nothing yet. `alone`: it cannot renew its lease. `unreachable`: a member, and there is no session with it.
+   * `left` and `lost`: a member no more, with and without a hand-over.
    */
-  readonly state: 'up' | 'joining' | 'leaving' | 'alone' | 'unreachable';
-  /** Since when this node knows it, by the clock, ms. */
+  readonly state: 'up' | 'joining' | 'leaving' | 'alone' | 'unreachable' | 'left' | 'lost';
+  /** Since when this node knows it, or it is gone, by the clock, ms. */
   readonly since: number;
   readonly version: string;
   /** How much it takes of what would be its own, 0 to 1: a node that joins takes more and more. */

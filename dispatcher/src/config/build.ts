@@ -1,10 +1,11 @@
 import { resolve } from 'node:path';
 import { TrunklineError } from '@trunkline/proto';
-import type { QueueDeclaration, QueueOptions } from '../queues/index.js';
+import type { QueueOptions } from '../queues/index.js';
 import { relayName } from '../table/relay-name.js';
 import type {
   AmqpDefinition,
   Configuration,
+  ConfiguredQueue,
   CurveDefinition,
   HttpDefinition,
   Keep,
@@ -155,6 +156,7 @@ function buildService(service: ServiceInput, defaults: ServiceOptionsInput): Ser
       maxKept: bytes(limit('maxKept')),
     },
     onProbe: option('onProbe'),
+    ...(option('upstream') === 'each' && { upstream: 'each' as const }),
     ...(service.record === undefined ? {} : { record: buildRecord(service.record) }),
   };
 }
@@ -164,8 +166,9 @@ function buildRecord(record: RecordInput): RecordDefinition {
   return exchange === undefined ? { queue, params } : { exchange: { vhost, name: exchange }, params };
 }
 
-function buildQueue({ code, name, amqp, ...input }: ServiceInput): QueueDeclaration {
-  const queue = { code: Number(code), name: name ?? String(code), options: buildQueueOptions(input) };
+function buildQueue({ code, name, amqp, home, ...input }: ServiceInput): ConfiguredQueue {
+  const options = buildQueueOptions(input);
+  const queue = { code: Number(code), name: name ?? String(code), options, ...(home !== undefined && { home }) };
   if (amqp === undefined) return queue;
   return { ...queue, amqp: { vhost: '/', ...(typeof amqp === 'string' ? { name: amqp } : amqp) } };
 }

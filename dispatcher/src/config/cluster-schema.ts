@@ -4,7 +4,7 @@ import { patterns } from './units.js';
 
 const file = (description: string): Schema => ({ title: 'a path', description, type: 'string', minLength: 1 });
 
-const name = (description: string): Schema => ({
+export const nodeName = (description: string): Schema => ({
   title: 'a name of letters, digits, "-" and "_"',
   description,
   type: 'string',
@@ -27,8 +27,8 @@ export const clusterSchema: Schema = {
   additionalProperties: false,
   required: ['name', 'node', 'nats'],
   properties: {
-    name: name('Name of the cluster, the same for all of its nodes.'),
-    node: name('Name of this node, which no other one has.'),
+    name: nodeName('Name of the cluster, the same for all of its nodes.'),
+    node: nodeName('Name of this node, which no other one has.'),
     nats: {
       title: 'a list of addresses such as ["nats://n1.example:4222"]',
       description: 'Servers of one NATS cluster with JetStream. One of them is enough to begin.',
@@ -49,6 +49,9 @@ export const clusterSchema: Schema = {
       type: 'string',
       minLength: 1,
     },
+    home: nodeName(
+      'The node that has the queues which name no home of their own, those that are declared at run time, and everything of AMQP clients. The same for all nodes.',
+    ),
     credentialsFile: file('File with the credentials for NATS, as its tool nsc writes them.'),
     tls: {
       title: 'an object',

@@ -25,6 +25,37 @@ export function checkCluster(document: JsonDocument, root: Dictionary, options: 
   checkServers(document, cluster);
   checkAddress(document, cluster, root);
   checkFiles(document, cluster, options);
+  checkHomes(document, cluster, root);
+  for (const [index, { record, upstream = dictionary(root.defaults).upstream }] of list(root.services)
+    .map(dictionary)
+    .entries()) {
+    if (record === undefined || upstream !== 'each') continue;
+    document.report(
+      ['services', index, 'record'],
+      'with "upstream": "each" every node would record its own copy',
+      'key',
+    );
+  }
+}
+
+/** Every queue is at one node, and what is stored in one commit is at the same one. */
+function checkHomes(document: JsonDocument, cluster: Dictionary, root: Dictionary): void {
+  const mend = 'write "home": NODE into "cluster", the same at all nodes';
+  if (Object.hasOwn(root, 'amqp') && cluster.home === undefined) {
+    document.report(['amqp'], `one node has the queues of AMQP clients: ${mend}`, 'key');
+  }
+  const queues = [...list(root.services).map(dictionary).entries()].filter(([, { kind }]) => kind === 'queue');
+  const homes = new Map(queues.map(([, { code, home }]) => [code, home ?? cluster.home]));
+  for (const [index, { home = cluster.home, deadLetter, amqp }] of queues) {
+    const at = ['services', index];
+    const other = homes.get(deadLetter) ?? home;
+    if (home === undefined) document.report(at, `one node has this queue: give it a "home", or ${mend}`);
+    else if (other !== home) {
+      document.report([...at, 'deadLetter'], `its home is ${other}: a dead letter queue has to be at ${home}, too`);
+    } else if (amqp !== undefined && home !== (cluster.home ?? home)) {
+      document.report([...at, 'home'], `a queue with a name for AMQP clients has to be at ${cluster.home}`);
+    }
+  }
 }
 
 function checkTimes(document: JsonDocument, cluster: Dictionary, session: Dictionary): void {
@@ -112,6 +143,7 @@ export function buildCluster(input: ClusterInput | undefined, baseDirectory: str
     name,
     node,
     servers: nats,
+    home: input.home,
     address,
     credentialsFile: path(credentialsFile),
     tls: tls && {

@@ -44,6 +44,7 @@ export interface ClusterInput {
   address?: string;
   credentialsFile?: string;
   tls?: { caFile?: string; certificateFile?: string; keyFile?: string };
+  home?: string;
   replicas?: number;
   lease?: string;
   grace?: string;
@@ -126,6 +127,7 @@ export interface ServiceOptions {
   latestRate: number;
   limits: LimitsInput;
   onProbe: string;
+  upstream: 'one' | 'each';
 }
 
 export type ServiceOptionsInput = Partial<Omit<ServiceOptions, 'limits'>> & { limits?: Partial<LimitsInput> };
@@ -154,6 +156,7 @@ export type ServiceInput = ServiceOptionsInput &
     name?: string;
     kind?: 'live' | 'queue';
     record?: RecordInput;
+    home?: string;
     amqp?: string | { name: string; vhost?: string };
   };
 
@@ -198,6 +201,7 @@ export const serviceDefaults: Readonly<ServiceOptions> = {
   latestRate: 10,
   limits: { maxStreams: 100_000, maxSubscribers: 1_000_000, maxParams: '64KiB', maxKept: '16MiB' },
   onProbe: '',
+  upstream: 'one',
 };
 
 /** Without `maxMessages` and `deadLetter`: no bound by count, no dead letter queue. */

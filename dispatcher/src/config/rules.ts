@@ -111,7 +111,7 @@ function checkQueues(document: JsonDocument, root: Dictionary, owners: readonly 
   checkAmqpNames(document, owners.filter(isQueue));
   for (const owner of owners) {
     const { at, options } = owner;
-    const foreign = isQueue(owner) ? Object.keys(serviceDefaults) : [...queueOptionNames, 'amqp'];
+    const foreign = isQueue(owner) ? Object.keys(serviceDefaults) : [...queueOptionNames, 'amqp', 'home'];
     const kind = isQueue(owner) ? 'live services' : 'queues (kind "queue")';
     for (const name of foreign) {
       if (Object.hasOwn(options, name)) document.report([...at, name], `an option of ${kind} only`, 'key');

@@ -1,4 +1,5 @@
 import { overflows } from '../table/service.js';
+import { nodeName } from './cluster-schema.js';
 import {
   builtInReturnHandlers,
   builtInSendHandlers,
@@ -152,6 +153,13 @@ export const serviceOptions: Record<string, Schema> = {
     type: 'string',
     default: d.onProbe,
   },
+  upstream: {
+    title: '"one" or "each"',
+    description: 'In a cluster: one node asks a provider for all, or each node asks for its own subscribers.',
+    type: 'string',
+    enum: ['one', 'each'],
+    default: d.upstream,
+  },
 };
 
 const q = queueOptionDefaults;
@@ -267,6 +275,7 @@ export const serviceSchema = object(
     ...serviceOptions,
     ...queueOptions,
     record,
+    home: nodeName('Queue: the node of the cluster that has it. Left out: that of cluster.home.'),
     amqp: {
       title: queueNameText,
       description: 'Queue: what AMQP clients call it.',

@@ -40,6 +40,7 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   MESSAGE_TOO_LARGE: 413,
   LIMIT_EXCEEDED: 429,
   SHUTTING_DOWN: 503,
+  DISCONNECTED: 503,
   STORE_FAILED: 500,
   STORE_FULL: 507,
   STATE_INVALID: 500,

@@ -25,3 +25,21 @@ export class MetricsText {
 export function label(name: string, value: string): string {
   return `${name}="${value.replaceAll('\\', '\\\\').replaceAll('"', '\\"').replaceAll('\n', '\\n')}"`;
 }
+
+/** Several texts of `MetricsText` as one, in which the samples of each have one more label. */
+export function joinMetrics(texts: readonly (readonly [label: string, text: string])[]): string {
+  const metrics = new Map<string, string[]>();
+  for (const [own, text] of texts) {
+    let lines: string[] = [];
+    for (const line of text.trimEnd().split('\n')) {
+      if (line.startsWith('# HELP')) {
+        const name = line.split(' ', 3)[2]!;
+        lines = metrics.get(name) ?? [line];
+        metrics.set(name, lines);
+      } else if (!line.startsWith('#'))
+        lines.push(line.replace(/[{ ]/, (sign) => (sign === '{' ? `{${own},` : `{${own}} `)));
+      else if (lines.length === 1) lines.push(line);
+    }
+  }
+  return `${[...metrics.values()].flat().join('\n')}\n`;
+}

@@ -1,4 +1,4 @@
-import { actions, everyInput, views } from '../admin/index.js';
+import { actions, everyInput, nodeInput, views } from '../admin/index.js';
 import type { Inputs } from '../admin/input.js';
 import type { View } from '../admin/operation.js';
 
@@ -41,6 +41,8 @@ function listSchema(columns: RowMembers): ApiObject {
       items: { type: 'array', items: { type: 'object', properties } },
       total: { type: 'integer', description: 'Rows that match, on all pages.' },
       next: { type: 'string', description: 'The "after" of the following page, if there is one.' },
+      missing: { type: 'array', description: 'In a cluster: nodes that have not answered.' },
+      reach: { type: 'integer', description: 'In a cluster: rows that a number in "after" reaches.' },
     },
   };
 }
@@ -49,7 +51,7 @@ function listSchema(columns: RowMembers): ApiObject {
 export function openApi(version: string): ApiObject {
   const paths: Record<string, ApiObject> = {};
   for (const [name, { summary, inputs, columns }] of Object.entries(views)) {
-    const parameters = Object.entries({ ...inputs, ...everyInput } as Inputs).map(([input, schema]) => ({
+    const parameters = Object.entries({ ...inputs, ...everyInput, ...nodeInput } as Inputs).map(([input, schema]) => ({
       name: input,
       in: 'query',
       required: schema.required === true,
@@ -66,7 +68,9 @@ export function openApi(version: string): ApiObject {
     required: ['do', ...Object.keys(inputs).filter((input) => inputs[input]!.required === true)],
     properties: {
       do: { const: name },
-      ...Object.fromEntries(Object.entries(inputs).map(([input, schema]) => [input, schemaOf(schema)])),
+      ...Object.fromEntries(
+        Object.entries({ ...inputs, ...nodeInput } as Inputs).map(([input, schema]) => [input, schemaOf(schema)]),
+      ),
     },
   }));
   const requestBody = { required: true, content: json({ oneOf: bodies }) };

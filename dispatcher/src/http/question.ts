@@ -1,5 +1,5 @@
 import { decodeParams, TrunklineError } from '@trunkline/proto';
-import { everyInput, views } from '../admin/index.js';
+import { everyInput, nodeInput, views } from '../admin/index.js';
 import type { Fields, Inputs } from '../admin/input.js';
 
 /**
@@ -7,7 +7,7 @@ import type { Fields, Inputs } from '../admin/input.js';
  * @throws TrunklineError PARAMS_INVALID for what the view does not know, or is given twice: it would be ignored
  */
 export function questionOf(show: string, query: URLSearchParams): Fields {
-  const inputs: Inputs = { ...views[show]!.inputs, ...everyInput };
+  const inputs: Inputs = { ...views[show]!.inputs, ...everyInput, ...nodeInput };
   const fields: Record<string, unknown> = { show };
   for (const [name, text] of query) {
     const schema = Object.hasOwn(inputs, name) ? inputs[name] : undefined;

@@ -11,13 +11,12 @@ import type { Operated } from '../admin/operated.js';
 import type { HttpDefinition } from '../table/service.js';
 import { dispatcherVersion } from '../version.js';
 import { Answers, bodyOf, type HttpLimits, httpLimits, MAX_BODY } from './answers.js';
-import { EventLoopDelay } from './event-loop-delay.js';
 import { checkAction, Guards, isLocal } from './guards.js';
 import { LiveAnswer } from './live-answer.js';
-import { metricsOf } from './metrics.js';
 import { openApi } from './open-api.js';
 import { jsonOf, questionOf } from './question.js';
 import { credentialsOf, type RemoteApi } from './remote-api.js';
+import { Scrapes } from './scrapes.js';
 import { CONSOLE, contentOf, PAGE_POLICY, type StaticFile, staticFiles } from './static-files.js';
 import { type UpgradeRefusal, WEB_SOCKET_PATH, WebSockets } from './web-sockets.js';
 
@@ -44,14 +43,12 @@ type HttpHandler = (request: IncomingMessage, response: ServerResponse, url: URL
 export class HttpServer {
   private readonly server: Server;
   private readonly answers: Answers;
-  private readonly delay = new EventLoopDelay();
+  private readonly scrapes: Scrapes;
   /** For those who log in with a name and a password. */
   remoteApi: RemoteApi | undefined = undefined;
   private longBodies = 0;
   private guards: Guards | undefined = undefined;
   private webSockets: WebSockets | undefined = undefined;
-  /** The metrics that are being made: whoever asks meanwhile gets the same. */
-  private metrics: Promise<string> | undefined = undefined;
 
   private constructor(
     private readonly subject: HttpSubject,
@@ -60,6 +57,7 @@ export class HttpServer {
     maxConnections: number | undefined,
   ) {
     this.answers = new Answers(limits);
+    this.scrapes = new Scrapes(subject);
     const options = {
       headersTimeout: limits.requestMs,
       requestTimeout: limits.requestMs,
@@ -199,7 +197,9 @@ export class HttpServer {
       const { isReady } = this.subject;
       this.state(response, isReady ? 200 : 503, isReady ? 'ready' : 'not ready');
     },
-    '/metrics': (request: IncomingMessage, response: ServerResponse) => this.scrape(request, response),
+    '/metrics': (request: IncomingMessage, response: ServerResponse) => this.scrape(request, response, 'own'),
+    '/metrics/cluster': (request: IncomingMessage, response: ServerResponse) =>
+      this.scrape(request, response, 'ofCluster'),
     '/openapi.json': (_: IncomingMessage, response: ServerResponse) =>
       this.answers.json(response, JSON.stringify(openApi(dispatcherVersion), undefined, 1)),
   });
@@ -317,12 +317,9 @@ export class HttpServer {
     }
   }
 
-  private async scrape(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  private async scrape(request: IncomingMessage, response: ServerResponse, which: 'own' | 'ofCluster'): Promise<void> {
     demand(await this.callerOf(request), 'metrics', this.subject.tokens);
-    this.metrics ??= metricsOf(this.subject, this.delay).finally(() => {
-      this.metrics = undefined;
-    });
-    this.answers.send(response, 200, 'text/plain; version=0.0.4; charset=utf-8', await this.metrics);
+    this.answers.send(response, 200, 'text/plain; version=0.0.4; charset=utf-8', await this.scrapes[which]());
   }
 
   private async view(request: IncomingMessage, response: ServerResponse, url: URL): Promise<void> {
@@ -359,7 +356,7 @@ export class HttpServer {
   }
 
   async close(): Promise<void> {
-    this.delay.close();
+    this.scrapes.close();
     if (!this.server.listening) return;
     const closed = once(this.server, 'close');
     this.server.close();

@@ -1,5 +1,8 @@
 import type { Session } from '@trunkline/proto';
 
+/** Who is told that bytes are done with. */
+export type CreditTaker = Pick<Session, 'consume'>;
+
 /**
  * Withholds the credit for a run of responses until every subscriber with overflow `block` has taken it, or a queue has
  * stored it. So the provider slows to their pace, and the dispatcher keeps no more than the provider's window. Only data
@@ -9,7 +12,7 @@ export class CreditHold {
   private references = 0;
   private bytes = 0;
 
-  constructor(private readonly session: Session) {}
+  constructor(private readonly session: CreditTaker) {}
 
   retain(): void {
     this.references++;

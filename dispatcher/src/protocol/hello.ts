@@ -1,4 +1,5 @@
 import { type Link, type payload, TrunklineError } from '@trunkline/proto';
+import { NODE } from '../access/access.js';
 import type { AuditSubject } from '../access/audit.js';
 import type { Doorkeeper, Found } from '../access/doorkeeper.js';
 import type { Limits } from '../core/limits.js';
@@ -19,6 +20,8 @@ export function admit(
   link: Link,
 ): Found | Promise<Found> {
   const { token, name, key } = hello;
+  // a node has a session for each of its clients that uses queues here: they were counted where they came in
+  if (doorkeeper.isNode(token)) return NODE;
   const by = { subject: strangerAt(link) };
   const refused = limits.count('sessions', limits.whoIs(link.remoteAddress ?? '', ''), by);
   if (refused !== undefined) return refused;

@@ -1,17 +1,17 @@
-import { type Connection, type Flushable, type payload, sameBytes, Timer, type TimerOwner } from '@trunkline/proto';
+import { type Flushable, type payload, sameBytes, Timer, type TimerOwner } from '@trunkline/proto';
 import { type Doorkeeper, NODE_TOKEN } from '../access/doorkeeper.js';
 import type { KnownNode } from '../cluster/known-nodes.js';
 import { bytesOf, hexText, Membership } from '../cluster/membership.js';
 import { hashOf, WHOLE_SHARE } from '../cluster/owner.js';
-import type { ClusterOptions, Lease, NodeState } from '../cluster/ports.js';
+import type { ClusterOptions, Lease, NodeState, NodeWay } from '../cluster/ports.js';
 import { ServedCodes } from '../cluster/served-codes.js';
 import type { Core } from '../core/core.js';
-import { Provider } from '../providers/provider.js';
+import type { Provider } from '../providers/provider.js';
 import type { Upstream } from '../providers/upstream.js';
 import { followOwner, isAnswered, isOtherTerm, missOwner, type StreamPlaces, skipTo, TERM } from '../streams/places.js';
 import type { Registry } from '../streams/registry.js';
 import { Stream } from '../streams/stream.js';
-import { NodeRelay } from './node-relay.js';
+import { NodeLink } from './node-link.js';
 import type { ProviderMessages } from './provider-messages.js';
 import type { ProviderSessions } from './provider-sessions.js';
 import type { RelayWays } from './relay.js';
@@ -24,14 +24,6 @@ const CANCEL_TIME = 50;
 const LOOK = 1000;
 const NOBODY: readonly Provider[] = [];
 
-/** Another node, as a provider of what it owns. */
-interface NodeLink {
-  readonly lease: Lease;
-  readonly provider: Provider;
-  readonly relay: NodeRelay;
-  readonly connection: Connection;
-}
-
 /** The other nodes of the cluster: each stream is asked for where its owner is. */
 export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
   readonly membership: Membership;
@@ -41,6 +33,8 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
   /** Highest sequence of those that were closed. */
   private highest = 0;
   private readonly epoch = new Uint8Array(12);
+  /** What its first bytes are. */
+  private historyName = '';
   /** Live streams that nobody has answered since their owner changed, and since when: the longest first. */
   private readonly unanswered = new Map<Stream, number>();
   /** Runs while there are such streams. */
@@ -77,8 +71,8 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
     registry.offers.onChange = () => context.flusher.add(this);
   }
 
-  open(): void {
-    this.tableChanged();
+  open(homes: string): void {
+    this.tableChanged(homes);
     this.membership.open();
     this.core.context.timers.start(this.look, LOOK);
   }
@@ -92,17 +86,17 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
     this.core.context.timers.stop(this.quiet);
     this.core.context.timers.stop(this.cancelled);
     this.core.context.timers.stop(this.look);
-    for (const { connection } of this.links.values()) void connection.close();
+    for (const link of this.links.values()) link.close();
     this.links.clear();
     await this.membership.close();
   }
 
   // ---- what this node says of itself ----
 
-  /** The forwarding table is another one. */
-  tableChanged(): void {
+  /** The forwarding table is another one. @param homes says where queues are */
+  tableChanged(homes: string): void {
     const services = [...this.registry.allServices()].map(({ definition }) => definition);
-    this.table = hashOf(JSON.stringify(services)).toString(16);
+    this.table = hashOf(JSON.stringify([services, homes])).toString(16);
     this.lookAtProviders();
     this.membership.describeAgain();
   }
@@ -119,6 +113,14 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
   }
 
   // ---- where a stream is asked for ----
+
+  get self(): string {
+    return this.cluster.node;
+  }
+
+  ownerOf(code: number, params: string): string | undefined {
+    return this.membership.ownerOf(code, params);
+  }
 
   isHere(code: number, params: string): boolean {
     return this.membership.ownerOf(code, params) === this.cluster.node && this.membership.mayOwn;
@@ -140,6 +142,7 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
   private take(stream: Stream): void {
     if (this.taken.has(stream)) return;
     this.taken.add(stream);
+    stream.ownerChanged();
     skipTo(stream, Math.max(this.membership.term * TERM, this.highest));
   }
 
@@ -160,13 +163,16 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
 
   epochOf({ code, params }: Stream): Uint8Array {
     const { epoch } = this;
-    epoch.set(bytesOf(this.membership.history.name));
+    const { name } = this.membership.history;
+    if (name !== this.historyName) epoch.set(bytesOf(name));
+    this.historyName = name;
     const request = hashOf(`${code} ${params}`);
     for (let index = 0; index < 4; index++) epoch[8 + index] = request >>> (8 * index);
     return epoch;
   }
 
   private follow(stream: Stream): void {
+    if (stream.service.places === undefined) return;
     if (!this.isHere(stream.code, stream.params)) this.taken.delete(stream);
     const wasAnswered = isAnswered(stream);
     followOwner(stream, this);
@@ -214,6 +220,7 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
     }
     if (timer === this.look) {
       this.core.context.timers.start(this.look, LOOK);
+      if (!this.core.stopping) for (const link of this.links.values()) link.look();
       this.flush();
       return;
     }
@@ -238,13 +245,18 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
 
   // ---- node links ----
 
+  /** How a further session reaches another node; undefined while this one has none with it. */
+  wayTo(node: string): NodeWay | undefined {
+    return this.links.get(node)?.way;
+  }
+
   /** Dials who has come, and leaves who has gone. */
   private dial(): void {
     const { nodes } = this.membership;
     for (const [node, link] of this.links) {
       if (nodes.get(node)?.lease.incarnation === link.lease.incarnation) continue;
       this.links.delete(node);
-      void link.connection.close();
+      link.close();
     }
     for (const lease of nodes.others()) {
       if (!this.links.has(lease.node) && lease.addresses.length > 0) this.links.set(lease.node, this.connect(lease));
@@ -252,22 +264,17 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
   }
 
   private connect(lease: Lease): NodeLink {
-    const { node, addresses, key } = lease;
-    const name = `node ${node}`;
-    const provider = new Provider(this.core, name, name, addresses[0]);
-    const relay = new NodeRelay(this.core, this.messages, this, name, name);
-    provider.isNode = true;
-    provider.relay = relay;
-    provider.pacer.unlimited = true;
-    const connection = this.sessions.connect(provider, {
-      addresses,
-      token: () => key,
-      relay,
-      seeks: 'node',
+    const { core, messages, sessions, self } = this;
+    const { transport } = sessions.dialling;
+    return new NodeLink(lease, {
+      core,
+      messages,
+      sessions,
+      transport,
+      self,
+      ways: this,
       onUp: () => this.assignWaiting(),
-      onLost: () => relay.lost(),
     });
-    return { lease, provider, relay, connection };
   }
 
   /** What runs through other nodes is no way of its own: a node asks providers alone for others. */
@@ -293,18 +300,16 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
     const { node: self } = this.cluster;
     const known = [...this.membership.nodes.all()].sort((a, b) => (a.lease.node < b.lease.node ? -1 : 1));
     const others = known.filter(({ lease }) => lease.node !== self);
-    return [this.ownState(), ...others.map((other) => this.stateOf(other))];
+    const { nodes, former } = this.membership;
+    const gone = former.all(this.core.now()).filter(({ node }) => node !== self && nodes.get(node) === undefined);
+    return [this.ownState(), ...others.map((other) => this.stateOf(other)), ...gone];
   }
 
   private ownState(): NodeState {
     const { membership, cluster } = this;
     const { state, mayOwn, isAlone, nodes } = membership;
     let upstreams = 0;
-    for (const { totals } of this.registry.allServices()) {
-      const { closed: _, ...running } = totals.upstreams;
-      for (const count of Object.values(running)) upstreams += count;
-    }
-    for (const { provider } of this.links.values()) upstreams -= provider.upstreams.size;
+    for (const { totals } of this.registry.allServices()) upstreams += totals.upstreamCount;
     const own = nodes.get(cluster.node);
     return {
       node: cluster.node,
@@ -331,7 +336,7 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
       since,
       version,
       share: share / WHOLE_SHARE,
-      address: isUp ? link.connection.address : '',
+      address: link?.way?.address ?? '',
       upstreams: link?.provider.upstreams.size ?? 0,
       behind: this.membership.isBehind(lease),
       differs: table !== this.table,

@@ -1,23 +1,13 @@
-import {
-  bodyStart,
-  Flag,
-  isNewerGeneration,
-  knownCode,
-  OFFSET,
-  payload,
-  readU32,
-  type Session,
-  Type,
-} from '@trunkline/proto';
+import { bodyStart, Flag, isNewerGeneration, knownCode, OFFSET, payload, readU32, Type } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
-import { CreditHold } from '../peers/credit-hold.js';
+import { CreditHold, type CreditTaker } from '../peers/credit-hold.js';
 import type { Peer } from '../peers/peer.js';
 import type { Upstream } from '../providers/upstream.js';
 import { Stream } from '../streams/stream.js';
 
 /** Handles what providers send: responses, answers to requests, and probes. */
 export class ProviderMessages {
-  private run: { session: Session; hold: CreditHold | undefined } | undefined = undefined;
+  private run: { session: CreditTaker; hold: CreditHold | undefined } | undefined = undefined;
 
   constructor(private readonly core: Core) {}
 
@@ -49,19 +39,11 @@ export class ProviderMessages {
   }
 
   /** Passes a run of responses on, and gives their credit back once everybody has taken them who may hold up the provider. */
-  pass(
-    session: Session,
-    upstream: Upstream,
-    batch: Uint8Array,
-    start: number,
-    end: number,
-    count: number,
-    isNumbered = false,
-  ): void {
+  pass(session: CreditTaker, upstream: Upstream, batch: Uint8Array, start: number, end: number, count: number): void {
     const run = { session, hold: undefined as CreditHold | undefined };
     this.run = run;
     try {
-      if (isNumbered) upstream.stream.receiveNumbered(batch, start, end, count);
+      if (upstream.provider.isNode) upstream.stream.receiveNumbered(batch, start, end, count);
       else upstream.stream.receive(batch, start, end, count);
     } finally {
       this.run = undefined;

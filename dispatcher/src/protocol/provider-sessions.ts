@@ -20,11 +20,14 @@ export interface Dialling {
 /** Whom to dial, and how. */
 export interface DialledPeer {
   readonly addresses: readonly string[];
+  readonly order?: 'ways';
   token(): string;
   /** Set if it is another dispatcher. */
   readonly relay: Relay | undefined;
   readonly prove?: NonNullable<ConnectionOptions['prove']>;
   readonly seeks: string;
+  /** What this end says of itself, if not the same as to everybody. */
+  readonly context?: ConnectionOptions['context'];
   /** Its streams have lost their upstreams of the session before, and may ask. */
   onUp(): void;
   /** With `final` it is not dialled any more. */
@@ -37,7 +40,7 @@ export class ProviderSessions {
     private readonly core: Core,
     private readonly registry: Registry,
     private readonly relays: Relays,
-    private readonly dialling: Dialling,
+    readonly dialling: Dialling,
   ) {}
 
   /**
@@ -93,7 +96,7 @@ export class ProviderSessions {
       onBusy: (session) => events.onBusy?.(session),
       onRefused: (error) => log.error({ provider: provider.label, error: error.message }, 'provider refuses us'),
       onLost: (reason, final) => {
-        if (final && !this.core.stopping) {
+        if (final && !this.core.stopping && !provider.isNode) {
           // such a BYE is obeyed: the next reload asks again
           log.warn({ provider: provider.label, reason: reason.message }, 'provider is not dialled any more');
         }

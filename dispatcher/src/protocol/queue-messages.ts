@@ -14,6 +14,8 @@ import {
 import type { Core } from '../core/core.js';
 import { joinFilters } from '../filters/index.js';
 import { readInput } from '../filters/message-input.js';
+import { RemoteConsumer } from '../nodes/remote-consumer.js';
+import type { RemoteQueues } from '../nodes/remote-queues.js';
 import type { Peer } from '../peers/peer.js';
 import type { GroupStart, Member, MessageFilter, PublishRefusal, Queue, Queues, Range } from '../queues/index.js';
 import { Confirmations, PublishCreditHold } from './confirmations.js';
@@ -25,6 +27,9 @@ export const DEFAULT_WINDOW = 256;
 export const MAX_WINDOW = 65_536;
 /** Bytes of an epoch that name a consumer without a group. */
 const OWN_BYTES = 8;
+/** No epoch of a queue is as long, bytes. */
+const MAX_EPOCH = 64;
+const NO_PARAMS = new Uint8Array(0);
 const MAX_GROUP_NAME = 255;
 const MAX_TIME = 2 ** 31 - 1;
 /** The confirmations of at most so many codes and publishers of one session are collected. */
@@ -42,12 +47,9 @@ export class QueueMessages {
     private readonly core: Core,
     private readonly queues: Queues,
     private readonly maxSubscriptions: number,
+    /** Set in a cluster. */
+    private readonly remote: RemoteQueues | undefined,
   ) {}
-
-  /** Whether a code belongs to a queue. */
-  has(code: number): boolean {
-    return this.queues.find(code) !== undefined;
-  }
 
   // ---- publishing ----
 
@@ -91,6 +93,11 @@ export class QueueMessages {
     if (!peer.principal.role.allows('publish', code)) {
       const { message } = peer.forbidden('publish', code);
       hold.refused(number, count, { code: 'FORBIDDEN', message, retryable: false });
+      return;
+    }
+    const home = this.remote?.find(peer, code);
+    if (home !== undefined) {
+      home.publishers.publish(batch.subarray(start, end), count);
       return;
     }
     const queue = this.queues.find(code);
@@ -172,7 +179,22 @@ export class QueueMessages {
     }
     const window = Math.min(MAX_WINDOW, fields.window || DEFAULT_WINDOW);
     const concurrency = peer.session.peerFeatures.includes('recall') ? fields.concurrency : 0;
-    const queue = this.queues.find(code)!;
+    const terms = { ...fields, filter, window, concurrency };
+    const home = this.remote?.find(peer, code);
+    if (home === undefined) this.join(peer, code, terms);
+    // the request is kept, and the batch that it came in is not
+    else
+      home.consume(code, {
+        ...terms,
+        params: NO_PARAMS,
+        start: { ...fields.start, epoch: fields.start.epoch.slice(0, MAX_EPOCH) },
+      });
+  }
+
+  private join(peer: Peer, code: number, fields: payload.Request): void {
+    const { request, group, filter, window, concurrency } = fields;
+    const queue = this.queues.find(code);
+    if (queue === undefined) throw new TrunklineError('UNKNOWN_SERVICE', noQueue(code).message);
     const epoch = group === '' ? this.privateEpoch(queue, fields.start.epoch) : this.epochOf(queue);
     const consumer = new Consumer(peer, code, request, epoch);
     try {
@@ -255,7 +277,9 @@ export class QueueMessages {
     };
     const ranges = rangesOf(fields.ranges);
     const owner = this.core.lines.get(line);
-    if (!(owner instanceof Consumer) || owner.peer !== peer || owner.line !== line) {
+    if (owner instanceof RemoteConsumer && owner.peer === peer && owner.homeLine !== 0) {
+      owner.settle(type, fields, batch, at);
+    } else if (!(owner instanceof Consumer) || owner.peer !== peer || owner.line !== line) {
       answer(ranges ?? NONE, 'NOT_SUBSCRIBED', 'there is no such consumer');
     } else if (ranges === undefined) {
       answer(NONE, 'REQUEST_INVALID', 'ranges are pairs of a first and a last sequence');
@@ -292,7 +316,7 @@ export class QueueMessages {
 
   /** Number of messages in flight to all sessions. */
   get inFlightCount(): number {
-    let sum = 0;
+    let sum = this.remote?.inFlightCount ?? 0;
     for (const { queue } of this.queues.all()) for (const group of queue.allGroups()) sum += group.inFlightCount;
     return sum;
   }

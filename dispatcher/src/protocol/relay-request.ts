@@ -26,11 +26,6 @@ export class RelayRequest {
   /** The generation of the stream that the position is for. */
   generation: number;
 
-  /** Whether responses have the sequences that they keep here. */
-  get isNumbered(): boolean {
-    return false;
-  }
-
   constructor(readonly upstream: Upstream) {
     this.id = upstream.generation;
     this.generation = this.id;

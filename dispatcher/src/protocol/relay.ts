@@ -21,7 +21,6 @@ import { RelayRequest } from './relay-request.js';
 
 /** This dispatcher filters and chooses subscribers itself, so it needs every response. */
 const TERMS: payload.Terms = { filter: '', returnHandler: 'broadcast', group: '', rate: 0, overflow: '' };
-const LOSSLESS: payload.Terms = { ...TERMS, overflow: 'block' };
 
 /** What a relay needs to know of the ways between dispatchers. */
 export interface RelayWays {
@@ -37,9 +36,9 @@ export interface RelayWays {
  * what comes back becomes the answers of a provider.
  */
 export class Relay implements RelayPort {
-  private peer: Peer | undefined = undefined;
+  protected peer: Peer | undefined = undefined;
   /** By the generation of their upstreams, which is their request id. */
-  private readonly requests = new IdMap<RelayRequest>();
+  protected readonly requests = new IdMap<RelayRequest>();
   /** By the line id that the other dispatcher has for them. */
   private readonly lines = new IdMap<RelayRequest>();
   /** It has refused something that it did not own yet, and may own now. */
@@ -48,8 +47,8 @@ export class Relay implements RelayPort {
   private places = new WeakMap<object, RelayRequest>();
 
   constructor(
-    private readonly core: Core,
-    private readonly messages: ProviderMessages,
+    protected readonly core: Core,
+    protected readonly messages: ProviderMessages,
     private readonly ways: RelayWays,
     /** How the table names it. */
     readonly name: string,
@@ -94,9 +93,14 @@ export class Relay implements RelayPort {
     const request = this.newRequest(upstream);
     const start = request.startFrom(this.takePlace(upstream), streamOf(upstream)?.status === 'pending');
     this.requests.set(request.id, request);
-    const terms = stream.service.definition.overflow[0] === 'block' ? LOSSLESS : TERMS;
+    const terms = { ...TERMS, overflow: this.overflowOf(stream.service.definition.overflow) };
     const written = payload.writeRequest(request.id, keyBytes(stream.params), terms, start);
     session.sendWritten({ type: Type.REQUEST, code: stream.code }, written);
+  }
+
+  /** @param allowed what subscribers may ask for here, the default first */
+  protected overflowOf([allowed]: readonly string[]): string {
+    return allowed === 'block' ? allowed : '';
   }
 
   protected newRequest(upstream: Upstream): RelayRequest {
@@ -267,7 +271,18 @@ export class Relay implements RelayPort {
     request.received(readU53(batch, last + OFFSET.sequence), count);
     if (request.reading) batch[start + OFFSET.flags] = flags & ~Flag.SNAPSHOT;
     else upstream.answerReceived(session.lastReceived);
-    this.messages.pass(session, upstream, batch, start, end, count, request.isNumbered);
+    this.pass(session, request, batch, start, end, count);
+  }
+
+  protected pass(
+    session: Session,
+    { upstream }: RelayRequest,
+    batch: Uint8Array,
+    start: number,
+    end: number,
+    count: number,
+  ): void {
+    this.messages.pass(session, upstream, batch, start, end, count);
   }
 }
 

@@ -57,6 +57,17 @@ export class Subscriptions {
     if (fields !== undefined) peer.cancel(fields.request);
   }
 
+  /** Handles SHARE: another node says how many members of a group it has. */
+  share({ session, requests, isNode }: Peer, batch: Uint8Array, at: number): void {
+    if (!isNode) {
+      session.countFault('unexpected');
+      return;
+    }
+    const { request = 0, lane = '', members = 0 } = session.decode(payload.share, batch, at) ?? {};
+    const node = requests.get(request);
+    if (node instanceof StreamMember) node.lane.stream.shares.count(node, lane, members);
+  }
+
   private subscribe(peer: Peer, code: number, fields: payload.KeyedRequest): void {
     const { request, start } = fields;
     if (request === 0) throw new TrunklineError('REQUEST_INVALID', 'a request id must not be 0');
@@ -71,16 +82,16 @@ export class Subscriptions {
     peer.demand('subscribe', code);
     const service = this.registry.service(code);
     if (service === undefined) throw new TrunklineError('UNKNOWN_SERVICE', `no service has the code ${code}`);
-    // a node asks the owner, who asks providers alone: so requests never go round
-    if (peer.isNode && this.registry.places?.isHere(code, fields.key) !== true) {
-      throw new TrunklineError('NOT_PROVIDED', 'another node owns the request', { retryable: true });
-    }
     // A consumer would wait for deliveries here that never come.
     if (fields.window > 0 && peer.session.peerFeatures.includes('verbs')) {
       throw new TrunklineError(
         'OPTION_INVALID',
         `${code} is a live service: read it with subscribe() or trunkline sub`,
       );
+    }
+    // a node asks the owner, who asks providers alone: so requests never go round
+    if (peer.isNode && service.places?.isHere(code, fields.key) !== true) {
+      throw new TrunklineError('NOT_PROVIDED', 'another node owns the request', { retryable: true });
     }
     const overflow = this.checkLimits(peer, service, fields);
     const options = this.laneOptions(peer, service, fields);
@@ -92,7 +103,7 @@ export class Subscriptions {
     if (fields.key.length > limits.maxParams) {
       throw new TrunklineError('LIMIT_EXCEEDED', `params have ${fields.key.length} bytes, at most ${limits.maxParams}`);
     }
-    if (service.subscribers >= limits.maxSubscribers && !this.subscriberLeaves(service)) {
+    if (service.subscribers >= limits.maxSubscribers && !peer.isNode && !this.subscriberLeaves(service)) {
       throw new TrunklineError('LIMIT_EXCEEDED', `service ${name} has ${limits.maxSubscribers} subscribers`, {
         retryable: true,
       });
@@ -101,7 +112,7 @@ export class Subscriptions {
       throw peer.exceeded('subscriptions', `the session has ${this.limits.maxSubscriptions} subscriptions`);
     }
     const wanted = fields.overflow === '' ? overflow[0]! : fields.overflow;
-    if (!overflow.includes(wanted as Overflow)) {
+    if (!overflow.includes(wanted as Overflow) && !(peer.isNode && wanted === 'dropOldest')) {
       throw new TrunklineError('OVERFLOW_NOT_ALLOWED', `overflow must be one of ${overflow.join(', ')}`);
     }
     return wanted as Overflow;
@@ -131,6 +142,8 @@ export class Subscriptions {
   }
 
   private laneOptions(peer: Peer, service: Service, fields: payload.Request): LaneOptions {
+    // it filters and chooses subscribers itself, whatever return handlers the service has
+    if (peer.isNode) return PLAIN;
     const required = peer.principal.role.filter;
     const { returnHandlers, latestRate } = service.definition;
     const returnHandler = fields.returnHandler === '' ? returnHandlers[0]! : fields.returnHandler;
@@ -181,9 +194,10 @@ export class Subscriptions {
       throw new TrunklineError('OVERFLOW_NOT_ALLOWED', message);
     }
     const { request, start } = fields;
-    this.registry.places?.reached(stream, start);
-    if (stream.members === 0 && !stream.served) service.totals.opened++;
-    else service.totals.shared++;
+    service.places?.reached(stream, start);
+    // a request for which another node is asked counts there: the owner knows whether it shares
+    if (stream.members > 0 || stream.served) service.totals.shared++;
+    else if (service.places?.isHere(code, fields.key) !== false) service.totals.opened++;
     // one whose handlers are behind must not hold up its equal
     const isSlow = other !== undefined && !isGroup && peer.slow?.get(other) !== undefined;
     const variant = isSlow ? aloneIn(request) : clash ? overflow : '';

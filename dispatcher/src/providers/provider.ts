@@ -13,6 +13,8 @@ export interface RelayPort {
   probe(upstream: Upstream): void;
   /** The upstream subscription is over. With `cancel` the other dispatcher does not know it yet. */
   closed(upstream: Upstream, cancel: boolean): void;
+  /** Of a node: tells it how many members the group of a lane has here. */
+  tellMembers?(upstream: Upstream, lane: string, members: number): void;
   /** Why a code cannot come from there. */
   refusalOf(code: number): Ending | undefined;
 }

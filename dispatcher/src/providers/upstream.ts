@@ -36,7 +36,7 @@ export interface UpstreamOwner {
   readonly service: {
     readonly definition: ServiceDefinition;
     readonly probeListener: ProbeListener | undefined;
-    readonly totals: { readonly upstreams: UpstreamCounts; unansweredProbes: number };
+    readonly totals: { upstreamsAt(provider: Provider): UpstreamCounts; unansweredProbes: number };
   };
   /** Takes a run of responses of a current upstream. */
   receive(buffer: Uint8Array, start: number, end: number, count: number): void;
@@ -113,7 +113,7 @@ export class Upstream extends Timer {
   ) {
     super(owner);
     this.generation = stream.core.nextGeneration();
-    stream.service.totals.upstreams.queued++;
+    stream.service.totals.upstreamsAt(provider).queued++;
     provider.upstreams.add(this);
     provider.pacer.add(this);
   }
@@ -125,7 +125,7 @@ export class Upstream extends Timer {
   /** Moves to another state. A move that is not in the table changes nothing and returns false. */
   private move(next: UpstreamState): boolean {
     if (moves[this.state].includes(next)) {
-      const { upstreams } = this.stream.service.totals;
+      const upstreams = this.stream.service.totals.upstreamsAt(this.provider);
       upstreams[this.state]--;
       upstreams[next]++;
       this.state = next;

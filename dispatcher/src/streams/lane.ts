@@ -1,4 +1,4 @@
-import { OFFSET, readU32, Timer, type TimerOwner, TrunklineError, writeU32 } from '@trunkline/proto';
+import { OFFSET, readU32, readU53, Timer, type TimerOwner, TrunklineError, writeU32 } from '@trunkline/proto';
 import type { Filter } from '../filters/index.js';
 import type { LaneDelivery, LaneView, ReturnHandler, ReturnOptions } from '../handlers/handlers.js';
 import type { Peer } from '../peers/peer.js';
@@ -12,6 +12,16 @@ export interface LaneOptions extends ReturnOptions {
   /** Tells two lanes of otherwise equal options apart, if one session needs both; otherwise empty. */
   readonly variant: string;
 }
+
+/** The part of a group's responses that is for one node: of `all` members it has `members`, and the nodes in front of it `before`. */
+export interface GroupShare {
+  readonly before: number;
+  readonly members: number;
+  readonly all: number;
+}
+
+/** 2³² divided by the golden ratio: its multiples spread evenly, also where a filter lets every second sequence through. */
+const SPREAD = 0x9e3779b9;
 
 export const BROADCAST = 'broadcast';
 
@@ -161,6 +171,8 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
   private readonly exclusive: boolean = false;
   private timer: Timer | undefined = undefined;
   private closed = false;
+  /** Set while other nodes have members of its group. */
+  share: GroupShare | undefined = undefined;
   /** The position that its members were last notified of. */
   notedPosition = 0;
   /** Where the first message of the current run begins that passed the filter. */
@@ -229,7 +241,19 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
   override deliver(buffer: Uint8Array, start: number, end: number, count: number): void {
     const { delivery } = this;
     if (delivery === undefined) super.deliver(buffer, start, end, count);
+    else if (this.share !== undefined) this.deliverShare(this.share, buffer, start, end);
     else this.stream.core.guard('return handler', () => delivery.deliver(buffer, start, end, count), undefined);
+  }
+
+  private deliverShare({ before, members, all }: GroupShare, buffer: Uint8Array, start: number, end: number): void {
+    const deliver = () => {
+      for (let at = start; at < end; at += readU32(buffer, at)) {
+        const place = ((Math.imul(readU53(buffer, at + OFFSET.sequence), SPREAD) >>> 0) / 2 ** 32) * all;
+        if (place >= before && place < before + members)
+          this.delivery!.deliver(buffer, at, at + readU32(buffer, at), 1);
+      }
+    };
+    this.stream.core.guard('return handler', deliver, undefined);
   }
 
   /** Delivers a copy of a run whose messages have the stream's line id. */

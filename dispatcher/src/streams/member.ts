@@ -178,7 +178,7 @@ export class StreamMember implements LaneMember, Subscriber {
     // It is called for each of the requests.
     if (tally.away) return true;
     tally.away = true;
-    lane.stream.left();
+    lane.stream.left(this);
     return true;
   }
 
@@ -193,12 +193,18 @@ export class StreamMember implements LaneMember, Subscriber {
 
   /** Sends responses without looking whether they came before the member joined. */
   sendDirect(buffer: Uint8Array, start: number, end: number, count: number): void {
+    this.countSent(count, end - start);
+    this.peer.outboxOf(this).deliver(this, buffer, start, end, count);
+  }
+
+  /** What goes to another node counts where its subscribers get it, so the numbers of all nodes add up. */
+  countSent(count: number, bytes: number): void {
+    if (this.peer.isNode) return;
     const { stream } = this.lane;
     stream.messagesOut += count;
     const { totals } = stream.service;
     totals.delivered += count;
-    totals.deliveredBytes += end - start;
-    this.peer.outboxOf(this).deliver(this, buffer, start, end, count);
+    totals.deliveredBytes += bytes;
   }
 
   /** Sends a control message. It keeps its place among the responses and is never dropped. */

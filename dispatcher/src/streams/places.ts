@@ -10,6 +10,8 @@ const ELSEWHERE: Ending = { code: 'NOT_PROVIDED', message: 'another node owns th
 
 /** Which node of a cluster asks the providers for a request. */
 export interface StreamPlaces {
+  /** Its name; undefined: nobody does. */
+  ownerOf(code: number, params: string): string | undefined;
   /** Whether this dispatcher does. */
   isHere(code: number, params: string): boolean;
   /** Who is asked instead of a provider; empty: nobody can be asked now. Undefined: a provider is asked. */
@@ -36,9 +38,7 @@ export function followOwner(stream: Stream, places: StreamPlaces): void {
 
 /** Other nodes have to ask the owner themselves: a request never takes more than one step. */
 function sendNodesAway(stream: Stream): void {
-  for (const lane of [...stream.allLanes()]) {
-    for (const member of [...lane.members]) if (member.peer.isNode) stream.endFor(member, ELSEWHERE);
-  }
+  for (const node of stream.nodes) stream.endFor(node, ELSEWHERE);
 }
 
 export const isAnswered = (stream: Stream): boolean => stream.upstreams.some(({ state }) => state === 'live');
@@ -52,7 +52,7 @@ export function missOwner(stream: Stream): void {
 /** The history goes on behind this sequence. Nobody knows what came before it and is not here. */
 export function skipTo(stream: Stream, sequence: number): void {
   if (sequence <= stream.sequence) return;
-  stream.sequence = sequence;
+  stream.reach(sequence);
   if (stream.history !== undefined) stream.history.dropped = sequence;
 }
 

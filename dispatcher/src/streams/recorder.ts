@@ -1,8 +1,20 @@
-import { encodeParams, paramsKey, readU32, Timer } from '@trunkline/proto';
+import {
+  encodeParams,
+  hasGoodHeaders,
+  joinBytes,
+  OFFSET,
+  paramsKey,
+  readU32,
+  Timer,
+  TrunklineError,
+  writeU32,
+} from '@trunkline/proto';
 import type { Core } from '../core/core.js';
+import type { NodeCalls } from '../nodes/node-calls.js';
 import type { CreditHold } from '../peers/credit-hold.js';
 import type { Confirm, PublishRefusal, QueueName, Queues } from '../queues/index.js';
 import { withAttributes } from '../queues/stored-message.js';
+import type { QueueHomes } from '../table/queue-homes.js';
 import type { RecordDefinition, ServiceDefinition } from '../table/service.js';
 import type { Registry } from './registry.js';
 import type { Stream } from './stream.js';
@@ -20,6 +32,7 @@ export interface ExchangePort {
 /** Writes responses of live services into queues, and keeps the streams open that the configuration records. */
 export class Recorder {
   private exchanges: ExchangePort | undefined = undefined;
+  private nodes: { readonly calls: NodeCalls; homes(): QueueHomes } | undefined = undefined;
   private readonly pinned = new Map<string, { code: number; params: string; stream: Stream | undefined }>();
   private readonly timer = new Timer({ onTimer: () => this.openAll() });
   /** When the refusal of a response was last logged. */
@@ -46,6 +59,8 @@ export class Recorder {
   update(services: readonly ServiceDefinition[]): void {
     const wanted = new Map<string, { code: number; params: string }>();
     for (const { from: code, record } of services) {
+      // the home keeps them open: without it nothing is recorded
+      if (this.homeOf(record) !== undefined) continue;
       for (const value of record?.params ?? []) {
         const params = paramsKey(encodeParams(value));
         wanted.set(`${code}:${params}`, { code, params });
@@ -96,38 +111,82 @@ export class Recorder {
   }
 
   private record(stream: Stream, buffer: Uint8Array, start: number, end: number): void {
-    const { record } = stream.service.definition;
+    const { code, service, params } = stream;
+    const { record } = service.definition;
     if (record === undefined) return;
-    const append = this.appender(record);
-    if (append === undefined) {
-      const message = record.exchange === undefined ? `no queue ${record.queue}` : 'the broker for AMQP is not open';
-      this.refused(stream, 1, { code: 'UNKNOWN_SERVICE', message });
-      return;
-    }
-    const attrs = { originCode: stream.code, originParams: shown(stream.params) };
+    const attrs = { originCode: code, originParams: shown(params) };
+    const messages: Uint8Array[] = [];
+    for (let at = start; at < end; at += readU32(buffer, at)) messages.push(withAttributes(buffer, at, attrs));
     // the provider's credit is withheld until the store has the responses, so none is left out
     const hold = this.currentHold();
     hold?.retain();
-    let open = 1;
+    const home = this.homeOf(record);
+    if (home === undefined) this.store(code, record, messages, () => hold?.release());
+    else void this.storeAt(home, code, messages).then(() => hold?.release());
+  }
+
+  /** @param stored called when each message is stored or refused */
+  private store(code: number, record: RecordDefinition, messages: readonly Uint8Array[], stored: () => void): void {
+    const append = this.appender(record);
+    if (append === undefined) {
+      const message = record.exchange === undefined ? `no queue ${record.queue}` : 'the broker for AMQP is not open';
+      this.refused(code, messages.length, { code: 'UNKNOWN_SERVICE', message });
+      stored();
+      return;
+    }
+    let open = messages.length;
     const done = (count: number) => {
       open -= count;
-      if (open === 0) hold?.release();
+      if (open === 0) stored();
     };
     const confirm = {
       stored: (_number: number, count: number) => done(count),
       refused: (_number: number, count: number, reason: PublishRefusal) => {
-        this.refused(stream, count, reason);
+        this.refused(code, count, reason);
         done(count);
       },
     };
-    for (let at = start; at < end; at += readU32(buffer, at)) {
-      open++;
-      append(withAttributes(buffer, at, attrs), confirm);
-    }
-    done(1);
+    for (const message of messages) append(message, confirm);
   }
 
-  private refused({ code }: Stream, count: number, reason: Pick<PublishRefusal, 'code' | 'message'>): void {
+  // ---- in a cluster ----
+
+  /** The owner of a request records it, at the node that has the queue. */
+  useNodes(calls: NodeCalls, homes: () => QueueHomes): void {
+    this.nodes = { calls, homes };
+    calls.serve('record', (bytes) => this.storeFor(bytes));
+  }
+
+  /** The other node that has the queue or exchange. */
+  private homeOf(record: RecordDefinition | undefined): string | undefined {
+    const homes = this.nodes?.homes();
+    return record?.queue === undefined ? homes?.main : homes?.of(record.queue);
+  }
+
+  private async storeAt(home: string, code: number, messages: readonly Uint8Array[]): Promise<void> {
+    const bytes = joinBytes(messages);
+    writeU32(bytes, OFFSET.code, code);
+    try {
+      await this.nodes!.calls.call(home, 'record', bytes);
+    } catch (error) {
+      this.refused(code, messages.length, error as TrunklineError);
+    }
+  }
+
+  /** Stores responses of another node. The first one has the code of the service. */
+  private async storeFor(bytes: Uint8Array): Promise<Uint8Array> {
+    const code = readU32(bytes, OFFSET.code);
+    const record = this.registry.service(code)?.definition.record;
+    if (record === undefined) throw new TrunklineError('UNKNOWN_SERVICE', `the home does not record ${code}`);
+    if (!hasGoodHeaders(bytes, bytes.length)) throw new TrunklineError('BATCH_INVALID');
+    const messages: Uint8Array[] = [];
+    for (let at = 0; at < bytes.length; at += readU32(bytes, at))
+      messages.push(bytes.subarray(at, at + readU32(bytes, at)));
+    await new Promise<void>((resolve) => this.store(code, record, messages, resolve));
+    return new Uint8Array(0);
+  }
+
+  private refused(code: number, count: number, reason: { readonly code: string; readonly message: string }): void {
     this.core.counters.unrecorded += count;
     const now = this.core.now();
     if (now - this.logged < REOPEN_AFTER) return;

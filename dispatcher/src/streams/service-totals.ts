@@ -1,6 +1,10 @@
 import type { UpstreamCounts } from '../providers/upstream.js';
 import type { Stream, StreamStatus } from './stream.js';
 
+const noUpstreams = (): UpstreamCounts => ({ queued: 0, requested: 0, waiting: 0, live: 0, stale: 0, closed: 0 });
+const running = ({ queued, requested, waiting, live, stale }: UpstreamCounts): number =>
+  queued + requested + waiting + live + stale;
+
 /**
  * What a service has done since the dispatcher started, and how its streams are. The counters belong to the service, so
  * none of them falls when a stream or a session leaves. All of it is counted where it happens, for a run of messages at
@@ -29,22 +33,25 @@ export class ServiceTotals {
   /** How often a stream became stale. */
   becameStale = 0;
   readonly streams: Record<StreamStatus, number> = { pending: 0, live: 0, stale: 0 };
-  readonly upstreams: UpstreamCounts = {
-    queued: 0,
-    requested: 0,
-    waiting: 0,
-    live: 0,
-    stale: 0,
-    closed: 0,
-  };
+  readonly upstreams = noUpstreams();
+  /** Those at other nodes of the cluster. They stand apart, so the numbers of all nodes add up. */
+  private readonly atNodes = noUpstreams();
   /** Time that streams were stale which are so no more, ms, and the sum of the moments since which the others are. */
   private staleBefore = 0;
   private staleSince = 0;
 
   /** Subscriptions at providers. */
   get upstreamCount(): number {
-    const { queued, requested, waiting, live, stale } = this.upstreams;
-    return queued + requested + waiting + live + stale;
+    return running(this.upstreams);
+  }
+
+  /** Streams that come from other nodes. */
+  get fromNodes(): number {
+    return running(this.atNodes);
+  }
+
+  upstreamsAt({ isNode }: { readonly isNode: boolean }): UpstreamCounts {
+    return isNode ? this.atNodes : this.upstreams;
   }
 
   /** For how long streams have been stale, all of them together, ms. It grows for as long as one is. */

@@ -85,6 +85,11 @@ export class Service {
     this.totals.forgottenKeys += count;
   }
 
+  /** Set where its requests have one owner among the nodes of a cluster. */
+  get places(): StreamPlaces | undefined {
+    return this.definition.upstream === 'each' ? undefined : this.owner.places;
+  }
+
   returnHandler(name: string): ReturnHandler | undefined {
     return returnHandlers[name] ?? this.handlers.return.get(name);
   }
@@ -103,7 +108,7 @@ export class Service {
 
   /** Whether the provider may serve the code, whether or not it is up. */
   serves(code: number, provider: Provider): boolean {
-    if (provider.isNode) return true;
+    if (provider.isNode) return this.places !== undefined;
     return this.definition.providers === 'dynamic'
       ? this.offers.has(provider, code)
       : this.staticProviders.includes(provider);

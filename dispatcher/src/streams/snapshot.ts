@@ -4,7 +4,7 @@ import type { KeptSnapshot } from '../peers/kept-snapshot.js';
 import type { Missed } from '../peers/recipient.js';
 import type { History } from './history.js';
 import type { HistoryReader } from './history-reader.js';
-import type { Lane } from './lane.js';
+import type { Lane, SpecialLane } from './lane.js';
 import type { StreamMember } from './member.js';
 import { isOtherTerm } from './places.js';
 import type { Stream } from './stream.js';
@@ -27,7 +27,7 @@ export function sendSnapshot(stream: Stream, member: StreamMember, request: numb
   const last = history === undefined ? sequence : history.dropped;
   let lost = resuming && last > after ? last - after - (history?.countKept(after, last) ?? 0) : 0;
   if (lost > 0 && exact) lost = countLost(member, start, history, shared, lost);
-  if (lost > 0 && stream.service.owner.places !== undefined && isOtherTerm(after, last)) lost = UNKNOWN;
+  if (lost > 0 && stream.service.places !== undefined && isOtherTerm(after, last)) lost = UNKNOWN;
   const resumed = resuming && lost === 0;
 
   if (tally !== undefined && tally.joinedAt < 0) tally.joinedAt = lane.delaysResponses ? sequence : 0;
@@ -95,6 +95,7 @@ function countLost(
 function isShared(member: StreamMember): boolean {
   const { lane } = member;
   if (!lane.isGroup) return false;
+  if ((lane as SpecialLane).share !== undefined) return true;
   return lane.members.some((other) => other !== member && other.peer.session.state === 'open');
 }
 
@@ -157,11 +158,7 @@ export class StreamSnapshot implements KeptSnapshot {
   }
 
   advance(bytes: number): void {
-    const { stream } = this.member.lane;
-    const { totals } = stream.service;
-    stream.messagesOut++;
-    totals.delivered++;
-    totals.deliveredBytes += bytes;
+    this.member.countSent(1, bytes);
     this.reader.advance();
   }
 

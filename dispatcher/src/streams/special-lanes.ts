@@ -49,8 +49,8 @@ export class SpecialLanes {
     return this.byKey.values();
   }
 
-  find(options: LaneOptions): SpecialLane | undefined {
-    return this.byKey.get(laneKey(options));
+  find(key: string): SpecialLane | undefined {
+    return this.byKey.get(key);
   }
 
   /**

@@ -12,8 +12,9 @@ import {
 import type { Core } from '../core/core.js';
 import type { Provider } from '../providers/provider.js';
 import { type Ending, Upstream, type UpstreamOwner } from '../providers/upstream.js';
+import { GroupShares } from './group-shares.js';
 import { createHistory, type History, isHistoryOf } from './history.js';
-import { BROADCAST, Lane, type LaneOptions, type SpecialLane } from './lane.js';
+import { BROADCAST, Lane, type LaneOptions, laneKey, type SpecialLane } from './lane.js';
 import type { StreamMember } from './member.js';
 import { OutdatedKeys } from './outdated-keys.js';
 import type { Service } from './services.js';
@@ -27,6 +28,8 @@ export type StreamStatus = 'pending' | 'live' | 'stale';
 /** A stream is kept for so long after the last node has left it, ms: a link that breaks must not cost the source a request. */
 const NODE_LINGER = 10_000;
 
+const NO_NODES: readonly StreamMember[] = [];
+
 /** What few streams have, so that each of many is smaller. */
 class Rarities {
   /** What its subscribers were last notified that they wait for. */
@@ -36,6 +39,10 @@ class Rarities {
   special: SpecialLanes | undefined = undefined;
   lingerTimer: Timer | undefined = undefined;
   outdatedKeys: OutdatedKeys | undefined = undefined;
+  /** In a cluster: members that are other nodes, sequences that no response had here, and groups. */
+  nodes: readonly StreamMember[] = NO_NODES;
+  skipped = 0;
+  shares: GroupShares | undefined = undefined;
 }
 
 /** One distinct request (service code and params) with its subscribers and its upstream subscriptions (rule 1). */
@@ -78,7 +85,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /** Identifies the stream's history. The bytes are valid until the next epoch is asked for. */
   get epoch(): Uint8Array {
-    return this.service.owner.places?.epochOf(this) ?? this.core.epoch(this.birth);
+    return this.service.places?.epochOf(this) ?? this.core.epoch(this.birth);
   }
 
   get noticed(): Missing {
@@ -103,11 +110,48 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return this.rare;
   }
 
+  // ---- in a cluster ----
+
+  /** Members that are other nodes. */
+  get nodes(): readonly StreamMember[] {
+    return this.rare?.nodes ?? NO_NODES;
+  }
+
+  get subscribers(): number {
+    return this.members - this.nodes.length;
+  }
+
+  get messagesIn(): number {
+    return this.sequence - (this.rare?.skipped ?? 0);
+  }
+
+  /** The sequence is the owner's, and at least this one. @param count responses that came with it */
+  reach(sequence: number, count = 0): void {
+    const skipped = Math.max(0, sequence - this.sequence) - count;
+    if (skipped !== 0) this.rarities.skipped += skipped;
+    this.sequence += skipped + count;
+  }
+
+  get shares(): GroupShares {
+    const { rarities } = this;
+    rarities.shares ??= new GroupShares(this);
+    return rarities.shares;
+  }
+
+  /** It is asked for anew: at another node by this upstream, or here. */
+  ownerChanged(upstream?: Upstream): void {
+    this.rare?.shares?.begin(upstream);
+  }
+
   // ---- lanes and members ----
 
   /** The lane for these options, if there is one. */
   findLane(options: LaneOptions): Lane | undefined {
-    return isPlain(options) ? this.plain : this.rare?.special?.find(options);
+    return isPlain(options) ? this.plain : this.laneByKey(laneKey(options));
+  }
+
+  laneByKey(key: string): SpecialLane | undefined {
+    return this.rare?.special?.find(key);
   }
 
   /**
@@ -136,9 +180,21 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   join(member: StreamMember): void {
     member.lane.add(member);
-    this.members++;
-    this.service.subscribers++;
+    this.count(member, 1);
     if (this.rare?.lingerTimer?.active) this.core.context.timers.stop(this.rare.lingerTimer);
+  }
+
+  private count(member: StreamMember, change: 1 | -1): void {
+    const { peer, lane } = member;
+    this.members += change;
+    if (peer.isNode) {
+      const { rarities, nodes } = this;
+      rarities.nodes = change === 1 ? [...nodes, member] : nodes.filter((node) => node !== member);
+      rarities.shares?.nodesChanged();
+      return;
+    }
+    this.service.subscribers += change;
+    if (lane.isGroup && this.service.places !== undefined) this.shares.membersChanged(lane as SpecialLane);
   }
 
   /** Removes a member. With the last one `linger` begins (rule 8). */
@@ -148,15 +204,15 @@ export class Stream implements TimerOwner, UpstreamOwner {
     if (member.index < 0) return;
     lane.remove(member);
     if (lane.size === 0) this.closeLane(lane);
-    if (member.tally?.away !== true) this.left(member.peer.isNode);
+    if (member.tally?.away !== true) this.left(member);
   }
 
-  /** It has a member less. @param wasNode a node, whose subscriber may have gone to another node */
-  left(wasNode = false): void {
-    this.members--;
-    this.service.subscribers--;
+  /** It has a member less. */
+  left(member: StreamMember): void {
+    this.count(member, -1);
     if (this.members > 0 || this.pinned) return;
-    const linger = Math.max(this.service.definition.linger, wasNode && this.served ? NODE_LINGER : 0);
+    // the subscriber of a node may have gone to another one
+    const linger = Math.max(this.service.definition.linger, member.peer.isNode && this.served ? NODE_LINGER : 0);
     if (linger === 0 || this.status === 'pending') {
       this.close();
     } else {
@@ -197,7 +253,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
    * Subscribes at the chosen provider(s), or lets the stream wait for one. `without` is chosen only if no other is up.
    */
   assign(without?: Provider): void {
-    for (const provider of this.service.owner.places?.elsewhere(this) ?? this.service.choose(this, without)) {
+    for (const provider of this.service.places?.elsewhere(this) ?? this.service.choose(this, without)) {
       if (this.upstreamOf(provider) === undefined) this.append(new Upstream(this, provider));
     }
     const { unserved, owner } = this.service;
@@ -351,14 +407,14 @@ export class Stream implements TimerOwner, UpstreamOwner {
     if (previous !== service) {
       previous.unserved.delete(this);
       previous.streams--;
-      previous.subscribers -= this.members;
+      previous.subscribers -= this.subscribers;
       previous.totals.leave(this, this.core.roughNow());
       service.streams++;
-      service.subscribers += this.members;
+      service.subscribers += this.subscribers;
       service.totals.enter(this);
-      for (const { state } of this.upstreams) {
-        previous.totals.upstreams[state]--;
-        service.totals.upstreams[state]++;
+      for (const { state, provider } of this.upstreams) {
+        previous.totals.upstreamsAt(provider)[state]--;
+        service.totals.upstreamsAt(provider)[state]++;
       }
     }
     const { keep, limits } = service.definition;
@@ -393,28 +449,28 @@ export class Stream implements TimerOwner, UpstreamOwner {
    */
   receive(buffer: Uint8Array, start: number, end: number, count: number): void {
     for (let at = start; at < end; at += readU32(buffer, at)) writeU53(buffer, at + OFFSET.sequence, ++this.sequence);
+    const { totals, definition, owner } = this.service;
+    totals.received += count;
+    totals.receivedBytes += end - start;
+    if (definition.record !== undefined && this.status !== 'pending') owner.record(this, buffer, start, end);
     this.deliver(buffer, start, end, count);
   }
 
-  /** Takes a run that another node has given its sequences. */
+  /** Takes a run that another node has given its sequences, counted and recorded. */
   receiveNumbered(buffer: Uint8Array, start: number, end: number, count: number): void {
     let last = start;
     for (let at = start; at < end; at += readU32(buffer, at)) last = at;
-    this.sequence = Math.max(this.sequence, readU53(buffer, last + OFFSET.sequence));
+    this.reach(readU53(buffer, last + OFFSET.sequence), count);
     this.deliver(buffer, start, end, count);
   }
 
   private deliver(buffer: Uint8Array, start: number, end: number, count: number): void {
-    const { totals } = this.service;
-    totals.received += count;
-    totals.receivedBytes += end - start;
     if (this.history !== undefined) {
       const forgotten = this.history.add(buffer, start, end);
       if (forgotten > 0) this.service.keysForgotten(this, forgotten);
     }
     // another dispatcher sends what it keeps before the requests are answered: they read it from the history
     if (this.status === 'pending') return;
-    if (this.service.definition.record !== undefined) this.service.owner.record(this, buffer, start, end);
     this.plain?.deliver(buffer, start, end, count);
     this.rare?.special?.deliver(buffer, start, end, count);
   }

@@ -58,6 +58,8 @@ export interface ServiceDefinition {
   };
   /** Name of one of `modules.onProbe`, or empty. */
   readonly onProbe: string;
+  /** In a cluster: each node asks providers for itself. Undefined: the owner asks for all. */
+  readonly upstream?: 'each';
   /** Where responses are written to, if they are recorded. */
   readonly record?: RecordDefinition;
 }
@@ -69,6 +71,11 @@ export interface RecordDefinition {
   readonly exchange?: QueueName | undefined;
   /** Params of the requests that are recorded even if nobody subscribes. */
   readonly params: readonly unknown[];
+}
+
+export interface ConfiguredQueue extends QueueDeclaration {
+  /** The node of the cluster that has it. Undefined: the home of the cluster. */
+  readonly home?: string;
 }
 
 /** A module named in the configuration, by the name its users use. */
@@ -118,6 +125,8 @@ export interface ClusterDefinition {
         readonly keyFile: string | undefined;
       }
     | undefined;
+  /** The node that has the broker for AMQP clients, and all queues that name no other one. */
+  readonly home: string | undefined;
   /** Servers that keep the leases. */
   readonly replicas: number;
   /** Where other nodes reach this one without NATS. */
@@ -169,7 +178,7 @@ export interface Configuration {
   readonly cluster?: ClusterDefinition | undefined;
   /** Live services. */
   readonly services: readonly ServiceDefinition[];
-  readonly queues: readonly QueueDeclaration[];
+  readonly queues: readonly ConfiguredQueue[];
   /** Folder of the store for queues on disk. Without one there are no such queues. */
   readonly dataDirectory: string | undefined;
   readonly modules: {

@@ -21,6 +21,10 @@ interface ClusterWorldOptions {
   readonly nodes?: readonly string[];
   readonly service?: Partial<ConfigurationInput['services'][number]>;
   readonly cluster?: Partial<ClusterInput>;
+  /** Further parts of each node's configuration; its services come behind the one that the provider has. */
+  readonly more?: Partial<Omit<ConfigurationInput, 'listen'>>;
+  /** The provider responds so often, ms. */
+  readonly every?: number;
   /** Nodes reach each other without NATS, too. */
   readonly direct?: boolean;
   /** A server that is there; otherwise there is one of its own. */
@@ -56,7 +60,9 @@ export class ClusterWorld implements AsyncDisposable {
     try {
       const names = options.nodes ?? ['a', 'b', 'c'];
       await Promise.all(names.map((node) => world.add(node)));
-      world.provider = await world.node(names[0]!).provider({ 1: { every: 20 } }, { bind: world.bind });
+      world.provider = await world
+        .node(names[0]!)
+        .provider({ 1: { every: options.every ?? 20 } }, { bind: world.bind });
       await world.settled();
     } catch (error) {
       await world[Symbol.asyncDispose]();
@@ -70,6 +76,7 @@ export class ClusterWorld implements AsyncDisposable {
     const address = `tcp://127.0.0.1:${await freePort()}`;
     const { service, cluster, direct } = this.options;
     const world = await World.start({
+      ...this.options.more,
       listen: [address],
       cluster: {
         name: 'test',
@@ -81,7 +88,10 @@ export class ClusterWorld implements AsyncDisposable {
         ...cluster,
         ...more,
       },
-      services: [{ code: 1, providers: [this.bind], keep: 'last', linger: '10s', ...service }],
+      services: [
+        { code: 1, providers: [this.bind], keep: 'last', linger: '10s', ...service },
+        ...(this.options.more?.services ?? []),
+      ],
     });
     this.nodes.set(node, world);
     return world;
@@ -91,8 +101,15 @@ export class ClusterWorld implements AsyncDisposable {
     return this.nodes.get(name)!;
   }
 
+  /** Of all nodes, this one first. */
+  addresses(first: string): string[] {
+    return [...new Set([first, ...[...this.nodes.keys()].sort()])].map((name) => this.node(name).address);
+  }
+
+  /** The members, as a node sees them. */
   async view(name: string): Promise<readonly NodeRow[]> {
-    return [...(await this.node(name).list<NodeRow>('nodes'))].sort((a, b) => (a.node < b.node ? -1 : 1));
+    const rows = await this.node(name).list<NodeRow>('nodes');
+    return rows.filter(({ state }) => state !== 'left' && state !== 'lost').sort((a, b) => (a.node < b.node ? -1 : 1));
   }
 
   /** Waits until exactly these nodes see each other, and each has its whole part. */

@@ -15,7 +15,7 @@ test('the example of a cluster loses a dispatcher, and its provider is asked for
     script.out,
     /one cluster.*30 run, at most 1 of a symbol, 30 since.*b is killed.*all subscribers of the others/s,
   );
-  assert.match(script.out, /\na +up .*\nc +up /);
+  assert.match(script.out, /\na +up .*\nc +up .*\nb +lost /);
 });
 
 test('the configuration in docs/cluster.md is the one of the example', () => {

@@ -1,20 +1,8 @@
 // Peers of the first released version and of today talk with each other, in every direction.
-import { type TestContext, test } from 'node:test';
-import { payload } from '@trunkline/proto';
+import { test } from 'node:test';
 import { converse } from './conversation.js';
+import { nameNoFeatures } from './no-features.js';
 import { buildReleased, missingHistory, RELEASED, today } from './versions.js';
-
-/** Until the end of the test no greeting of this process names a feature. */
-function nameNoFeatures(t: TestContext): void {
-  const { hello, welcome } = payload;
-  for (const greeting of [hello, welcome] as payload.Codec<{ features: string[] }>[]) {
-    const { encode } = greeting;
-    greeting.encode = (fields) => encode({ ...fields, features: [] });
-    t.after(() => {
-      greeting.encode = encode;
-    });
-  }
-}
 
 // needs no history, and is all there is without one
 test('peers that name no feature work with each other', (t) => {

@@ -6,7 +6,9 @@ import { freePort } from '../process/fixtures/world.js';
 import { RunningCommand } from './command.js';
 
 /** Debian has the server where only root looks. */
-const PATH = `${process.env.PATH}${delimiter}/usr/sbin`;
+export const SERVER_PATH = `${process.env.PATH}${delimiter}/usr/sbin`;
+
+const HERE = { ip: '127.0.0.1', program: 'nats-server' };
 
 /** A nats-server with JetStream on a free port, whose store is in a folder of its own. */
 export class NatsServer implements AsyncDisposable {
@@ -14,13 +16,16 @@ export class NatsServer implements AsyncDisposable {
   private readonly file = join(this.folder, 'nats.conf');
   private running: RunningCommand | undefined = undefined;
 
-  private constructor(readonly port: number) {}
+  private constructor(
+    readonly port: number,
+    private readonly host: typeof HERE,
+  ) {}
 
   /** @param more further lines of its configuration */
-  static async start(more = '', port?: number): Promise<NatsServer> {
-    const server = new NatsServer(port ?? (await freePort()));
+  static async start(more = '', port?: number, host = HERE): Promise<NatsServer> {
+    const server = new NatsServer(port ?? (await freePort()), host);
     const store = `jetstream { store_dir: "${join(server.folder, 'store')}", max_file_store: 100MB }`;
-    writeFileSync(server.file, `listen: "127.0.0.1:${server.port}"\n${store}\n${more}\n`);
+    writeFileSync(server.file, `listen: "${host.ip}:${server.port}"\n${store}\n${more}\n`);
     try {
       await server.start();
     } catch (error) {
@@ -31,13 +36,16 @@ export class NatsServer implements AsyncDisposable {
   }
 
   get url(): string {
-    return `nats://127.0.0.1:${this.port}`;
+    return `nats://${this.host.ip}:${this.port}`;
   }
 
   /** Starts it again, after `kill`. */
   async start(): Promise<void> {
-    const options = { env: { ...process.env, PATH }, stdio: ['ignore', 'pipe', 'pipe'] as ['ignore', 'pipe', 'pipe'] };
-    const running = new RunningCommand(spawn('nats-server', ['-c', this.file], options));
+    const options = {
+      env: { ...process.env, PATH: SERVER_PATH },
+      stdio: ['ignore', 'pipe', 'pipe'] as ['ignore', 'pipe', 'pipe'],
+    };
+    const running = new RunningCommand(spawn(this.host.program, ['-c', this.file], options));
     this.running = running;
     await running.until(() => running.err.includes('Server is ready'), 'the server is ready');
   }

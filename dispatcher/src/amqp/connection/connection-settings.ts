@@ -1,5 +1,10 @@
+import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import type { Log, SessionContext } from '@trunkline/proto';
 import type { BrokerPort, VirtualHostRight } from '../broker/ports.js';
+
+/** The socket of a client, or a tunnel from the node that has it. */
+export type ClientSocket = Duplex & Pick<Socket, 'localAddress' | 'localPort'>;
 
 /** Somebody who was let in. */
 export interface AmqpUser {

@@ -1,4 +1,3 @@
-import type { Socket } from 'node:net';
 import { Timer, type TimerOwner } from '@trunkline/proto';
 import type { BrokerConnection, ConnectionDetails, ConnectionPort } from '../broker/ports.js';
 import { readU16BE } from '../codec/big-endian.js';
@@ -7,7 +6,7 @@ import { AmqpError } from '../codec/reply.js';
 import { EMPTY_TABLE, type FieldTable } from '../codec/table.js';
 import { methodIn, replyText } from './channel.js';
 import { type ChannelHost, Channels } from './channels.js';
-import type { AmqpSettings, AmqpUser } from './connection-settings.js';
+import type { AmqpSettings, AmqpUser, ClientSocket } from './connection-settings.js';
 import { FRAME_EXTRA, FRAME_HEAD, FRAME_TYPE, FrameCutter, type FrameSink } from './frames.js';
 import {
   capabilitiesOf,
@@ -39,7 +38,7 @@ const moves: Readonly<Record<ConnectionPhase, readonly ConnectionPhase[]>> = {
 };
 
 /** How long a stranger may take to come in, ms. */
-const HANDSHAKE_MS = 10_000;
+export const HANDSHAKE_MS = 10_000;
 /** Whoever is refused without a word waits for so long, ms: guessing passwords takes time. */
 const REFUSED_MS = 1000;
 /** How long a client may take to answer `connection.close`, ms. */
@@ -92,7 +91,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
    * @param over called once, when nothing of it is left
    */
   constructor(
-    private readonly socket: Socket,
+    private readonly socket: ClientSocket,
     readonly peer: string,
     private readonly settings: AmqpSettings,
     private readonly certificateName: string,
@@ -416,6 +415,11 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
 
   ended(error: AmqpError): void {
     this.close(error, 0);
+  }
+
+  /** Tells the client that the broker stops. */
+  shutDown(): void {
+    this.close(new AmqpError('CONNECTION_FORCED', "broker forced connection closure with reason 'shutdown'"), 0);
   }
 
   /** Says `connection.close`. A client that has not come in yet and would not understand it just loses its socket. */

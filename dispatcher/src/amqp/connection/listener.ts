@@ -1,40 +1,23 @@
-import { once } from 'node:events';
-import { createServer, type Server, type Socket } from 'node:net';
-import { createServer as createSecureServer, type Server as SecureServer, type TLSSocket } from 'node:tls';
-import { TrunklineError } from '@trunkline/proto';
-import { admit, connectionLimit } from '@trunkline/proto/transport';
-import type { AmqpDefinition, AmqpTlsDefinition } from '../../table/service.js';
-import { AmqpError } from '../codec/reply.js';
+import type { AmqpDefinition } from '../../table/service.js';
 import { AmqpConnection } from './connection.js';
-import type { AmqpSettings } from './connection-settings.js';
+import type { AmqpSettings, ClientSocket } from './connection-settings.js';
+import { AmqpPorts, CLOSE_MS } from './ports.js';
 
-/** How long connections may take to end when the listener closes, ms. */
-const CLOSE_MS = 2000;
-/** How long a TLS handshake may take, ms. */
-const TLS_MS = 10_000;
-const keepAliveMs = 60_000;
-
-/** The ports for AMQP. */
+/** The connections of AMQP clients. */
 export class AmqpListener {
   readonly connections = new Set<AmqpConnection>();
-  /** Where it listens, with real ports: `amqp://HOST:PORT` or `amqps://HOST:PORT`. */
-  readonly addresses: string[] = [];
-  private readonly servers: Server[] = [];
-  private secure: SecureServer | undefined = undefined;
+  readonly ports: AmqpPorts;
   private empty: () => void = () => {};
 
-  private constructor(
-    private readonly settings: AmqpSettings,
-    private readonly maxConnections: number | undefined,
-  ) {}
+  private constructor(private readonly settings: AmqpSettings) {
+    this.ports = new AmqpPorts(settings.log, (socket, peer, name) => this.accept(socket, peer, name));
+  }
 
   /** @throws TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID; nothing listens then */
   static async listen(definition: AmqpDefinition, settings: AmqpSettings): Promise<AmqpListener> {
-    const listener = new AmqpListener(settings, await connectionLimit());
-    const { address, tls, ifTaken } = definition;
+    const listener = new AmqpListener(settings);
     try {
-      await listener.bind(address, ifTaken, 'amqp', () => createServer(SOCKET, (socket) => listener.accept(socket)));
-      if (tls !== undefined) await listener.bind(tls.address, ifTaken, 'amqps', () => listener.secureServer(tls));
+      await listener.ports.listen(definition);
       return listener;
     } catch (error) {
       await listener.close();
@@ -42,15 +25,8 @@ export class AmqpListener {
     }
   }
 
-  private secureServer(tls: AmqpTlsDefinition): Server {
-    const options = { ...SOCKET, ...secrets(tls), handshakeTimeout: TLS_MS };
-    const clients = { requestCert: tls.clientCertificates !== undefined, rejectUnauthorized: false };
-    const server = createSecureServer({ ...options, ...clients }, (socket) => this.accept(socket, nameOf(socket)));
-    server.on('tlsClientError', (error) => {
-      this.settings.log.warn({ error: error.message }, 'TLS handshake of an AMQP client refused');
-    });
-    this.secure = server;
-    return server;
+  get addresses(): readonly string[] {
+    return this.ports.addresses;
   }
 
   /** Connections whose sockets are read: the queues are behind with what the others have published. */
@@ -58,102 +34,32 @@ export class AmqpListener {
     return [...this.connections].filter((connection) => !connection.paused).length;
   }
 
-  /** For later connections. */
-  renew(tls: AmqpTlsDefinition): void {
-    this.secure?.setSecureContext(secrets(tls));
-  }
-
   /** The configuration has changed: whoever is not known any more has to come in again. */
   review(): void {
     for (const connection of this.connections) connection.review();
   }
 
-  private async bind(
-    address: string,
-    ifTaken: AmqpDefinition['ifTaken'],
-    scheme: string,
-    create: () => Server,
-  ): Promise<void> {
-    const [, name, digits] = /^(.*):(\d+)$/.exec(address)!;
-    // clients try the addresses of this name in the order of their system
-    const [host, ...others] = name === 'localhost' ? ['127.0.0.1', '::1'] : [hostOf(name!)];
-    const server = create();
-    let port = Number(digits);
-    try {
-      port = await listenAt(server, host!, port);
-    } catch (error) {
-      const { code, message } = error as NodeJS.ErrnoException;
-      if (code !== 'EADDRINUSE') throw new TrunklineError('ADDRESS_INVALID', `${scheme}://${address}: ${message}`);
-      if (ifTaken === 'fail') {
-        throw new TrunklineError('ADDRESS_IN_USE', `something else listens at ${scheme}://${address}`);
-      }
-      port = await listenAt(server, host!, 0);
-    }
-    this.opened(server);
-    this.addresses.push(`${scheme}://${name === '*' ? '0.0.0.0' : name}:${port}`);
-    for (const other of others) {
-      const second = create();
-      // a machine without IPv6 has one address only
-      await listenAt(second, other, port).then(
-        () => this.opened(second),
-        () => second.close(),
-      );
-    }
-  }
-
-  private opened(server: Server): void {
-    this.servers.push(server);
-    server.on('error', (error) => this.settings.log.warn({ error: error.message }, 'the AMQP port failed'));
-  }
-
-  private accept(socket: Socket, certificateName = ''): void {
-    if (!admit(socket, this.maxConnections)) {
-      this.settings.log.warn({ maxConnections: this.maxConnections }, 'an AMQP client was turned away');
-      return;
-    }
-    const peer = `${socket.remoteAddress ?? ''}:${socket.remotePort ?? ''}`;
+  accept(socket: ClientSocket, peer: string, certificateName: string): AmqpConnection {
     const connection = new AmqpConnection(socket, peer, this.settings, certificateName, () => {
       this.connections.delete(connection);
       if (this.connections.size === 0) this.empty();
     });
     this.connections.add(connection);
+    return connection;
   }
 
   /** Tells all clients, and waits until they are gone, but not for long. */
   async close(): Promise<void> {
-    for (const server of this.servers) server.close();
+    this.ports.close();
     if (this.connections.size === 0) return;
     const gone = new Promise<void>((resolve) => {
       this.empty = resolve;
     });
-    const reason = new AmqpError('CONNECTION_FORCED', "broker forced connection closure with reason 'shutdown'");
-    for (const connection of this.connections) connection.close(reason, 0);
+    for (const connection of this.connections) connection.shutDown();
     const limit = setTimeout(() => {
       for (const connection of this.connections) connection.destroy();
     }, CLOSE_MS);
     await gone;
     clearTimeout(limit);
   }
-}
-
-const SOCKET = { noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs };
-
-const hostOf = (name: string): string => (name === '*' ? '0.0.0.0' : name.replace(/^\[|\]$/g, ''));
-
-async function listenAt(server: Server, host: string, port: number): Promise<number> {
-  server.listen({ host, port, exclusive: true });
-  await once(server, 'listening');
-  const bound = server.address();
-  return typeof bound === 'object' && bound !== null ? bound.port : port;
-}
-
-function secrets({ certificate, key, clientCertificates }: AmqpTlsDefinition) {
-  return { cert: certificate, key, ...(clientCertificates === undefined ? {} : { ca: clientCertificates }) };
-}
-
-/** The common name in the certificate of a client, if it is one that is trusted. */
-function nameOf(socket: TLSSocket): string {
-  if (!socket.authorized) return '';
-  const name = socket.getPeerCertificate().subject?.CN;
-  return typeof name === 'string' ? name : '';
 }

@@ -63,10 +63,8 @@ export class ManagementApi implements RemoteApi {
     private readonly subject: ManagementSubject,
   ) {}
 
-  async logIn(user: string, password: string, peer: string): Promise<RemoteLogin | undefined> {
-    const { subject } = this;
-    const found = await logIn(subject.doorkeeper, subject.core.log, { mechanism: 'PLAIN', user, password, peer });
-    return found && { name: user, principal: found.principal };
+  logIn(user: string, password: string, peer: string): Promise<RemoteLogin | undefined> {
+    return logInTool(this.subject, user, password, peer);
   }
 
   async answer(question: RemoteQuestion): Promise<RemoteAnswer> {
@@ -108,6 +106,17 @@ export class ManagementApi implements RemoteApi {
       throw error;
     }
   }
+}
+
+/** Undefined: it is not let in. */
+export async function logInTool(
+  { doorkeeper, core }: ManagementSubject,
+  user: string,
+  password: string,
+  peer: string,
+): Promise<RemoteLogin | undefined> {
+  const found = await logIn(doorkeeper, core.log, { mechanism: 'PLAIN', user, password, peer });
+  return found && { name: user, principal: found.principal };
 }
 
 const fits = (wanted: readonly string[], parts: readonly string[]): boolean =>
@@ -174,7 +183,7 @@ function refusal(error: unknown): RemoteAnswer {
   return isRight ? failure(401, 'not_authorised', message) : failure(400, 'bad_request', message);
 }
 
-function failure(status: number, error: string, reason: string): RemoteAnswer {
+export function failure(status: number, error: string, reason: string): RemoteAnswer {
   return { status, body: writeJson({ error, reason })! };
 }
 

@@ -33,6 +33,10 @@ test('a node needs a cluster, a name and a server; the rest has defaults', () =>
 });
 
 test('what would ask a request twice, or keep a node from the others, is refused at its place', () => {
+  const [home, queue] = [
+    { ...least, home: 'a' },
+    { code: 1, kind: 'queue', storage: 'memory' },
+  ];
   const cases: [object, RegExp][] = [
     [{ cluster: { ...least, lease: '7s' } }, /\$\.cluster\.lease: .*at least 4 times session\.heartbeat \(2s\)/],
     [{ cluster: least, session: { heartbeat: '3s' } }, /\$\.cluster\.name: the lease \(10s\) must be at least/],
@@ -44,6 +48,14 @@ test('what would ask a request twice, or keep a node from the others, is refused
     [{ cluster: { ...least, address: 'tcp://*:7400' } }, /\$\.cluster\.address: .*host \* is for listening only/],
     [{ cluster: { ...least, credentialsFile: 'none.creds' } }, /\$\.cluster\.credentialsFile: .*none\.creds/],
     [{ cluster: { ...least, tls: { keyFile: 'one.key' } } }, /\$\.cluster\.tls: .*go together/],
+    [{ cluster: least, services: [queue] }, /\$\.services\[0\]: one node has this queue: give it a "home"/],
+    [{ cluster: least, amqp: {} }, /\$\.amqp: one node has the queues of AMQP clients/],
+    [
+      { cluster: home, services: [queue, { ...queue, code: 2, home: 'b', deadLetter: 1 }] },
+      /deadLetter: its home is a/,
+    ],
+    [{ cluster: home, services: [{ ...queue, home: 'b', amqp: 'jobs' }] }, /home: .*has to be at a/],
+    [{ cluster: home, services: [queue, { code: 2, upstream: 'each', record: 1 }] }, /record: .*its own copy/],
     [{ cluster: { name: 'prod', node: 'a' } }, /\$\.cluster/],
   ];
   for (const [more, expected] of cases) assert.match(problemOf(more), expected);

@@ -44,7 +44,7 @@ test('every view says over HTTP what it says through the other doors', async (co
 test('what cannot be answered is refused with what is wrong', async (context) => {
   const port = await HttpPort.open(context, [{ code: CODE }]);
   const cases: [string, number, RegExp][] = [
-    ['/api/streams?sotr=code', 400, /streams takes sort, where, find, rates, limit, after, every, not sotr/],
+    ['/api/streams?sotr=code', 400, /streams takes sort, where, find, rates, limit, after, every, node, not sotr/],
     ['/api/streams?limit=5&limit=6', 400, /limit is given twice/],
     ['/api/streams?limit=many', 400, /limit must be a whole number from 1 to 10000, not \\"many\\"/],
     ['/api/streams?where=code%20%3D%3D', 400, /FILTER_INVALID/],
@@ -109,7 +109,7 @@ test('the document for programs has every view and every action, with what they 
   assert.equal(document.openapi, '3.1.0');
   for (const [name, { inputs }] of Object.entries(views)) {
     const names = document.paths[`/api/${name}`]?.get?.parameters.map((each) => each.name);
-    assert.deepEqual(names, [...Object.keys(inputs), 'every'], name);
+    assert.deepEqual(names, [...Object.keys(inputs), 'every', 'node'], name);
   }
   const text = JSON.stringify(document.paths['/api/do']);
   for (const name of Object.keys(actions)) assert.ok(text.includes(`{"const":"${name}"}`), name);

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
+import type { ConfigurationInput } from '@trunkline/dispatcher';
 import { SeededRandom } from '../../support/memory-link.js';
 import { until } from '../../support/wait.js';
 import { World } from '../fixtures/world.js';
@@ -24,14 +25,24 @@ export interface Kills {
  * confirmed is lost or stored twice, nothing that was acknowledged for certain comes again, nothing is dropped that no
  * handler has seen.
  */
-export async function killUnderLoad({ rounds, delayed, due }: Kills): Promise<string> {
-  await using world = await World.start({
-    services: [
-      { code: CODE, kind: 'queue', storage: 'disk', maxDeliveries: 10, deadLetter: DEAD },
-      { code: DEAD, kind: 'queue', storage: 'disk' },
-    ],
-    dataDirectory: 'data',
-  });
+export async function killUnderLoad(kills: Kills): Promise<string> {
+  await using world = await World.start(KILLED_QUEUES);
+  return await killIn(world, kills);
+}
+
+export const KILLED_QUEUES: Pick<ConfigurationInput, 'services' | 'dataDirectory'> = {
+  services: [
+    { code: CODE, kind: 'queue', storage: 'disk', maxDeliveries: 10, deadLetter: DEAD },
+    { code: DEAD, kind: 'queue', storage: 'disk' },
+  ],
+  dataDirectory: 'data',
+};
+
+/** The same for whatever has `KILLED_QUEUES`. */
+export async function killIn(
+  world: Pick<World, 'client' | 'publisher' | 'restartDispatcher'>,
+  { rounds, delayed, due }: Kills,
+): Promise<string> {
   const random = new SeededRandom(rounds);
   const book = new QueueBook();
   const began = performance.now();

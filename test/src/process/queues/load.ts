@@ -31,7 +31,7 @@ export class Publisher {
     private readonly load: Load,
   ) {}
 
-  static async start(world: World, book: QueueBook, load: Load): Promise<Publisher> {
+  static async start(world: Pick<World, 'publisher'>, book: QueueBook, load: Load): Promise<Publisher> {
     const publisher = new Publisher(await world.publisher(), book, load);
     for (let index = 0; index < (load.atOnce ?? 200); index++) publisher.one();
     return publisher;
@@ -96,7 +96,7 @@ export function consumer(
 
 /** Stores so many messages that are due in that many ms, spread evenly between the two. */
 export async function publishDelayed(
-  world: World,
+  world: Pick<World, 'publisher'>,
   book: QueueBook,
   { code, count, due: [first, last] }: { code: number; count: number; due: readonly [first: number, last: number] },
 ): Promise<void> {

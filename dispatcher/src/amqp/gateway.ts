@@ -1,0 +1,121 @@
+import type { Socket } from 'node:net';
+import { pipeline } from 'node:stream';
+import type { RemoteApi } from '../http/remote-api.js';
+import type { OtherNodes } from '../nodes/index.js';
+import { HANDSHAKE_MS } from './connection/connection.js';
+import type { AmqpListener } from './connection/listener.js';
+import { AmqpPorts, CLOSE_MS } from './connection/ports.js';
+import { managementAt } from './management/at-home.js';
+import type { ManagementSubject } from './management/management.js';
+import { TunnelSocket } from './tunnel-socket.js';
+
+/** What the node where a client came in tells the home of it. */
+interface ClientOrigin {
+  readonly peer: string;
+  readonly certificateName: string;
+  readonly socket: Pick<Socket, 'localAddress' | 'localPort'> & { readonly encrypted?: true };
+}
+
+/** The log tells of clients that were turned away once in this time, ms. */
+const LOG_PAUSE = 10_000;
+
+/**
+ * The ports for AMQP of a node that is not the home. It passes the bytes of each connection on, so a client has the one broker
+ * of the cluster with all its promises, and loses its connection when the home is lost.
+ */
+export class AmqpGateway {
+  readonly management: RemoteApi;
+  private readonly ports: AmqpPorts;
+  private readonly clients = new Map<Socket, TunnelSocket | undefined>();
+  private logged = Number.NEGATIVE_INFINITY;
+
+  private constructor(
+    private readonly subject: ManagementSubject,
+    private readonly nodes: OtherNodes,
+    private readonly home: string,
+  ) {
+    this.management = managementAt(subject, nodes.calls, home);
+    this.ports = new AmqpPorts(subject.core.log, (socket, peer, name) => this.accept(socket, peer, name));
+  }
+
+  /** @throws TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID */
+  static async open(subject: ManagementSubject, nodes: OtherNodes, home: string): Promise<AmqpGateway> {
+    const gateway = new AmqpGateway(subject, nodes, home);
+    await gateway.ports.listen(subject.configuration.amqp!);
+    subject.core.log.info({ amqp: gateway.addresses, home }, 'AMQP port open');
+    return gateway;
+  }
+
+  get addresses(): readonly string[] {
+    return this.ports.addresses;
+  }
+
+  private accept(socket: Socket, peer: string, certificateName: string): void {
+    const { localAddress = '', localPort = 0 } = socket;
+    const local = { localAddress, localPort, ...('encrypted' in socket && { encrypted: true as const }) };
+    this.clients.set(socket, undefined);
+    socket.on('error', () => socket.destroy());
+    socket.once('close', () => this.clients.delete(socket));
+    socket.setTimeout(HANDSHAKE_MS, () => socket.destroy());
+    // the home hears nothing of those who only look whether the port is open
+    socket.once('data', (first) => {
+      socket.setTimeout(0).pause().unshift(first);
+      this.passOn(socket, { peer, certificateName, socket: local });
+    });
+  }
+
+  private passOn(socket: Socket, origin: ClientOrigin): void {
+    const giveUp = this.nodes.tunnels.open(this.home, JSON.stringify(origin), (tunnel) => {
+      socket.off('close', giveUp);
+      if (tunnel === undefined) {
+        this.turnAway(socket);
+        return;
+      }
+      const home = new TunnelSocket(tunnel);
+      this.clients.set(socket, home);
+      // a client that the home has given up may read nothing more
+      home.once('ended', () => socket.setTimeout(HANDSHAKE_MS));
+      pipeline(socket, home, () => {});
+      pipeline(home, socket, () => {});
+    });
+    socket.once('close', giveUp);
+  }
+
+  private turnAway(socket: Socket): void {
+    const { core } = this.subject;
+    socket.destroy();
+    if (core.now() - this.logged < LOG_PAUSE) return;
+    this.logged = core.now();
+    core.log.warn({ home: this.home }, 'AMQP clients are turned away: the node that has their queues is away');
+  }
+
+  /** The configuration has changed. */
+  reload(): void {
+    this.ports.renew(this.subject.configuration.amqp!);
+  }
+
+  /** Lets the home tell all clients, and waits until they are gone, but not for long. */
+  async close(): Promise<void> {
+    this.ports.close();
+    const gone = [...this.clients].map(([socket, home]) => {
+      if (home === undefined) socket.destroy();
+      else home.tunnel.stop();
+      return new Promise((resolve) => socket.once('close', resolve));
+    });
+    const limit = setTimeout(() => {
+      for (const socket of this.clients.keys()) socket.destroy();
+    }, CLOSE_MS);
+    await Promise.all(gone);
+    clearTimeout(limit);
+  }
+}
+
+/** At the home: clients of the other nodes are clients like all others. */
+export function acceptTunnels({ tunnels }: OtherNodes, listener: AmqpListener): void {
+  tunnels.accept = (tunnel, about) => {
+    const { peer, certificateName, socket: local } = JSON.parse(about) as ClientOrigin;
+    const socket = Object.assign(new TunnelSocket(tunnel), local);
+    const connection = listener.accept(socket, peer, certificateName);
+    socket.once('stop', () => connection.shutDown());
+  };
+}

@@ -1,0 +1,49 @@
+import { TrunklineError } from '@trunkline/proto';
+import type { Caller } from '../../admin/index.js';
+import type { RemoteAnswer, RemoteApi, RemoteLogin } from '../../http/remote-api.js';
+import type { NodeCalls } from '../../nodes/node-calls.js';
+import { failure, logInTool, type ManagementSubject } from './management.js';
+
+/** A request of a tool, as the node where it came in passes it on. The home decides by its own roles. */
+interface PassedRequest {
+  readonly name: string;
+  readonly password: string;
+  readonly method: string;
+  readonly path: readonly string[];
+  readonly query: string;
+  readonly body: string;
+  readonly caller: Omit<Caller, 'principal'>;
+}
+
+/** The remote API of a node that has no broker: the home answers. */
+export function managementAt(subject: ManagementSubject, calls: NodeCalls, home: string): RemoteApi {
+  const passwords = new WeakMap<RemoteLogin, string>();
+  return {
+    async logIn(name, password, address) {
+      const login = await logInTool(subject, name, password, address);
+      if (login !== undefined) passwords.set(login, password);
+      return login;
+    },
+    async answer({ login, query, caller: { principal: _, ...caller }, ...rest }) {
+      const shown = { name: login.name, password: passwords.get(login)! };
+      const request: PassedRequest = { ...rest, ...shown, query: String(query), caller };
+      try {
+        return JSON.parse(await calls.callWithText(home, 'management', JSON.stringify(request))) as RemoteAnswer;
+      } catch (error) {
+        if (!(error instanceof TrunklineError)) throw error;
+        return failure(503, 'service_unavailable', error.message);
+      }
+    },
+  };
+}
+
+/** At the home: answers what the other nodes pass on. */
+export function serveManagement(calls: NodeCalls, api: RemoteApi): void {
+  calls.serveText('management', async (text) => {
+    const { name, password, query, caller, ...rest } = JSON.parse(text) as PassedRequest;
+    const login = await api.logIn(name, password, caller.address ?? '');
+    if (login === undefined) return JSON.stringify(failure(401, 'not_authorised', 'Login failed'));
+    const who = { login, caller: { ...caller, principal: login.principal } };
+    return JSON.stringify(await api.answer({ ...rest, ...who, query: new URLSearchParams(query) }));
+  });
+}

@@ -1,0 +1,35 @@
+import { Duplex } from 'node:stream';
+import type { Tunnel } from '../nodes/tunnels.js';
+
+/** A tunnel between two nodes as a socket. It emits `stop` when the other node stops, and `ended` with the tunnel, whatever is unread. */
+export class TunnelSocket extends Duplex {
+  constructor(readonly tunnel: Tunnel) {
+    super({ allowHalfOpen: false });
+    tunnel.events = {
+      onBytes: (bytes) => this.push(bytes),
+      onStop: () => void this.emit('stop'),
+      onEnd: () => {
+        this.push(null);
+        this.emit('ended');
+      },
+    };
+  }
+
+  override _read(): void {
+    this.tunnel.resume();
+  }
+
+  override _write(chunk: Uint8Array, _: BufferEncoding, done: () => void): void {
+    this.tunnel.write(chunk, done);
+  }
+
+  override _final(done: () => void): void {
+    this.tunnel.close();
+    done();
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.tunnel.close();
+    done(error);
+  }
+}

@@ -1,0 +1,143 @@
+import {
+  bodyStart,
+  defaultSessionLimits,
+  knownCode,
+  OFFSET,
+  payload,
+  readU32,
+  readU53,
+  type Session,
+  singleMessage,
+  TrunklineError,
+} from '@trunkline/proto';
+import { awayError, type NodeDialling, NodeSession, type NodeSessionEvents, NodeType } from './node-session.js';
+import { SendQueue } from './send-queue.js';
+
+/** What a node may be called for, by the code in the header. */
+const callCodes = { admin: 1, metrics: 2, management: 3, record: 4 } as const;
+export type CallKind = keyof typeof callCodes;
+type CallHandler = (question: Uint8Array) => Promise<Uint8Array>;
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+/** Questions to other nodes with one answer each, in both directions. Questions to one node arrive in their order. */
+export class NodeCalls {
+  private readonly called = new Map<string, CalledNode>();
+  private readonly handlers = new Map<number, CallHandler>();
+  private readonly answers = new WeakMap<Session, SendQueue>();
+  private closed = false;
+
+  constructor(private readonly dialling: NodeDialling) {}
+
+  /** @throws TrunklineError DISCONNECTED: it may have been done; MESSAGE_TOO_LARGE; what the handler throws */
+  async call(node: string, kind: CallKind, question: Uint8Array): Promise<Uint8Array> {
+    if (this.closed) throw awayError(node);
+    if (!this.called.has(node)) this.called.set(node, new CalledNode(this.dialling, node));
+    return this.called.get(node)!.call(callCodes[kind], question);
+  }
+
+  /** As `call`. */
+  async callWithText(node: string, kind: CallKind, question: string): Promise<string> {
+    return decoder.decode(await this.call(node, kind, encoder.encode(question)));
+  }
+
+  serve(kind: CallKind, handler: CallHandler): void {
+    this.handlers.set(callCodes[kind], handler);
+  }
+
+  serveText(kind: CallKind, handler: (question: string) => Promise<string>): void {
+    this.serve(kind, async (question) => encoder.encode(await handler(decoder.decode(question))));
+  }
+
+  /** Handles CALL. Its credit is withheld until the answer has left, which bounds what waits here. */
+  async receive(session: Session, message: Uint8Array): Promise<void> {
+    const sequence = readU53(message, OFFSET.sequence);
+    let bytes: Uint8Array;
+    try {
+      const handler = this.handlers.get(readU32(message, OFFSET.code));
+      if (handler === undefined)
+        throw new TrunklineError('UNKNOWN_SERVICE', `the node ${this.dialling.self} has nothing of the kind`);
+      bytes = singleMessage(
+        { type: NodeType.ANSWER, sequence },
+        await handler(message.subarray(bodyStart(message, 0))),
+      );
+      checkLength(bytes, session.peerMaxMessage);
+    } catch (error) {
+      const known = error instanceof TrunklineError ? error : new TrunklineError('HANDLER_FAILED', String(error));
+      const { code, message: text, retryable, position = 0 } = known;
+      const refusal = payload.refused.encode({ code, message: text, retryable, position });
+      bytes = singleMessage({ type: NodeType.FAILED, sequence }, refusal);
+    }
+    if (!this.answers.has(session)) this.answers.set(session, new SendQueue());
+    this.answers.get(session)!.send(session, { bytes, count: 1, done: () => session.consume(message.length) });
+  }
+
+  /** A session that calls has credit again. */
+  wake(session: Session): void {
+    this.answers.get(session)?.drain(session);
+  }
+
+  close(): void {
+    this.closed = true;
+    for (const called of this.called.values()) called.close();
+  }
+}
+
+/** @throws TrunklineError MESSAGE_TOO_LARGE */
+function checkLength({ length }: Uint8Array, max: number): void {
+  if (length > max)
+    throw new TrunklineError('MESSAGE_TOO_LARGE', `${length} bytes for another node, which takes ${max}`);
+}
+
+/** The calls that one node has not answered yet. */
+class CalledNode implements NodeSessionEvents {
+  private readonly link: NodeSession;
+  private readonly open = new Map<number, { resolve(answer: Uint8Array): void; reject(error: Error): void }>();
+  private last = 0;
+
+  constructor(
+    private readonly dialling: NodeDialling,
+    node: string,
+  ) {
+    const { maxMessage } = defaultSessionLimits;
+    this.link = new NodeSession(dialling, node, this, { name: `node ${dialling.self} calls`, limits: { maxMessage } });
+  }
+
+  call(code: number, question: Uint8Array): Promise<Uint8Array> {
+    const { link } = this;
+    if (!link.expect()) throw awayError(link.node);
+    const sequence = ++this.last;
+    const bytes = singleMessage({ type: NodeType.CALL, code, sequence }, question);
+    checkLength(bytes, link.session?.peerMaxMessage ?? this.dialling.core.context.limits.maxMessage);
+    link.send({ bytes, count: 1 });
+    return new Promise((resolve, reject) => this.open.set(sequence, { resolve, reject }));
+  }
+
+  onData(session: Session, batch: Uint8Array, start: number, end: number): void {
+    for (let at = start; at < end; at += readU32(batch, at)) {
+      const sequence = readU53(batch, at + OFFSET.sequence);
+      const call = this.open.get(sequence);
+      this.open.delete(sequence);
+      if (batch[at + OFFSET.type] === NodeType.ANSWER) {
+        call?.resolve(batch.subarray(bodyStart(batch, at), at + readU32(batch, at)));
+        continue;
+      }
+      const { code = '', message, retryable = false, position } = session.decode(payload.refused, batch, at) ?? {};
+      call?.reject(
+        new TrunklineError(knownCode(code, 'REFUSED'), message, { retryable, position: position || undefined }),
+      );
+    }
+    session.consume(end - start);
+  }
+
+  onAway(): void {
+    for (const { reject } of this.open.values()) reject(awayError(this.link.node));
+    this.open.clear();
+  }
+
+  close(): void {
+    this.link.close();
+    this.onAway();
+  }
+}

@@ -1,0 +1,6 @@
+import { test } from 'node:test';
+import { killNodesUnderLoad } from './kills.js';
+
+test('each of three nodes is killed under load: nothing confirmed is lost, nothing acknowledged comes again', async (t) => {
+  t.diagnostic(await killNodesUnderLoad({ rounds: 3, delayed: 500, due: [2000, 4000] }, false));
+});

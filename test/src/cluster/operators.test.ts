@@ -1,0 +1,124 @@
+// Every node shows the whole cluster.
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { test } from 'node:test';
+import type { Overview } from '@trunkline/dispatcher';
+import { ConsolePage } from '../browser/console-page.js';
+import { Browser } from '../support/browser.js';
+import { trunkline } from '../support/command.js';
+import { until } from '../support/wait.js';
+import { ClusterWorld, LIMIT } from './nodes-world.js';
+
+type Row = Record<string, string | number>;
+interface Page {
+  items: Row[];
+  total: number;
+  next?: string;
+  missing: string[];
+  stream: Row;
+}
+
+test('operators of a cluster', async (t) => {
+  const more = { http: '127.0.0.1:0', services: [{ code: 41, kind: 'queue' as const, storage: 'memory' as const }] };
+  await using world = await ClusterWorld.start({ cluster: { home: 'c', lease: '10s' }, more });
+  const [a, b, c] = [world.node('a'), world.node('b'), world.node('c')];
+  for (const name of ['a', 'b', 'c']) await world.subscribe(name, 12);
+  const http = a.logs('HTTP port open')[0]!.http as string;
+  const command = async (...words: string[]) => {
+    const run = trunkline(t, [...words, '--dispatcher', a.address]);
+    await until(() => run.ended !== undefined, 'the command ends', LIMIT);
+    return run.out + run.err;
+  };
+
+  await t.test('nodes count neither as subscribers nor as providers', async () => {
+    for (const node of [a, b, c]) {
+      const { sentence, streams } = await node.ask<Overview>({ show: 'overview' });
+      assert.match(sentence, /^36 subscribers share 12 upstream subscriptions, 3 : 1; .*on 3 nodes$/);
+      const [service] = await node.list<Row>('services');
+      const { subscribers, upstreams, requestsOpened, requestsShared } = service!;
+      assert.deepEqual(
+        [streams, service!.streams, subscribers, upstreams, requestsOpened, requestsShared],
+        [12, 12, 36, 12, 12, 24],
+      );
+    }
+    assert.match(await command('sharing', '1'), /^36 subscribers of 1, 12 upstream subscriptions\n/);
+    const { sent } = await world.provider.report();
+    assert.ok(
+      (await a.list<Row>('streams')).every(({ messagesIn }) => Number(messagesIn) > 0 && Number(messagesIn) < sent),
+    );
+  });
+
+  await t.test('pages of all nodes are in order, and neither miss a row nor repeat one', async () => {
+    const keyOf = ({ params, node }: Row) => `${params} ${node}`;
+    for (const sort of ['', 'params', '-params', '-messagesIn']) {
+      const rows: Row[] = [];
+      for (let after: unknown = 0; after !== undefined; ) {
+        const page = await [a, b, c][rows.length % 3]!.ask<Page>({ show: 'streams', sort, after, limit: 5 });
+        assert.equal(page.total, 36);
+        rows.push(...page.items);
+        after = page.next;
+      }
+      const keys = rows.map(keyOf);
+      assert.deepEqual([keys.length, new Set(keys).size], [36, 36]);
+      if (sort !== 'params') continue;
+      assert.deepEqual(keys, [...keys].sort());
+      assert.deepEqual(
+        (await b.ask<Page>({ show: 'streams', sort, after: 20, limit: 7 })).items.map(keyOf),
+        keys.slice(20, 27),
+      );
+    }
+    assert.equal((await a.ask<Page>({ show: 'streams', where: 'node == owner' })).total, 12);
+    await assert.rejects(a.ask({ show: 'streams', where: 'nothing > 0' }), { code: 'FILTER_INVALID' });
+    await assert.rejects(a.ask({ show: 'streams', node: 'd' }), /there is no node d, but a, b, c/);
+    assert.match(await command('streams', '--node', 'b'), /node +owner\n(.* b +[abc]\n){12}$/i);
+  });
+
+  await t.test('a stream has the subscribers of all nodes, and the provider of its owner', async () => {
+    const { stream, items } = await a.ask<Page>({ show: 'stream', code: 1, params: { id: 3 } });
+    assert.deepEqual(
+      [stream.subscribers, stream.node, items.map(({ node }) => node)],
+      [3, stream.owner, ['a', 'b', 'c']],
+    );
+  });
+
+  await t.test('one scrape has the metrics of all nodes', async () => {
+    const input = await (await fetch(`${http}/metrics/cluster`)).text();
+    assert.deepEqual(
+      input.match(/^trunkline_subscribers.*/gm),
+      ['a', 'b', 'c'].map((node) => `trunkline_subscribers{dispatcher="${node}",service="1"} 12`),
+    );
+    const { status, stderr } = spawnSync('promtool', ['check', 'metrics'], { input, encoding: 'utf8' });
+    assert.equal(status, 0, stderr);
+  });
+
+  const page = await ConsolePage.open(await Browser.start(t), http);
+  await page.size(1280, 800);
+  await t.test('the console ends a session of another node; the command line has to name the node', async () => {
+    const victim = await b.client({ name: 'victim' });
+    victim.on('error', () => {});
+    assert.match(await command('kick', '1'), /node is left out/);
+    await page.shows(/36 subscribers share 12 upstream/);
+    await page.go('#/sessions?find=victim');
+    await page.press('victim');
+    await page.confirm('End session');
+    await until(() => victim.state === 'closed', 'it is ended');
+    assert.match(await command('audit'), /kick +\d+ at b +ok/);
+  });
+
+  await t.test('a node with another table is told, one that does not answer, and one that is lost', async () => {
+    b.write({ ...b.configuration, services: [...b.configuration.services, { code: 7 }] });
+    assert.match(await command('reload', '--node', 'b'), /added: 7/);
+    await page.go('#/');
+    await page.shows(/the node b has other services/);
+    c.dispatcher.signal('SIGSTOP');
+    const { missing, total } = await a.ask<Page>({ show: 'streams' });
+    assert.deepEqual([missing, total], [['c'], 24]);
+    await c.dispatcher.kill();
+    await page.shows(/the node c is away, with its queues/);
+    await page.press('Nodes');
+    await page.shows(/c\s+lost/);
+    await page.checkAccess('nodes');
+    await page.checkFaults();
+    assert.match(await command('nodes'), /\nc +lost /);
+  });
+});

@@ -1,0 +1,106 @@
+// What subscribers and providers of live services may ask for holds across nodes.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { watch } from '../process/fixtures/watch.js';
+import { until } from '../support/wait.js';
+import { ClusterWorld, flowing, LIMIT } from './nodes-world.js';
+
+const NODES = ['a', 'b', 'c'];
+
+test('options of services hold at nodes that are not the owner', async (t) => {
+  const services = [
+    { code: 2, returnHandlers: ['group'], overflow: ['disconnect' as const] },
+    { code: 3, overflow: ['dropOldest' as const, 'block' as const] },
+    { code: 4, upstream: 'each' as const },
+  ];
+  await using world = await ClusterWorld.start({ direct: true, more: { services } });
+  const provider = await world.node('a').provider({ 2: {}, 3: {} });
+  const clients = await Promise.all([...NODES, 'c'].map((name) => world.node(name).client()));
+  const others = await world.subscribe('b', 30);
+  let trips = 0;
+  /** The owner has read what each node has sent it so far. */
+  const roundTrip = async () => {
+    for (const client of clients) {
+      await using subscription = client.subscribe(3, { params: ++trips });
+      await subscription.accepted();
+    }
+  };
+
+  await t.test('each response goes to one member of a group, wherever the members are', async () => {
+    let got: number[][] = [];
+    const members = clients.map((client, index) =>
+      client.subscribe(2, { return: 'group', group: 'g' }, (message) =>
+        got[index]!.push((message.json() as { n: number }).n),
+      ),
+    );
+    await Promise.all(members.map((member) => member.accepted()));
+    for (const left of [4, 3, 2, 1]) {
+      got = clients.map(() => []);
+      await roundTrip();
+      await provider.call('respond', 2, 1200);
+      await roundTrip();
+      assert.deepEqual([got.flat().length, new Set(got.flat()).size], [1200, 1200]);
+      const atC = got[2]!.length + got[3]!.length;
+      assert.ok(Math.abs(atC - (1200 * Math.min(2, left)) / left) < 20, `${atC} for the members at c, of ${left}`);
+      await members.shift()!.unsubscribe();
+    }
+  });
+
+  await t.test('a subscriber that blocks misses nothing, and holds up no other provider', async () => {
+    const own = await world.node('a').provider({ 3: {} });
+    await provider.kill();
+    let release = () => {};
+    const released = new Promise<void>((resolve) => {
+      release = resolve;
+    });
+    clients[1]!.on('slow', () => {});
+    const subscription = clients[1]!.subscribe(3, { params: 'all', overflow: 'block' }, () => released);
+    const seen = watch(subscription);
+    await subscription.accepted();
+    const sent = own.call('stream', 3, 6000, 10_000, 'all');
+    const waits = async () =>
+      (await world.node('a').list<{ name: string; heldBytes: number }>('sessions')).some(
+        ({ name, heldBytes }) => name === 'node b' && heldBytes > 3_000_000,
+      );
+    await until(waits, 'the provider waits', LIMIT);
+    await flowing(others, 'all else flows');
+    await flowing(others, 'and goes on');
+    release();
+    await sent;
+    await until(() => seen.count === 6000, 'all have come', LIMIT);
+    assert.deepEqual([seen.gaps, seen.holes], [0, 0]);
+  });
+
+  await t.test('with "upstream": "each" every node asks for itself', async () => {
+    const everywhere = await world.node('a').publisher({ everywhere: true }, world.addresses('a'));
+    everywhere.provide(4, () => {});
+    await Promise.all(clients.map((client) => client.subscribe(4).accepted()));
+    assert.equal(everywhere.subscriptions, 3);
+  });
+});
+
+test('clients spread over the nodes and leave a lost one at once; a provider at all nodes is asked by one', async () => {
+  await using world = await ClusterWorld.start({ more: { services: [{ code: 2 }] } });
+  const [a, addresses] = [world.node('a'), world.addresses('a')];
+  const spread = await Promise.all(Array.from({ length: 60 }, () => a.client({ shuffle: true }, addresses)));
+  assert.equal(new Set(spread.map(({ connection }) => connection.address)).size, 3);
+  await Promise.all(spread.map((client) => client.close()));
+
+  const provider = await a.publisher({ everywhere: true, onWaiting() {} }, addresses);
+  let most = 0;
+  provider.provide(2, (subscription) => {
+    most = Math.max(most, provider.subscriptions);
+    const timer = setInterval(() => subscription.respond(1), 20);
+    return () => clearInterval(timer);
+  });
+  // an address that is waited for would have an hour
+  const client = await a.client({ attemptMs: 3_600_000 }, addresses);
+  const seen = Array.from({ length: 30 }, (_, id) => watch(client.subscribe(2, { params: { id } })));
+  await flowing(seen, 'all flow');
+  await until(async () => (await world.view('a')).every(({ upstreams }) => upstreams > 0), 'each node asks for a part');
+  await world.node('b').dispatcher.kill();
+  await a.dispatcher.kill();
+  await world.settled(['c']);
+  await flowing(seen, 'all flow at the last node');
+  assert.deepEqual([client.connection.address, provider.subscriptions, most], [addresses[2], 30, 30]);
+});
