@@ -8,11 +8,11 @@ import { evaluate, rowText, summary } from './lib/report.mjs';
 import { loadSystem, systemNames } from './lib/system.mjs';
 
 const live = ['throughput', 'latency', 'filters', 'storm', 'idle', 'slow', 'recovery', 'access', 'watched'];
-const files = [...live, 'queues', 'amqp'];
+const files = [...live, 'queues', 'amqp', 'nodes'];
 /** Share of the processor time. */
 const WORTH_TELLING = 0.002;
-const systemsOf = { live: systemNames, queues: queueSystemNames, amqp: amqpSystemNames };
-const loaders = { live: loadSystem, queues: loadQueueSystem, amqp: loadAmqpSystem };
+const systemsOf = { live: systemNames, queues: queueSystemNames, amqp: amqpSystemNames, nodes: ['trunkline', 'nats'] };
+const loaders = { live: loadSystem, queues: loadQueueSystem, amqp: loadAmqpSystem, nodes: loadSystem };
 
 async function loadScenarios() {
   const modules = await Promise.all(files.map((name) => import(`./scenarios/${name}.mjs`)));

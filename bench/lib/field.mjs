@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { decodeFromCompressedBase64 } from 'hdr-histogram-js';
-import { cpuShare } from './machine.mjs';
+import { cpuSeconds, cpuShare } from './machine.mjs';
 import { Worker } from './processes.mjs';
 
 /** Most processes that the connections of one side are spread over. */
@@ -55,16 +55,26 @@ export class Field {
     const { size } = this.#shape;
     for (const worker of this.#senders) await worker.call('flood', { size });
     await pause(warmMs);
+    const before = this.#cpuSeconds();
     const { value: windows, cpu } = await cpuShare(this.#server.pid, () =>
       Promise.all(this.#receivers.map((worker) => worker.call('measure', { ms }))),
     );
+    const cores = (this.#cpuSeconds() - before) / (ms / 1000);
+    const rate = sum(windows.map((window) => window.rate));
     await Promise.all(this.#senders.map((worker) => worker.call('stop')));
     await this.quiet();
     return {
-      rate: sum(windows.map(({ rate }) => rate)),
+      rate,
+      cpuUs: (cores / rate) * 1e6,
       serverCpu: cpu,
       receiverCpu: sum(windows.map(({ cpu: share }) => share)),
     };
+  }
+
+  /** Of all its processes so far. */
+  #cpuSeconds() {
+    const { pid, pids = [pid] } = this.#server;
+    return sum([...pids, ...[...this.#senders, ...this.#receivers].map((worker) => worker.pid)].map(cpuSeconds));
   }
 
   /** Resolves when nothing is delivered any more: what one round left must not burden the next. */

@@ -3,6 +3,7 @@ import { parseArgs } from 'node:util';
 export const usage = `npm run bench -- [options]            live streams
 npm run bench -- queues [options]     durable queues
 npm run bench -- amqp [options]       clients of RabbitMQ
+npm run bench -- nodes [options]      several dispatchers as one
   --quick          the main targets, short windows, under two minutes
   --only A,B       scenarios whose name begins with one of these
   --rounds N       rounds per system (default 5, quick 1); medians are reported

@@ -4,6 +4,9 @@ import { connect } from '@trunkline/publisher';
 
 let provider;
 let asked = 0;
+/** Where it offers at several nodes: what runs, and how often something was asked for while it ran. */
+const running = new Set();
+let doubled = 0;
 /** The newest request. */
 let newest;
 /** All of them, where they are kept. */
@@ -13,7 +16,8 @@ let flooding = Promise.resolve();
 
 /** `answers`: every request is answered with one response at once. `keeps`: for `change`. */
 export async function provide({ url, codes, answers = false, keeps = false }) {
-  provider = await connect(url);
+  const everywhere = Array.isArray(url);
+  provider = await connect(url, everywhere ? { everywhere, onWaiting() {} } : {});
   const body = new Uint8Array(16);
   for (const code of codes) {
     provider.provide(code, (subscription) => {
@@ -21,8 +25,15 @@ export async function provide({ url, codes, answers = false, keeps = false }) {
       newest = subscription;
       if (answers) subscription.respond(body);
       if (keeps) subscriptions.push(subscription);
+      return everywhere ? run(subscription.params.id) : undefined;
     });
   }
+}
+
+function run(id) {
+  if (running.has(id)) doubled++;
+  running.add(id);
+  return () => running.delete(id);
 }
 
 /** From now on `rate` responses a second, each to another one of the requests. */
@@ -35,7 +46,7 @@ export function change({ rate }) {
 }
 
 export function counts() {
-  return { asked };
+  return { asked, doubled };
 }
 
 /** Different responses, however many keys they have: the provider has as much to do with one key as with all. */

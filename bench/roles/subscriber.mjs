@@ -11,6 +11,7 @@ const clients = [];
 let messages = 0;
 /** Subscriptions that have had a message since the last `expectFlow`. */
 let flowing = new Set();
+let expected = 0;
 let everFlowing = () => {};
 
 export async function open({ url, connections = 1 }) {
@@ -42,19 +43,20 @@ export function storm({ code, count, distinct, first = 0 }) {
 /** Subscriptions of one code that flow when their own response comes; ids from `first`. */
 export async function subscribeFlowing({ code, first, count }) {
   const [client] = clients;
-  for (let id = first; id < first + count; id++) client.subscribe(code, { params: { id } }, () => flow(id, count));
+  for (let id = first; id < first + count; id++) client.subscribe(code, { params: { id } }, () => flow(id));
   await client.answered();
 }
 
-function flow(id, count) {
+function flow(id) {
   messages++;
   flowing.add(id);
-  if (flowing.size === count) everFlowing(now());
+  if (flowing.size === expected) everFlowing(now());
 }
 
-/** From now on: when has every subscription had a message? Answered by `flowed`. */
+/** From now on: when have so many subscriptions had a message? Answered by `flowed`. */
 let allFlowed;
-export function expectFlow() {
+export function expectFlow({ count }) {
+  expected = count;
   flowing = new Set();
   allFlowed = new Promise((resolve) => {
     everFlowing = resolve;

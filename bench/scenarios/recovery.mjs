@@ -17,7 +17,7 @@ async function measure() {
       ),
     );
     await cast.server.stop('SIGKILL');
-    await Promise.all(workers.map((worker) => worker.call('expectFlow')));
+    await Promise.all(workers.map((worker) => worker.call('expectFlow', { count: share })));
     const begin = now();
     const started = cast.system.start({ port: cast.server.port }).then((server) => {
       cast.server = server;

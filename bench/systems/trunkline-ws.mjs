@@ -6,10 +6,4 @@ export default {
   name: 'trunkline-ws',
   title: 'Trunkline, WebSocket',
   start: () => trunkline.start({ webSocket: true }),
-
-  async connect(url) {
-    const [tcp, ws] = url.split(' ');
-    const [sending, receiving] = await Promise.all([trunkline.connect(tcp), trunkline.connect(ws)]);
-    return { open: sending.open, receive: receiving.receive };
-  },
 };

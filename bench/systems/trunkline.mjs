@@ -34,14 +34,16 @@ export default {
   /**
    * @param port to start again where an earlier one was
    * @param webSocket also listens there: `url` has both addresses then
+   * @param cluster that section of the configuration
    * @returns also `configure`, which changes `access` of the configuration
    */
-  async start({ port, webSocket = false } = {}) {
+  async start({ port, webSocket = false, cluster } = {}) {
     const at = port ?? (await freePort());
     const tcp = `tcp://127.0.0.1:${at}`;
     const listen = webSocket ? [tcp, `ws://127.0.0.1:${await freePort()}`] : [tcp];
     const file = join(mkdtempSync(join(scratch(), 'trunkline-')), 'config.json');
-    const write = (access) => writeFileSync(file, JSON.stringify({ listen, services, access, log: { level: 'warn' } }));
+    const write = (access) =>
+      writeFileSync(file, JSON.stringify({ listen, services, access, cluster, log: { level: 'warn' } }));
     write();
     const args = [...profiling('daemon'), program, 'dispatcher', '--config', file];
     const server = await startServer('trunkline', process.execPath, args, { port: at });
@@ -52,7 +54,7 @@ export default {
     return { ...server, url: listen.join(' '), port: at, configure };
   },
 
-  /** @param views handlers are given `message.body` instead of where it lies */
+  /** Of two addresses in `url` the first is for senders. @param views handlers are given `message.body` instead of where it lies */
   async connect(url, { views = false } = {}) {
     const link = new Link(url, views);
     return {
@@ -76,7 +78,7 @@ class Link {
 
   async open(channel) {
     const { connect } = await import('@trunkline/publisher');
-    this.#provider ??= connect(this.#url);
+    this.#provider ??= connect(this.#url.split(' ')[0]);
     const sender = new Sender();
     (await this.#provider).provide(channel, (subscription) => sender.begin(subscription));
     return sender;
@@ -84,7 +86,7 @@ class Link {
 
   async client() {
     const { connect } = await import('@trunkline/subscriber');
-    this.#client ??= connect(this.#url);
+    this.#client ??= connect(this.#url.split(' ').at(-1));
     return this.#client;
   }
 

@@ -1,0 +1,60 @@
+import { mkdtempSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { connect } from '@trunkline/subscriber';
+import trunkline from '../systems/trunkline.mjs';
+import { findProgram, freePort, scratch, startServer } from './processes.mjs';
+
+const JOIN_MS = 60_000;
+
+/**
+ * Dispatchers as one, with a NATS server; a server as those of `systems/`, whose `url` has the addresses of all nodes.
+ * @param direct they reach each other over tcp
+ */
+export async function startCluster(count, { direct }) {
+  const port = await freePort();
+  const args = [
+    '--jetstream',
+    '--store_dir',
+    mkdtempSync(join(scratch(), 'nats-')),
+    '--addr',
+    '127.0.0.1',
+    '--port',
+    String(port),
+  ];
+  const nats = await startServer('nats', findProgram('nats-server'), args, { port });
+  const nodes = [];
+  for (let index = 0; index < count; index++) {
+    const own = await freePort();
+    const address = direct ? `tcp://127.0.0.1:${own}` : undefined;
+    nodes.push(
+      await trunkline.start({
+        port: own,
+        cluster: { name: 'bench', node: `n${index}`, nats: [`nats://127.0.0.1:${port}`], address },
+      }),
+    );
+  }
+  const settled = () => Promise.all(nodes.map(({ url }) => joined(url, count)));
+  await settled();
+  return {
+    nodes,
+    settled,
+    url: nodes.map(({ url }) => url).join(' '),
+    pid: nodes[0].pid,
+    pids: [nats, ...nodes].map(({ pid }) => pid),
+    stop: () => Promise.all([nats, ...nodes].map((server) => server.stop('SIGKILL'))),
+  };
+}
+
+async function joined(url, count) {
+  const client = await connect(url);
+  try {
+    for (const limit = Date.now() + JOIN_MS; Date.now() < limit; await pause(100)) {
+      const params = { show: 'nodes', where: 'state == "up" && share == 100 && !behind' };
+      if ((await client.request(0, { params })).json().total === count) return;
+    }
+    throw new Error('the nodes have not found each other');
+  } finally {
+    await client.close();
+  }
+}
