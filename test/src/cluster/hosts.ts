@@ -1,0 +1,91 @@
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { SERVER_PATH } from '../support/nats-server.js';
+
+const run = (args: readonly string[], input = '') =>
+  execFileSync('ip', args, { input, env: { ...process.env, PATH: SERVER_PATH }, stdio: 'pipe' });
+
+/** Machines on one switch, each a network namespace. Nothing connects them with the network of this machine. */
+export class Hosts implements Disposable {
+  readonly folder = mkdtempSync(join(tmpdir(), 'trunkline-hosts-'));
+  private readonly made: string[] = [];
+
+  constructor(private readonly names: readonly string[]) {
+    try {
+      const hub = this.make('switch');
+      run(['-n', hub, '-batch', '-'], 'link add name switch type bridge\nlink set dev switch up');
+      for (const name of names) {
+        const space = this.make(name);
+        run(
+          ['-n', hub, '-batch', '-'],
+          `link add name to-${name} type veth peer name eth0 netns ${space}\nlink set dev to-${name} master switch up`,
+        );
+        run(
+          ['-n', space, '-batch', '-'],
+          `address add ${this.ip(name)}/24 dev eth0\nlink set dev eth0 up\nlink set dev lo up`,
+        );
+        this.nft(name, 'table ip cuts { chain input { type filter hook input priority 0; }; }');
+      }
+    } catch (error) {
+      this[Symbol.dispose]();
+      throw error;
+    }
+  }
+
+  /** Why there can be none here: it takes Linux, root, iproute2 and nftables. */
+  static missing(): string | undefined {
+    try {
+      new Hosts(['trial'])[Symbol.dispose]();
+      return undefined;
+    } catch (error) {
+      return (error as Error).message.trim();
+    }
+  }
+
+  private space(name: string): string {
+    return `trunkline-${process.pid}-${name}`;
+  }
+
+  private make(name: string): string {
+    run(['netns', 'add', this.space(name)]);
+    this.made.push(name);
+    return this.space(name);
+  }
+
+  private nft(name: string, rules: string): void {
+    run(['netns', 'exec', this.space(name), 'nft', rules]);
+  }
+
+  /** Of the range that is kept for documents (RFC 5737). */
+  ip(name: string): string {
+    return `192.0.2.${this.names.indexOf(name) + 1}`;
+  }
+
+  /** A file that runs the program at a host. */
+  program(name: string, program: string): string {
+    const file = join(this.folder, name);
+    writeFileSync(
+      file,
+      `#!/bin/sh\nPATH="$PATH:/usr/sbin" exec ip netns exec ${this.space(name)} '${program}' "$@"\n`,
+      { mode: 0o755 },
+    );
+    return file;
+  }
+
+  /** What the first ones send does not arrive at the others, and nobody is told. */
+  drop(from: readonly string[], to: readonly string[]): void {
+    for (const name of to)
+      this.nft(name, `add rule ip cuts input ip saddr { ${from.map((one) => this.ip(one))} } drop`);
+  }
+
+  heal(): void {
+    for (const name of this.names) this.nft(name, 'flush chain ip cuts input');
+  }
+
+  [Symbol.dispose](): void {
+    for (const name of this.made.splice(0)) run(['netns', 'delete', this.space(name)]);
+    rmSync(this.folder, { recursive: true, force: true });
+  }
+}
