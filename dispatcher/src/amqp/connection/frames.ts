@@ -39,6 +39,8 @@ export class FrameCutter {
   /** What is missing of a body frame that is given in parts, its end included. */
   private partLeft = 0;
   private partChannel = 0;
+  /** It may complete a message, so it waits until the frame has ended well. */
+  private lastPart: Uint8Array | undefined = undefined;
 
   /** @param maxFrame longest frame as it was negotiated, bytes */
   constructor(
@@ -105,13 +107,18 @@ export class FrameCutter {
 
   private readPart(bytes: Uint8Array, at: number, limit: number): number {
     const end = Math.min(limit, at + this.partLeft - 1);
-    if (end > at) {
-      this.partLeft -= end - at;
-      this.sink.bodyPart(this.partChannel, bytes, at, end);
+    this.partLeft -= end - at;
+    if (this.partLeft > 1) {
+      if (end > at) this.sink.bodyPart(this.partChannel, bytes, at, end);
+      return end;
     }
-    if (this.partLeft > 1 || end === limit) return end;
+    if (end > at) this.lastPart = bytes.subarray(at, end);
+    if (end === limit) return end;
     checkEnd(bytes[end]!);
+    const { lastPart } = this;
     this.partLeft = 0;
+    this.lastPart = undefined;
+    if (lastPart !== undefined) this.sink.bodyPart(this.partChannel, lastPart, 0, lastPart.length);
     return end + 1;
   }
 

@@ -67,6 +67,17 @@ test('frames are the same however the stream of bytes is cut', () => {
   }
 });
 
+test('a body whose frame ends wrongly is never whole, wherever it is cut', () => {
+  const wrong = frame(3, 1, Buffer.from('body')).fill(0, 11);
+  for (let cut = 1; cut < wrong.length; cut++) {
+    const frames = new Frames();
+    const cutter = new FrameCutter(frames, 4096);
+    cutter.read(wrong.subarray(0, cut));
+    assert.throws(() => cutter.read(wrong.subarray(cut)), /FRAME_ERROR/);
+    assert.deepEqual(frames.got, [], `cut at ${cut}`);
+  }
+});
+
 test('a frame may have 8 bytes more than was agreed on, and not one beyond', () => {
   const read = (size: number) => new FrameCutter(new Frames(), 4096).read(frame(3, 1, Buffer.alloc(size)));
   read(4096);
