@@ -9,7 +9,8 @@ const fields: Readonly<Record<keyof Lease, (value: unknown) => boolean>> = {
   term: isCount,
   history: isText,
   share: isCount,
-  codes: (value) => Array.isArray(value) && value.length % 2 === 0 && value.every(isCount),
+  codes: isRanges,
+  silent: isRanges,
   addresses: (value) => Array.isArray(value) && value.every(isText),
   key: isText,
   table: isText,
@@ -18,6 +19,10 @@ const fields: Readonly<Record<keyof Lease, (value: unknown) => boolean>> = {
 
 function isText(value: unknown): boolean {
   return typeof value === 'string';
+}
+
+function isRanges(value: unknown): boolean {
+  return Array.isArray(value) && value.length % 2 === 0 && value.every(isCount);
 }
 
 function isCount(value: unknown): boolean {

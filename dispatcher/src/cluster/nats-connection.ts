@@ -92,6 +92,15 @@ export class NatsConnection {
     }
   }
 
+  /** Goes to another server, if there is one. */
+  changeServer(): void {
+    const { client } = this;
+    if (client === undefined || Math.max(this.options.servers.length, client.info?.connect_urls?.length ?? 0) < 2)
+      return;
+    this.log.warn({ server: client.getServer() }, 'the NATS server keeps no leases: another one is tried');
+    client.reconnect().catch((error: Error) => this.note(error.message));
+  }
+
   private async keep(): Promise<void> {
     while (!this.closing.signal.aborted) {
       try {

@@ -13,6 +13,8 @@ const ECHO = 1000;
 /** First and longest pause before the reading begins anew once more, ms. */
 const FIRST_RETRY = 100;
 const LONGEST_RETRY = 5000;
+/** A server that has given no leases for so long is cut off from the others, ms. Their election of a leader takes less. */
+const SERVER_CUT_OFF = 10_000;
 /** Pause between two looks at whether the other nodes are there, ms, and while one is not. */
 const PING = 250;
 const PING_ABSENT = 100;
@@ -48,6 +50,8 @@ export class NatsMembers implements Members {
   private pingTimer: NodeJS.Timeout | undefined = undefined;
   private closed = false;
   private trouble = '';
+  /** Since when this server has confirmed no write. */
+  private failingSince: number | undefined = undefined;
   private readonly run = Math.floor(performance.timeOrigin + performance.now()).toString(36);
 
   constructor(
@@ -73,6 +77,7 @@ export class NatsMembers implements Members {
   connected(client: NatsClient): void {
     if (this.closed) return;
     this.client = client;
+    this.failingSince = undefined;
     this.events?.onConnected();
     this.pause = FIRST_RETRY;
     void this.read();
@@ -140,6 +145,8 @@ export class NatsMembers implements Members {
     this.trouble = reason;
     this.retryTimer = setTimeout(() => void this.read(), this.pause);
     this.pause = Math.min(LONGEST_RETRY, this.pause * 2);
+    this.failingSince ??= performance.now();
+    if (performance.now() - this.failingSince >= SERVER_CUT_OFF) this.connection.changeServer();
   }
 
   private forgetReader(): void {
@@ -261,6 +268,7 @@ export class NatsMembers implements Members {
     try {
       const options = { expect: { lastSubjectSequence }, timeout: TIMEOUT, headers: more };
       const { seq } = await writer.publish(`${this.subjects}${node}`, data, options);
+      this.failingSince = undefined;
       this.expect(seq);
       return seq;
     } catch (error) {

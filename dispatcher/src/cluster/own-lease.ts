@@ -10,7 +10,7 @@ const RETRY = 1 / 5;
 const STEP = 500;
 
 /** What the lease says of this dispatcher. */
-export type SelfDescription = Pick<Lease, 'codes' | 'table' | 'version' | 'key'>;
+export type SelfDescription = Pick<Lease, 'codes' | 'silent' | 'table' | 'version' | 'key'>;
 
 /** What the lease says of how far this node is. */
 export type NodeProgress = Pick<Lease, 'acted' | 'term' | 'history'>;

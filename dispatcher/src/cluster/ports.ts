@@ -15,6 +15,8 @@ export interface Lease {
   readonly share: number;
   /** Service codes for which it has providers, as pairs of first and last, in ascending order. */
   readonly codes: readonly number[];
+  /** Those of them whose providers it does not hear at the moment, in the same form. */
+  readonly silent: readonly number[];
   /** Where other nodes reach it, the best address first. */
   readonly addresses: readonly string[];
   /** Token that another node shows it: whoever reads leases is a node. */

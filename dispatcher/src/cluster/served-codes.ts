@@ -13,7 +13,7 @@ export interface ServedRange {
 /** A service of the table whose providers have addresses. */
 export interface StaticService {
   readonly definition: ServedRange;
-  /** None of its providers is up. */
+  /** None of its providers is heard. */
   readonly isCutOff: boolean;
 }
 
@@ -21,7 +21,9 @@ export interface StaticService {
 export class ServedCodes {
   /** Ranges, as pairs of first and last in ascending order. */
   ranges: readonly number[] = [];
-  /** Services without a provider that is up, and since when, ms. */
+  /** Those of them whose providers are not heard. */
+  silent: readonly number[] = [];
+  /** Services without a provider that is heard, and since when, ms. */
   private cutOff = new Map<StaticService, number>();
   private connected = new Set<StaticService>();
   private tooMany = false;
@@ -39,18 +41,24 @@ export class ServedCodes {
     this.cutOff = new Map();
     this.connected = new Set();
     const served: ServedRange[] = [...offers];
+    const unheard: ServedRange[] = [];
     for (const service of services) {
       if (service.isCutOff) {
         // one that never had a provider takes nothing from those who have
         const since = cutOff.get(service) ?? (connected.has(service) ? this.now() : Number.NEGATIVE_INFINITY);
         this.cutOff.set(service, since);
         const { from } = service.definition;
-        if (this.now() - since >= this.patience && others.some(({ codes }) => spans(codes, from))) continue;
+        // a provider that is silent for all nodes may be busy, and keeps what it is at work on
+        const isHeard = others.some(({ codes, silent }) => spans(codes, from) && !spans(silent, from));
+        if (this.now() - since >= this.patience && isHeard) continue;
+        unheard.push(service.definition);
       } else this.connected.add(service);
       served.push(service.definition);
     }
     const ranges = this.bounded(joinedRanges(served));
-    if (ranges.join() === this.ranges.join()) return false;
+    const silent = joinedRanges(unheard).slice(0, 2 * MAX_RANGES);
+    if (ranges.join() === this.ranges.join() && silent.join() === this.silent.join()) return false;
+    this.silent = silent;
     this.ranges = ranges;
     return true;
   }

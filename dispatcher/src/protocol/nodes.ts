@@ -62,7 +62,13 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
       cluster,
       context,
       log,
-      describe: () => ({ codes: this.served.ranges, table: this.table, version: cluster.version, key }),
+      describe: () => ({
+        codes: this.served.ranges,
+        silent: this.served.silent,
+        table: this.table,
+        version: cluster.version,
+        key,
+      }),
       onOwners: (change) => this.ownersChanged(change),
       onReleased: () => this.released(),
     });

@@ -119,9 +119,9 @@ export class Service {
     return this.staticProviders.includes(provider);
   }
 
-  /** Whether the configuration names providers, and none of them is up. */
+  /** Whether the configuration names providers, and none of them is heard. */
   get isCutOff(): boolean {
-    return this.staticProviders.length > 0 && !this.staticProviders.some(({ up }) => up);
+    return this.staticProviders.length > 0 && !this.staticProviders.some(({ up, busy }) => up && !busy);
   }
 
   /** Whether a static provider of the service is silent. */

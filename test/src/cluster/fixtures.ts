@@ -15,6 +15,7 @@ export const leaseOf = (node: string, more: Partial<Lease> = {}): Lease => ({
   codes: [1, 1, 1000, 1999],
   addresses: [`nats:${node}`],
   key: 'secret',
+  silent: [],
   table: 'abc',
   version: '1',
   ...more,

@@ -30,7 +30,8 @@ interface Partition {
 }
 
 const but = (server: string) => SERVERS.filter((other) => other !== server);
-const isGivenUp = ({ a, b, c }: Views) => a!.a!.state !== 'up' && [b, c].every((view) => view!.a?.state === 'lost');
+const isGivenUp = ({ a, b, c }: Views) =>
+  a!.a!.state !== 'up' && [b, c].every((view) => (view!.a?.state ?? 'lost') === 'lost');
 const isWhole = (views: Views) =>
   NODES.every((at) =>
     NODES.map((node) => views[at]![node]).every((row) => row?.state === 'up' && row.share === 100 && !row.behind),
@@ -103,10 +104,12 @@ class PartedCluster implements AsyncDisposable {
   private async add(node: string, source: string): Promise<void> {
     const address = `tcp://${this.hosts.ip(node)}:7400`;
     const cluster = { name: 'test', node, nats: this.servers.map(({ url }) => url), address, alone: 'stop' as const };
+    // no cut is to end because the patience with a silent peer is over
+    const session = { heartbeat: '500ms', patience: '1h' };
     // a file reaches into every namespace
     const listen = [`ipc://${join(this.hosts.folder, `${node}.socket`)}`, address];
     const world = await World.start(
-      { listen, cluster, services: [{ code: 1, providers: [source], keep: 'last' }] },
+      { listen, cluster, session, services: [{ code: 1, providers: [source], keep: 'last' }] },
       { running: false },
     );
     this.nodes.set(node, world);
@@ -164,7 +167,7 @@ class PartedCluster implements AsyncDisposable {
       await this.served(nodes);
       const again = (await this.provider.counts()).startedCount - before;
       t.diagnostic(
-        `${name}: ${nodes} served after ${((performance.now() - began) / 1000).toFixed(1)} s; ${again} of ${REQUESTS} asked anew, none twice`,
+        `${name}: ${nodes} served after ${((performance.now() - began) / 1000).toFixed(1)} s; ${REQUESTS} requests were asked anew ${again} times, none twice at a time`,
       );
       for (const [node, witness] of this.witnesses) t.diagnostic(`  told at ${node}: ${witness.report()}`);
     };

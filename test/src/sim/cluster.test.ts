@@ -113,3 +113,12 @@ test('a node that does not reach the provider leaves its requests to others', as
   assert.equal(streams.length, sim.watchers.length / 3);
   assert.ok(streams.every(({ upstreams }) => upstreams.every(({ provider }) => provider.isNode)));
 });
+
+test('subscribers of a killed owner are told stale once, and live only when a provider answers', async () => {
+  const sim = await calm({ keep: 'last' });
+  const staying = sim.watchers.filter((_, index) => index < (sim.watchers.length * 2) / 3);
+  sim.nodes.get('c')!.process.kill();
+  await sim.world.run(sim.world.now + 15_000);
+  await sim.converge();
+  assert.equal(Math.max(...staying.map(({ stale }) => stale)), 1);
+});

@@ -33,7 +33,7 @@ class Holder {
       cluster: options,
       context: this.process.context,
       log: silentLog,
-      describe: () => ({ codes: [1, 1], table: '', version: '', key: '' }),
+      describe: () => ({ codes: [1, 1], silent: [], table: '', version: '', key: '' }),
       onOwners: (change) => world.later(this.walk, () => this.follow(change), this.process),
       onReleased: () => this.ask(),
     });
