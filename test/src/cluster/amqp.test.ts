@@ -37,6 +37,7 @@ test('AMQP clients at nodes that are not the home', async (t) => {
 
   await t.test('operators and tools see the broker at every node', async () => {
     assert.equal((await world.node('b').list('connections')).length, 2);
+    assert.equal(((await (await tool('connections/')).json()) as object[]).length, 2);
     assert.equal(((await (await tool('queues/%2F/jobs')).json()) as { name: string }).name, 'jobs');
   });
 

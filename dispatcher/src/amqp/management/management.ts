@@ -77,7 +77,8 @@ export class ManagementApi implements RemoteApi {
 
   private async run({ method, path, query, body, caller, login }: RemoteQuestion): Promise<RemoteAnswer> {
     const { broker, operator, subject } = this;
-    const parts = path.map(decoded);
+    // RabbitMQ overlooks a slash at the end
+    const parts = (path.at(-1) === '' ? path.slice(0, -1) : path).map(decoded);
     const route = routes.find(({ parts: wanted }) => fits(wanted, parts));
     const operation = route?.methods[method === 'HEAD' ? 'GET' : method];
     if (route === undefined) throw new NothingThere();
