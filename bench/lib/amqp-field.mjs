@@ -5,8 +5,8 @@ import { Worker } from './processes.mjs';
 /** Unconfirmed messages of a publisher, and unacknowledged ones of a consumer. */
 const IN_FLIGHT = 2000;
 const PREFETCH = 500;
-/** V8 collects a heap that has just grown once more by itself, some 30 s later. */
-const SETTLE_MS = 45_000;
+/** A dispatcher collects its garbage after 10 s of rest. */
+const SETTLE_MS = 15_000;
 const MB = 1e6;
 
 let last = 0;

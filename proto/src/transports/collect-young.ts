@@ -30,6 +30,13 @@ const GROWTH = 300;
 /** What is left is the least of so long, ms: what is in use at one moment, and gone at the next, is no garbage. */
 const PERIOD = 2000;
 
+/**
+ * After so many looks and then so long without one, ms, a small heap is collected once: V8 may never do it in a process at rest,
+ * which then keeps some 50 MB of the last burst.
+ */
+const BURST = 64;
+const REST = 10_000;
+
 /** What there is, bytes. */
 interface Memory {
   outside: number;
@@ -48,6 +55,9 @@ const UNKNOWN: Memory = { outside: Number.POSITIVE_INFINITY, heap: Number.POSITI
 let leftNow = UNKNOWN;
 let leftAtFirst = UNKNOWN;
 let periodBegan = 0;
+
+let looks = 0;
+let rest: NodeJS.Timeout | undefined;
 
 let asked = false;
 let mayGrow = false;
@@ -86,7 +96,14 @@ export function collectYoung(bytes: number): void {
   queueMicrotask(look);
 }
 
+function rested(): void {
+  if (looks >= BURST && getHeapStatistics().used_heap_size <= GROWING_HEAP) collectNow();
+  looks = 0;
+}
+
 function look(): void {
+  looks++;
+  rest = rest?.refresh() ?? setTimeout(rested, REST).unref();
   const { external_memory: outside, used_heap_size: heap } = getHeapStatistics();
   letGrow(heap <= GROWING_HEAP);
   least = Math.min(least, outside);

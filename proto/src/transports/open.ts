@@ -69,3 +69,4 @@ export class OpenTransport implements Transport {
 export function openTransport(options: OpenTransportOptions = {}): OpenTransport {
   return new OpenTransport(options);
 }
+export { collectYoung } from './collect-young.js';

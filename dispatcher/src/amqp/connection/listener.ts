@@ -1,3 +1,4 @@
+import { collectYoung } from '@trunkline/proto/transport';
 import type { AmqpDefinition } from '../../table/service.js';
 import { AmqpConnection } from './connection.js';
 import type { AmqpSettings, ClientSocket } from './connection-settings.js';
@@ -44,6 +45,7 @@ export class AmqpListener {
       this.connections.delete(connection);
       if (this.connections.size === 0) this.empty();
     });
+    socket.on('data', ({ length }) => collectYoung(length));
     this.connections.add(connection);
     return connection;
   }

@@ -46,7 +46,13 @@ export class SqliteStore implements Store {
     if (this.worker !== undefined) throw new TrunklineError('STORE_FAILED', 'the store was opened before');
     // With --input-type, as for a program on the command line, a thread cannot load a file.
     const typed = process.execArgv.some((flag) => flag.startsWith('--input-type'));
-    const worker = new Worker(this.script, { workerData: this.options, ...(typed ? { execArgv: [] } : {}) });
+    // its objects live for one commit
+    const resourceLimits = { maxYoungGenerationSizeMb: 3 };
+    const worker = new Worker(this.script, {
+      workerData: this.options,
+      resourceLimits,
+      ...(typed ? { execArgv: [] } : {}),
+    });
     this.worker = worker;
     this.over = undefined;
     worker.on('message', (reply: StoreReply) => this.onReply(reply));
