@@ -23,7 +23,7 @@ test(`${MINUTES} minutes with a kill in each: nothing is doubled or lost, and th
   const stays = world.node('a');
   const book = new QueueBook();
   const witnesses: Witness[] = [];
-  for (const node of world.nodes.values()) {
+  for (const node of [stays, world.node('b'), world.node('c')]) {
     const client = await node.client({ onWaiting() {} });
     witnesses.push(new Witness(client, REQUESTS));
     consumer(client, book, { code: QUEUE, group: 'g', window: 10 }).on('waiting', () => {});
