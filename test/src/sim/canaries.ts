@@ -358,11 +358,13 @@ export const canaries: readonly Canary[] = [
   {
     name: 'a stop waits for nothing (Stop)',
     checkers: ['stops'],
+    from: 66,
     break: () => patch(Drain, 'isBusy', () => false),
   },
   {
     name: 'a stop says BYE to subscribers while providers go on (Stop)',
     checkers: ['stops'],
+    from: 55,
     break: () => patch(Drain, 'dismiss', () => false),
   },
   {
