@@ -193,10 +193,15 @@ testKinds('F37: a worker that is terminated with a link and a listener leaves th
       `const { parentPort, workerData } = require('node:worker_threads');
        import('@trunkline/proto/${kind}').then(async ({ ${classNames[kind]}: Transport }) => {
          const transport = new Transport();
+         // ZeroMQ's addon aborts if the end comes in the midst of a call to it (docs/security.md), so it comes between two
+         const rest = () => {
+           parentPort.postMessage('echo');
+           if (${kind === 'zmq'}) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
+         };
          await transport.listen('${anyPort(kind)}', { onBatch() {} });
          const link = transport.dial(workerData, {
            onUp() { link.send(new Uint8Array(1000)); },
-           onBatch() { parentPort.postMessage('echo'); },
+           onBatch() { setImmediate(rest); },
          });
        });`,
       { eval: true, workerData: address },
