@@ -87,8 +87,12 @@ test('the other node is gone: its link breaks with the next batch, and is up aga
     link.send(new Uint8Array(1));
     await until(() => b.batches.length === 1, 'it arrives');
   }
-  link.send(new Uint8Array(2));
-  await until(() => a.told.length >= 2, 'the link breaks');
+  // the server may read a batch before it has seen the other connection end
+  await until(() => {
+    link.send(new Uint8Array(2));
+    return a.told.length >= 2;
+  }, 'the link breaks');
+  await a.connection.client!.flush();
   assert.equal(a.told[1], 'down: no responders');
   await using b = new Node(server, 'b');
   await b.transport.listen('nats:b', b);

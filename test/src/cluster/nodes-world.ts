@@ -112,12 +112,12 @@ export class ClusterWorld implements AsyncDisposable {
     return rows.filter(({ state }) => state !== 'left' && state !== 'lost').sort((a, b) => (a.node < b.node ? -1 : 1));
   }
 
-  /** Waits until exactly these nodes see each other, and each has its whole part. */
+  /** Waits until exactly these nodes see each other, and each hears the provider and has its whole part. */
   async settled(names = [...this.nodes.keys()]): Promise<void> {
     const { leases } = this.observer;
     const isWhole = (name: string) => {
       const { lease } = leases.get(name) ?? {};
-      return lease?.share === WHOLE_SHARE && lease.codes.length > 0;
+      return lease?.share === WHOLE_SHARE && lease.codes.length > 0 && lease.silent.length === 0;
     };
     const agrees = async (name: string) => {
       const nodes = await this.view(name);
