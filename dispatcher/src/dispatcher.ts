@@ -326,6 +326,9 @@ export class Dispatcher implements Operated {
       case Type.SHARE:
         this.subscriptions.share(peer, batch, at);
         return;
+      case Type.POSITION:
+        this.subscriptions.position(peer, batch, at);
+        return;
       case Type.AGAIN:
         this.otherNodes?.queues.again(peer, batch, at);
         return;

@@ -8,12 +8,10 @@ import type { WindowShare } from './window-share.js';
 const NOWHERE = -1;
 /** Late responses that are remembered between two positions. Beyond that some may come twice after a lost session. */
 const MAX_AHEAD = 10_000;
-/** Sequences of one owner in a cluster. */
-const TERM = 2 ** 32;
 const HISTORY_LOST: GapEvent = Object.freeze({ count: 0, first: 0, last: 0, reason: 'history lost' });
 
 /** What is so of an entry: bits of one number, as a program may have a million entries. */
-const Is = { OVER: 1, LATE: 2, RESUMING: 4, GAP_DUE: 8 } as const;
+const Is = { OVER: 1, LATE: 2, RESUMING: 4, GAP_DUE: 8, NODE_BEHIND: 16 } as const;
 
 /** The table that an entry belongs to. */
 export interface EntryOwner {
@@ -142,7 +140,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
    * session before was lost still comes.
    */
   private get floor(): number {
-    return this.resuming && this.late ? 0 : this.joined;
+    return this.resuming && this.late && (this.is & Is.NODE_BEHIND) === 0 ? 0 : this.joined;
   }
 
   private set(bit: number, on: boolean): void {
@@ -220,7 +218,9 @@ export class SubscriptionEntry implements SubscriptionOwner {
       this.since = goesOn ? sequence : this.joined;
     }
     // another node of a cluster may be behind the one before: what it still gets was received already
-    if (this.resuming && !another && this.resume > this.joined) this.joined = this.resume;
+    const isBehind = this.resuming && !another && this.resume > this.joined;
+    this.set(Is.NODE_BEHIND, isBehind);
+    if (isBehind) this.joined = this.resume;
     if (!snapshot) this.resume = this.joined;
     this.epoch = epoch;
     this.set(Is.LATE, late);
@@ -230,7 +230,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
 
   /** Takes a live response. Returns false if the entry has had it, or it is not for it. */
   take(sequence: number): boolean {
-    if (sequence <= this.floor && !this.isForked(sequence)) return false;
+    if (sequence <= this.floor) return false;
     if (!this.late) {
       if (sequence > this.resume) this.resume = sequence;
       return true;
@@ -245,14 +245,6 @@ export class SubscriptionEntry implements SubscriptionOwner {
     if (!this.late || !this.resuming) this.moveTo(sequence);
     this.keptCount++;
     return true;
-  }
-
-  /**
-   * Parts of a cluster that cannot reach each other each go on by themselves. Sequences of another owner than before say nothing
-   * about what was received (PROTOCOL.md §23).
-   */
-  private isForked(sequence: number): boolean {
-    return this.resuming && Math.floor(sequence / TERM) !== Math.floor(this.joined / TERM);
   }
 
   private takeAhead(sequence: number): boolean {

@@ -8,6 +8,7 @@ const PROPOSED = '?';
  * takes it over. Of several that begin together the one counts whose lease was written first.
  */
 export class CommonHistory {
+  onRenamed: () => void = () => {};
   private isFixed = false;
 
   /** @param name 8 bytes in hexadecimal digits, used if this node is the first */
@@ -30,7 +31,9 @@ export class CommonHistory {
       least = rank;
       first = isProposed ? lease.history.slice(0, -PROPOSED.length) : lease.history;
     }
-    if (first !== undefined) this.name = first;
+    if (first === undefined || first === this.name) return;
+    this.name = first;
+    this.onRenamed();
   }
 
   /** This node has joined. */

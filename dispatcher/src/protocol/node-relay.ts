@@ -23,6 +23,15 @@ export class NodeRelay extends Relay {
     if (this.requests.has(upstream.generation)) return;
     super.request(upstream);
     (upstream.stream as Stream).ownerChanged(upstream);
+    this.tellFurthest(upstream);
+  }
+
+  /** A subscriber takes no sequence below one that it has had, so the owner has to know of it. */
+  tellFurthest(upstream: Upstream): void {
+    const stream = upstream.stream as Stream;
+    const sequence = stream.service.places?.history.furthest(stream) ?? 0;
+    if (sequence <= stream.sequence || !this.requests.has(upstream.generation)) return;
+    this.peer?.session.send({ type: Type.POSITION, code: stream.code, line: upstream.generation, sequence });
   }
 
   tellMembers(upstream: Upstream, lane: string, members: number): void {

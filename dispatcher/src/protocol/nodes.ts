@@ -1,16 +1,17 @@
-import { type Flushable, type payload, sameBytes, Timer, type TimerOwner } from '@trunkline/proto';
+import { type Flushable, Timer, type TimerOwner } from '@trunkline/proto';
 import { type Doorkeeper, NODE_TOKEN } from '../access/doorkeeper.js';
 import type { KnownNode } from '../cluster/known-nodes.js';
-import { bytesOf, hexText, Membership } from '../cluster/membership.js';
+import { hexText, Membership } from '../cluster/membership.js';
 import { hashOf, WHOLE_SHARE } from '../cluster/owner.js';
 import type { ClusterOptions, Lease, NodeState, NodeWay } from '../cluster/ports.js';
 import { ServedCodes } from '../cluster/served-codes.js';
 import type { Core } from '../core/core.js';
 import type { Provider } from '../providers/provider.js';
 import type { Upstream } from '../providers/upstream.js';
-import { followOwner, isAnswered, isOtherTerm, missOwner, type StreamPlaces, skipTo, TERM } from '../streams/places.js';
+import { followOwner, isAnswered, missOwner, type StreamPlaces } from '../streams/places.js';
 import type { Registry } from '../streams/registry.js';
 import { Stream } from '../streams/stream.js';
+import { ClusterHistory } from './cluster-history.js';
 import { NodeLink } from './node-link.js';
 import type { ProviderMessages } from './provider-messages.js';
 import type { ProviderSessions } from './provider-sessions.js';
@@ -27,14 +28,8 @@ const NOBODY: readonly Provider[] = [];
 /** The other nodes of the cluster: each stream is asked for where its owner is. */
 export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
   readonly membership: Membership;
+  readonly history: ClusterHistory;
   private readonly links = new Map<string, NodeLink>();
-  /** Streams for which this node asks providers. */
-  private readonly taken = new WeakSet<Stream>();
-  /** Highest sequence of those that were closed. */
-  private highest = 0;
-  private readonly epoch = new Uint8Array(12);
-  /** What its first bytes are. */
-  private historyName = '';
   /** Live streams that nobody has answered since their owner changed, and since when: the longest first. */
   private readonly unanswered = new Map<Stream, number>();
   /** Runs while there are such streams. */
@@ -72,6 +67,7 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
       onOwners: (change) => this.ownersChanged(change),
       onReleased: () => this.released(),
     });
+    this.history = new ClusterHistory(core, registry, this.membership);
     doorkeeper.nodeKey = key;
     registry.places = this;
     registry.offers.onChange = () => context.flusher.add(this);
@@ -137,49 +133,19 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
     const owner = this.membership.ownerOf(code, params);
     if (owner === this.cluster.node) {
       if (!this.membership.mayOwn || this.membership.mayBeHeld(code, params)) return NOBODY;
-      this.take(stream);
+      this.history.take(stream);
       return undefined;
     }
+    // its turn to follow is still to come: until then other nodes would get from here what they have had from the owner
+    if (stream.nodes.length > 0) return NOBODY;
+    this.history.giveUp(stream);
     const provider = owner === undefined ? undefined : this.links.get(owner)?.provider;
     return provider?.up ? [provider] : NOBODY;
   }
 
-  /** The stream is asked for here from now on: its sequences begin behind all that another owner gave. */
-  private take(stream: Stream): void {
-    if (this.taken.has(stream)) return;
-    this.taken.add(stream);
-    stream.ownerChanged();
-    skipTo(stream, Math.max(this.membership.term * TERM, this.highest));
-  }
-
-  /** Who opens the stream again must not get a sequence twice. */
-  closed({ sequence }: Stream): void {
-    if (sequence > this.highest) this.highest = sequence;
-  }
-
-  /** Another part of the cluster may have gone on while this one did: the owner goes on behind both. */
-  reached(stream: Stream, { sequence, epoch }: payload.Start): void {
-    if (sequence <= stream.sequence || !isOtherTerm(sequence, stream.sequence)) return;
-    if (!sameBytes(epoch, stream.epoch)) return;
-    if (!this.isHere(stream.code, stream.params)) return;
-    const term = Math.floor(sequence / TERM) + 1;
-    this.membership.raiseTerm(term);
-    skipTo(stream, term * TERM);
-  }
-
-  epochOf({ code, params }: Stream): Uint8Array {
-    const { epoch } = this;
-    const { name } = this.membership.history;
-    if (name !== this.historyName) epoch.set(bytesOf(name));
-    this.historyName = name;
-    const request = hashOf(`${code} ${params}`);
-    for (let index = 0; index < 4; index++) epoch[8 + index] = request >>> (8 * index);
-    return epoch;
-  }
-
-  private follow(stream: Stream): void {
+  follow(stream: Stream): void {
     if (stream.service.places === undefined) return;
-    if (!this.isHere(stream.code, stream.params)) this.taken.delete(stream);
+    if (!this.isHere(stream.code, stream.params)) this.history.giveUp(stream);
     const wasAnswered = isAnswered(stream);
     followOwner(stream, this);
     if (wasAnswered && !isAnswered(stream)) this.watch(stream);
@@ -195,6 +161,8 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
       if (this.registry.streamCount === 0) this.membership.letGo(change);
       else this.core.context.timers.start(this.cancelled, CANCEL_TIME);
     });
+    // nobody waits for a node without a lease, however many streams it has
+    if (!this.membership.mayOwn) massEvents.hurry(() => false);
   }
 
   /** From now on nobody answers for the stream. */

@@ -1,4 +1,4 @@
-import { OFFSET, payload, readU32, type Session, TrunklineError } from '@trunkline/proto';
+import { OFFSET, payload, readU32, readU53, type Session, sameBytes, TrunklineError } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 import { type Filter, joinFilters } from '../filters/index.js';
 import type { FormerPeers } from '../peers/former-peers.js';
@@ -68,6 +68,16 @@ export class Subscriptions {
     if (node instanceof StreamMember) node.lane.stream.shares.count(node, lane, members);
   }
 
+  /** Handles POSITION: another node says how far a subscriber has come elsewhere. */
+  position({ session, requests, isNode }: Peer, batch: Uint8Array, at: number): void {
+    const node = requests.get(readU32(batch, at + OFFSET.line));
+    if (!isNode) session.countFault('unexpected');
+    else if (node instanceof StreamMember) {
+      const { stream } = node.lane;
+      stream.service.places?.history.reached(stream, readU53(batch, at + OFFSET.sequence));
+    }
+  }
+
   private subscribe(peer: Peer, code: number, fields: payload.KeyedRequest): void {
     const { request, start } = fields;
     if (request === 0) throw new TrunklineError('REQUEST_INVALID', 'a request id must not be 0');
@@ -92,6 +102,9 @@ export class Subscriptions {
     // a node asks the owner, who asks providers alone: so requests never go round
     if (peer.isNode && service.places?.isHere(code, fields.key) !== true) {
       throw new TrunklineError('NOT_PROVIDED', 'another node owns the request', { retryable: true });
+    }
+    if (peer.isNode && !sameBytes(start.epoch, service.places!.history.epochOf({ code, params: fields.key }))) {
+      throw new TrunklineError('NOT_PROVIDED', 'the cluster has begun anew', { retryable: true });
     }
     const overflow = this.checkLimits(peer, service, fields);
     const options = this.laneOptions(peer, service, fields);
@@ -194,7 +207,9 @@ export class Subscriptions {
       throw new TrunklineError('OVERFLOW_NOT_ALLOWED', message);
     }
     const { request, start } = fields;
-    service.places?.reached(stream, start);
+    if (service.places !== undefined && start.sequence > stream.sequence && sameBytes(start.epoch, stream.epoch)) {
+      service.places.history.reached(stream, start.sequence);
+    }
     // a request for which another node is asked counts there: the owner knows whether it shares
     if (stream.members > 0 || stream.served) service.totals.shared++;
     else if (service.places?.isHere(code, fields.key) !== false) service.totals.opened++;
@@ -238,6 +253,11 @@ export class Subscriptions {
   }
 
   private stream(service: Service, code: number, params: string, options: LaneOptions): Stream {
+    // A stream whose turn is still to come gets responses of the owner before, which the one who asks may have had elsewhere.
+    if (service.places !== undefined && this.core.massEvents.behind) {
+      const late = this.registry.find(code, params);
+      if (late !== undefined) service.places.follow(late);
+    }
     const lineFree = !this.core.lines.full || this.lineComesFree();
     const existing = this.registry.find(code, params);
     if (existing !== undefined && lineFree) return existing;

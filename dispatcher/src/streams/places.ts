@@ -1,4 +1,3 @@
-import type { payload } from '@trunkline/proto';
 import type { Provider } from '../providers/provider.js';
 import type { Ending } from '../providers/upstream.js';
 import type { Stream } from './stream.js';
@@ -16,11 +15,20 @@ export interface StreamPlaces {
   isHere(code: number, params: string): boolean;
   /** Who is asked instead of a provider; empty: nobody can be asked now. Undefined: a provider is asked. */
   elsewhere(stream: Stream): readonly Provider[] | undefined;
+  /** The stream goes to its owner, if that is another one. It may end by that. */
+  follow(stream: Stream): void;
+  readonly history: OneHistory;
+}
+
+/** What lets a subscriber go on at any node. */
+export interface OneHistory {
   /** Identifies the history of a stream on all nodes. The bytes are valid until the next call. */
-  epochOf(stream: Stream): Uint8Array;
+  epochOf(stream: Pick<Stream, 'code' | 'params'>): Uint8Array;
   closed(stream: Stream): void;
   /** Somebody goes on where he was, which may be behind all that this node has. */
-  reached(stream: Stream, start: payload.Start): void;
+  reached(stream: Stream, sequence: number): void;
+  /** The highest such sequence; 0: none. */
+  furthest(stream: Stream): number;
 }
 
 /** The nodes have changed: closes the upstreams of a stream that are not the owner's, and asks the owner. */

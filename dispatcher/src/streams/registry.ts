@@ -104,7 +104,7 @@ export class Registry implements ServiceOwner {
     if (byParams.size === 0) this.streams.delete(stream.code);
     stream.service.streams--;
     stream.service.totals.leave(stream, this.core.roughNow());
-    this.places?.closed(stream);
+    this.places?.history.closed(stream);
     this.onStreamClosed(stream);
   }
 

@@ -85,7 +85,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /** Identifies the stream's history. The bytes are valid until the next epoch is asked for. */
   get epoch(): Uint8Array {
-    return this.service.places?.epochOf(this) ?? this.core.epoch(this.birth);
+    return this.service.places?.history.epochOf(this) ?? this.core.epoch(this.birth);
   }
 
   get noticed(): Missing {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Fence } from '../../../dispatcher/dist/cluster/fence.js';
 import { OwnLease } from '../../../dispatcher/dist/cluster/own-lease.js';
 import { PastOwners } from '../../../dispatcher/dist/cluster/past-owners.js';
-import { Nodes } from '../../../dispatcher/dist/protocol/nodes.js';
+import { ClusterHistory } from '../../../dispatcher/dist/protocol/cluster-history.js';
 import { ClusterSimulation, type ClusterTerms } from './cluster.js';
 import { patch } from './patch.js';
 
@@ -26,6 +26,22 @@ test('three dispatchers as one: each request has one upstream, whatever node sto
   assert.equal(await firstFailure(), undefined);
 });
 
+/** Seeds in which a response could come twice, a sequence fall or a request be doubled. */
+const hardCases: [string, ClusterTerms, number[]][] = [
+  ['a new owner is asked before the stream has had its turn', { slow: true }, [52, 93, 147]],
+  ['a subscriber goes on at a node that is some owners behind', { slow: true }, [65, 103, 150, 156]],
+  ['the cluster begins anew while a node is out of it', { slow: true }, [39, 132, 157, 240, 264]],
+  ['a node that is cut off asks an owner of another history', {}, [24]],
+  ['a node without a lease has much to let go', { slow: true }, [17, 112]],
+  ['two parts of the cluster have given the same sequences', { slow: true, alone: 'keep' }, [77, 115]],
+];
+
+for (const [what, terms, seeds] of hardCases) {
+  test(`one history and one upstream: ${what}`, async () => {
+    for (const seed of seeds) assert.ok((await new ClusterSimulation(seed, terms).run()) > 100);
+  });
+}
+
 test('canary: an owner that does not wait for the one before it is found', async (t) => {
   t.after(patch(PastOwners, 'mayBeHeld', () => false));
   assert.match(String(await firstFailure(60)), /one upstream/);
@@ -42,7 +58,7 @@ test('canary: a node that begins again as if it was never gone is found', async 
 });
 
 test('canary: an owner that begins its sequences anew is found', async (t) => {
-  t.after(patch(Nodes, 'take', () => undefined));
+  t.after(patch(ClusterHistory, 'take', () => undefined));
   assert.match(String(await firstFailure(60)), /sequences|losses|order/);
 });
 
@@ -63,6 +79,16 @@ async function calm(terms: ClusterTerms): Promise<ClusterSimulation> {
   }
   return sim;
 }
+
+test('a subscriber that goes on in a part of the cluster with an earlier owner is served there', async () => {
+  const sim = await calm({ alone: 'keep' });
+  for (const name of ['a', 'b']) sim.log.cut(name);
+  await sim.world.run(sim.world.now + 10_000);
+  await sim.flows(sim.watchers.slice(-sim.watchers.length / 3));
+  sim.network.block('subscriber-2', sim.nodes.get('c')!.process.name);
+  await sim.world.run(sim.world.now + 10_000);
+  await sim.flows();
+});
 
 const told = ({ watchers }: ClusterSimulation) =>
   watchers.reduce((sum, { gaps, stale }) => ({ gaps: sum.gaps + gaps, stale: sum.stale + stale }), {

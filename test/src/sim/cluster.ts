@@ -88,6 +88,8 @@ export interface ClusterTerms {
   readonly alone?: 'keep' | 'stop';
   /** Nodes to each of which a provider dials in. Default: all nodes dial one provider. */
   readonly dialled?: readonly string[];
+  /** What happens to all streams of a node takes a turn for each, with much in between: as with very many, or on a busy machine. */
+  readonly slow?: boolean;
 }
 
 /** Three dispatchers as one, a provider at an address that all of them dial, and what breaks between them. */
@@ -142,8 +144,20 @@ export class ClusterSimulation {
         alone: this.terms.alone ?? 'stop',
       },
     });
+    if (this.terms.slow) this.slowDown(dispatcher, process);
     dispatcher.start().catch((error) => this.world.fail(error));
     this.nodes.set(name, { name, process, dispatcher });
+  }
+
+  private slowDown({ core: { massEvents } }: Dispatcher, process: SimProcess): void {
+    const { world } = this;
+    const resume = massEvents.resume.bind(massEvents);
+    const longest = world.dice.pick([1, 10, 40]);
+    const turn = () => {
+      if (resume(0)) world.later(world.dice.between(0, longest), turn, process);
+      return false;
+    };
+    massEvents.resume = turn;
   }
 
   /** A provider at an address that all nodes dial. */
@@ -206,7 +220,8 @@ export class ClusterSimulation {
       const subscription = client.subscribe(CODE, { params: { index } });
       const fail = (checker: string, what: string) => {
         // each part of a cluster that has fallen apart goes on by itself, and subscribers go from one to the other
-        if (this.terms.alone !== 'keep' || checker === 'ends') this.fail(checker, `${name}: ${what}`);
+        if (this.terms.alone !== 'keep' || checker === 'ends' || checker === 'sequences')
+          this.fail(checker, `${name}: ${what}`);
       };
       const params = JSON.stringify({ index });
       this.watchers.push(new Watcher(subscription, params, this.keep !== 'last', fail));
@@ -288,6 +303,14 @@ export class ClusterSimulation {
     this.world.trace('converged');
   }
 
+  /** Each of them gets another response. */
+  async flows(watchers = this.watchers): Promise<void> {
+    const before = watchers.map(({ count }) => count);
+    const silent = () => watchers.find(({ count }, index) => count === before[index]);
+    const isWell = await this.world.until(10_000, 100, () => silent() === undefined);
+    if (!isWell) throw new Violation('convergence', '11', `${silent()!.params} gets nothing`);
+  }
+
   async run(): Promise<number> {
     const { world } = this;
     await this.converge();
@@ -299,6 +322,7 @@ export class ClusterSimulation {
     await world.run(world.now + 2 * LEASE);
     this.network.heal();
     await this.converge();
+    await this.flows();
     return this.watchers.reduce((sum, { count }) => sum + count, 0);
   }
 }

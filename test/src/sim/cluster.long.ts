@@ -1,0 +1,17 @@
+// Many seeds of the simulated cluster: `CLUSTER_SEEDS=2000 npm run test:long -- sim/cluster`.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ClusterSimulation, type ClusterTerms } from './cluster.js';
+
+const SEEDS = Number(process.env.CLUSTER_SEEDS ?? 300);
+const kinds: ClusterTerms[] = [{}, { slow: true }, { alone: 'keep' }, { slow: true, alone: 'keep' }];
+
+for (const terms of kinds) {
+  test(`${SEEDS} seeds of a cluster with ${JSON.stringify(terms)}`, async () => {
+    const failures: string[] = [];
+    for (let seed = 1; seed <= SEEDS; seed++) {
+      await new ClusterSimulation(seed, terms).run().catch(({ message }) => failures.push(`seed ${seed}: ${message}`));
+    }
+    assert.deepEqual(failures, []);
+  });
+}
