@@ -8,12 +8,14 @@ setInterval(() => {
 
 /** For how long something has been so. It grows by itself, and nothing around it is looked at again. */
 export function Age({ since }: { readonly since: number }) {
-  const [text, setText] = useState('');
+  const text = durationText(Date.now() - since);
+  const [, drawAt] = useState(0);
   useEffect(() => {
-    const watcher = () => setText(durationText(Date.now() - since));
-    watcher();
+    const watcher = () => {
+      if (durationText(Date.now() - since) !== text) drawAt(Date.now());
+    };
     watchers.add(watcher);
     return () => void watchers.delete(watcher);
-  }, [since]);
-  return <>{text || durationText(Date.now() - since)}</>;
+  }, [since, text]);
+  return <>{text}</>;
 }

@@ -38,6 +38,8 @@ const SCROLL_PAUSE = 80;
 /** Rows drawn above and below those in sight, and how far somebody scrolls before others are. */
 const MARGIN = 6;
 const STEP = 4;
+/** Most rows that come into the page with one frame. */
+const NEW_ROWS = 16;
 /** Browsers know no elements of any height. */
 const MAX_ROWS = 500_000;
 
@@ -76,11 +78,12 @@ export function Grid<R extends Row>(props: GridProps<R>) {
     [props.columns, size.width, ofNodes],
   );
   const total = Math.min(answer?.total ?? 0, answer?.reach ?? MAX_ROWS);
-  const rows = items.slice(
+  const wanted = items.slice(
     Math.max(0, first - MARGIN - shownBlock),
     Math.max(0, first + inSight + STEP + MARGIN - shownBlock),
   );
   const above = Math.min(total, Math.max(shownBlock, first - MARGIN));
+  const rows = wanted.slice(0, useGrowing(above, wanted.length));
   const below = Math.max(0, total - above - rows.length);
   // the place of rows that are out of sight
   const unseen = { '--above': `${above * ROW}px`, '--below': `${below * ROW}px` };
@@ -109,7 +112,8 @@ export function Grid<R extends Row>(props: GridProps<R>) {
           </thead>
           <tbody style={unseen}>
             {rows.map((row, index) => (
-              <GridRow key={rowKey(row)} row={row} columns={columns} index={above + index + 2} />
+              // by place: other texts in the same cells cost half of what rows cost that move
+              <GridRow key={above + index} row={row} columns={columns} index={above + index + 2} />
             ))}
           </tbody>
         </table>
@@ -166,6 +170,15 @@ function useScrolling(subject: string) {
     };
   }, [subject]);
   return { scroller, size, first, block };
+}
+
+/** How many of the `wanted` rows from the place `first` on are drawn. An empty table fills within a few frames. */
+function useGrowing(first: number, wanted: number): number {
+  const [drawn, setDrawn] = useState({ first, count: 0 });
+  const staying = Math.min(drawn.first + drawn.count, first + wanted) - Math.max(drawn.first, first);
+  const count = Math.min(wanted, Math.max(0, staying) + NEW_ROWS);
+  useEffect(() => setDrawn({ first, count }), [first, count]);
+  return count;
 }
 
 interface GridRowProps<R extends Row> {
