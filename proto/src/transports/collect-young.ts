@@ -27,6 +27,12 @@ const SMALL_HEAP = 24 * MiB;
  */
 const GROWING_HEAP = 48 * MiB;
 const GROWTH = 300;
+/**
+ * A heap that hardly grows is given a tenth more, which the batches between two young collections nearly fill: the least beside
+ * them has all of it marked every few seconds. So up to this size, bytes, it may grow by so many percent.
+ */
+const MIDDLE_HEAP = 256 * MiB;
+const MIDDLE_GROWTH = 100;
 /** What is left is the least of so long, ms: what is in use at one moment, and gone at the next, is no garbage. */
 const PERIOD = 2000;
 
@@ -60,7 +66,8 @@ let looks = 0;
 let rest: NodeJS.Timeout | undefined;
 
 let asked = false;
-let mayGrow = false;
+/** Percent; 0: V8 decides. */
+let growth = 0;
 
 /**
  * Has this process collect young garbage early while it receives or sends much: messages of 16 KiB then come at up to 1.6
@@ -69,14 +76,14 @@ let mayGrow = false;
  */
 export function collectGarbageEarly(): void {
   asked = true;
-  letGrow(true);
+  letGrow(GROWTH);
 }
 
 /** V8 reads this at the end of each whole collection. */
-function letGrow(grow: boolean): void {
-  if (grow === mayGrow) return;
-  mayGrow = grow;
-  setFlagsFromString(`--heap-growing-percent=${grow ? GROWTH : 0}`);
+function letGrow(percent: number): void {
+  if (percent === growth) return;
+  growth = percent;
+  setFlagsFromString(`--heap-growing-percent=${percent}`);
 }
 
 /**
@@ -105,7 +112,7 @@ function look(): void {
   looks++;
   rest = rest?.refresh() ?? setTimeout(rested, REST).unref();
   const { external_memory: outside, used_heap_size: heap } = getHeapStatistics();
-  letGrow(heap <= GROWING_HEAP);
+  letGrow(heap <= GROWING_HEAP ? GROWTH : heap <= MIDDLE_HEAP ? MIDDLE_GROWTH : 0);
   least = Math.min(least, outside);
   const young = youngBytes();
   if (outside - least + young < MOST_NEW && young < MOST_YOUNG) return;
