@@ -108,6 +108,8 @@ export async function watch({ questions }) {
 /** Returns how many answers came. */
 export async function unwatch() {
   await Promise.all(watching.map((view) => view.unsubscribe()));
+  // answered behind the lists that are still being made, which must not count for the next measurement
+  for await (const _ of clients[0].subscribe(0, { params: { show: 'streams', where: 'code == 0' } })) break;
   return answers;
 }
 

@@ -54,6 +54,7 @@ export function nodeContext(
     random: systemRandom,
     flusher: new Flusher(queueMicrotask, onFault),
     turns: new Turns(systemClock, timers),
+    afterInput: (run) => setImmediate(run),
     identity: processIdentity(options.name),
     limits: sessionLimits(options.limits),
     allocate,

@@ -36,12 +36,17 @@ export function dateOf(moment: number, { now, date }: Moment): number {
 
 /** Written down here, as each evaluation of a literal makes an object, and lists look at 100,000 params a second. */
 const PRINTABLE = /^[\x20-\x7e]*$/;
+/** Everybody who watches a list asks for the same row, one after the other. */
+let lastPrintable = '';
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** The params of a stream as text where they are UTF-8, otherwise as hex. */
 export function paramsText(params: string): string {
   // most are ASCII, which is what it looks like
-  if (PRINTABLE.test(params)) return params;
+  if (params === lastPrintable || PRINTABLE.test(params)) {
+    lastPrintable = params;
+    return params;
+  }
   const bytes = Uint8Array.from(params, (char) => char.charCodeAt(0));
   try {
     return strictUtf8.decode(bytes);

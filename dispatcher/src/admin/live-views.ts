@@ -59,7 +59,8 @@ class LiveView implements TimerOwner {
     this.asking = true;
     this.ask()
       .then((text) => this.answered(encoder.encode(text)))
-      .catch((error) => this.onFailed(error))
+      // the same question may have a new view by then
+      .catch((error) => this.closed || this.onFailed(error))
       .finally(() => {
         this.asking = false;
       });

@@ -1,15 +1,14 @@
 import type { Clock, Resumable, SessionContext } from '@trunkline/proto';
 
-/**
- * Longest that all of it together keeps the thread without a pause, ms. Looking must not disturb what is looked at: live data
- * waits for no more than this.
- */
+/** What all of it together gets of the thread between two pauses, ms. */
 export const BACKGROUND_TURN = 0.2;
+/** A turn is taken in slices of so long, ms. Looking must not disturb what is looked at: live data waits for no more than one. */
+export const BACKGROUND_SLICE = 0.025;
 /** Pause behind it in which others have the thread, ms: a timer of the event loop takes no less. */
 const PAUSE = 1;
 /** Most items between two looks at the clock, and how long they take, ms. */
 const MAX_STRIDE = 64;
-const STRIDE_TIME = 0.03;
+const STRIDE_TIME = 0.012;
 
 /** What is done for every item of one list. */
 class BackgroundWork<Item> implements Resumable {
@@ -59,9 +58,11 @@ class BackgroundWork<Item> implements Resumable {
  */
 export class Background implements Resumable {
   private readonly works = new Set<Resumable>();
-  /** When the turn ends, and when the next one may begin. */
-  private until = 0;
+  /** What is left of the turn, ms, and when the next one may begin. */
+  private left = 0;
   private pausedUntil = 0;
+  /** A slice runs, or is about to. */
+  private slicing = false;
 
   constructor(private readonly context: SessionContext) {}
 
@@ -72,31 +73,47 @@ export class Background implements Resumable {
   each<Item>(items: Iterator<Item>, each: (item: Item) => boolean | undefined): Promise<void> {
     const { clock, turns } = this.context;
     return new Promise((resolve, reject) => {
-      const work = new BackgroundWork(clock, items, each, resolve, reject);
-      const now = clock.now();
-      if (this.works.size === 0) {
-        if (now >= this.pausedUntil) this.begin(now);
-        if (now < this.until && !work.resume(this.until)) return;
+      this.works.add(new BackgroundWork(clock, items, each, resolve, reject));
+      if (this.works.size === 1 && !this.slicing) {
+        if (clock.now() >= this.pausedUntil) this.begin();
+        if (this.left > 0) this.slice();
       }
-      this.works.add(work);
-      turns.add(this);
+      if (this.works.size > 0) turns.add(this);
     });
   }
 
-  private begin(now: number): void {
-    this.until = now + BACKGROUND_TURN;
-    this.pausedUntil = this.until + PAUSE;
+  private begin(): void {
+    this.left = BACKGROUND_TURN;
+    this.pausedUntil = this.context.clock.now() + BACKGROUND_TURN + PAUSE;
   }
 
   resume(): boolean {
-    const { clock } = this.context;
-    this.begin(clock.now());
-    for (const work of this.works) {
-      // what is not done stands behind what had no turn yet
-      this.works.delete(work);
-      if (work.resume(this.until)) this.works.add(work);
-      if (clock.now() >= this.until) break;
+    if (!this.slicing) {
+      this.begin();
+      this.goOn();
     }
     return this.works.size > 0;
   }
+
+  private goOn(): void {
+    this.slicing = true;
+    if (this.context.afterInput === undefined) this.slice();
+    else this.context.afterInput(this.slice);
+  }
+
+  private readonly slice = (): void => {
+    const { clock } = this.context;
+    const began = clock.now();
+    const until = began + BACKGROUND_SLICE;
+    this.slicing = true;
+    for (const work of this.works) {
+      // what is not done stands behind what had no slice yet
+      this.works.delete(work);
+      if (work.resume(until)) this.works.add(work);
+      if (clock.now() >= until) break;
+    }
+    this.slicing = false;
+    this.left -= clock.now() - began;
+    if (this.left > 0 && this.works.size > 0) this.goOn();
+  };
 }

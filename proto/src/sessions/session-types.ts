@@ -49,6 +49,8 @@ export interface SessionContext {
   readonly flusher: Flusher;
   /** Of the process: who goes on in a later turn. */
   readonly turns: Turns;
+  /** Calls `run` as soon as what has arrived meanwhile is handled. */
+  readonly afterInput?: (run: () => void) => void;
   readonly identity: Identity;
   readonly limits: SessionLimits;
   /** It tells its peers that it is a node of a cluster, where any other one would do as well. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { BACKGROUND_TURN, Background } from '../../../../dispatcher/dist/core/background.js';
+import { BACKGROUND_SLICE, BACKGROUND_TURN, Background } from '../../../../dispatcher/dist/core/background.js';
 import { MemoryWorld } from '../../support/memory-link.js';
 
 /** Work of `count` items that take `ms` each. Returns the turns of the event loop that it had so far, with their lengths. */
@@ -53,4 +53,20 @@ test('a fault in the background reaches whoever asked for the work, and nobody e
   const refused = assert.rejects(failing, /^Error: no$/);
   await world.advance(1000);
   await Promise.all([other, refused]);
+});
+
+test('what arrives is handled between the slices of a turn', async () => {
+  const world = new MemoryWorld();
+  const slices: number[] = [];
+  const afterInput = (run: () => void) =>
+    world.later(() => {
+      const began = world.time;
+      run();
+      slices.push(world.time - began);
+    });
+  const done = start(world, new Background({ ...world.context(), afterInput }), 5000, 0.002);
+  await world.advance(500);
+  await done;
+  assert.ok(slices.length > 200, `${slices.length} slices`);
+  assert.ok(Math.max(...slices) <= 1.5 * BACKGROUND_SLICE, `${Math.max(...slices)} ms`);
 });
