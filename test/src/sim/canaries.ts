@@ -85,6 +85,7 @@ export const canaries: readonly Canary[] = [
   {
     name: 'a request that hangs keeps its place in the window (rule 4)',
     checkers: ['request window'],
+    from: 36,
     break: () => patch(Pacer, 'review', ignore),
   },
   {
@@ -101,6 +102,7 @@ export const canaries: readonly Canary[] = [
   {
     name: 'a provider with an empty memory ignores a probe (rule 5)',
     checkers: ['convergence'],
+    from: 15,
     break: () =>
       patch(ProviderSession, 'receiveRequest', (self, original, args) => {
         const [type, batch, at] = args as [number, Uint8Array, number];
@@ -130,6 +132,7 @@ export const canaries: readonly Canary[] = [
   {
     name: 'responses of an older generation pass (rule 7)',
     checkers: ['own answers', 'generations', 'arrivals', 'probe'],
+    from: 33,
     break: () =>
       patch(ProviderMessages, 'find', (_self, original, args) => {
         const [peer, batch, at] = args as [Peer, Uint8Array, number];
@@ -251,6 +254,7 @@ export const canaries: readonly Canary[] = [
   {
     name: 'a GAP counts one too many (Flow)',
     checkers: ['sequences'],
+    from: 114,
     break: () => patchGap(({ count, ...where }) => ({ count: count + 1, ...where })),
   },
   {
@@ -267,6 +271,7 @@ export const canaries: readonly Canary[] = [
   {
     name: 'a response is told in a GAP and delivered all the same (Flow)',
     checkers: ['sequences', 'snapshots'],
+    from: 42,
     break: () =>
       patch(Outbox, 'drop', (self, original, args) => {
         const entries = Reflect.get(self, 'entries') as OutboxEntry[];
@@ -324,7 +329,7 @@ export const canaries: readonly Canary[] = [
   {
     name: 'what is held back counts as delivered (rule 11)',
     checkers: ['losses', 'sequences'],
-    from: 250,
+    from: 259,
     break: () => patch(SpecialLane, 'findPosition', (self) => self.stream.sequence),
   },
   {
@@ -341,6 +346,7 @@ export const canaries: readonly Canary[] = [
   {
     name: 'a loss is not told (rule 11)',
     checkers: ['losses'],
+    from: 9,
     break: () => patch(SubscriptionEntry, 'lacks', ignore),
   },
   {
