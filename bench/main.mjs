@@ -1,4 +1,5 @@
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { installOnDemand } from '../scripts/on-demand.mjs';
 import { amqpSystemNames, loadAmqpSystem } from './lib/amqp-system.mjs';
 import { flushMs, machine, packageVersion, watchStolen } from './lib/machine.mjs';
 import { readOptions, usage } from './lib/options.mjs';
@@ -13,6 +14,7 @@ const files = [...live, 'queues', 'amqp', 'nodes'];
 const WORTH_TELLING = 0.002;
 const systemsOf = { live: systemNames, queues: queueSystemNames, amqp: amqpSystemNames, nodes: ['trunkline', 'nats'] };
 const loaders = { live: loadSystem, queues: loadQueueSystem, amqp: loadAmqpSystem, nodes: loadSystem };
+const ownClients = JSON.parse(readFileSync(new URL('package.json', import.meta.url), 'utf8')).dependencies;
 
 async function loadScenarios() {
   const modules = await Promise.all(files.map((name) => import(`./scenarios/${name}.mjs`)));
@@ -34,7 +36,9 @@ async function available({ group, peers }) {
     if (name !== 'trunkline' && peers !== undefined && !peers.includes(name)) continue;
     const system = await loaders[group](name);
     try {
-      versions[name] = { server: system.version(), client: clientText(system.client) };
+      const server = system.version();
+      if (system.client in ownClients) installOnDemand(new URL('.', import.meta.url));
+      versions[name] = { server, client: clientText(system.client) };
       systems.set(name, system);
       if (system.promise !== undefined) notes.push(`${system.title} confirms what is ${system.promise}`);
     } catch (error) {

@@ -2,9 +2,9 @@
 // coverage goes to coverage/coverage-summary.json only, so that the summary of the tests is the last that is printed.
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { installOnDemand } from '../scripts/on-demand.mjs';
 import { ensureSystemPackages } from './system-packages.mjs';
 
 const here = dirname(fileURLToPath(import.meta.url));
@@ -26,7 +26,8 @@ if (files.length === 0) {
   process.exit(1);
 }
 if (!ensureSystemPackages(files)) process.exit(1);
-const c8 = join(dirname(createRequire(import.meta.url).resolve('c8/package.json')), 'bin', 'c8.js');
+installOnDemand(new URL('tools/', import.meta.url));
+const c8 = join(here, 'tools/node_modules/c8/bin/c8.js');
 const table = process.argv.includes('--no-table') ? 'json-summary' : 'text';
 const coverage = [
   '--reporter',

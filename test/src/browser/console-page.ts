@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
-import { createRequire } from 'node:module';
 import type { Browser, BrowserPage } from '../support/browser.js';
 import { until } from '../support/wait.js';
 
@@ -12,7 +11,7 @@ const witness = `{
   addEventListener('unhandledrejection', ({ reason }) => faults.push(String(reason)));
 }`;
 
-const axe = readFile(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
+const axe = new URL('../../tools/node_modules/axe-core/axe.min.js', import.meta.url);
 
 /** The console in a browser, as an operator uses it. */
 export class ConsolePage {
@@ -92,7 +91,7 @@ export class ConsolePage {
 
   /** What a screen reader or a keyboard would stumble over, by axe-core. */
   async checkAccess(where: string): Promise<void> {
-    if ((await this.page.run('typeof axe')) === 'undefined') await this.page.run(`${await axe}; 0`);
+    if ((await this.page.run('typeof axe')) === 'undefined') await this.page.run(`${await readFile(axe, 'utf8')}; 0`);
     const found = (await this.page.run(`axe.run().then(({ violations }) => violations.map(({ id, nodes }) =>
       id + ': ' + nodes.slice(0, 3).map(({ html, failureSummary }) => html.slice(0, 200) + ' ' + failureSummary).join(' | ')))`)) as string[];
     assert.deepEqual(found, [], where);
