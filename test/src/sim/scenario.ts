@@ -140,7 +140,7 @@ function configurationOf(dice: Dice, addresses: readonly string[]): Configuratio
     providers,
     sendHandler: dice.pick(['failover', 'roundRobin', 'hash', 'all']),
     returnHandlers: ['broadcast', 'group', 'latest'],
-    overflow: [...ALL_OVERFLOWS].sort(() => dice.next() - 0.5),
+    overflow: dice.shuffle(ALL_OVERFLOWS),
     resendAfter: dice.pick([200, 400]),
     resendCap: 1600,
     probeAfter: dice.pick([500, 900, 2000]),

@@ -36,6 +36,28 @@ export class Dice extends SeededRandom {
     return items[Math.floor(this.next() * items.length)]!;
   }
 
+  /**
+   * Two or more items in any order. `sort` with a comparison by chance would throw the dice differently on each version of
+   * Node. Seeds that tests name depend on these very throws.
+   */
+  shuffle<T>(items: readonly T[]): T[] {
+    const reversed = this.chance(0.5);
+    let run = 2;
+    while (run < items.length && this.chance(0.5) === reversed) run++;
+    const result = items.slice(0, run);
+    if (reversed) result.reverse();
+    for (const item of items.slice(run)) {
+      let [low, high] = [0, result.length];
+      while (low < high) {
+        const middle = (low + high) >> 1;
+        if (this.chance(0.5)) high = middle;
+        else low = middle + 1;
+      }
+      result.splice(low, 0, item);
+    }
+    return result;
+  }
+
   /** Each item with the given chance, at least one of them. */
   some<T>(items: readonly T[], probability: number): T[] {
     const chosen = items.filter(() => this.chance(probability));
