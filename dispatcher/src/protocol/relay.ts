@@ -177,7 +177,10 @@ export class Relay implements RelayPort {
       if (status === undefined) return;
       request.stale = status.state === 'stale';
       if (request.stale) upstream.sourceLost(status.reason);
-      else if (!request.reading) upstream.answerReceived(session.lastReceived);
+      else if (!request.reading) {
+        if (upstream.state === 'live') streamOf(upstream)?.markBoundary();
+        upstream.answerReceived(session.lastReceived);
+      }
     } else if (type === Type.GAP) {
       const gap = session.decode(payload.gap, batch, at);
       if (gap === undefined || (gap.request !== 0 && gap.request !== request.id)) return;

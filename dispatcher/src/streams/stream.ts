@@ -17,6 +17,7 @@ import { createHistory, type History, isHistoryOf } from './history.js';
 import { BROADCAST, Lane, type LaneOptions, laneKey, type SpecialLane } from './lane.js';
 import type { StreamMember } from './member.js';
 import { OutdatedKeys } from './outdated-keys.js';
+import { isAnswered, isOtherTerm } from './places.js';
 import type { Service } from './services.js';
 import { sendSnapshot } from './snapshot.js';
 import { SpecialLanes } from './special-lanes.js';
@@ -42,6 +43,8 @@ class Rarities {
   /** In a cluster: members that are other nodes, sequences that no response had here, and groups. */
   nodes: readonly StreamMember[] = NO_NODES;
   skipped = 0;
+  /** `messagesIn` at the last STATUS, if nobody has joined since. */
+  statusAt = -1;
   shares: GroupShares | undefined = undefined;
 }
 
@@ -127,6 +130,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /** The sequence is the owner's, and at least this one. @param count responses that came with it */
   reach(sequence: number, count = 0): void {
+    if (sequence > this.sequence && isOtherTerm(this.sequence, sequence)) this.markBoundary();
     const skipped = Math.max(0, sequence - this.sequence) - count;
     if (skipped !== 0) this.rarities.skipped += skipped;
     this.sequence += skipped + count;
@@ -244,6 +248,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
   /** Accepts one request of a member, with what it gets of the history (rules 2 and 9). */
   answer(member: StreamMember, request: number, start: payload.Start): void {
     this.core.counters.accepted++;
+    if (this.rare !== undefined) this.rare.statusAt = -1;
     sendSnapshot(this, member, request, start);
   }
 
@@ -326,6 +331,12 @@ export class Stream implements TimerOwner, UpstreamOwner {
     else if (boundary || wasStale) this.sendStatus(boundary ? 'new generation' : 'provider answers');
   }
 
+  /** Rule 7 where the upstream stays: another dispatcher has a new generation, or the sequences are another owner's. */
+  markBoundary(): void {
+    if (this.status !== 'live' || !isAnswered(this) || this.rare?.statusAt === this.messagesIn) return;
+    this.sendStatus('new generation');
+  }
+
   private answerPending(): void {
     this.plain?.answerPending();
     if (this.rare?.special !== undefined) for (const lane of this.rare.special.all()) lane.answerPending();
@@ -369,6 +380,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
   }
 
   private sendStatus(reason: string): void {
+    if (this.rare !== undefined) this.rare.statusAt = this.messagesIn;
     const bytes = payload.status.encode({ state: this.status, reason });
     for (const lane of this.allLanes()) {
       lane.flush();
@@ -460,7 +472,14 @@ export class Stream implements TimerOwner, UpstreamOwner {
   receiveNumbered(buffer: Uint8Array, start: number, end: number, count: number): void {
     let last = start;
     for (let at = start; at < end; at += readU32(buffer, at)) last = at;
-    this.reach(readU53(buffer, last + OFFSET.sequence), count);
+    const sequence = readU53(buffer, last + OFFSET.sequence);
+    if (isOtherTerm(readU53(buffer, start + OFFSET.sequence), sequence)) {
+      // what was kept of two owners: the boundary is marked between them
+      for (let at = start; at < end; at += readU32(buffer, at))
+        this.receiveNumbered(buffer, at, at + readU32(buffer, at), 1);
+      return;
+    }
+    this.reach(sequence, count);
     this.deliver(buffer, start, end, count);
   }
 

@@ -16,18 +16,24 @@ export class Witness {
   private subscribe(client: Client, id: number): Subscription {
     let last = 0;
     let isTold = true;
+    // where the stream was when it was last accepted: what is kept may be of an owner before
+    let joined = 0;
     const note = (what: string) => {
       isTold = true;
       this.told.set(what, (this.told.get(what) ?? 0) + 1);
     };
     const subscription = client.subscribe(1, { params: { id } }, ({ sequence }) => {
-      if (sequence <= last || (sequence > last + 1 && !isTold)) this.faults.push(`${id}: ${sequence} after ${last}`);
+      const follows = sequence === last + 1 || sequence === joined + 1;
+      if (sequence <= last || (!follows && !isTold)) this.faults.push(`${id}: ${sequence} after ${last}`);
       last = sequence;
       isTold = false;
       this.messages++;
       this.counts[id] = (this.counts[id] ?? 0) + 1;
     });
     subscription.on('status', ({ state, reason }) => last > 0 && note(`${state} (${reason})`));
+    subscription.on('accepted', ({ sequence }) => {
+      joined = sequence;
+    });
     subscription.on('gap', () => note('gap'));
     subscription.on('end', ({ code }) => this.faults.push(`${id}: ended with ${code}`));
     return subscription;

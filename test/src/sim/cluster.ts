@@ -45,6 +45,10 @@ class Watcher {
   private sequence = 0;
   /** Something may be missing before the next response: a loss was told, or the subscription begins. */
   private told = true;
+  /** A status was told since the last response: another owner may begin. */
+  private marked = false;
+  /** Where the stream was when it was last accepted: what is kept may end before that. */
+  private joined = 0;
   count = 0;
   /** How often it was told a loss, and that nobody answers. */
   gaps = 0;
@@ -58,7 +62,11 @@ class Watcher {
     fail: (checker: string, what: string) => void,
   ) {
     subscription.on('status', ({ state }) => {
+      this.marked = true;
       if (state === 'stale') this.stale++;
+    });
+    subscription.on('accepted', ({ sequence }) => {
+      this.joined = sequence;
     });
     subscription.on('end', ({ code }) => fail('ends', `${params} ended: ${code}`));
     subscription.on('gap', ({ count }) => {
@@ -75,6 +83,9 @@ class Watcher {
       if (body.run < run || (body.run === run && body.n <= n)) fail('order', what);
       if (message.sequence <= this.sequence) fail('sequences', `${message.sequence} after ${this.sequence}, ${what}`);
       if (keepsAll && body.n !== (body.run === run ? n + 1 : 1) && !this.told) fail('losses', `${what}, and no gap`);
+      if (message.sequence > Math.max(this.sequence, this.joined) + 1 && !this.told && !this.marked)
+        fail('sequences', `${message.sequence} after ${this.sequence} without a word, ${what}`);
+      this.marked = false;
       this.last = body;
       this.sequence = message.sequence;
       this.told = false;
@@ -102,6 +113,8 @@ export class ClusterSimulation {
   readonly watchers: Watcher[] = [];
   /** How often the provider was asked. */
   asked = 0;
+  /** How often for something that ran already, however shortly. */
+  doubled = 0;
   private readonly keep: string | object;
 
   constructor(
@@ -204,6 +217,7 @@ export class ClusterSimulation {
     if (this.terms.alone === 'keep') return;
     const same = [...this.runs].filter(([, run]) => run.params === params);
     if (same.length < 2) return;
+    this.doubled++;
     this.world.later(CROSSING, () => {
       const still = same.filter(([id, { process }]) => this.runs.has(id) && process.alive);
       if (still.length > 1) this.fail('one upstream', `${params} has ${still.length} subscriptions at the provider`);

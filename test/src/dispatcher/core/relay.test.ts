@@ -416,3 +416,16 @@ test('another central dispatcher takes over: values come again, and of events it
     assert.equal(second.take('REQUEST').length, 0, 'it shares what is there');
   }
 });
+
+test('a new generation at the central dispatcher is marked at the edge, though the stream was never stale', async () => {
+  const { world, provider } = await chain({}, { sendHandler: 'all' });
+  const edge = await world.peer(EDGE);
+  provider.respond(await subscribed(world, provider, edge), 'old');
+  const second = await world.provider(CENTRE, 100);
+  second.respond(second.take('REQUEST')[0]!, 'new');
+  await world.settle();
+  assert.deepEqual(
+    edge.take().map(({ type }) => type),
+    ['RESPONSE', 'STATUS', 'RESPONSE'],
+  );
+});
