@@ -11,6 +11,7 @@ import {
   OFFSET,
   payload,
   readU32,
+  readU53,
   type Session,
   singleMessage,
   TrunklineError,
@@ -151,6 +152,9 @@ export class ProviderSession {
         return true;
       case Type.CANCEL:
         this.receiveCancel(batch, at);
+        return true;
+      case Type.SYNC:
+        this.session.send({ type, sequence: readU53(batch, at + OFFSET.sequence) });
         return true;
       case Type.PROBE_REPLY:
         this.known(batch, at)?.probed();

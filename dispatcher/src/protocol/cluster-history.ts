@@ -1,3 +1,4 @@
+import { sameBytes } from '@trunkline/proto';
 import { bytesOf, type Membership } from '../cluster/membership.js';
 import { hashOf } from '../cluster/owner.js';
 import type { Core } from '../core/core.js';
@@ -32,6 +33,10 @@ export class ClusterHistory implements OneHistory {
     const request = hashOf(`${code} ${params}`);
     for (let index = 0; index < 4; index++) epoch[8 + index] = request >>> (8 * index);
     return epoch;
+  }
+
+  isEpochOf(stream: Pick<Stream, 'code' | 'params'>, epoch: Uint8Array): boolean {
+    return sameBytes(epoch, this.epochOf(stream));
   }
 
   /** The stream is asked for here from now on: its sequences begin behind all that another owner gave. */
@@ -73,11 +78,15 @@ export class ClusterHistory implements OneHistory {
     }
   }
 
-  /**
-   * The cluster has begun anew while this node was out of it. Its streams belong to no history any more, and subscribers
-   * learn of another epoch only in another session.
-   */
+  /** The cluster has begun anew while this node was out of it. */
   private renamed(): void {
+    this.endOutdated();
+    this.highest = 0;
+    this.epoch.set(bytesOf(this.membership.history.name));
+  }
+
+  /** Its streams belong to no history any more, and subscribers learn of another epoch only in another session. */
+  private endOutdated(): void {
     const outdated = [...this.registry.allStreams()].filter(
       (stream) => stream.service.places !== undefined && (stream.sequence > 0 || stream.status !== 'pending'),
     );
@@ -87,7 +96,5 @@ export class ClusterHistory implements OneHistory {
     for (const { session } of peers) session.close('SESSION_LOST', 'the cluster has begun anew', true);
     this.core.massEvents.hurry(() => false);
     for (const stream of outdated) stream.close();
-    this.highest = 0;
-    this.epoch.set(bytesOf(this.membership.history.name));
   }
 }

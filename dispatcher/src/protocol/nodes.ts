@@ -6,6 +6,7 @@ import { hashOf, WHOLE_SHARE } from '../cluster/owner.js';
 import type { ClusterOptions, Lease, NodeState, NodeWay } from '../cluster/ports.js';
 import { ServedCodes } from '../cluster/served-codes.js';
 import type { Core } from '../core/core.js';
+import { PendingCancels } from '../providers/pending-cancels.js';
 import type { Provider } from '../providers/provider.js';
 import type { Upstream } from '../providers/upstream.js';
 import { followOwner, isAnswered, missOwner, type StreamPlaces } from '../streams/places.js';
@@ -19,8 +20,6 @@ import type { RelayWays } from './relay.js';
 
 /** A change of the owner is told to subscribers if nobody has answered so long after it, ms. */
 const QUIET = 1000;
-/** A provider reads CANCEL of one node and REQUEST of the next one from two connections: the first has so much time, ms. */
-const CANCEL_TIME = 50;
 /** It is looked so often which providers are up, ms. */
 const LOOK = 1000;
 const NOBODY: readonly Provider[] = [];
@@ -34,9 +33,7 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
   private readonly unanswered = new Map<Stream, number>();
   /** Runs while there are such streams. */
   private readonly quiet = new Timer(this);
-  /** Runs while providers may still have to read CANCEL, for this change of owners. */
-  private readonly cancelled = new Timer(this);
-  private change = 0;
+  private readonly cancels: PendingCancels;
   /** Looks at providers, which come and go. */
   private readonly look = new Timer(this);
   private readonly served: ServedCodes;
@@ -52,6 +49,7 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
   ) {
     const { context, log } = core;
     this.served = new ServedCodes(log, () => core.now(), cluster.lease);
+    this.cancels = new PendingCancels(core, cluster.lease);
     const key = NODE_TOKEN + hexText(context.random.bytes(16));
     this.membership = new Membership({
       cluster,
@@ -86,7 +84,7 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
 
   async close(): Promise<void> {
     this.core.context.timers.stop(this.quiet);
-    this.core.context.timers.stop(this.cancelled);
+    this.cancels.stop();
     this.core.context.timers.stop(this.look);
     for (const link of this.links.values()) link.close();
     this.links.clear();
@@ -156,11 +154,7 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
     this.flush();
     const { massEvents } = this.core;
     massEvents.each(this.registry.allStreams(), (stream) => this.follow(stream));
-    massEvents.after(() => {
-      this.change = change;
-      if (this.registry.streamCount === 0) this.membership.letGo(change);
-      else this.core.context.timers.start(this.cancelled, CANCEL_TIME);
-    });
+    massEvents.after(() => this.cancels.wait(this.sessions.providers, () => this.membership.letGo(change)));
     // nobody waits for a node without a lease, however many streams it has
     if (!this.membership.mayOwn) massEvents.hurry(() => false);
   }
@@ -188,10 +182,6 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
   }
 
   onTimer(timer: Timer): void {
-    if (timer === this.cancelled) {
-      this.membership.letGo(this.change);
-      return;
-    }
     if (timer === this.look) {
       this.core.context.timers.start(this.look, LOOK);
       if (!this.core.stopping) for (const link of this.links.values()) link.look();

@@ -1,4 +1,14 @@
-import { bodyStart, Flag, isNewerGeneration, knownCode, OFFSET, payload, readU32, Type } from '@trunkline/proto';
+import {
+  bodyStart,
+  Flag,
+  isNewerGeneration,
+  knownCode,
+  OFFSET,
+  payload,
+  readU32,
+  readU53,
+  Type,
+} from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 import { CreditHold, type CreditTaker } from '../peers/credit-hold.js';
 import type { Peer } from '../peers/peer.js';
@@ -91,6 +101,10 @@ export class ProviderMessages {
         return;
       case Type.END:
         this.ended(peer, batch, at);
+        return;
+      case Type.SYNC:
+        if (peer.provider === undefined) peer.session.countFault('unexpected');
+        else peer.provider.cancelsRead = Math.min(peer.provider.cancels, readU53(batch, at + OFFSET.sequence));
         return;
       default:
         peer.session.countFault('unexpected');

@@ -36,6 +36,9 @@ export interface DialledPeer {
 
 /** Sessions of those who answer: they are dialled, and their streams follow when one comes, is silent or goes. */
 export class ProviderSessions {
+  /** Those that are up. */
+  readonly providers = new Set<Provider>();
+
   constructor(
     private readonly core: Core,
     private readonly registry: Registry,
@@ -112,6 +115,7 @@ export class ProviderSessions {
 
   up(provider: Provider, session: Session): void {
     provider.session = session;
+    this.providers.add(provider);
     // a dispatcher that stands still for a moment does not lose it, and with it the answers to all its streams
     session.beatOften();
     provider.starts++;
@@ -134,6 +138,7 @@ export class ProviderSessions {
   down(provider: Provider, reason: string): void {
     this.registry.offers.forget(provider);
     provider.session = undefined;
+    this.providers.delete(provider);
     provider.pacer.paused = true;
     provider.prober.close();
     // its streams end with the others

@@ -103,7 +103,7 @@ export class Subscriptions {
     if (peer.isNode && service.places?.isHere(code, fields.key) !== true) {
       throw new TrunklineError('NOT_PROVIDED', 'another node owns the request', { retryable: true });
     }
-    if (peer.isNode && !sameBytes(start.epoch, service.places!.history.epochOf({ code, params: fields.key }))) {
+    if (peer.isNode && !service.places!.history.isEpochOf({ code, params: fields.key }, start.epoch)) {
       throw new TrunklineError('NOT_PROVIDED', 'the cluster has begun anew', { retryable: true });
     }
     const overflow = this.checkLimits(peer, service, fields);

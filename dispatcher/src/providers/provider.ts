@@ -35,6 +35,9 @@ export class Provider implements ProviderView {
   /** Probes that it was sent, and those that it did not answer in time. */
   probes = 0;
   unansweredProbes = 0;
+  /** CANCELs that it was sent, and those that it is known to have read. */
+  cancels = 0;
+  cancelsRead = 0;
 
   constructor(
     core: Core,

@@ -349,6 +349,7 @@ export class Upstream extends Timer {
     if (relay !== undefined) relay.closed(this, cancel);
     else if (cancel && this.sent) {
       const { stream, generation } = this;
+      this.provider.cancels++;
       this.provider.session?.send({ type: Type.CANCEL, code: stream.code, line: stream.line, generation });
     }
     this.leaveWindow();

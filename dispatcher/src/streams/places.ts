@@ -24,6 +24,7 @@ export interface StreamPlaces {
 export interface OneHistory {
   /** Identifies the history of a stream on all nodes. The bytes are valid until the next call. */
   epochOf(stream: Pick<Stream, 'code' | 'params'>): Uint8Array;
+  isEpochOf(stream: Pick<Stream, 'code' | 'params'>, epoch: Uint8Array): boolean;
   closed(stream: Stream): void;
   /** Somebody goes on where he was, which may be behind all that this node has. */
   reached(stream: Stream, sequence: number): void;

@@ -18,6 +18,7 @@ export const FEATURES = [
   'relay',
   'again',
   'node',
+  'sync',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 

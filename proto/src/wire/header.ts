@@ -52,6 +52,7 @@ export const Type = {
   POSITION: 40,
   ROUTES: 41,
   SHARE: 42,
+  SYNC: 43,
   PUBLISH: 48,
   PUBLISHED: 49,
   ACK: 50,

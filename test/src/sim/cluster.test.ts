@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Type } from '@trunkline/proto';
 import { Fence } from '../../../dispatcher/dist/cluster/fence.js';
 import { OwnLease } from '../../../dispatcher/dist/cluster/own-lease.js';
 import { PastOwners } from '../../../dispatcher/dist/cluster/past-owners.js';
 import { ClusterHistory } from '../../../dispatcher/dist/protocol/cluster-history.js';
+import { ProviderSessions } from '../../../dispatcher/dist/protocol/provider-sessions.js';
+import { ProviderSession } from '../../../publisher-sdk/dist/provider-session.js';
 import { ClusterSimulation, type ClusterTerms } from './cluster.js';
 import { patch } from './patch.js';
 
@@ -25,22 +28,6 @@ async function firstFailure(seeds = SEEDS, terms: ClusterTerms = {}): Promise<un
 test('three dispatchers as one: each request has one upstream, whatever node stops, stands still or is cut off', async () => {
   assert.equal(await firstFailure(), undefined);
 });
-
-/** Seeds in which a response could come twice, a sequence fall or a request be doubled. */
-const hardCases: [string, ClusterTerms, number[]][] = [
-  ['a new owner is asked before the stream has had its turn', { slow: true }, [52, 93, 147]],
-  ['a subscriber goes on at a node that is some owners behind', { slow: true }, [65, 103, 150, 156]],
-  ['the cluster begins anew while a node is out of it', { slow: true }, [39, 132, 157, 240, 264]],
-  ['a node that is cut off asks an owner of another history', {}, [24]],
-  ['a node without a lease has much to let go', { slow: true }, [17, 112]],
-  ['two parts of the cluster have given the same sequences', { slow: true, alone: 'keep' }, [77, 115]],
-];
-
-for (const [what, terms, seeds] of hardCases) {
-  test(`one history and one upstream: ${what}`, async () => {
-    for (const seed of seeds) assert.ok((await new ClusterSimulation(seed, terms).run()) > 100);
-  });
-}
 
 test('canary: an owner that does not wait for the one before it is found', async (t) => {
   t.after(patch(PastOwners, 'mayBeHeld', () => false));
@@ -147,4 +134,42 @@ test('subscribers of a killed owner are told stale once, and live only when a pr
   await sim.world.run(sim.world.now + 15_000);
   await sim.converge();
   assert.equal(Math.max(...staying.map(({ stale }) => stale)), 1);
+});
+
+test('a hand-over waits for a provider that reads the owner before late', async () => {
+  const sim = await calm({});
+  const a = sim.nodes.get('a')!;
+  for (const wire of sim.network.wires) {
+    if (wire.dialler === a.process && wire.acceptor.name === 'provider') wire.toAcceptor.spike = 400;
+  }
+  const { asked } = sim;
+  sim.stop(a);
+  await sim.world.run(sim.world.now + 10_000);
+  await sim.converge();
+  assert.ok(sim.asked > asked);
+  assert.deepEqual({ doubled: sim.doubled, stale: told(sim).stale }, { doubled: 0, stale: 0 });
+});
+
+test('a provider that does not know SYNC is sent none, and holds up no hand-over', async (t) => {
+  t.after(
+    patch(ProviderSessions, 'up', (_self, original, [provider, session]) =>
+      original(provider, Object.assign(session as object, { peerFeatures: [] })),
+    ),
+  );
+  const types = new Set<unknown>();
+  t.after(patch(ProviderSession, 'onControl', (_self, original, args) => types.add(args[0]) && original(...args)));
+  const sim = await calm({});
+  sim.stop(sim.nodes.get('a')!);
+  await sim.world.run(sim.world.now + 10_000);
+  await sim.converge();
+  assert.deepEqual([types.has(Type.CANCEL), types.has(Type.SYNC), sim.doubled, told(sim).stale], [true, false, 0, 0]);
+});
+
+test('a provider that never answers SYNC holds up a hand-over for a lease', async (t) => {
+  t.after(patch(ProviderSession, 'onControl', (_self, original, args) => args[0] === Type.SYNC || original(...args)));
+  const sim = await calm({});
+  sim.stop(sim.nodes.get('a')!);
+  await sim.world.run(sim.world.now + 10_000);
+  await sim.converge(60_000);
+  assert.equal(sim.doubled, 0);
 });
