@@ -7,6 +7,7 @@ import { type OfferedRange, Offers } from '../providers/offers.js';
 import type { Provider } from '../providers/provider.js';
 import { ForwardingTable } from '../table/forwarding-table.js';
 import type { ServiceDefinition } from '../table/service.js';
+import { adoptService } from './adopt-service.js';
 import { Notices } from './notices.js';
 import type { StreamPlaces } from './places.js';
 import { Service, type ServiceOwner } from './services.js';
@@ -226,7 +227,7 @@ export class Registry implements ServiceOwner {
       if (service === undefined) {
         stream.end({ code: 'SERVICE_REMOVED', message: `service ${stream.code} was removed` });
         applied.ended++;
-      } else if (stream.adopt(service, rehandled)) {
+      } else if (adoptService(stream, service, rehandled)) {
         applied.moved++;
       }
     });

@@ -13,7 +13,7 @@ import type { Core } from '../core/core.js';
 import type { Provider } from '../providers/provider.js';
 import { type Ending, Upstream, type UpstreamOwner } from '../providers/upstream.js';
 import { GroupShares } from './group-shares.js';
-import { createHistory, type History, isHistoryOf } from './history.js';
+import { createHistory, type History } from './history.js';
 import { BROADCAST, Lane, type LaneOptions, laneKey, type SpecialLane } from './lane.js';
 import type { StreamMember } from './member.js';
 import { OutdatedKeys } from './outdated-keys.js';
@@ -310,7 +310,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return upstream;
   }
 
-  private drop(upstream: Upstream, cancel: boolean): void {
+  /** Closes an upstream, and tells subscribers nothing. */
+  leaveUpstream(upstream: Upstream, cancel: boolean): void {
     if (this.upstream === upstream) this.upstream = upstream.sibling;
     for (let each = this.upstream; each !== undefined; each = each.sibling) {
       if (each.sibling === upstream) each.sibling = upstream.sibling;
@@ -346,7 +347,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     if (!this.upstreams.some((other) => other.state === 'live')) this.becomeStale(reason, upstream.provider.label);
     // another provider replaces a silent one
     if (this.service.sendHandler.joins || !this.service.hasOther(this, upstream.provider)) return;
-    this.drop(upstream, true);
+    this.leaveUpstream(upstream, true);
     this.assign(upstream.provider);
   }
 
@@ -393,65 +394,15 @@ export class Stream implements TimerOwner, UpstreamOwner {
   /** The provider is gone or does not serve the code any more. Another one is chosen, or the stream waits for one. */
   upstreamLost(upstream: Upstream, reason: string): void {
     // one that withdrew the code may still have handlers that serve it; one that is gone gets nothing
-    this.drop(upstream, true);
+    this.leaveUpstream(upstream, true);
     if (this.upstream === undefined) this.becomeStale(reason, upstream.provider.label);
     this.assign(upstream.provider.up ? upstream.provider : undefined);
   }
 
-  /** Another node of the cluster is asked, or this one asks: nothing is told to subscribers as long as that is short. */
-  leaveUpstream(upstream: Upstream, cancel: boolean): void {
-    this.drop(upstream, cancel);
-  }
-
   /** A provider ended its subscription. The stream ends with the last one, and with any final response (rule 10). */
   upstreamEnded(upstream: Upstream, ending: Ending, final = false): void {
-    this.drop(upstream, false);
+    this.leaveUpstream(upstream, false);
     if (final || this.upstream === undefined) this.end(ending);
-  }
-
-  /**
-   * Takes over the stream's service after a reload. Returns whether an upstream had to be closed for it.
-   * @param rehandled services whose send handler changed
-   */
-  adopt(service: Service, rehandled: ReadonlySet<Service>): boolean {
-    const previous = this.service;
-    this.service = service;
-    if (previous !== service) {
-      previous.unserved.delete(this);
-      previous.streams--;
-      previous.subscribers -= this.subscribers;
-      previous.totals.leave(this, this.core.roughNow());
-      service.streams++;
-      service.subscribers += this.subscribers;
-      service.totals.enter(this);
-      for (const { state, provider } of this.upstreams) {
-        previous.totals.upstreamsAt(provider)[state]--;
-        service.totals.upstreamsAt(provider)[state]++;
-      }
-    }
-    const { keep, limits } = service.definition;
-    // the new history begins here, so a subscriber that resumes at an earlier response gets a GAP
-    if (!isHistoryOf(this.history, keep, limits.maxKept))
-      this.history = createHistory(keep, limits.maxKept, this.sequence);
-    const changed = rehandled.has(service) || rehandled.has(previous) || previous.sendHandler !== service.sendHandler;
-    if (changed && !service.sendHandler.joins) this.keepOneUpstream();
-    const outdated = this.upstreams.filter((upstream) => !service.serves(this.code, upstream.provider));
-    for (const upstream of outdated) this.drop(upstream, true);
-    if (outdated.length > 0 && this.upstream === undefined) {
-      this.becomeStale('provider removed from the table', outdated[0]!.provider.label);
-    }
-    if (this.upstream === undefined || service.sendHandler.joins) this.assign();
-    for (const upstream of this.upstreams) upstream.retime();
-    return outdated.length > 0;
-  }
-
-  /**
-   * Closes all upstreams but the one of the current generation, as one provider is chosen instead of several (rule 1).
-   */
-  private keepOneUpstream(): void {
-    const { upstreams } = this;
-    const current = upstreams.find(({ generation }) => generation === this.generation) ?? upstreams[0];
-    for (const upstream of upstreams) if (upstream !== current) this.drop(upstream, true);
   }
 
   // ---- responses ----
@@ -564,7 +515,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     if (this.rare?.lingerTimer !== undefined) this.core.context.timers.stop(this.rare.lingerTimer);
     this.rare?.outdatedKeys?.stop();
     this.rare?.special?.close();
-    for (const upstream of this.upstreams) this.drop(upstream, true);
+    for (const upstream of this.upstreams) this.leaveUpstream(upstream, true);
     this.service.unserved.delete(this);
     this.service.owner.streamClosed(this);
   }

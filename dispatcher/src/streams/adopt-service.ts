@@ -1,0 +1,48 @@
+import { createHistory, isHistoryOf } from './history.js';
+import type { Service } from './services.js';
+import type { Stream } from './stream.js';
+
+/**
+ * Takes over the stream's service after a reload. Returns whether an upstream had to be closed for it.
+ * @param rehandled services whose send handler changed
+ */
+export function adoptService(stream: Stream, service: Service, rehandled: ReadonlySet<Service>): boolean {
+  const previous = stream.service;
+  stream.service = service;
+  if (previous !== service) {
+    previous.unserved.delete(stream);
+    previous.streams--;
+    previous.subscribers -= stream.subscribers;
+    previous.totals.leave(stream, stream.core.roughNow());
+    service.streams++;
+    service.subscribers += stream.subscribers;
+    service.totals.enter(stream);
+    for (const { state, provider } of stream.upstreams) {
+      previous.totals.upstreamsAt(provider)[state]--;
+      service.totals.upstreamsAt(provider)[state]++;
+    }
+  }
+  const { keep, limits } = service.definition;
+  // the new history begins here, so a subscriber that resumes at an earlier response gets a GAP
+  if (!isHistoryOf(stream.history, keep, limits.maxKept))
+    stream.history = createHistory(keep, limits.maxKept, stream.sequence);
+  const changed = rehandled.has(service) || rehandled.has(previous) || previous.sendHandler !== service.sendHandler;
+  if (changed && !service.sendHandler.joins) keepOneUpstream(stream);
+  const outdated = stream.upstreams.filter((upstream) => !service.serves(stream.code, upstream.provider));
+  for (const upstream of outdated) stream.leaveUpstream(upstream, true);
+  if (outdated.length > 0 && !stream.served) {
+    stream.becomeStale('provider removed from the table', outdated[0]!.provider.label);
+  }
+  if (!stream.served || service.sendHandler.joins) stream.assign();
+  for (const upstream of stream.upstreams) upstream.retime();
+  return outdated.length > 0;
+}
+
+/**
+ * Closes all upstreams but the one of the current generation, as one provider is chosen instead of several (rule 1).
+ */
+function keepOneUpstream(stream: Stream): void {
+  const { upstreams } = stream;
+  const current = upstreams.find(({ generation }) => generation === stream.generation) ?? upstreams[0];
+  for (const upstream of upstreams) if (upstream !== current) stream.leaveUpstream(upstream, true);
+}
