@@ -16,6 +16,10 @@ const ending = long ? '.long.js' : '.test.js';
 const FILE_LIMIT = 900_000;
 /** What was compiled from a file that is gone is no test any more. */
 const hasSource = (name) => existsSync(join(here, 'src', name.replace(/\.js$/, '.ts')));
+if (!existsSync(join(here, 'dist'))) {
+  console.error('the tests are not built: npm run build');
+  process.exit(1);
+}
 const files = readdirSync(join(here, 'dist'), { recursive: true })
   .filter((name) => name.endsWith(ending) && (wanted.length === 0 || wanted.some((word) => name.includes(word))))
   .filter(hasSource)
