@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { Browser } from '../support/browser.js';
+import { until } from '../support/wait.js';
 import { ConsolePage } from './console-page.js';
 import { startWorld } from './console-world.js';
 
@@ -70,6 +71,7 @@ const LOOK = 100;
 export async function assertSteadyPage(t: TestContext, seconds: number): Promise<void> {
   const { origin } = await startWorld(t);
   const page = await ConsolePage.open(await Browser.start(t), origin, '', { '/trunkline.js': lapse });
+  await until(async () => (await page.run('typeof after')) === 'function', 'the page is connected');
   const now = async () => (await page.run('seconds')) as number;
   const round = async () => {
     for (const view of views) {
