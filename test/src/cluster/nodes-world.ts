@@ -62,7 +62,7 @@ export class ClusterWorld implements AsyncDisposable {
       await Promise.all(names.map((node) => world.add(node)));
       world.provider = await world
         .node(names[0]!)
-        .provider({ 1: { every: options.every ?? 20 } }, { bind: world.bind });
+        .provider({ 1: { every: options.every ?? 20 } }, { bind: world.bind, limits: {} });
       await world.settled();
     } catch (error) {
       await world[Symbol.asyncDispose]();
@@ -76,14 +76,14 @@ export class ClusterWorld implements AsyncDisposable {
     const address = `tcp://127.0.0.1:${await freePort()}`;
     const { service, cluster, direct } = this.options;
     const world = await World.start({
+      // heartbeat and lease are the defaults: with shorter ones a node on a busy machine is taken for lost
+      session: {},
       ...this.options.more,
       listen: [address],
       cluster: {
         name: 'test',
         node,
         nats: [this.nats.url],
-        lease: '3s',
-        grace: '1s',
         ...(direct === true && { address }),
         ...cluster,
         ...more,

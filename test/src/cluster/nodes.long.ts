@@ -41,7 +41,7 @@ test('one of three NATS servers is killed: its nodes go to another one, and noth
   );
   try {
     const nats = servers.map(({ url }) => url);
-    await using world = await ClusterWorld.start({ cluster: { nats, lease: '10s' }, nats: servers[2]! });
+    await using world = await ClusterWorld.start({ cluster: { nats }, nats: servers[2]! });
     const seen = await world.subscribe('a', REQUESTS);
     const before = await world.asked(REQUESTS);
     for (const index of [0, 1]) {

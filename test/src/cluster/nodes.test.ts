@@ -63,11 +63,8 @@ test('a frozen node is replaced when its lease is over, and asks for nothing whe
   await world.asked(REQUESTS);
 });
 
-/** Without NATS a node that stands still for a fifth of its lease lets go, and a busy machine does that to a short lease. */
-const PATIENT = { lease: '10s' };
-
 test('the only NATS server is away for a moment: nothing is asked for again', async () => {
-  await using world = await ClusterWorld.start({ nodes: ['a', 'b'], cluster: PATIENT });
+  await using world = await ClusterWorld.start({ nodes: ['a', 'b'] });
   const seen = await world.subscribe('a', REQUESTS);
   const before = await world.asked(REQUESTS);
   await world.nats.kill();
@@ -78,7 +75,7 @@ test('the only NATS server is away for a moment: nothing is asked for again', as
 });
 
 test('NATS is away for longer than a lease, and owners keep what they have', async () => {
-  await using world = await ClusterWorld.start({ nodes: ['a', 'b'], cluster: PATIENT });
+  await using world = await ClusterWorld.start({ nodes: ['a', 'b'] });
   const seen = [await world.subscribe('a', REQUESTS), await world.subscribe('b', REQUESTS)];
   const before = await world.asked(REQUESTS);
   await world.nats.kill();
@@ -113,7 +110,7 @@ test('with alone "stop" a node without NATS gives up what it owns before others 
 });
 
 test('nodes that reach each other need NATS for nothing but changes', async () => {
-  await using world = await ClusterWorld.start({ nodes: ['a', 'b'], direct: true, cluster: PATIENT });
+  await using world = await ClusterWorld.start({ nodes: ['a', 'b'], direct: true });
   const seen = [await world.subscribe('a', REQUESTS), await world.subscribe('b', REQUESTS)].flat();
   const before = await world.asked(REQUESTS);
   const [, b] = await world.view('a');

@@ -13,11 +13,11 @@ const REQUESTS = 100;
 const QUEUE = 41;
 
 test(`${MINUTES} minutes with a kill in each: nothing is doubled or lost, and the node that stays does not grow`, async (t) => {
-  const more = { services: [{ code: QUEUE, kind: 'queue' as const }], dataDirectory: 'data', session: {} };
+  const more = { services: [{ code: QUEUE, kind: 'queue' as const }], dataDirectory: 'data' };
   await using world = await ClusterWorld.start({
     direct: true,
     every: 250,
-    cluster: { home: 'b', lease: '10s' },
+    cluster: { home: 'b' },
     more,
   });
   const stays = world.node('a');
