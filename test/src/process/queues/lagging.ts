@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { connect as connectPublisher } from '@trunkline/publisher';
 import { until } from '../../support/wait.js';
 import { World } from '../fixtures/world.js';
 
@@ -51,9 +50,11 @@ export async function readBehind({ total, kept, lag }: Amounts): Promise<string>
   await using world = await World.start({
     services: [{ code: CODE, kind: 'queue', maxBytes: kept, full: 'dropOldest', ackTimeout: '0s' }],
     dataDirectory: 'data',
+    // default heartbeats: at full speed a short one is missed, and what the reader holds comes again
+    session: {},
   });
-  const client = await world.client();
-  const provider = await connectPublisher(world.address);
+  const client = await world.client({ limits: {} });
+  const provider = await world.publisher({ limits: {} });
   const changes = new Changes();
   const count = Math.floor(total / SIZE);
   const behind = Math.floor(lag / SIZE);

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { GCProfiler } from 'node:v8';
 import { collectGarbageEarly, collectYoung } from '../../../../proto/dist/transports/collect-young.js';
 
 test('a process that rests after a burst collects all of its garbage', async (t) => {
@@ -8,9 +9,10 @@ test('a process that rests after a burst collects all of its garbage', async (t)
   const { mock } = t.mock.method(globalThis, 'setTimeout', () => timer);
   collectGarbageEarly();
   for (let batch = 0; batch < 100; batch++) collectYoung(1024 * 1024);
-  const garbage = new WeakRef({});
   await nextTurn();
   assert.equal(mock.callCount(), 1);
+  const profiler = new GCProfiler();
+  profiler.start();
   (mock.calls[0]!.arguments[0] as () => void)();
-  assert.equal(garbage.deref(), undefined);
+  assert.ok(profiler.stop().statistics.some(({ gcType }) => gcType === 'MarkSweepCompact'));
 });
