@@ -1,7 +1,8 @@
-import { execFileSync } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { SERVER_PATH } from '../support/nats-server.js';
 
 const run = (args: readonly string[], input = '') =>
@@ -72,6 +73,14 @@ export class Hosts implements Disposable {
       { mode: 0o755 },
     );
     return file;
+  }
+
+  /** The JSON that a host gets at each address. */
+  async read<T>(name: string, urls: readonly string[]): Promise<T[]> {
+    const script = `Promise.all(process.argv.slice(1).map(async (url) => (await fetch(url)).json()))
+      .then((all) => console.log(JSON.stringify(all)))`;
+    const args = ['netns', 'exec', this.space(name), process.execPath, '-e', script, ...urls];
+    return JSON.parse((await promisify(execFile)('ip', args, { env: { PATH: SERVER_PATH } })).stdout);
   }
 
   /** What the first ones send does not arrive at the others, and nobody is told. */

@@ -17,6 +17,24 @@ const LIMIT = 90_000;
 /** The nodes as each of them sees them. */
 type Views = Readonly<Record<string, Readonly<Record<string, (NodeRow & { share: number }) | undefined>>>>;
 
+/** Servers that keep something together, as one of them sees them. Its leader knows how far the others are. */
+interface ServerGroup {
+  readonly leader?: string;
+  readonly replicas?: readonly { readonly current: boolean }[];
+}
+
+interface JetStreamState {
+  readonly meta_cluster?: ServerGroup;
+  readonly account_details?: readonly { readonly stream_detail?: readonly { readonly cluster?: ServerGroup }[] }[];
+}
+
+/** @param views of each server */
+function isInStep(views: readonly (ServerGroup | undefined)[]): boolean {
+  const leader = views[0]?.leader ?? '';
+  const current = views[SERVERS.indexOf(leader)]?.replicas?.filter(({ current }) => current);
+  return views.every((view) => view?.leader === leader) && current?.length === SERVERS.length - 1;
+}
+
 interface Partition {
   readonly name: string;
   /** The two sides. `server` is the NATS server that node a is connected to. */
@@ -87,7 +105,7 @@ class PartedCluster implements AsyncDisposable {
     const { hosts, provider } = this;
     const routes = SERVERS.map((name) => `nats://${hosts.ip(name)}:6222`);
     for (const name of SERVERS) {
-      const more = `server_name: ${name}\ncluster { name: test, listen: "${hosts.ip(name)}:6222", routes: [${routes}] }`;
+      const more = `server_name: ${name}\nhttp: "${hosts.ip(name)}:8222"\ncluster { name: test, listen: "${hosts.ip(name)}:6222", routes: [${routes}] }`;
       this.servers.push(
         await NatsServer.start(more, 4222, { ip: hosts.ip(name), program: hosts.program(name, 'nats-server') }),
       );
@@ -142,6 +160,17 @@ class PartedCluster implements AsyncDisposable {
     );
   }
 
+  /** Nodes are well with two servers. Until the third one has caught up, the next cut would leave no majority. */
+  private serversHealed(): Promise<void> {
+    const urls = SERVERS.map((name) => `http://${this.hosts.ip(name)}:8222/jsz?accounts=true&streams=true`);
+    const look = async () => {
+      const states = await this.hosts.read<JetStreamState>('source', urls);
+      const leases = states.map((state) => state.account_details?.[0]?.stream_detail?.[0]?.cluster);
+      return isInStep(states.map((state) => state.meta_cluster)) && isInStep(leases);
+    };
+    return until(look, 'the NATS servers are in step', LIMIT);
+  }
+
   private async served(nodes: readonly string[]): Promise<void> {
     for (const node of nodes) await this.witnesses.get(node)!.flows(`all flow at ${node}`);
     await until(
@@ -183,7 +212,7 @@ class PartedCluster implements AsyncDisposable {
     } finally {
       hosts.heal();
     }
-    await step('healed', () => this.healed(), NODES);
+    await step('healed', () => this.serversHealed().then(() => this.healed()), NODES);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
