@@ -141,7 +141,9 @@ function collectNow(options?: { type: 'minor' }): Memory {
   // Little is alive, so that other threads would cost more than they take over; and what is swept late still counts.
   setFlagsFromString('--no-parallel-scavenge');
   setFlagsFromString('--no-concurrent-array-buffer-sweeping');
-  collect(options);
+  // Node 24 and 26 collect only young garbage when they are given `undefined`
+  if (options === undefined) collect();
+  else collect(options);
   setFlagsFromString('--parallel-scavenge');
   setFlagsFromString('--concurrent-array-buffer-sweeping');
   const { external_memory, used_heap_size } = getHeapStatistics();
