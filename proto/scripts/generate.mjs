@@ -1,5 +1,4 @@
 // Compiles schemas/*.proto into static code under src/generated (not committed), if the schemas are newer.
-// `--types`: also its declarations, which take longest and which only the type check needs.
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -17,16 +16,15 @@ const fields = join(root, 'src', 'generated', 'fields.js');
 const distFields = join(root, 'dist', 'generated', 'fields.js');
 const newest = Math.max(...schemas.map((file) => statSync(file).mtimeMs));
 
-const isOutdated = (file) => !existsSync(file) || statSync(file).mtimeMs < newest;
-const cli = dirname(createRequire(import.meta.url).resolve('protobufjs-cli/package.json'));
-const run = (tool, ...args) =>
-  execFileSync(process.execPath, [join(cli, 'bin', tool), ...args], { stdio: ['inherit', 'pipe', 'inherit'] });
-
-if ([output, distOutput, distFields].some(isOutdated)) {
+if (![types, distOutput, distFields].every((file) => existsSync(file)) || statSync(types).mtimeMs < newest) {
+  const cli = dirname(createRequire(import.meta.url).resolve('protobufjs-cli/package.json'));
+  const run = (tool, ...args) =>
+    execFileSync(process.execPath, [join(cli, 'bin', tool), ...args], { stdio: ['inherit', 'pipe', 'inherit'] });
   mkdirSync(dirname(output), { recursive: true });
   mkdirSync(dirname(distOutput), { recursive: true });
   const options = ['-t', 'static-module', '-w', 'es6', '--es6', '--no-create', '--no-verify', '--no-delimited'];
   run('pbjs', ...options, '--no-convert', '--dependency', 'protobufjs/minimal.js', '-o', output, ...schemas);
+  run('pbts', '-o', types, output);
   copyFileSync(output, distOutput);
   writeFileSync(
     fields,
@@ -35,7 +33,6 @@ if ([output, distOutput, distFields].some(isOutdated)) {
   writeFileSync(fields.replace('.js', '.d.ts'), 'export const fields: Readonly<Record<string, string>>;\n');
   copyFileSync(fields, distFields);
 }
-if (process.argv.includes('--types') && isOutdated(types)) run('pbts', '-o', types, output);
 
 /** For `small-codec.ts`: of each message its fields in the order of their numbers, each as `name:type:rule`. */
 function tablesOf(json) {

@@ -23,8 +23,8 @@ test('the repository installs from its git address, and strict programs compile 
 
 test('an installation from git fails where the build does', async (t) => {
   const folder = copyRepository(t);
-  appendFileSync(join(folder, 'proto', 'src', 'index.ts'), 'export const wrong = ;\n');
-  await assert.rejects(Installation.of(t, gitAddressOf(folder)), /error TS1109/);
+  appendFileSync(join(folder, 'proto', 'src', 'index.ts'), "export const wrong: number = 'text';\n");
+  await assert.rejects(Installation.of(t, gitAddressOf(folder)), /error TS2322/);
 });
 
 test('each package works from its own tarball, as its README says', async (t) => {
