@@ -43,7 +43,12 @@ export async function ask(client: Client, input: Input, params: object): Promise
   } catch (error) {
     if (!(error instanceof TrunklineError)) throw error;
     if (error.code !== 'TIMEOUT') throw new Failure(Exit.REFUSED, `${error.code}: ${error.message}`);
-    throw new Failure(Exit.TIMEOUT, `TIMEOUT: no dispatcher answers at ${client.connection.address}`);
+    const { address } = client.connection;
+    const reason =
+      client.state === 'connected'
+        ? `the dispatcher at ${address} has not answered within ${timeoutMs} ms; --timeout gives it longer`
+        : `no dispatcher answers at ${address}`;
+    throw new Failure(Exit.TIMEOUT, `TIMEOUT: ${reason}`);
   }
 }
 

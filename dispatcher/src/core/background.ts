@@ -6,6 +6,11 @@ export const BACKGROUND_TURN = 0.2;
 export const BACKGROUND_SLICE = 0.025;
 /** Pause behind it in which others have the thread, ms: a timer of the event loop takes no less. */
 const PAUSE = 1;
+/** From so long without a slice on, ms, it is not the pause that keeps the work waiting but a busy dispatcher or machine. */
+const OVERDUE = 2 * PAUSE;
+/** The part of the time beyond that by which the next slice is longer, and the most that is added, ms. */
+const CATCH_UP = BACKGROUND_TURN / PAUSE;
+export const MAX_CATCH_UP = 8;
 /** Most items between two looks at the clock, and how long they take, ms. */
 const MAX_STRIDE = 64;
 const STRIDE_TIME = 0.012;
@@ -54,7 +59,8 @@ class BackgroundWork<Item> implements Resumable {
 
 /**
  * Long work whose last millisecond nobody waits for, such as lists for operators. However much there is of it, it takes short
- * turns beside everything else that the dispatcher does, at most a sixth of the time.
+ * turns beside everything else that the dispatcher does, at most a sixth of the time. It gets that where all else takes long
+ * turns, too: a dispatcher under full load is the one that operators ask.
  */
 export class Background implements Resumable {
   private readonly works = new Set<Resumable>();
@@ -63,6 +69,8 @@ export class Background implements Resumable {
   private pausedUntil = 0;
   /** A slice runs, or is about to. */
   private slicing = false;
+  /** Since when the work waits for its next slice. */
+  private waitingSince = 0;
 
   constructor(private readonly context: SessionContext) {}
 
@@ -75,7 +83,8 @@ export class Background implements Resumable {
     return new Promise((resolve, reject) => {
       this.works.add(new BackgroundWork(clock, items, each, resolve, reject));
       if (this.works.size === 1 && !this.slicing) {
-        if (clock.now() >= this.pausedUntil) this.begin();
+        this.waitingSince = clock.now();
+        if (this.waitingSince >= this.pausedUntil) this.begin();
         if (this.left > 0) this.slice();
       }
       if (this.works.size > 0) turns.add(this);
@@ -104,7 +113,8 @@ export class Background implements Resumable {
   private readonly slice = (): void => {
     const { clock } = this.context;
     const began = clock.now();
-    const until = began + BACKGROUND_SLICE;
+    const overdue = Math.max(0, began - this.waitingSince - OVERDUE);
+    const until = began + BACKGROUND_SLICE + Math.min(overdue * CATCH_UP, MAX_CATCH_UP);
     this.slicing = true;
     for (const work of this.works) {
       // what is not done stands behind what had no slice yet
@@ -113,7 +123,8 @@ export class Background implements Resumable {
       if (clock.now() >= until) break;
     }
     this.slicing = false;
-    this.left -= clock.now() - began;
+    this.waitingSince = clock.now();
+    this.left -= this.waitingSince - began;
     if (this.left > 0 && this.works.size > 0) this.goOn();
   };
 }

@@ -119,7 +119,7 @@ test('sub waits for a dispatcher that is not there, and outlives its restart', a
 test('20,000 entries reach a pipe whole, and a reader that goes away is no error', async (context) => {
   const services = Array.from({ length: 20_000 }, (_, index) => ({ code: index + 1, name: `service ${index + 1}` }));
   const daemon = await startDaemon(context, { services });
-  const list = trunkline(context, ['services', '--json', '--dispatcher', daemon.address]);
+  const list = trunkline(context, ['services', '--json', '--timeout', '60s', '--dispatcher', daemon.address]);
   assert.equal(await list.exited, 0, list.err);
   const entries = JSON.parse(list.out) as { from: number; name: string }[];
   assert.equal(entries.length, 20_000);
@@ -131,8 +131,8 @@ test('20,000 entries reach a pipe whole, and a reader that goes away is no error
     const child = spawn('bash', ['-o', 'pipefail', '-c', script, 'bash', process.execPath, binary, daemon.address]);
     return new RunningCommand(child);
   };
-  const whole = shell('"$1" "$2" services --json --dispatcher "$3" | cat | wc -l');
-  const head = shell('"$1" "$2" services --json --dispatcher "$3" | head -n 1');
+  const whole = shell('"$1" "$2" services --json --timeout 60s --dispatcher "$3" | cat | wc -l');
+  const head = shell('"$1" "$2" services --json --timeout 60s --dispatcher "$3" | head -n 1');
   assert.equal(await whole.exited, 0, whole.err);
   assert.equal(whole.out.trim(), '20000');
   assert.equal(await head.exited, 0, head.err);

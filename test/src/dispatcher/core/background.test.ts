@@ -1,6 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { BACKGROUND_SLICE, BACKGROUND_TURN, Background } from '../../../../dispatcher/dist/core/background.js';
+import {
+  BACKGROUND_SLICE,
+  BACKGROUND_TURN,
+  Background,
+  MAX_CATCH_UP,
+} from '../../../../dispatcher/dist/core/background.js';
 import { MemoryWorld } from '../../support/memory-link.js';
 
 /** Work of `count` items that take `ms` each. Returns the turns of the event loop that it had so far, with their lengths. */
@@ -69,4 +74,24 @@ test('what arrives is handled between the slices of a turn', async () => {
   await done;
   assert.ok(slices.length > 200, `${slices.length} slices`);
   assert.ok(Math.max(...slices) <= 1.5 * BACKGROUND_SLICE, `${Math.max(...slices)} ms`);
+});
+
+test('work in the background has its share where everything else takes long turns, and no more', async () => {
+  for (const others of [10, 20, 40, 1000]) {
+    const world = new MemoryWorld();
+    const slices: number[] = [];
+    const afterInput = (run: () => void) =>
+      world.later(() => {
+        world.time += others;
+        const began = world.time;
+        run();
+        slices.push(world.time - began);
+      });
+    const done = start(world, new Background({ ...world.context(), afterInput }), 10_000, 0.01);
+    await world.advance(10_000 * others);
+    await done;
+    const own = slices[1]!;
+    assert.ok(own >= Math.min(others / 7, MAX_CATCH_UP), `${own} ms after ${others} ms of others`);
+    assert.ok(own <= Math.min((others + 1) / 5, MAX_CATCH_UP + 0.1), `${own} ms after ${others} ms of others`);
+  }
 });
