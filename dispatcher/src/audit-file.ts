@@ -26,8 +26,8 @@ export class AuditFile {
     try {
       mkdirSync(dirname(path), { recursive: true });
       this.fd = openSync(path, 'a', 0o600);
-      const told = (dropped: number) => this.log.warn({ file: path, dropped }, 'lines of the audit log were dropped');
-      this.output = new LogOutput(told, this.fd);
+      const notify = (dropped: number) => this.log.warn({ file: path, dropped }, 'lines of the audit log were dropped');
+      this.output = new LogOutput(notify, this.fd);
     } catch (error) {
       this.path = undefined;
       this.log.error({ file: path, error: (error as Error).message }, 'the audit log cannot be written');

@@ -130,11 +130,11 @@ class PageRuntime {
     const session = connection?.session;
     if (connection === undefined || session?.state !== 'open') return;
     session.ping();
-    const { heardAt } = transport;
-    if (Date.now() - heardAt <= session.liveness.allowed) return;
+    const { receivedAt } = transport;
+    if (Date.now() - receivedAt <= session.liveness.allowed) return;
     const heartbeat = session.liveness.allowed / connection.context.limits.livenessFactor;
     setTimeout(() => {
-      if (transport.heardAt === heardAt) transport.renew();
+      if (transport.receivedAt === receivedAt) transport.renew();
     }, heartbeat);
   }
 }

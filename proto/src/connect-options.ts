@@ -66,7 +66,7 @@ const known = new KnownOptions<ConnectOptions>('connect', {
 export type ConnectTarget = string | readonly string[] | Connection;
 
 /** Least value of each limit; 0 would mean at once, without end. */
-const least: Required<SessionLimits> = {
+const minLimits: Required<SessionLimits> = {
   heartbeat: 1,
   livenessFactor: 2,
   patience: 0,
@@ -81,7 +81,7 @@ export function sessionLimits(given: Partial<SessionLimits> = {}): SessionLimits
   const limits = { ...defaultSessionLimits };
   for (const name of Object.keys(limits) as (keyof SessionLimits)[]) {
     const value = given[name] ?? limits[name];
-    limits[name] = between(`limits.${name}`, value, least[name], MAX_DELAY);
+    limits[name] = between(`limits.${name}`, value, minLimits[name], MAX_DELAY);
   }
   between('limits.heartbeat times limits.livenessFactor', limits.heartbeat * limits.livenessFactor, 1, MAX_DELAY);
   return limits;

@@ -152,7 +152,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
   }
 
   /** A GAP told what it lacks. */
-  gapTold(): void {
+  gapNotified(): void {
     this.set(Is.GAP_DUE, false);
   }
 
@@ -299,7 +299,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
 
   reportGap(): void {
     if (!this.gapDue) return;
-    this.gapTold();
+    this.gapNotified();
     if (!this.over) this.input.gap(HISTORY_LOST);
   }
 }

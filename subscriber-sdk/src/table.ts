@@ -179,7 +179,7 @@ export class SubscriptionTable implements EntryOwner {
           const own = entry.concerned(gap);
           // A GAP about the history says how much of it was lost. Before any other GAP the loss is reported without a count.
           if (gap.reason !== 'history') entry.reportGap();
-          else if (gap.request === 0 || gap.request === entry.request) entry.gapTold();
+          else if (gap.request === 0 || gap.request === entry.request) entry.gapNotified();
           if (own !== undefined && !entry.over) entry.input.gap(own);
         });
         return true;

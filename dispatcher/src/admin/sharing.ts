@@ -86,8 +86,8 @@ export async function sharingOf(
 
   const savings: Saving[] = [];
   const all = [...members.values()];
-  const most = all.filter(({ values }) => values.size > 1).sort((a, b) => b.values.size - a.values.size);
-  const paired = most.slice(0, MAX_PAIRED);
+  const varying = all.filter(({ values }) => values.size > 1).sort((a, b) => b.values.size - a.values.size);
+  const paired = varying.slice(0, MAX_PAIRED);
   const choices = [
     ...all.map((member) => [member]),
     ...paired.flatMap((one, index) => paired.slice(index + 1).map((other) => [one, other])),
@@ -167,12 +167,12 @@ class DistinctNumbers {
   private readonly counts: Uint32Array;
   private current = 0;
 
-  /** @param most the numbers of one count, which are hashes */
+  /** @param max the numbers of one count, which are hashes */
   constructor(
     private readonly core: Core,
-    most: number,
+    max: number,
   ) {
-    const places = 2 ** Math.ceil(Math.log2(2 * most + 2));
+    const places = 2 ** Math.ceil(Math.log2(2 * max + 2));
     this.mask = places - 1;
     this.numbers = new Float64Array(places);
     this.counts = new Uint32Array(places);

@@ -12,7 +12,7 @@ export const MAX_TROUBLES = 100;
 /** A request that waits for so long for its first answer is one that nobody answers, ms. */
 const UNANSWERED_AFTER = 5000;
 /** For so long it is told that a subscriber lost something which has caught up, ms. */
-const LOSS_TOLD = 60_000;
+const LOSS_SHOWN = 60_000;
 
 /** The kinds of troubles, the worst first. */
 const kinds = ['store', 'node', 'stale', 'unserved', 'unanswered', 'away', 'behind', 'unread', 'dead'] as const;
@@ -223,7 +223,7 @@ async function addSessions({ core, peers }: Operated, worst: Worst, at: Moment):
   await core.background.each(peers.values(), (peer) => {
     const { waitingBytes, lostAt } = peer;
     if (waitingBytes > 0) behind++;
-    if (waitingBytes > 0 || (lostAt !== undefined && at.now - lostAt < LOSS_TOLD)) {
+    if (waitingBytes > 0 || (lostAt !== undefined && at.now - lostAt < LOSS_SHOWN)) {
       worst.add(slowSession(peer, waitingBytes, at));
     }
     return undefined;

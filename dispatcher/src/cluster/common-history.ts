@@ -23,12 +23,12 @@ export class CommonHistory {
   learn(others: Iterable<{ readonly lease: Lease; readonly revision: number }>): void {
     if (this.isFixed) return;
     let first: string | undefined;
-    let least = Number.POSITIVE_INFINITY;
+    let min = Number.POSITIVE_INFINITY;
     for (const { lease, revision } of others) {
       const isProposed = lease.history.endsWith(PROPOSED);
       const rank = isProposed ? revision : 0;
-      if (rank >= least) continue;
-      least = rank;
+      if (rank >= min) continue;
+      min = rank;
       first = isProposed ? lease.history.slice(0, -PROPOSED.length) : lease.history;
     }
     if (first === undefined || first === this.name) return;

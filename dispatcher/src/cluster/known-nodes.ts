@@ -7,7 +7,7 @@ export interface KnownNode {
   /** Since when it is there, by the clock, ms. */
   readonly since: number;
   /** When its lease was last written. */
-  heardAt: number;
+  receivedAt: number;
   /** Since when it has no connection, and when that was last told. */
   absentSince: number | undefined;
   absentAt: number;
@@ -57,7 +57,7 @@ export class KnownNodes {
       lease,
       revision,
       since,
-      heardAt: now,
+      receivedAt: now,
       absentSince: undefined,
       absentAt: 0,
       removing: false,
@@ -65,9 +65,9 @@ export class KnownNodes {
   }
 
   /** Nobody could renew, or nobody was heard here: everybody has the whole time again. */
-  heardAll(): void {
+  restartWaits(): void {
     for (const known of this.nodes.values()) {
-      known.heardAt = this.now();
+      known.receivedAt = this.now();
       known.absentSince = undefined;
     }
   }
@@ -88,8 +88,8 @@ export class KnownNodes {
   look(own: string): void {
     const now = this.now();
     for (const known of this.nodes.values()) {
-      const { lease, heardAt } = known;
-      if (lease.incarnation !== own && now - heardAt > lease.duration) this.remove(known);
+      const { lease, receivedAt } = known;
+      if (lease.incarnation !== own && now - receivedAt > lease.duration) this.remove(known);
     }
   }
 

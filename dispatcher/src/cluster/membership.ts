@@ -168,11 +168,11 @@ export class Membership implements MemberEvents, TimerOwner {
     this.nodes.set(node, revision, lease);
     if (lease !== undefined) this.term = Math.max(this.term, lease.term);
     const isOwn = node === this.options.cluster.node;
-    if (isOwn) this.own.heard(revision, lease !== undefined);
+    if (isOwn) this.own.received(revision, lease !== undefined);
     if (!this.complete) return;
     const { state } = this;
     this.history.learn(this.nodes.all());
-    if (isOwn) this.heardOwn(lease);
+    if (isOwn) this.receivedOwn(lease);
     if (!isSameMember(before, lease)) this.memberChanged(before, lease, state === 'joining');
     else {
       if (!this.pending) this.acted = revision;
@@ -207,7 +207,7 @@ export class Membership implements MemberEvents, TimerOwner {
     this.options.onReleased();
   }
 
-  private heardOwn(lease: Lease | undefined): void {
+  private receivedOwn(lease: Lease | undefined): void {
     if (lease !== undefined && lease.incarnation === this.own.incarnation) {
       if (this.state !== 'joining') return;
       this.move('member');
@@ -246,7 +246,7 @@ export class Membership implements MemberEvents, TimerOwner {
   onComplete(): void {
     this.complete = true;
     this.history.learn(this.nodes.all());
-    this.nodes.heardAll();
+    this.nodes.restartWaits();
     this.term++;
     this.past.begin(this.revision, this.table());
     this.ownersChanged();
@@ -255,7 +255,7 @@ export class Membership implements MemberEvents, TimerOwner {
   onReset(): void {
     this.complete = false;
     this.nodes.clear();
-    this.own.heard(0, false);
+    this.own.received(0, false);
     // where leases are kept may have been made anew, and counts from 1 again
     this.revision = 0;
     this.acted = 0;
@@ -270,7 +270,7 @@ export class Membership implements MemberEvents, TimerOwner {
   onConnected(): void {
     this.connected = true;
     this.fence.connected(this.now());
-    this.nodes.heardAll();
+    this.nodes.restartWaits();
     this.own.write();
   }
 
@@ -288,7 +288,7 @@ export class Membership implements MemberEvents, TimerOwner {
     const { cluster, context, log } = this.options;
     const now = this.now();
     // what the others said meanwhile is still to be read
-    if (this.fence.look(now)) this.nodes.heardAll();
+    if (this.fence.look(now)) this.nodes.restartWaits();
     const isFenced = this.state === 'member' && this.fence.isUp(now);
     if (isFenced !== this.wasFenced) {
       this.wasFenced = isFenced;

@@ -23,7 +23,7 @@ export class OwnLease {
   /** Newest revision of the lease. */
   private revision = 0;
   /** Newest revision at which something was heard of it, its removal included. */
-  private heardRevision = 0;
+  private receivedRevision = 0;
   private writing = false;
   private changed = false;
   private nextWrite = 0;
@@ -72,8 +72,8 @@ export class OwnLease {
   }
 
   /** It was written or removed, by whomever. */
-  heard(revision: number, isThere: boolean): void {
-    this.heardRevision = revision;
+  received(revision: number, isThere: boolean): void {
+    this.receivedRevision = revision;
     this.revision = isThere ? Math.max(this.revision, revision) : 0;
   }
 
@@ -110,7 +110,7 @@ export class OwnLease {
   private written(revision: number, sentAt: number, incarnation: string): void {
     this.writing = false;
     // it may have been removed since, which was heard already
-    if (revision > this.heardRevision) this.revision = Math.max(this.revision, revision);
+    if (revision > this.receivedRevision) this.revision = Math.max(this.revision, revision);
     if (incarnation === this.incarnation) this.fence.renewed(sentAt);
     if (this.changed) this.write();
   }

@@ -63,14 +63,14 @@ export class OwnerTable {
     if (serving.length <= 1) return serving[0]?.candidate;
     const request = mix(hashOf(params) ^ code);
     let owner: Candidate | undefined;
-    let most = -1;
+    let max = -1;
     for (const { candidate, hash } of serving) {
       const score = mix(request ^ hash);
       // the part of a share that a node has not taken yet goes to others, as long as there are any
       const isTaken = mix(score) % WHOLE_SHARE < candidate.share;
       const rank = isTaken ? score + 2 ** 32 : score;
-      if (rank <= most) continue;
-      most = rank;
+      if (rank <= max) continue;
+      max = rank;
       owner = candidate;
     }
     return owner;

@@ -49,8 +49,8 @@ export class ServedCodes {
         this.cutOff.set(service, since);
         const { from } = service.definition;
         // a provider that is silent for all nodes may be busy, and keeps what it is at work on
-        const isHeard = others.some(({ codes, silent }) => spans(codes, from) && !spans(silent, from));
-        if (this.now() - since >= this.patience && isHeard) continue;
+        const isReached = others.some(({ codes, silent }) => spans(codes, from) && !spans(silent, from));
+        if (this.now() - since >= this.patience && isReached) continue;
         unheard.push(service.definition);
       } else this.connected.add(service);
       served.push(service.definition);

@@ -66,8 +66,8 @@ function checkTimes(document: JsonDocument, cluster: Dictionary, session: Dictio
   if (lease === undefined) return;
   if (lease > maxDuration) document.report(at, `${leaseText} is too long; the most is ${maxDuration}ms, about 596h`);
   if (heartbeat !== undefined && lease < heartbeat * HEARTBEATS) {
-    const least = `${HEARTBEATS} times session.heartbeat (${beatText})`;
-    document.report(at, `the lease (${leaseText}) must be at least ${least}, or requests are asked twice`);
+    const min = `${HEARTBEATS} times session.heartbeat (${beatText})`;
+    document.report(at, `the lease (${leaseText}) must be at least ${min}, or requests are asked twice`);
   }
   if (grace !== undefined && grace >= lease) {
     const where = ['cluster', Object.hasOwn(cluster, 'grace') ? 'grace' : 'lease'];

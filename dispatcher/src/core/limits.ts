@@ -19,7 +19,7 @@ export class Limits {
   /** How often each was reached since the start. */
   readonly reached: Record<LimitName, number> = { sessions: 0, requests: 0, subscriptions: 0, filters: 0 };
   private readonly visitors = new Visitors();
-  private readonly told = new Map<LimitName, number>();
+  private readonly notified = new Map<LimitName, number>();
 
   constructor(
     private readonly clock: Clock,
@@ -42,11 +42,11 @@ export class Limits {
     visitors: readonly Visitor[],
     by: { readonly subject: AuditSubject },
   ): TrunklineError | undefined {
-    const most = what === 'sessions' ? this.rates.sessionsPerSecond : this.rates.requestsPerSecond;
+    const max = what === 'sessions' ? this.rates.sessionsPerSecond : this.rates.requestsPerSecond;
     const now = this.clock.now();
     for (const visitor of visitors) {
-      if (visitor[what].take(most, now)) continue;
-      return this.exceeded(what, by.subject, `more than ${most} ${what} a second of one ${visitor.what}`);
+      if (visitor[what].take(max, now)) continue;
+      return this.exceeded(what, by.subject, `more than ${max} ${what} a second of one ${visitor.what}`);
     }
     return undefined;
   }
@@ -55,8 +55,8 @@ export class Limits {
   exceeded(limit: LimitName, subject: AuditSubject, message: string): TrunklineError {
     this.reached[limit]++;
     const now = this.clock.now();
-    if (now - (this.told.get(limit) ?? Number.NEGATIVE_INFINITY) >= TELL_AFTER) {
-      this.told.set(limit, now);
+    if (now - (this.notified.get(limit) ?? Number.NEGATIVE_INFINITY) >= TELL_AFTER) {
+      this.notified.set(limit, now);
       const { session, name, address } = subject;
       this.log.warn({ limit, session, name, address, refused: this.reached[limit] }, `a limit is reached: ${message}`);
       this.audit.note(subject, 'limit', limit, 'LIMIT_EXCEEDED');

@@ -91,7 +91,7 @@ function inPlainWords(summary: string): string {
     .replace(/^(\w+)\(.* invalid predicate iteration variable$/, '$1() begins with a name for the element: $1(item, …)')
     .replace(/^Expected (\w+), got (\w+)$/, (_all, wanted, found) => `expected ${words[wanted]}, found ${words[found]}`)
     .replace(/^Unexpected token: (\w+)$/, (_all, found) => `${words[found]} cannot stand here`)
-    .replace(/^Exceeded (\w+) \((\d+)\)$/, (_all, limit, most) => `more than ${most} ${words[limit]}`);
+    .replace(/^Exceeded (\w+) \((\d+)\)$/, (_all, limit, max) => `more than ${max} ${words[limit]}`);
 }
 
 /** The library and compile.ts recurse over the tree, so its depth is bounded first. Chains of && and || count once. */

@@ -7,7 +7,7 @@ export type PatternNode =
   | { readonly kind: 'set'; readonly ranges: CharRanges }
   | { readonly kind: 'assert'; readonly assertion: Assertion }
   | { readonly kind: 'sequence' | 'either'; readonly items: readonly PatternNode[] }
-  | { readonly kind: 'repeat'; readonly item: PatternNode; readonly least: number; readonly most: number };
+  | { readonly kind: 'repeat'; readonly item: PatternNode; readonly min: number; readonly max: number };
 
 export class PatternError extends Error {
   constructor(
@@ -151,25 +151,25 @@ class Parser {
     if ('*+?'.includes(this.#peek() || ' ') || this.#quantifier() !== undefined) {
       throw this.#error('a repetition cannot be repeated without a group', next);
     }
-    if (range.least > range.most) throw this.#error('the repetition has its bounds in the wrong order', start);
+    if (range.min > range.max) throw this.#error('the repetition has its bounds in the wrong order', start);
     return { kind: 'repeat', item, ...range };
   }
 
-  #quantifier(): { least: number; most: number } | undefined {
-    if (this.#take('*')) return { least: 0, most: Infinity };
-    if (this.#take('+')) return { least: 1, most: Infinity };
-    if (this.#take('?')) return { least: 0, most: 1 };
+  #quantifier(): { min: number; max: number } | undefined {
+    if (this.#take('*')) return { min: 0, max: Infinity };
+    if (this.#take('+')) return { min: 1, max: Infinity };
+    if (this.#take('?')) return { min: 0, max: 1 };
     const braces = /^\{(\d+)(,?)(\d*)\}/.exec(this.#text.slice(this.#at, this.#at + 20));
     if (braces === null) return undefined;
     const [all, first, comma, last] = braces as unknown as [string, string, string, string];
     if (comma === '' && last !== '') return undefined;
-    const least = Number(first);
-    const most = comma === '' ? least : last === '' ? Infinity : Number(last);
-    if (least > MAX_REPEAT || (most !== Infinity && most > MAX_REPEAT)) {
+    const min = Number(first);
+    const max = comma === '' ? min : last === '' ? Infinity : Number(last);
+    if (min > MAX_REPEAT || (max !== Infinity && max > MAX_REPEAT)) {
       throw this.#error(`a repetition may count to ${MAX_REPEAT}`);
     }
     this.#at += all.length;
-    return { least, most };
+    return { min, max };
   }
 
   #atom(): PatternNode | undefined {

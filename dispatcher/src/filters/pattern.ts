@@ -233,7 +233,7 @@ export class Pattern {
           .map((item) => this.#emit(item, next))
           .reduceRight((rest, entry) => this.#push(SPLIT, entry, rest));
       case 'repeat':
-        return this.#emitRepeat(node.item, node.least, node.most, next);
+        return this.#emitRepeat(node.item, node.min, node.max, next);
     }
   }
 
@@ -246,19 +246,19 @@ export class Pattern {
     return number;
   }
 
-  #emitRepeat(item: PatternNode, least: number, most: number, next: number): number {
+  #emitRepeat(item: PatternNode, min: number, max: number, next: number): number {
     let entry = next;
-    if (most === Infinity) {
+    if (max === Infinity) {
       entry = this.#push(SPLIT, 0, next);
       this.#first[entry] = this.#emit(item, entry);
     } else {
-      for (let i = least; i < most; i++) {
+      for (let i = min; i < max; i++) {
         const once = this.#emit(item, entry);
         if (once === entry) return next; // the item is empty: repeating it adds nothing
         entry = this.#push(SPLIT, once, next);
       }
     }
-    for (let i = 0; i < least; i++) {
+    for (let i = 0; i < min; i++) {
       const once = this.#emit(item, entry);
       if (once === entry) break;
       entry = once;

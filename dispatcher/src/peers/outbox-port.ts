@@ -70,9 +70,9 @@ export class SlowPort implements OutboxPort {
   }
 
   private review(): void {
-    let least = Number.POSITIVE_INFINITY;
-    for (const limit of this.limits.values()) least = Math.min(least, limit);
-    this.room = least - this.dataOut;
+    let min = Number.POSITIVE_INFINITY;
+    for (const limit of this.limits.values()) min = Math.min(min, limit);
+    this.room = min - this.dataOut;
   }
 
   private spend(bytes: number): void {

@@ -204,8 +204,8 @@ export class Peer implements TimerOwner {
   }
 
   /** Whether it may have one with this filter, of at most so many different ones. */
-  hasRoomFor(filter: object, most: number): boolean {
-    return this.filters === undefined || this.filters.size < most || this.filters.has(filter);
+  hasRoomFor(filter: object, max: number): boolean {
+    return this.filters === undefined || this.filters.size < max || this.filters.has(filter);
   }
 
   /** Where a subscriber's messages wait for credit. */

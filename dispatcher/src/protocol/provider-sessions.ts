@@ -132,7 +132,7 @@ export class ProviderSessions {
       if (busy) upstream.providerBusy();
       else upstream.providerBack();
     });
-    if (!busy) provider.pacer.heardAgain();
+    if (!busy) provider.pacer.providerResumed();
   }
 
   down(provider: Provider, reason: string): void {

@@ -107,7 +107,7 @@ export class Pacer {
   }
 
   /** The provider goes on after a silence: it may be at work on what it was asked before. */
-  heardAgain(): void {
+  providerResumed(): void {
     this.lastAnswer = Math.ceil(this.core.now());
     this.advance();
   }

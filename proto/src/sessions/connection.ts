@@ -182,9 +182,9 @@ export class Connection implements TimerOwner {
   private tellWaiting(): void {
     const yet = this.openedAt === 0 ? ' yet' : '';
     const waiting = { code: 'DISCONNECTED', message: `${this.missing}${yet}; still trying` } as const;
-    let told = false;
-    for (const role of [...this.roles]) if (role.onWaiting?.(waiting)) told = true;
-    if (!told) this.options.log.warn({ code: waiting.code }, waiting.message);
+    let notified = false;
+    for (const role of [...this.roles]) if (role.onWaiting?.(waiting)) notified = true;
+    if (!notified) this.options.log.warn({ code: waiting.code }, waiting.message);
   }
 
   private dial(): void {
@@ -261,8 +261,8 @@ export class Connection implements TimerOwner {
       this.begin();
       return;
     }
-    const most = (this.options.jitter ?? 100) * Math.min(32, 2 ** (this.failures - 1));
-    const wait = random.next() * most;
+    const max = (this.options.jitter ?? 100) * Math.min(32, 2 ** (this.failures - 1));
+    const wait = random.next() * max;
     timers.start(this.helloTimer, wait);
     // The address has its time besides the wait, or HELLO would seldom be sent. A link that flaps gains one wait, not many.
     if (!this.attemptTimer.active) return;

@@ -83,7 +83,7 @@ export class Liveness implements TimerOwner {
   }
 
   /** A busy peer was heard. */
-  heard(): void {
+  received(): void {
     this.doubted = false;
     this.context.timers.start(this.timer, this.allowed);
   }

@@ -126,7 +126,7 @@ export class Session extends SendingEnd implements TimerOwner {
     }
     if (batch.length === 0) return;
     this.lastReceived = this.context.clock.now();
-    if (this.busy && !this.heardAgain()) return;
+    if (this.busy && !this.endBusy()) return;
     const first = batch[OFFSET.type]!;
     if (this.state === 'connecting') {
       try {
@@ -141,9 +141,9 @@ export class Session extends SendingEnd implements TimerOwner {
   }
 
   /** Returns whether the session goes on. */
-  private heardAgain(): boolean {
+  private endBusy(): boolean {
     this.busy = false;
-    this.liveness.heard();
+    this.liveness.received();
     this.credit += this.withheld;
     this.withheld = 0;
     try {

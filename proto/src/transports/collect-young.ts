@@ -8,18 +8,18 @@ const LOOK = MiB / 2;
  * Memory outside of the heap that may have come since a collection, bytes. Against a small heap V8 counts it from some
  * 8 MiB on, and then marks the whole heap several times a second to get rid of it.
  */
-const MOST_NEW = 8 * MiB;
+const MAX_NEW = 8 * MiB;
 /**
  * Young objects, bytes: less than what V8 waits for in a young generation of 8 MiB, which it makes one of 16 in time. So
  * that growth touches no more memory, and memory outside of the heap waits for no more than these objects.
  */
-const MOST_YOUNG = 5.5 * MiB;
+const MAX_YOUNG = 5.5 * MiB;
 /**
  * Garbage that grew old, because it was in use for long or waited while others were served, is what young collections
  * leave more and more of. This much more than at first has the whole heap collected: parts of the heap, as that is what
  * it costs. And the largest heap, bytes, that is.
  */
-const MOST_OLD = { outside: 0.1, heap: 0.1 };
+const MAX_OLD = { outside: 0.1, heap: 0.1 };
 const SMALL_HEAP = 24 * MiB;
 /**
  * After a whole collection V8 lets a small heap grow to some 1.5 times its size, and counts the memory outside of it: with
@@ -55,7 +55,7 @@ type Collect = (options?: { type: 'minor' }) => void;
 let collect: Collect | undefined;
 let left = LOOK;
 /** Memory outside of the heap when there was least, bytes: since the last collection. */
-let least = Number.POSITIVE_INFINITY;
+let min = Number.POSITIVE_INFINITY;
 const UNKNOWN: Memory = { outside: Number.POSITIVE_INFINITY, heap: Number.POSITIVE_INFINITY };
 /** The least that young collections left in this period; and in any since the whole heap was collected. */
 let leftNow = UNKNOWN;
@@ -113,9 +113,9 @@ function look(): void {
   rest = rest?.refresh() ?? setTimeout(rested, REST).unref();
   const { external_memory: outside, used_heap_size: heap } = getHeapStatistics();
   letGrow(heap <= GROWING_HEAP ? GROWTH : heap <= MIDDLE_HEAP ? MIDDLE_GROWTH : 0);
-  least = Math.min(least, outside);
+  min = Math.min(min, outside);
   const young = youngBytes();
-  if (outside - least + young < MOST_NEW && young < MOST_YOUNG) return;
+  if (outside - min + young < MAX_NEW && young < MAX_YOUNG) return;
   leftNow = lesser(leftNow, collectNow({ type: 'minor' }));
   const now = performance.now();
   if (now - periodBegan < PERIOD) return;
@@ -132,7 +132,7 @@ function lesser(one: Memory, other: Memory): Memory {
 }
 
 function isMore({ outside, heap }: Memory, first: Memory): boolean {
-  return outside - first.outside > first.heap * MOST_OLD.outside || heap - first.heap > first.heap * MOST_OLD.heap;
+  return outside - first.outside > first.heap * MAX_OLD.outside || heap - first.heap > first.heap * MAX_OLD.heap;
 }
 
 /** Returns what there is then. */
@@ -147,7 +147,7 @@ function collectNow(options?: { type: 'minor' }): Memory {
   setFlagsFromString('--parallel-scavenge');
   setFlagsFromString('--concurrent-array-buffer-sweeping');
   const { external_memory, used_heap_size } = getHeapStatistics();
-  least = external_memory;
+  min = external_memory;
   return { outside: external_memory, heap: used_heap_size };
 }
 

@@ -10,7 +10,7 @@ export abstract class SocketLink implements Dialled, StepOwner {
   trouble = '';
   protected readonly step: SocketStep;
   protected closed = false;
-  protected refusalTold = false;
+  protected refusalNotified = false;
   protected timer: NodeJS.Timeout | undefined = undefined;
   /** Attempts since the link was last up. */
   protected attempts = 0;
@@ -55,7 +55,7 @@ export abstract class SocketLink implements Dialled, StepOwner {
   protected up(): void {
     this.attempts = 0;
     this.trouble = '';
-    this.refusalTold = false;
+    this.refusalNotified = false;
     this.settings.log.info({ link: this.label }, 'link up');
     this.events.onUp?.(this);
   }

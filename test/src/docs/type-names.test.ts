@@ -33,3 +33,18 @@ test('a type name is declared once in all packages', () => {
   const repeated = [...found].filter(([name, files]) => files.length > 1 && !ends.includes(name));
   assert.deepEqual(Object.fromEntries(repeated), {});
 });
+
+test('names use the words of the field: received, notified, expensive, dead letter', () => {
+  const commentsAndTexts = /\/\*.*?\*\/|\/\/[^\n]*|'(?:\\.|[^'\\\n])*'|`(?:\\.|[^`\\])*`/gs;
+  const found = packages
+    .flatMap((folder) => filesUnder(`${folder}/src`, '.ts'))
+    .flatMap((path) => {
+      const words = read(path)
+        .replace(commentsAndTexts, '')
+        .split(/[^A-Za-z]+|(?<=[a-z])(?=[A-Z])/);
+      return words
+        .filter((word) => /^(heard|told|dear|bury|undertaker)$/i.test(word))
+        .map((word) => `${path}: ${word}`);
+    });
+  assert.deepEqual(found, []);
+});

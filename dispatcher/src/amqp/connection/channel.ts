@@ -30,7 +30,7 @@ export interface ChannelOwner {
   /** Whether the socket takes more. */
   readonly ready: boolean;
   /** Whether the client wants to hear that a consumer was ended. */
-  readonly hearsCancel: boolean;
+  readonly wantsCancel: boolean;
   newConsumerTag(): string;
   /** A method failed after others were handled: closes the channel, or the connection. */
   failed(channel: AmqpChannel, error: unknown, method: number): void;
@@ -273,7 +273,7 @@ export class AmqpChannel implements ConsumerChannel, ChannelPort {
   }
 
   consumerCancelled({ tag }: ChannelConsumer): void {
-    if (!this.consumers.delete(tag) || !this.owner.hearsCancel) return;
+    if (!this.consumers.delete(tag) || !this.owner.wantsCancel) return;
     this.cancelled.push(tag);
     // whoever deletes the queue hears of that first
     if (!this.busy) this.writeCancelled();

@@ -12,7 +12,7 @@ export interface ChannelHost {
   readonly maxMessage: number;
   readonly channelMax: number;
   readonly ready: boolean;
-  readonly hearsCancel: boolean;
+  readonly wantsCancel: boolean;
   newConsumerTag(): string;
   /** Ends the connection because of what its client did, or because of a fault of the dispatcher. */
   fail(error: unknown, method: number): void;
@@ -55,8 +55,8 @@ export class Channels implements ChannelOwner {
     return this.host.ready;
   }
 
-  get hearsCancel(): boolean {
-    return this.host.hearsCancel;
+  get wantsCancel(): boolean {
+    return this.host.wantsCancel;
   }
 
   newConsumerTag(): string {

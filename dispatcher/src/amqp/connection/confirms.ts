@@ -17,7 +17,7 @@ interface ConfirmedRun {
 export class Confirms {
   private pending: ConfirmedRun[] = [];
   /** Everything up to here was told. */
-  private told = 0;
+  private notified = 0;
   /** What was told ahead of that. */
   private readonly ahead = new Ranges();
 
@@ -34,26 +34,26 @@ export class Confirms {
     if (pending.length === 0) return;
     this.pending = [];
     if (pending.length > 1) pending.sort((a, b) => a.first - b.first);
-    let since = this.told + 1;
+    let since = this.notified + 1;
     for (let index = 0; index < pending.length; index++) {
       const { first, count, taken } = pending[index]!;
       const last = first + count - 1;
-      if (first !== this.told + 1) {
+      if (first !== this.notified + 1) {
         for (let tag = first; tag <= last; tag++) write(tag, false, taken);
         this.ahead.add(first, last);
         continue;
       }
-      this.told = last;
+      this.notified = last;
       const next = this.ahead.head();
       if (next?.first === last + 1) {
         this.ahead.remove(next.first, next.last);
-        this.told = next.last;
+        this.notified = next.last;
       }
       const following = pending[index + 1];
       // one frame speaks for both
-      if (following !== undefined && following.taken === taken && following.first === this.told + 1) continue;
+      if (following !== undefined && following.taken === taken && following.first === this.notified + 1) continue;
       write(last, last > since, taken);
-      since = this.told + 1;
+      since = this.notified + 1;
     }
   }
 }

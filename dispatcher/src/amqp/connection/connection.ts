@@ -65,7 +65,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
   vhost = '';
   maxBody: number = MIN_FRAME - FRAME_EXTRA;
   channelMax: number = TUNE.channelMax;
-  hearsCancel = false;
+  wantsCancel = false;
   private capabilities: ReadonlySet<string> = new Set();
   private readonly cutter = new FrameCutter(this, MIN_FRAME);
   private opened: BrokerConnection | undefined = undefined;
@@ -76,13 +76,13 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
   private readonly limit = new Timer(this, LIMIT);
   private readonly heartbeats = new Timer(this, HEARTBEAT);
   private readonly expiry = new Timer(this, EXPIRY);
-  private lastHeard: number;
+  private lastReceived: number;
   /** Its socket is not read. */
   paused = false;
   private consumersWait = false;
   /** Number of names of consumers that it has given. */
   private tags = 0;
-  private toldBlocked = false;
+  private notifiedBlocked = false;
   /** The client has left, and what it said before is being done. */
   private left: Promise<void> | undefined = undefined;
 
@@ -99,7 +99,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
   ) {
     const { flusher, timers, clock } = settings.context;
     this.output = new FrameOutput(socket, flusher, () => this.channels.writeConfirms());
-    this.lastHeard = clock.now();
+    this.lastReceived = clock.now();
     timers.start(this.limit, HANDSHAKE_MS);
     socket.on('data', (chunk) => this.receive(chunk));
     socket.on('drain', () => this.drained());
@@ -137,7 +137,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
 
   private receive(chunk: Uint8Array): void {
     if (this.phase === 'closed') return;
-    this.lastHeard = this.settings.context.clock.now();
+    this.lastReceived = this.settings.context.clock.now();
     try {
       const rest = this.header === undefined ? chunk : this.readHeader(this.header, chunk);
       if (rest.length > 0) this.cutter.read(rest);
@@ -228,7 +228,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
   private started({ clientProperties, mechanism, response }: MethodArguments<'connection.start-ok'>): void {
     this.clientProperties = clientProperties;
     this.capabilities = capabilitiesOf(clientProperties);
-    this.hearsCancel = this.capabilities.has('consumer_cancel_notify');
+    this.wantsCancel = this.capabilities.has('consumer_cancel_notify');
     this.mechanism = mechanism;
     this.move('login');
     const isExternal = mechanism === 'EXTERNAL' && this.certificateName !== '';
@@ -369,15 +369,15 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
 
   /** Those that do not publish need not know. */
   private tellBlocked(reason: string): void {
-    if (this.toldBlocked || this.phase !== 'running' || !this.capabilities.has('connection.blocked')) return;
+    if (this.notifiedBlocked || this.phase !== 'running' || !this.capabilities.has('connection.blocked')) return;
     if (![...this.channels].some(({ publishes }) => publishes.any)) return;
-    this.toldBlocked = true;
+    this.notifiedBlocked = true;
     this.output.method(0, 'connection.blocked', { reason: replyText(reason) });
   }
 
   unblocked(): void {
-    if (this.phase === 'running' && this.toldBlocked) this.output.method(0, 'connection.unblocked', {});
-    this.toldBlocked = false;
+    if (this.phase === 'running' && this.notifiedBlocked) this.output.method(0, 'connection.unblocked', {});
+    this.notifiedBlocked = false;
   }
 
   onTimer({ kind }: Timer): void {
@@ -390,7 +390,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
 
   private beat(): void {
     const { context, log } = this.settings;
-    const silence = context.clock.now() - this.lastHeard;
+    const silence = context.clock.now() - this.lastReceived;
     if (!this.paused && silence > this.heartbeat * MISSED_HEARTBEATS) {
       log.warn({ peer: this.peer, silence: Math.round(silence) }, 'missed heartbeats from an AMQP client');
       this.socket.destroy();

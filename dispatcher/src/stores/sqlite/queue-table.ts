@@ -261,13 +261,13 @@ export class QueueTable {
 
   /** The last sequence from here on that cannot be looked up: doubles the distance, then halves it. */
   private badUntil(from: number): number {
-    const most = this.end ?? Number.MAX_SAFE_INTEGER;
+    const max = this.end ?? Number.MAX_SAFE_INTEGER;
     let low = from;
     let high = from;
     for (let distance = 1; !this.readable(high); distance *= 2) {
-      if (high >= most) return most;
+      if (high >= max) return max;
       low = high;
-      high = Math.min(most, from + distance);
+      high = Math.min(max, from + distance);
     }
     while (high - low > 1) {
       const middle = low + Math.floor((high - low) / 2);

@@ -17,7 +17,7 @@ const closeMs = 10_000;
  */
 class WsAcceptedLink implements Link, WsPeerOwner {
   readonly peer: WsPeer;
-  private heard = false;
+  private received = false;
   private closed = false;
   /** Runs until the first batch: one that gets no session ends the connection. */
   private readonly limit: NodeJS.Timeout;
@@ -36,7 +36,7 @@ class WsAcceptedLink implements Link, WsPeerOwner {
     let came = 0;
     const count = (chunk: Buffer) => {
       came += chunk.length;
-      if (this.heard) wire.off('data', count);
+      if (this.received) wire.off('data', count);
       else if (came > settings.strangerBytes) this.peer.refuse('it begins with more than a greeting');
     };
     wire.on('data', count);
@@ -66,8 +66,8 @@ class WsAcceptedLink implements Link, WsPeerOwner {
   }
 
   onMessage(batch: Uint8Array): void {
-    if (!this.heard) {
-      this.heard = true;
+    if (!this.received) {
+      this.received = true;
       clearTimeout(this.limit);
     }
     this.owner.events.onBatch(this, batch);
@@ -76,7 +76,7 @@ class WsAcceptedLink implements Link, WsPeerOwner {
   onGone(fault: string | undefined): void {
     clearTimeout(this.limit);
     this.closed = true;
-    this.owner.gone(this, this.heard, fault);
+    this.owner.gone(this, this.received, fault);
   }
 
   end(lingerMs: number): void {
@@ -150,12 +150,12 @@ export class WsAcceptor implements StepOwner {
     this.links.delete(link);
   }
 
-  gone(link: WsAcceptedLink, heard: boolean, fault: string | undefined): void {
+  gone(link: WsAcceptedLink, received: boolean, fault: string | undefined): void {
     if (fault !== undefined) {
-      if (!heard) this.settings.counters.refusedHandshakes++;
+      if (!received) this.settings.counters.refusedHandshakes++;
       this.warnings.warn('connection broken off', { address: this.address(), reason: fault });
     }
-    if (!heard) return;
+    if (!received) return;
     this.settings.counters.unreachable++;
     this.settings.log.debug({ link: link.label }, 'peer unreachable');
     this.events.onDown?.(link, 'unreachable');

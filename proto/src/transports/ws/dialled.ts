@@ -85,8 +85,8 @@ export class WsDialledLink extends SocketLink implements WsPeerOwner {
     this.trouble = refusal;
     this.again(spread(this.settings.refusedMs));
     this.settings.counters.refusedHandshakes++;
-    if (this.refusalTold) return;
-    this.refusalTold = true;
+    if (this.refusalNotified) return;
+    this.refusalNotified = true;
     this.down(HANDSHAKE_REFUSED, refusal);
   }
 

@@ -25,7 +25,7 @@ const OPEN = 1;
 class PageLink implements Link {
   trouble = '';
   /** When anything last came, ms of the date: other clocks may stand still while the machine sleeps. */
-  heardAt = 0;
+  receivedAt = 0;
   private socket: PageSocket | undefined = undefined;
   private up = false;
   private closed = false;
@@ -100,14 +100,14 @@ class PageLink implements Link {
     this.attempts = 0;
     this.trouble = '';
     this.up = true;
-    this.heardAt = Date.now();
+    this.receivedAt = Date.now();
     this.wake();
     this.events.onUp?.(this);
     this.events.onStepEnd?.();
   }
 
   private receive(data: unknown): void {
-    this.heardAt = Date.now();
+    this.receivedAt = Date.now();
     this.wake();
     if (!(data instanceof ArrayBuffer)) return;
     this.events.onBatch(this, new Uint8Array(data));
@@ -165,8 +165,8 @@ export class PageTransport implements Transport {
   }
 
   /** When anything last came over any link, ms of the date. */
-  get heardAt(): number {
-    return Math.max(0, ...[...this.links].map((link) => link.heardAt));
+  get receivedAt(): number {
+    return Math.max(0, ...[...this.links].map((link) => link.receivedAt));
   }
 
   /** Gives up connections of which nothing comes. */

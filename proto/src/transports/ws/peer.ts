@@ -29,13 +29,13 @@ export class WsPeer {
   /** Nothing more is taken. */
   done = false;
   private closed = false;
-  private told = false;
+  private notified = false;
   private fault: string | undefined = undefined;
   /** The step goes on for too long: what has been read already waits for the next. */
   private overdue = false;
   private waiting: Uint8Array[] = [];
   /** When anything last came, ms. */
-  private heardAt = Number.NEGATIVE_INFINITY;
+  private receivedAt = Number.NEGATIVE_INFINITY;
   private readonly limit: UnreadLimit;
 
   /** @param wire what `socket` reads from */
@@ -48,7 +48,7 @@ export class WsPeer {
   ) {
     this.limit = new UnreadLimit(settings);
     wire.on('data', () => {
-      this.heardAt = performance.now();
+      this.receivedAt = performance.now();
     });
     socket.on('message', (data, isBinary) => {
       if (!isBinary) this.refuse('it sent text, a batch is a binary frame', CloseCode.unsupported);
@@ -79,12 +79,12 @@ export class WsPeer {
 
   /** How long ago something came, be it a part of a batch, ms. */
   partSilence(): number {
-    return performance.now() - this.heardAt;
+    return performance.now() - this.receivedAt;
   }
 
   /** Ends the connection at once, with what waits to be sent. Nobody is told of it. */
   abandon(): void {
-    this.told = true;
+    this.notified = true;
     this.done = true;
     this.socket.terminate();
   }
@@ -94,7 +94,7 @@ export class WsPeer {
    * Nobody is told of it.
    */
   end(lingerMs?: number): void {
-    this.told = true;
+    this.notified = true;
     this.finish(lingerMs === undefined ? CloseCode.done : CloseCode.leaving);
     if (lingerMs !== undefined) this.limitClose(lingerMs);
   }
@@ -155,8 +155,8 @@ export class WsPeer {
 
   private gone(): void {
     this.done = true;
-    if (this.told) return;
-    this.told = true;
+    if (this.notified) return;
+    this.notified = true;
     guarded(this.settings, () => this.owner.onGone(this.fault));
   }
 }

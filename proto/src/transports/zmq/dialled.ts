@@ -36,7 +36,7 @@ export class ZmqDialledLink implements Dialled {
   #up = false;
   #closed = false;
   #draining = false;
-  #refusalTold = false;
+  #refusalNotified = false;
   /** The last attempt was answered with ERROR: these keys are not wanted. */
   #unwanted = false;
   #timer: NodeJS.Timeout | undefined;
@@ -184,7 +184,7 @@ export class ZmqDialledLink implements Dialled {
     this.#up = true;
     this.trouble = '';
     this.#attempts = 0;
-    this.#refusalTold = false;
+    this.#refusalNotified = false;
     this.#settings.log.info({ link: this.label }, 'link up');
     this.#events.onUp?.(this);
   }
@@ -218,8 +218,8 @@ export class ZmqDialledLink implements Dialled {
     socket.close();
     const refused = reason === HANDSHAKE_REFUSED || reason === UNANSWERED;
     if (refused) this.#settings.counters.refusedHandshakes++;
-    const tell = wasUp || (refused && !this.#refusalTold);
-    this.#refusalTold ||= refused;
+    const tell = wasUp || (refused && !this.#refusalNotified);
+    this.#refusalNotified ||= refused;
     this.#again();
     if (!tell) return;
     this.#settings.log.warn({ link: this.label, reason }, 'link down');

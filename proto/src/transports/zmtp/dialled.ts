@@ -65,9 +65,9 @@ export class ZmtpDialledLink extends SocketLink implements PeerOwner {
     this.again(!peer.ready && fault?.startsWith(REFUSES));
     const refused = !peer.ready && fault !== undefined && fault !== NO_CONNECTION;
     if (refused) this.settings.counters.refusedHandshakes++;
-    const told = !peer.ready && (!refused || this.refusalTold);
-    this.refusalTold ||= refused;
-    if (told) return;
+    const notified = !peer.ready && (!refused || this.refusalNotified);
+    this.refusalNotified ||= refused;
+    if (notified) return;
     let reason = 'connection lost';
     if (refused) reason = fault === UNANSWERED ? UNANSWERED : HANDSHAKE_REFUSED;
     this.down(reason, fault);

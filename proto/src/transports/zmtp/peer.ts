@@ -54,7 +54,7 @@ export class ZmtpPeer implements FrameOwner {
   /** What was read and waits for the next step. Put back into the socket it would be lost with a connection that is reset. */
   private postponed: Buffer | undefined = undefined;
   private closed = false;
-  private told = false;
+  private notified = false;
   private fault: string | undefined = undefined;
   private readonly greeting = Buffer.alloc(GREETING_BYTES);
   private greeted = 0;
@@ -109,7 +109,7 @@ export class ZmtpPeer implements FrameOwner {
   /** Ends the connection once what was sent has left, after `lingerMs` in any case. Nobody is told of it. */
   end(lingerMs: number): void {
     this.done = true;
-    this.told = true;
+    this.notified = true;
     const { socket } = this;
     if (socket.destroyed) return;
     this.sending.flush();
@@ -189,7 +189,7 @@ export class ZmtpPeer implements FrameOwner {
   /** Takes what was read. */
   receive(chunk: Buffer): void {
     if (this.done) return;
-    this.life.heard = true;
+    this.life.received = true;
     if (this.overdue) {
       this.postponed = this.postponed === undefined ? chunk : Buffer.concat([this.postponed, chunk]);
       return;
@@ -239,8 +239,8 @@ export class ZmtpPeer implements FrameOwner {
     this.done = true;
     this.life.end();
     clearTimeout(this.restTimer);
-    if (this.told) return;
-    this.told = true;
+    if (this.notified) return;
+    this.notified = true;
     guarded(this.settings, () => this.owner.onGone(this, this.fault));
   }
 }

@@ -4,7 +4,7 @@
  */
 export class TimeToLive {
   /** Something came since the timer last looked. To be set for each chunk, which is cheaper than a timer that begins anew. */
-  heard = false;
+  received = false;
   private limitMs = 0;
   private timer: NodeJS.Timeout | undefined = undefined;
 
@@ -23,7 +23,7 @@ export class TimeToLive {
 
   private begin(): void {
     clearTimeout(this.timer);
-    this.heard = false;
+    this.received = false;
     this.timer = this.limitMs === 0 ? undefined : setTimeout(() => this.look(), this.limitMs).unref();
   }
 
@@ -31,7 +31,7 @@ export class TimeToLive {
     // after a long turn of this process timers come first: what arrived meanwhile is read before the peer is judged
     setImmediate(() => {
       if (this.limitMs === 0) return;
-      if (this.heard) this.begin();
+      if (this.received) this.begin();
       else this.over();
     });
   }
