@@ -1,6 +1,7 @@
 import type { Overview } from '@trunkline/dispatcher';
 import { type ComponentChildren, render } from 'preact';
 import { useEffect } from 'preact/hooks';
+import { ActionDialog } from './action.js';
 import { enter, type LinkState, useLink } from './dispatcher.js';
 import { moment } from './format.js';
 import { recordHistory } from './history.js';
@@ -95,6 +96,7 @@ function App() {
       <main class={link.kind === 'away' ? 'old' : ''}>
         {page === undefined ? <p class="empty">There is no such page.</p> : page.show({ route, me })}
       </main>
+      <ActionDialog />
     </>
   );
 }

@@ -1,4 +1,3 @@
-import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 
 /** A command to copy: the next step where there is nothing to see yet. */
@@ -18,83 +17,6 @@ export function Command({ text }: { readonly text: string }) {
         </button>
       )}
     </span>
-  );
-}
-
-interface ActionProps {
-  /** What stands on the button. */
-  readonly name: string;
-  /** What it will hit, in words. */
-  readonly question: ComponentChildren;
-  /** Does it, and says what came of it. */
-  readonly run: () => Promise<string>;
-}
-
-/** A button that asks back, and tells what came of it. */
-export function Action({ name, question, run }: ActionProps) {
-  const dialog = useRef<HTMLDialogElement>(null);
-  const [open, setOpen] = useState(false);
-  /** What stood on the button when it was pressed. */
-  const asked = useRef(name);
-  const [state, setState] = useState<{ busy: boolean; result: string; failed: boolean }>({
-    busy: false,
-    result: '',
-    failed: false,
-  });
-  useEffect(() => {
-    if (open) dialog.current?.showModal();
-  }, [open]);
-  const act = async () => {
-    setState({ busy: true, result: '', failed: false });
-    try {
-      setState({ busy: false, result: await run(), failed: false });
-    } catch (error) {
-      setState({ busy: false, result: (error as Error).message, failed: true });
-    }
-  };
-  const close = () => {
-    setOpen(false);
-    setState({ busy: false, result: '', failed: false });
-  };
-  const leave = () => {
-    // brings the focus back to the button
-    dialog.current?.close();
-    close();
-  };
-  // the browser tells it later, when the same question may be open again
-  const closed = (event: Event) => {
-    if (event.currentTarget === dialog.current) close();
-  };
-  const { busy, result, failed } = state;
-  return (
-    <>
-      <button
-        type="button"
-        onClick={() => {
-          asked.current = name;
-          setOpen(true);
-        }}
-      >
-        {name}
-      </button>
-      {open && (
-        <dialog ref={dialog} onClose={closed} aria-label={asked.current}>
-          {/* done, it would ask for something else, such as to resume what was paused */}
-          {result === '' && <div class="question">{question}</div>}
-          <output class={failed ? 'alarm' : ''}>{result}</output>
-          <div class="buttons">
-            {result === '' && (
-              <button type="button" class="strong" disabled={busy} onClick={() => void act()}>
-                {name}
-              </button>
-            )}
-            <button type="button" onClick={leave}>
-              {result === '' ? 'Cancel' : 'Close'}
-            </button>
-          </div>
-        </dialog>
-      )}
-    </>
   );
 }
 

@@ -1,8 +1,9 @@
 import { counted } from '@trunkline/dispatcher/words';
 import { useState } from 'preact/hooks';
+import { Action } from '../action.js';
 import { act } from '../dispatcher.js';
 import type { GridAnswer } from '../grid.js';
-import { Action, Json } from '../parts.js';
+import { Json } from '../parts.js';
 import { addressOf } from '../route.js';
 import type { NodeRow } from '../rows.js';
 import { useView } from '../view.js';

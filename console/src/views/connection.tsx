@@ -1,8 +1,8 @@
+import { Action } from '../action.js';
 import { channelColumns } from '../columns.js';
 import { act } from '../dispatcher.js';
 import { moment } from '../format.js';
 import { Grid, type GridAnswer } from '../grid.js';
-import { Action } from '../parts.js';
 import { adjust, type Route } from '../route.js';
 import type { ConnectionRow } from '../rows.js';
 import { type Me, useView } from '../view.js';

@@ -1,10 +1,11 @@
 import type { Overview, Trouble } from '@trunkline/dispatcher';
 import { compactText, counted, durationText, factorText } from '@trunkline/dispatcher/words';
+import { Action } from '../action.js';
 import { ServiceChart } from '../chart.js';
 import { Bad, codesOf, Delivered } from '../columns.js';
 import { act } from '../dispatcher.js';
 import { serviceKey } from '../history.js';
-import { Action, Command } from '../parts.js';
+import { Command } from '../parts.js';
 import { addressOf } from '../route.js';
 import type { ServiceRow } from '../rows.js';
 import { type Me, useView } from '../view.js';

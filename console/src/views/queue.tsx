@@ -1,9 +1,10 @@
 import { bytesText, counted, durationText, exactText } from '@trunkline/dispatcher/words';
 import { useState } from 'preact/hooks';
+import { Action } from '../action.js';
 import { Bad } from '../columns.js';
 import { act } from '../dispatcher.js';
 import type { GridAnswer } from '../grid.js';
-import { Action, Command, Json } from '../parts.js';
+import { Command, Json } from '../parts.js';
 import type { Route } from '../route.js';
 import type { GroupRow, QueueRow } from '../rows.js';
 import { type Me, useView } from '../view.js';

@@ -1,7 +1,7 @@
 import { counted } from '@trunkline/dispatcher/words';
 import { useEffect, useState } from 'preact/hooks';
+import { Action } from '../action.js';
 import { act } from '../dispatcher.js';
-import { Action } from '../parts.js';
 import type { ExchangeRow } from '../rows.js';
 
 /** Pause after a key before somebody looks where the message would go, ms. */

@@ -55,8 +55,9 @@ export class ConsolePage {
   async press(name: string): Promise<void> {
     const find = `[...(document.querySelector('dialog[open]') ?? document).querySelectorAll('button, a')]
       .find((each) => each.textContent.trim() === ${JSON.stringify(name)})`;
-    await until(async () => (await this.page.run(`${find} !== undefined`)) === true, `there is ${name} to press`);
-    await this.page.run(`${find}.click()`);
+    // in one step, as the page may be drawn anew between two
+    const pressed = `((found) => (found?.click(), found !== undefined))(${find})`;
+    await until(async () => (await this.page.run(pressed)) === true, `there is ${name} to press`);
   }
 
   /** Presses a button, and the same one in the dialog that asks back. */

@@ -85,9 +85,9 @@ test('the console', async (t) => {
     assert.equal(victim.state, 'connected');
     await page.confirm('End session');
     await until(() => victim.state === 'closed', 'it was ended');
-    await page.shows(/It was ended/);
+    // the result stays when its button has gone with the session
+    await page.shows(/has ended[\s\S]*It was ended/);
     await page.press('Close');
-    await page.shows(/has ended/);
   });
 
   await t.test('a queue is looked at, its messages removed, redelivered and purged, its group paused', async () => {
