@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { test } from 'node:test';
 import { connect } from '@trunkline/publisher';
+import { Real } from '../issues/real.js';
 import { RunningCommand, trunkline } from '../support/command.js';
 import { startDaemon } from '../support/daemon.js';
 
@@ -93,6 +94,19 @@ test('refusals, timeouts and a signal have their exit codes', async (context) =>
   await open.until(() => open.objects[0]?.state === 'live', 'it is live');
   assert.equal(await open.kill('SIGINT'), 0);
   assert.equal(open.complaints, '');
+});
+
+test('a dispatcher that takes too long is not said to be missing', async (context) => {
+  const real = await Real.start(context, [{ code: 1 }]);
+  const ask = context.mock.method(real.dispatcher.admin, 'ask', () => new Promise(() => {}));
+  // again with more time, where it has not come as far as to ask
+  for (let seconds = 1; ; seconds *= 2) {
+    const late = trunkline(context, ['streams', '--timeout', `${seconds}s`, '--dispatcher', real.address]);
+    assert.equal(await late.exited, 4);
+    if (ask.mock.callCount() === 0) continue;
+    assert.match(late.err, /TIMEOUT: the dispatcher at \S+ has not answered within \d+ ms; --timeout/);
+    return;
+  }
 });
 
 test('sub waits for a dispatcher that is not there, and outlives its restart', async (context) => {
