@@ -36,7 +36,7 @@ for (const version of versions) {
   console.log(`\n== ${spawnSync(program, ['--version'], { encoding: 'utf8' }).stdout.trim()}`);
   // programs that the tests start by the name `node` are of that version, too
   const env = { ...process.env, PATH: `${dirname(program)}${delimiter}${process.env.PATH}` };
-  const { status } = spawnSync(program, [join(here, 'run.mjs'), '--no-table', ...words], { stdio: 'inherit', env });
+  const { status } = spawnSync(program, [join(here, 'run.mjs'), ...words], { stdio: 'inherit', env });
   if (status !== 0) failed.push(version);
 }
 if (failed.length > 0) console.error(`failed on Node ${failed.join(', ')}`);

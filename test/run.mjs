@@ -1,5 +1,5 @@
-// Runs the built tests under node:test with coverage: `node test/run.mjs [--long] [folder or file …]`. `--no-table`: the
-// coverage goes to coverage/coverage-summary.json only, so that the summary of the tests is the last that is printed.
+// Runs the built tests under node:test: `node test/run.mjs [--long] [--coverage] [folder or file …]`. Coverage is measured
+// only on request, as every process that a test starts writes its own: a quarter more time, and 2 GB in `coverage`.
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -32,10 +32,9 @@ if (files.length === 0) {
 if (!ensureSystemPackages(files)) process.exit(1);
 installOnDemand(new URL('tools/', import.meta.url));
 const c8 = join(here, 'tools/node_modules/c8/bin/c8.js');
-const table = process.argv.includes('--no-table') ? 'json-summary' : 'text';
 const coverage = [
   '--reporter',
-  table,
+  'text',
   // the folders of the sources, as the source maps of what runs name them
   '--include',
   '*/src/**',
@@ -57,6 +56,6 @@ const runner = [
   ...(long ? [] : ['--test-timeout', String(FILE_LIMIT)]),
   ...files,
 ];
-const command = wanted.length > 0 || long ? runner : [process.execPath, c8, ...coverage, ...runner];
+const command = process.argv.includes('--coverage') ? [process.execPath, c8, ...coverage, ...runner] : runner;
 const { status } = spawnSync(command[0], command.slice(1), { cwd: root, stdio: 'inherit' });
 process.exit(status ?? 1);
