@@ -6,11 +6,11 @@ export const BACKGROUND_TURN = 0.2;
 export const BACKGROUND_SLICE = 0.025;
 /** Pause behind it in which others have the thread, ms: a timer of the event loop takes no less. */
 const PAUSE = 1;
-/** From so long without a slice on, ms, it is not the pause that keeps the work waiting but a busy dispatcher or machine. */
-const OVERDUE = 2 * PAUSE;
-/** The part of the time beyond that by which the next slice is longer, and the most that is added, ms. */
-const CATCH_UP = BACKGROUND_TURN / PAUSE;
-export const MAX_CATCH_UP = 8;
+/** What a pause takes beyond this, ms, is the time of others: late timers and collections of garbage stay below it. */
+const LONGEST_PAUSE = 5;
+/** After others have kept the thread for long, a slice has this part of their time, up to a bound in ms. */
+const SHARE = BACKGROUND_TURN / PAUSE;
+export const LONGEST_SLICE = 8;
 /** Most items between two looks at the clock, and how long they take, ms. */
 const MAX_STRIDE = 64;
 const STRIDE_TIME = 0.012;
@@ -69,7 +69,7 @@ export class Background implements Resumable {
   private pausedUntil = 0;
   /** A slice runs, or is about to. */
   private slicing = false;
-  /** Since when the work waits for its next slice. */
+  /** Since when others keep the work from its next slice. */
   private waitingSince = 0;
 
   constructor(private readonly context: SessionContext) {}
@@ -98,6 +98,7 @@ export class Background implements Resumable {
 
   resume(): boolean {
     if (!this.slicing) {
+      this.waitingSince = Math.min(this.waitingSince + LONGEST_PAUSE, this.context.clock.now());
       this.begin();
       this.goOn();
     }
@@ -113,8 +114,7 @@ export class Background implements Resumable {
   private readonly slice = (): void => {
     const { clock } = this.context;
     const began = clock.now();
-    const overdue = Math.max(0, began - this.waitingSince - OVERDUE);
-    const until = began + BACKGROUND_SLICE + Math.min(overdue * CATCH_UP, MAX_CATCH_UP);
+    const until = began + Math.min(LONGEST_SLICE, Math.max(BACKGROUND_SLICE, (began - this.waitingSince) * SHARE));
     this.slicing = true;
     for (const work of this.works) {
       // what is not done stands behind what had no slice yet

@@ -4,7 +4,7 @@ import {
   BACKGROUND_SLICE,
   BACKGROUND_TURN,
   Background,
-  MAX_CATCH_UP,
+  LONGEST_SLICE,
 } from '../../../../dispatcher/dist/core/background.js';
 import { MemoryWorld } from '../../support/memory-link.js';
 
@@ -77,7 +77,7 @@ test('what arrives is handled between the slices of a turn', async () => {
 });
 
 test('work in the background has its share where everything else takes long turns, and no more', async () => {
-  for (const others of [10, 20, 40, 1000]) {
+  for (const others of [2, 5, 20, 40, 1000]) {
     const world = new MemoryWorld();
     const slices: number[] = [];
     const afterInput = (run: () => void) =>
@@ -91,7 +91,7 @@ test('work in the background has its share where everything else takes long turn
     await world.advance(10_000 * others);
     await done;
     const own = slices[1]!;
-    assert.ok(own >= Math.min(others / 7, MAX_CATCH_UP), `${own} ms after ${others} ms of others`);
-    assert.ok(own <= Math.min((others + 1) / 5, MAX_CATCH_UP + 0.1), `${own} ms after ${others} ms of others`);
+    assert.ok(own >= Math.min(others / 7, LONGEST_SLICE), `${own} ms after ${others} ms of others`);
+    assert.ok(own <= Math.min((others + 1) / 5, LONGEST_SLICE + 0.1), `${own} ms after ${others} ms of others`);
   }
 });
