@@ -140,6 +140,11 @@ export class Session extends SendingEnd implements TimerOwner {
     }
   }
 
+  /** @deprecated The name of `lastReceived` in 0.1.0. */
+  get lastHeard(): number {
+    return this.lastReceived;
+  }
+
   /** Returns whether the session goes on. */
   private endBusy(): boolean {
     this.busy = false;
