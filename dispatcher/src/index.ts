@@ -1,5 +1,5 @@
-export type { Overview } from './admin/overview.js';
-export type { Trouble } from './admin/troubles.js';
+export type { Overview } from './admin/views/overview.js';
+export type { Trouble } from './admin/views/troubles.js';
 export * from './config/index.js';
 export * from './daemon.js';
 export type { DaemonLog } from './daemon-log.js';

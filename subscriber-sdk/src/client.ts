@@ -16,19 +16,19 @@ import {
   Type,
   type WaitingEvent,
 } from '@trunkline/proto';
-import { Calls } from './calls.js';
-import { ConsumerTable } from './consumer-table.js';
-import type { Consumption, QueueHandler } from './consumption.js';
-import type { MessageHandler } from './delivery.js';
+import { ConsumerTable } from './consumers/consumer-table.js';
+import type { Consumption, QueueHandler } from './consumers/consumption.js';
+import { QueueAdmin } from './consumers/queue-admin.js';
 import { Events } from './events.js';
 import { hold, Message, release, settle } from './message.js';
 import type { ConsumeOptions, RequestOptions, SubscribeOptions } from './options.js';
 import { checkSignal, consumeFields, knownToRequest, requestFields } from './options.js';
-import { QueueAdmin } from './queue-admin.js';
 import { Sender } from './sender.js';
-import { inputOf, Subscription } from './subscription.js';
-import { SubscriptionTable } from './table.js';
-import { attachTask, type Task } from './task.js';
+import { Calls } from './subscriptions/calls.js';
+import type { MessageHandler } from './subscriptions/delivery.js';
+import { inputOf, Subscription } from './subscriptions/subscription.js';
+import { SubscriptionTable } from './subscriptions/subscription-table.js';
+import { attachTask, type Task } from './subscriptions/task.js';
 import { SharedWindow, type SlowEvent } from './window-share.js';
 
 export type ClientState = 'connected' | 'disconnected' | 'closed';

@@ -1,12 +1,23 @@
 // Everything that needs no Node: the client on a connection that somebody else makes.
 export { Client, type ClientEvents, type ClientOptions, type ClientState } from './client.js';
-export { Consumption, type ConsumptionEvents, type ConsumptionState, type QueueHandler } from './consumption.js';
-export type { MessageHandler } from './delivery.js';
+export {
+  Consumption,
+  type ConsumptionEvents,
+  type ConsumptionState,
+  type QueueHandler,
+} from './consumers/consumption.js';
+export {
+  type GroupInfo,
+  type PeekedMessage,
+  QueueAdmin,
+  type QueueInfo,
+  type QueueOptions,
+} from './consumers/queue-admin.js';
+export { type ExtendOptions, type NackOptions, QueueMessage } from './consumers/queue-message.js';
 export type { MessageIterator } from './iterator.js';
 export { Message } from './message.js';
 export type { ConsumeOptions, RequestOptions, StartOption, SubscribeOptions } from './options.js';
-export { type GroupInfo, type PeekedMessage, QueueAdmin, type QueueInfo, type QueueOptions } from './queue-admin.js';
-export { type ExtendOptions, type NackOptions, QueueMessage } from './queue-message.js';
+export type { MessageHandler } from './subscriptions/delivery.js';
 export {
   type AcceptedEvent,
   type EndEvent,
@@ -16,6 +27,6 @@ export {
   Subscription,
   type SubscriptionEvents,
   type SubscriptionState,
-} from './subscription.js';
-export type { Task } from './task.js';
+} from './subscriptions/subscription.js';
+export type { Task } from './subscriptions/task.js';
 export type { SlowEvent } from './window-share.js';

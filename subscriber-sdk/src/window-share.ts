@@ -1,7 +1,7 @@
 import { payload, type Session, type SessionContext, Timer, type TimerOwner, Type } from '@trunkline/proto';
-import type { Consumption } from './consumption.js';
+import type { Consumption } from './consumers/consumption.js';
 import type { Creditor } from './message.js';
-import type { Subscription } from './subscription.js';
+import type { Subscription } from './subscriptions/subscription.js';
 
 /** Whose messages they are. */
 interface WindowUser {

@@ -8,8 +8,8 @@ import {
   Type,
   writeHeader,
 } from '@trunkline/proto';
+import { ReaderFlow } from '../peers/outbox/reader-flow.js';
 import type { Peer, QueueReader } from '../peers/peer.js';
-import { ReaderFlow } from '../peers/reader-flow.js';
 import type { Caller } from './caller.js';
 import { type Admin, isLive, isView } from './index.js';
 import type { Watcher } from './live-views.js';

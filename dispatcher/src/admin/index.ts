@@ -1,22 +1,22 @@
 import { TrunklineError, writeJson } from '@trunkline/proto';
-import { actions } from './actions.js';
+import { actions } from './actions/index.js';
 import { type Caller, demand } from './caller.js';
-import { ClusterAdmin } from './cluster-admin.js';
+import { ClusterAdmin } from './cluster/cluster-admin.js';
+import { NodeAnswers } from './cluster/node-answers.js';
 import { type Fields, type Inputs, invalid, readInputs } from './input.js';
-import { Lists, subjectOf } from './list.js';
 import { LiveViews, type Watcher } from './live-views.js';
-import { NodeAnswers } from './node-answers.js';
 import type { Operated } from './operated.js';
 import type { Action, View } from './operation.js';
-import { type Rates, SharedRates } from './rates.js';
-import { KeptSelections } from './selection.js';
-import { views } from './views.js';
+import { Lists, subjectOf } from './query/list.js';
+import { type Rates, SharedRates } from './query/rates.js';
+import { KeptSelections } from './query/result-set.js';
+import { views } from './views/index.js';
 import { shortName } from './words.js';
 
-export { actions } from './actions.js';
+export { actions } from './actions/index.js';
 export { type Caller, demand } from './caller.js';
 export type { Watcher } from './live-views.js';
-export { views } from './views.js';
+export { views } from './views/index.js';
 
 /** Shortest time between two answers of a live view, ms. */
 const MIN_EVERY = 250;

@@ -1,7 +1,7 @@
 import type { SessionHost } from '@trunkline/proto';
+import type { OtherNodes } from '../cluster/node-services.js';
 import type { NodeState } from '../cluster/ports.js';
 import type { Core } from '../core/core.js';
-import type { OtherNodes } from '../nodes/index.js';
 import type { Peer } from '../peers/peer.js';
 import type { StaticProviders } from '../providers/static-providers.js';
 import type { QueueOptions, Queues } from '../queues/index.js';
@@ -10,7 +10,7 @@ import type { CodeOwners } from '../table/code-owners.js';
 import type { ConfigurationDiff } from '../table/forwarding-table.js';
 import type { QueueHomes } from '../table/queue-homes.js';
 import type { Configuration } from '../table/service.js';
-import type { OperatedBroker } from './broker.js';
+import type { OperatedBroker } from './amqp/broker.js';
 
 export interface ReloadReport extends AppliedChange {
   readonly diff: ConfigurationDiff;

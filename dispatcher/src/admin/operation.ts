@@ -1,9 +1,9 @@
 import type { Right } from '../access/role.js';
 import type { Caller } from './caller.js';
 import type { Fields, Inputs } from './input.js';
-import type { ListColumn, Lists } from './list.js';
 import type { Operated } from './operated.js';
-import type { Rates } from './rates.js';
+import type { ListColumn, Lists } from './query/list.js';
+import type { Rates } from './query/rates.js';
 
 interface Operation {
   /** What a caller has to be allowed. */

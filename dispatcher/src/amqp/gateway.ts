@@ -1,10 +1,10 @@
 import type { Socket } from 'node:net';
 import { pipeline } from 'node:stream';
-import type { RemoteApi } from '../http/remote-api.js';
-import type { OtherNodes } from '../nodes/index.js';
+import type { OtherNodes } from '../cluster/node-services.js';
+import type { RemoteApi } from '../http/management-api.js';
 import { HANDSHAKE_MS } from './connection/connection.js';
 import type { AmqpListener } from './connection/listener.js';
-import { AmqpPorts, CLOSE_MS } from './connection/ports.js';
+import { AmqpPorts, CLOSE_MS } from './connection/server-sockets.js';
 import { managementAt } from './management/at-home.js';
 import type { ManagementSubject } from './management/management.js';
 import { TunnelSocket } from './tunnel-socket.js';

@@ -1,6 +1,6 @@
 import { type Log, TrunklineError } from '@trunkline/proto';
 import type { Principal } from '../access/access.js';
-import type { Doorkeeper, Found } from '../access/doorkeeper.js';
+import type { Doorkeeper, Found } from '../access/authenticator.js';
 import type { AllowedVirtualHost } from '../access/role.js';
 import { Pattern } from '../filters/pattern.js';
 import type { VirtualHostRight } from './broker/ports.js';

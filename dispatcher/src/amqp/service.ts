@@ -1,13 +1,13 @@
-import type { Doorkeeper } from '../access/doorkeeper.js';
+import type { Doorkeeper } from '../access/authenticator.js';
+import type { OtherNodes } from '../cluster/node-services.js';
 import type { Core } from '../core/core.js';
-import type { OtherNodes } from '../nodes/index.js';
 import type { Queues } from '../queues/index.js';
 import type { CodeOwners } from '../table/code-owners.js';
 import type { QueueHomes } from '../table/queue-homes.js';
 import type { Configuration } from '../table/service.js';
 import { dispatcherVersion } from '../version.js';
 import { Broker } from './broker/broker.js';
-import { DefinitionsImport } from './broker/definitions-import.js';
+import { DefinitionsImport } from './broker/definitions/import.js';
 import { BrokerOperator } from './broker/operator.js';
 import { AmqpListener } from './connection/listener.js';
 import { acceptTunnels } from './gateway.js';

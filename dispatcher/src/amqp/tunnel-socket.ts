@@ -1,5 +1,5 @@
 import { Duplex } from 'node:stream';
-import type { Tunnel } from '../nodes/tunnels.js';
+import type { Tunnel } from '../cluster/rpc/tunnels.js';
 
 /** A tunnel between two nodes as a socket. It emits `stop` when the other node stops, and `ended` with the tunnel, whatever is unread. */
 export class TunnelSocket extends Duplex {

@@ -1,9 +1,9 @@
 import { type LinkEvents, type Log, type Transport, TrunklineError } from '@trunkline/proto';
 import type { ClusterDefinition } from '../table/service.js';
 import { dispatcherVersion } from '../version.js';
-import { NatsConnection } from './nats-connection.js';
-import { NatsMembers } from './nats-members.js';
-import { NATS, NatsTransport } from './nats-transport.js';
+import { NatsConnection } from './nats/connection.js';
+import { NatsMembers } from './nats/lease-store.js';
+import { NATS, NatsTransport } from './nats/transport.js';
 import type { ClusterOptions } from './ports.js';
 
 /** What makes a dispatcher a node of a cluster, over NATS. */

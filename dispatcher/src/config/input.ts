@@ -1,4 +1,4 @@
-import type { RateLimits } from '../access/rates.js';
+import type { RateLimits } from '../access/rate-limits.js';
 import type { Overflow } from '../table/service.js';
 
 /** The shape of a configuration file; what each key means stands in the JSON Schema (`schema.ts`). */

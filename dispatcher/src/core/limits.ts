@@ -1,6 +1,6 @@
 import { type Clock, type Log, TrunklineError } from '@trunkline/proto';
 import type { AuditSubject, AuditTrail } from '../access/audit.js';
-import { type RateLimits, type Visitor, Visitors } from '../access/rates.js';
+import { type RateLimits, type Visitor, Visitors } from '../access/rate-limits.js';
 
 /** What there can be too much of. */
 export const limitNames = ['sessions', 'requests', 'subscriptions', 'filters'] as const;

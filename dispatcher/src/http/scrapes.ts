@@ -1,4 +1,4 @@
-import { askNodes, memberNames } from '../admin/nodes.js';
+import { askNodes, memberNames } from '../admin/cluster/nodes.js';
 import type { Operated } from '../admin/operated.js';
 import { EventLoopDelay } from './event-loop-delay.js';
 import { metricsOf } from './metrics.js';

@@ -1,9 +1,9 @@
 import type { Session, TrunklineError } from '@trunkline/proto';
 import { ANYBODY, NODE, type Principal } from '../access/access.js';
 import type { Core } from '../core/core.js';
-import type { CreditHold } from './credit-hold.js';
 import { Expiry } from './expiry.js';
 import { FormerPeers } from './former-peers.js';
+import type { CreditHold } from './outbox/credit-hold.js';
 import { Peer } from './peer.js';
 
 /** Everybody who has a session, and for a while those who had one. */

@@ -12,17 +12,17 @@ import {
 } from '@trunkline/proto';
 import { ANYBODY, NODE, type Principal } from '../access/access.js';
 import type { AuditSubject } from '../access/audit.js';
-import type { Visitor } from '../access/rates.js';
+import type { Visitor } from '../access/rate-limits.js';
 import type { Verb } from '../access/role.js';
 import type { Core } from '../core/core.js';
 import type { LimitName } from '../core/limits.js';
 import type { Provider } from '../providers/provider.js';
-import type { CreditHold } from './credit-hold.js';
 import type { Expiry } from './expiry.js';
-import { Outbox } from './outbox.js';
-import type { ReaderFlow } from './reader-flow.js';
-import type { Subscriber } from './recipient.js';
-import { SlowSubscribers } from './slow-subscribers.js';
+import type { CreditHold } from './outbox/credit-hold.js';
+import { Outbox } from './outbox/outbox.js';
+import type { ReaderFlow } from './outbox/reader-flow.js';
+import type { Subscriber } from './outbox/recipient.js';
+import { SlowSubscribers } from './outbox/slow-subscribers.js';
 
 /** The fields of a REFUSED. */
 export interface Refusal {

@@ -1,4 +1,4 @@
-import type { Doorkeeper } from '../access/doorkeeper.js';
+import type { Doorkeeper } from '../access/authenticator.js';
 import type { AccessRole } from '../access/role.js';
 import type { Peer } from '../peers/peer.js';
 import { StreamMember } from '../streams/member.js';

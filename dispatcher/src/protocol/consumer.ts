@@ -1,9 +1,9 @@
 import { payload, Type } from '@trunkline/proto';
+import { ReaderFlow } from '../peers/outbox/reader-flow.js';
 import type { Peer, QueueReader } from '../peers/peer.js';
-import { ReaderFlow } from '../peers/reader-flow.js';
-import type { DeliveryTerms, Member, MemberPort } from '../queues/member.js';
+import type { DeliveryTerms, Member, MemberPort } from '../queues/groups/member.js';
 import type { Range } from '../queues/ranges.js';
-import { deliveryCopy } from '../queues/stored-message.js';
+import { deliveryCopy } from '../queues/storage/stored-message.js';
 
 /** One RECALL names at most so many ranges. */
 const MAX_RECALLED = 512;

@@ -1,7 +1,7 @@
 import { OFFSET, payload, readU32, readU53, Type, writeU32 } from '@trunkline/proto';
-import { GapEntry, type OutboxEntry } from '../peers/outbox-entry.js';
+import { GapEntry, type OutboxEntry } from '../peers/outbox/outbox-entry.js';
+import { SnapshotEntry } from '../peers/outbox/snapshot-queue.js';
 import type { Peer } from '../peers/peer.js';
-import { SnapshotEntry } from '../peers/snapshot-queue.js';
 import type { Lane } from '../streams/lane.js';
 import { StreamMember } from '../streams/member.js';
 import { StreamSnapshot } from '../streams/snapshot.js';

@@ -1,7 +1,7 @@
 import { type Link, type payload, TrunklineError } from '@trunkline/proto';
 import { NODE } from '../access/access.js';
 import type { AuditSubject } from '../access/audit.js';
-import type { Doorkeeper, Found } from '../access/doorkeeper.js';
+import type { Doorkeeper, Found } from '../access/authenticator.js';
 import type { Limits } from '../core/limits.js';
 
 /** Somebody who has no session yet, in the audit log. */

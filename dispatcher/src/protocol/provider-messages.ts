@@ -10,7 +10,7 @@ import {
   Type,
 } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
-import { CreditHold, type CreditTaker } from '../peers/credit-hold.js';
+import { CreditHold, type CreditTaker } from '../peers/outbox/credit-hold.js';
 import type { Peer } from '../peers/peer.js';
 import type { Upstream } from '../providers/upstream.js';
 import { Stream } from '../streams/stream.js';

@@ -4,8 +4,8 @@ import type { Peer } from '../peers/peer.js';
 import type { Provider } from '../providers/provider.js';
 import type { Registry } from '../streams/registry.js';
 import type { Configuration } from '../table/service.js';
-import type { Relay } from './relay.js';
-import type { Relays } from './relays.js';
+import type { Relay } from './relay/relay.js';
+import type { Relays } from './relay/relays.js';
 
 /** What dialling a provider needs. */
 export interface Dialling {

@@ -1,9 +1,9 @@
 import { TrunklineError } from '@trunkline/proto';
-import { DetachedGroups } from './detached-groups.js';
-import { Group } from './group.js';
-import { type GroupState, newGroup } from './group-record.js';
-import { type GroupRules, groupDefaults } from './group-rules.js';
-import type { Member, MemberPort, MemberTerms } from './member.js';
+import { DetachedGroups } from './groups/detached-groups.js';
+import { Group } from './groups/group.js';
+import { type GroupState, newGroup } from './groups/group-record.js';
+import { type GroupRules, groupDefaults } from './groups/group-rules.js';
+import type { Member, MemberPort, MemberTerms } from './groups/member.js';
 import type { GroupStart, MessageFilter } from './options.js';
 import type { Queue } from './queue.js';
 

@@ -1,10 +1,10 @@
 import type { Clock, Log, Timers } from '@trunkline/proto';
-import type { Group } from './group.js';
+import type { Group } from './groups/group.js';
 import type { MessageFilter } from './options.js';
-import type { Confirm, Publisher, PublishRefusal } from './publisher.js';
+import type { Confirm, Publisher, PublishRefusal } from './publish/publisher.js';
 import type { Queue } from './queue.js';
-import type { Store } from './store.js';
-import type { NativeReader } from './stored-message.js';
+import type { Store } from './storage/store.js';
+import type { NativeReader } from './storage/stored-message.js';
 
 /** What a queue needs from its surroundings. */
 export interface QueueHost {

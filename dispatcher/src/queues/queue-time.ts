@@ -1,5 +1,5 @@
 import type { Clock, Log, Uptime } from '@trunkline/proto';
-import { RecordReader, RecordWriter } from './record-bytes.js';
+import { RecordReader, RecordWriter } from './storage/record-bytes.js';
 
 /** The time is stored once in this interval, so a restart goes on at least so much later, ms. */
 const STEP = 1000;

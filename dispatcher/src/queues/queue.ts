@@ -1,16 +1,16 @@
 import type { Clock, Log, Timers } from '@trunkline/proto';
-import { ChunkSizes } from './chunk-sizes.js';
-import { ChunkSource } from './chunk-source.js';
 import type { QueueState } from './declaration.js';
-import type { Group } from './group.js';
+import type { Group } from './groups/group.js';
 import type { QueueOptions } from './options.js';
-import { type PublishBatch, PublishBuffer } from './publish-buffer.js';
-import type { Confirm, PublishRefusal } from './publisher.js';
+import { type PublishBatch, PublishBuffer } from './publish/publish-buffer.js';
+import type { Confirm, PublishRefusal } from './publish/publisher.js';
 import { QueueGroups } from './queue-groups.js';
 import type { DeadLetter, QueueHost } from './queue-host.js';
-import { RemovedMessages } from './removed-messages.js';
-import { Retention } from './retention.js';
-import { SettledPieces } from './settled-pieces.js';
+import { ChunkSizes } from './storage/chunk-sizes.js';
+import { ChunkSource } from './storage/chunk-source.js';
+import { RemovedMessages } from './storage/removed-messages.js';
+import { Retention } from './storage/retention.js';
+import { SettledPieces } from './storage/settled-pieces.js';
 
 /**
  * One stored copy of messages, and any number of groups that read it. A queue knows neither service codes nor sessions.

@@ -8,18 +8,18 @@ import {
   TrunklineError,
   type Uptime,
 } from '@trunkline/proto';
-import { Committer, queueRecord, removedRecord, TIME_RECORD } from './committer.js';
 import { Declaration, type QueueDeclaration } from './declaration.js';
-import type { Group } from './group.js';
+import type { Group } from './groups/group.js';
 import type { MessageFilter } from './options.js';
-import type { Confirm, Publisher, PublishRefusal } from './publisher.js';
+import type { Confirm, Publisher, PublishRefusal } from './publish/publisher.js';
 import { Queue } from './queue.js';
 import { QueueDirectory, type QueueEntry } from './queue-directory.js';
 import type { DeadLetter, QueueHost } from './queue-host.js';
 import { QueueTime } from './queue-time.js';
-import { Restorer } from './restorer.js';
-import type { Damage, Store } from './store.js';
-import { isAmqpForm, type NativeReader, nativeCopy, withAttributes } from './stored-message.js';
+import { Committer, queueRecord, removedRecord, TIME_RECORD } from './storage/committer.js';
+import { Restorer } from './storage/restorer.js';
+import type { Damage, Store } from './storage/store.js';
+import { isAmqpForm, type NativeReader, nativeCopy, withAttributes } from './storage/stored-message.js';
 
 /** How often it is looked whether the date was set or the machine slept, ms. */
 const TIME_CHECK = 10_000;

@@ -1,5 +1,5 @@
 import { TrunklineError } from '@trunkline/proto/errors';
-import type { Chunk } from '../queues/store.js';
+import type { Chunk } from '../queues/storage/store.js';
 
 /** Refuses a chunk that does not continue its queue. `end` is the queue's last sequence, undefined without a chunk. */
 export function checkChunk(chunk: Chunk & { readonly queue: number }, end: number | undefined): void {

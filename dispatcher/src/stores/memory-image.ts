@@ -1,5 +1,5 @@
-import { ChunkList } from '../queues/chunk-list.js';
-import type { Chunk, Commit, StoredQueue } from '../queues/store.js';
+import { ChunkList } from '../queues/storage/chunk-list.js';
+import type { Chunk, Commit, StoredQueue } from '../queues/storage/store.js';
 import { checkChunk } from './check-chunk.js';
 
 interface PlacedChunk extends Chunk {

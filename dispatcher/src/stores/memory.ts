@@ -1,5 +1,5 @@
 import { TrunklineError } from '@trunkline/proto/errors';
-import type { Chunk, Commit, Store, StoreContents } from '../queues/store.js';
+import type { Chunk, Commit, Store, StoreContents } from '../queues/storage/store.js';
 import { MemoryImage } from './memory-image.js';
 
 /** Keeps everything in memory and nothing beyond the process. */

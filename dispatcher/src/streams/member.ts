@@ -1,9 +1,9 @@
 import { type Header, OFFSET, payload, readU32, readU53, Type } from '@trunkline/proto';
 import type { LaneMember } from '../handlers/handlers.js';
-import type { KeptSnapshot } from '../peers/kept-snapshot.js';
-import type { OutboxEntry } from '../peers/outbox-entry.js';
+import type { KeptSnapshot } from '../peers/outbox/kept-snapshot.js';
+import type { OutboxEntry } from '../peers/outbox/outbox-entry.js';
+import type { Missed, Subscriber } from '../peers/outbox/recipient.js';
 import type { Peer } from '../peers/peer.js';
-import type { Missed, Subscriber } from '../peers/recipient.js';
 import type { Overflow } from '../table/service.js';
 import type { Lane } from './lane.js';
 import { Tally } from './tally.js';

@@ -9,7 +9,7 @@ import { ForwardingTable } from '../table/forwarding-table.js';
 import type { ServiceDefinition } from '../table/service.js';
 import { adoptService } from './adopt-service.js';
 import { Notices } from './notices.js';
-import type { StreamPlaces } from './places.js';
+import type { StreamPlaces } from './placement.js';
 import { Service, type ServiceOwner } from './services.js';
 import { Stream } from './stream.js';
 

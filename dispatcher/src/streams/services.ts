@@ -12,7 +12,7 @@ import { sendHandlers } from '../handlers/send/index.js';
 import type { Offers } from '../providers/offers.js';
 import type { Provider } from '../providers/provider.js';
 import type { ServiceDefinition } from '../table/service.js';
-import type { StreamPlaces } from './places.js';
+import type { StreamPlaces } from './placement.js';
 import { ServiceTotals } from './service-totals.js';
 import type { Stream } from './stream.js';
 

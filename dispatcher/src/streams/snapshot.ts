@@ -1,12 +1,12 @@
 import { Flag, messageKey, OFFSET, payload, readU53, sameBytes, singleMessage, Type } from '@trunkline/proto';
 import { readInput } from '../filters/message-input.js';
-import type { KeptSnapshot } from '../peers/kept-snapshot.js';
-import type { Missed } from '../peers/recipient.js';
+import type { KeptSnapshot } from '../peers/outbox/kept-snapshot.js';
+import type { Missed } from '../peers/outbox/recipient.js';
 import type { History } from './history.js';
 import type { HistoryReader } from './history-reader.js';
 import type { Lane, SpecialLane } from './lane.js';
 import type { StreamMember } from './member.js';
-import { isOtherTerm } from './places.js';
+import { isOtherTerm } from './placement.js';
 import type { Stream } from './stream.js';
 
 /**

@@ -17,7 +17,7 @@ import { createHistory, type History } from './history.js';
 import { BROADCAST, Lane, type LaneOptions, laneKey, type SpecialLane } from './lane.js';
 import type { StreamMember } from './member.js';
 import { OutdatedKeys } from './outdated-keys.js';
-import { isAnswered, isOtherTerm } from './places.js';
+import { isAnswered, isOtherTerm } from './placement.js';
 import type { Service } from './services.js';
 import { sendSnapshot } from './snapshot.js';
 import { SpecialLanes } from './special-lanes.js';

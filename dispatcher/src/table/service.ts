@@ -1,5 +1,5 @@
 import type { AccessDefinition } from '../access/access.js';
-import type { RateLimits } from '../access/rates.js';
+import type { RateLimits } from '../access/rate-limits.js';
 import type { QueueDeclaration, QueueName } from '../queues/declaration.js';
 
 /** The responses that a stream keeps for late joiners (rule 9). */

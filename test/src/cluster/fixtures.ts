@@ -1,6 +1,6 @@
 import { silentLog } from '@trunkline/proto';
-import { NatsConnection } from '../../../dispatcher/dist/cluster/nats-connection.js';
-import { NatsMembers } from '../../../dispatcher/dist/cluster/nats-members.js';
+import { NatsConnection } from '../../../dispatcher/dist/cluster/nats/connection.js';
+import { NatsMembers } from '../../../dispatcher/dist/cluster/nats/lease-store.js';
 import type { Lease, MemberEvents } from '../../../dispatcher/dist/cluster/ports.js';
 import type { NatsServer } from '../support/nats-server.js';
 

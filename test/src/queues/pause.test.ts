@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QueueMessage } from '@trunkline/subscriber/core';
-import { decodeGroup, encodeGroup } from '../../../dispatcher/dist/queues/group-record.js';
+import { decodeGroup, encodeGroup } from '../../../dispatcher/dist/queues/groups/group-record.js';
 import { QUEUE, queueParts, settled, stored, texts } from './bench.js';
 
 test('a paused group gets nothing new and settles what it has, others go on, and a restart changes nothing', async () => {

@@ -1,12 +1,12 @@
 // Cases that few seeds come to. Each is looked for with its rule broken, and that very seed has to pass with the rule.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ClusterHistory } from '../../../dispatcher/dist/cluster/streams/cluster-history.js';
+import { Nodes } from '../../../dispatcher/dist/cluster/streams/stream-router.js';
 import { MassEvents } from '../../../dispatcher/dist/core/mass-events.js';
-import { ClusterHistory } from '../../../dispatcher/dist/protocol/cluster-history.js';
-import { Nodes } from '../../../dispatcher/dist/protocol/nodes.js';
 import { Subscriptions } from '../../../dispatcher/dist/protocol/subscriptions.js';
 import { Stream } from '../../../dispatcher/dist/streams/stream.js';
-import { SubscriptionEntry } from '../../../subscriber-sdk/dist/entry.js';
+import { SubscriptionEntry } from '../../../subscriber-sdk/dist/subscriptions/subscription-entry.js';
 import { ClusterSimulation, type ClusterTerms } from './cluster.js';
 import { patch } from './patch.js';
 

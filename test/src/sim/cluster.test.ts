@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Type } from '@trunkline/proto';
-import { Fence } from '../../../dispatcher/dist/cluster/fence.js';
-import { OwnLease } from '../../../dispatcher/dist/cluster/own-lease.js';
-import { PastOwners } from '../../../dispatcher/dist/cluster/past-owners.js';
-import { ClusterHistory } from '../../../dispatcher/dist/protocol/cluster-history.js';
+import { Fence } from '../../../dispatcher/dist/cluster/membership/fence.js';
+import { OwnLease } from '../../../dispatcher/dist/cluster/membership/own-lease.js';
+import { PastOwners } from '../../../dispatcher/dist/cluster/membership/past-owners.js';
+import { ClusterHistory } from '../../../dispatcher/dist/cluster/streams/cluster-history.js';
 import { ProviderSessions } from '../../../dispatcher/dist/protocol/provider-sessions.js';
 import { ProviderSession } from '../../../publisher-sdk/dist/provider-session.js';
 import { ClusterSimulation, type ClusterTerms } from './cluster.js';

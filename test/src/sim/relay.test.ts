@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RelayRequest } from '../../../dispatcher/dist/protocol/relay-request.js';
+import { RelayRequest } from '../../../dispatcher/dist/protocol/relay/relay-request.js';
 import { Stream } from '../../../dispatcher/dist/streams/stream.js';
 import { patch } from './patch.js';
 import { RelaySimulation } from './relay.js';

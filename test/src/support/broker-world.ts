@@ -1,5 +1,5 @@
 import { Broker, type BrokerOptions } from '../../../dispatcher/dist/amqp/broker/broker.js';
-import { toNative } from '../../../dispatcher/dist/amqp/broker/native-form.js';
+import { toNative } from '../../../dispatcher/dist/amqp/broker/format/native-form.js';
 import type {
   BrokerChannel,
   BrokerConnection,

@@ -8,16 +8,16 @@ import {
   SharedConfirm,
 } from '../../queues/index.js';
 import { AmqpError } from '../codec/reply.js';
-import { AmqpQueue } from './amqp-queue.js';
 import { OpenConnection } from './connection.js';
 import { type BrokerContext, type BrokerLimits, brokerLimits } from './context.js';
-import { DeadLetters } from './dead-letters.js';
-import { DefinitionsImport } from './definitions-import.js';
+import { DefinitionsImport } from './definitions/import.js';
+import { encodeVhost, RECORDS, vhostRecord } from './definitions/records.js';
+import { BrokerRestorer } from './definitions/restorer.js';
+import { exchangeForm } from './format/stored-content.js';
 import { cleanName, placeOf } from './names.js';
 import type { BrokerConnection, BrokerPort, ConnectionPort, ConnectionTerms } from './ports.js';
-import { encodeVhost, RECORDS, vhostRecord } from './records.js';
-import { BrokerRestorer } from './restorer.js';
-import { exchangeForm } from './stored-content.js';
+import { AmqpQueue } from './queues/amqp-queue.js';
+import { DeadLetters } from './queues/dead-letters.js';
 import { VirtualHost } from './virtual-host.js';
 
 /** It is there from the beginning, and always. */

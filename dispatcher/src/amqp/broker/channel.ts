@@ -1,8 +1,6 @@
 import type { PublishRefusal } from '../../queues/index.js';
 import { AmqpError } from '../codec/reply.js';
 import type { FieldTable } from '../codec/table.js';
-import type { AmqpQueue } from './amqp-queue.js';
-import { ChannelPublisher, type PublisherTerms, REPLY_TO } from './channel-publisher.js';
 import type { OpenConnection } from './connection.js';
 import { cleanName, type NamedKind, placeOf, randomName } from './names.js';
 import type {
@@ -19,10 +17,12 @@ import type {
   QueueStatus,
   QueueTerms,
 } from './ports.js';
-import { Target } from './publish-target.js';
-import { QueueArguments } from './queue-arguments.js';
-import { type ConsumingChannel, QueueConsumer, UNLIMITED } from './queue-consumer.js';
-import { QueueGetter } from './queue-getter.js';
+import { ChannelPublisher, type PublisherTerms, REPLY_TO } from './publish/channel-publisher.js';
+import { Target } from './publish/publish-target.js';
+import type { AmqpQueue } from './queues/amqp-queue.js';
+import { QueueArguments } from './queues/queue-arguments.js';
+import { type ConsumingChannel, QueueConsumer, UNLIMITED } from './queues/queue-consumer.js';
+import { QueueGetter } from './queues/queue-getter.js';
 
 /** A channel has at most so many consumers. */
 const MAX_CONSUMERS = 10_000;

@@ -1,4 +1,4 @@
-import type { AmqpChannelRow, AmqpConnectionRow, AmqpConsumerRow } from '../../admin/broker-clients.js';
+import type { AmqpChannelRow, AmqpConnectionRow, AmqpConsumerRow } from '../../admin/amqp/clients.js';
 import type { Broker } from './broker.js';
 import type { OpenConnection } from './connection.js';
 

@@ -1,9 +1,9 @@
 import { MIB, type PublishRefusal } from '../../queues/index.js';
-import type { AmqpQueue } from './amqp-queue.js';
 import { OpenChannel } from './channel.js';
 import type { BrokerUser, QueueOwner } from './names.js';
 import type { BrokerChannel, BrokerConnection, ChannelPort, ConnectionPort, ConnectionTerms } from './ports.js';
-import type { QueueConsumer } from './queue-consumer.js';
+import type { AmqpQueue } from './queues/amqp-queue.js';
+import type { QueueConsumer } from './queues/queue-consumer.js';
 import type { VirtualHost } from './virtual-host.js';
 
 /** A connection is read no further while the queues have yet to take so much of what it published. */

@@ -1,7 +1,7 @@
 import type { Log, Random } from '@trunkline/proto';
 import type { Queues } from '../../queues/index.js';
-import type { AmqpQueue } from './amqp-queue.js';
-import type { DeadLetters } from './dead-letters.js';
+import type { AmqpQueue } from './queues/amqp-queue.js';
+import type { DeadLetters } from './queues/dead-letters.js';
 
 /** Bounds of the broker. Beyond one of them a declaration is refused with PRECONDITION_FAILED. */
 export interface BrokerLimits {

@@ -3,8 +3,8 @@ import { type Confirm, type PublishRefusal, SharedConfirm } from '../../queues/i
 import { type ContentProperties, encodeHeader } from '../codec/content.js';
 import { AmqpError } from '../codec/reply.js';
 import { EMPTY_TABLE } from '../codec/table.js';
-import type { AmqpQueue } from './amqp-queue.js';
-import { encodeNames, encodeStored } from './stored-form.js';
+import { encodeNames, encodeStored } from './format/stored-form.js';
+import type { AmqpQueue } from './queues/amqp-queue.js';
 import type { VirtualHost } from './virtual-host.js';
 
 /**

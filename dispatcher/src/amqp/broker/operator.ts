@@ -7,17 +7,17 @@ import type {
   PublishedMessage,
   QueueTermsRow,
   VhostRow,
-} from '../../admin/broker.js';
-import type { AmqpChannelRow, AmqpConnectionRow, AmqpConsumerRow } from '../../admin/broker-clients.js';
+} from '../../admin/amqp/broker.js';
+import type { AmqpChannelRow, AmqpConnectionRow, AmqpConsumerRow } from '../../admin/amqp/clients.js';
 import { AmqpError } from '../codec/reply.js';
 import type { Broker } from './broker.js';
 import { channelRows, connectionRows, consumerRows } from './client-rows.js';
-import { exportDefinitions } from './definitions-export.js';
-import { DefinitionsImport, type DefinitionsReport } from './definitions-import.js';
-import { atOnce, type Pace } from './definitions-text.js';
+import { exportDefinitions } from './definitions/export.js';
+import { DefinitionsImport, type DefinitionsReport } from './definitions/import.js';
+import { atOnce, type Pace } from './definitions/reader.js';
+import { plainTable, tableOf } from './format/plain-table.js';
 import { type NamedKind, OPERATOR } from './names.js';
 import { publishOne } from './operator-publish.js';
-import { plainTable, tableOf } from './plain-table.js';
 import type { BindingTerms } from './ports.js';
 import type { VirtualHost } from './virtual-host.js';
 

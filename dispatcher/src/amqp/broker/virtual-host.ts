@@ -1,7 +1,19 @@
 import { AmqpError } from '../codec/reply.js';
 import { EMPTY_TABLE, type FieldTable } from '../codec/table.js';
-import { AmqpQueue, type QueueProperties } from './amqp-queue.js';
 import type { BrokerContext } from './context.js';
+import { Policies, Policy, type PolicyTerms } from './definitions/policies.js';
+import {
+  bindingRecord,
+  encodeBinding,
+  encodeExchange,
+  encodePolicy,
+  exchangeRecord,
+  policyRecord,
+} from './definitions/records.js';
+import { type BrokerUser, checkReserved, cleanName, type NamedKind, placeOf, randomName } from './names.js';
+import type { BindingTerms, ExchangeTerms, QueueTerms, VirtualHostRight } from './ports.js';
+import { AmqpQueue, type QueueProperties } from './queues/amqp-queue.js';
+import { checkSameArgument, inequivalent, QueueArguments } from './queues/queue-arguments.js';
 import {
   ALTERNATE,
   Binding,
@@ -10,14 +22,9 @@ import {
   type ExchangeDefinition,
   type ExchangeType,
   exchangeTypes,
-} from './exchange.js';
-import { HeaderMatch } from './header-match.js';
-import { type BrokerUser, checkReserved, cleanName, type NamedKind, placeOf, randomName } from './names.js';
-import { Policies, Policy, type PolicyTerms } from './policies.js';
-import type { BindingTerms, ExchangeTerms, QueueTerms, VirtualHostRight } from './ports.js';
-import { checkSameArgument, inequivalent, QueueArguments } from './queue-arguments.js';
-import { bindingRecord, encodeBinding, encodeExchange, encodePolicy, exchangeRecord, policyRecord } from './records.js';
-import { Router } from './router.js';
+} from './routing/exchange.js';
+import { HeaderMatch } from './routing/header-match.js';
+import { Router } from './routing/router.js';
 
 const predeclared: readonly (readonly [name: string, type: ExchangeType])[] = [
   ['', 'direct'],

@@ -2,7 +2,7 @@ import { collectYoung } from '@trunkline/proto/transport';
 import type { AmqpDefinition } from '../../table/service.js';
 import { AmqpConnection } from './connection.js';
 import type { AmqpSettings, ClientSocket } from './connection-settings.js';
-import { AmqpPorts, CLOSE_MS } from './ports.js';
+import { AmqpPorts, CLOSE_MS } from './server-sockets.js';
 
 /** The connections of AMQP clients. */
 export class AmqpListener {

@@ -1,7 +1,7 @@
 import { TrunklineError } from '@trunkline/proto';
 import type { Caller } from '../../admin/index.js';
-import type { RemoteAnswer, RemoteApi, RemoteLogin } from '../../http/remote-api.js';
-import type { NodeCalls } from '../../nodes/node-calls.js';
+import type { NodeCalls } from '../../cluster/rpc/node-calls.js';
+import type { RemoteAnswer, RemoteApi, RemoteLogin } from '../../http/management-api.js';
 import { failure, logInTool, type ManagementSubject } from './management.js';
 
 /** A request of a tool, as the node where it came in passes it on. The home decides by its own roles. */

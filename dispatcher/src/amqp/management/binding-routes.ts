@@ -1,5 +1,5 @@
-import type { Binding } from '../broker/exchange.js';
 import type { NamedKind } from '../broker/names.js';
+import type { Binding } from '../broker/routing/exchange.js';
 import type { VirtualHost } from '../broker/virtual-host.js';
 import { type ManagementOperation, type ManagementRequest, NothingThere, type RouteOperations } from './management.js';
 import { argumentsIn, exchangeIn, hostsOf } from './name-routes.js';

@@ -1,8 +1,8 @@
 import { writeJson } from '@trunkline/proto';
 import type { Inputs } from '../../admin/input.js';
-import { Selection } from '../../admin/selection.js';
+import { Selection } from '../../admin/query/result-set.js';
 import type { Core } from '../../core/core.js';
-import { NamePattern } from '../broker/name-pattern.js';
+import { NamePattern } from '../broker/definitions/name-pattern.js';
 import { AmqpError } from '../codec/reply.js';
 import type { ManagementRow } from './rows.js';
 

@@ -1,9 +1,9 @@
 import { shown, TrunklineError, writeJson } from '@trunkline/proto';
-import type { Doorkeeper } from '../../access/doorkeeper.js';
+import type { Doorkeeper } from '../../access/authenticator.js';
 import { type Caller, demand } from '../../admin/index.js';
 import { type Fields, type Inputs, readInputs } from '../../admin/input.js';
 import type { Core } from '../../core/core.js';
-import type { RemoteAnswer, RemoteApi, RemoteLogin, RemoteQuestion } from '../../http/remote-api.js';
+import type { RemoteAnswer, RemoteApi, RemoteLogin, RemoteQuestion } from '../../http/management-api.js';
 import type { Configuration } from '../../table/service.js';
 import type { Broker } from '../broker/broker.js';
 import { type BrokerUser, placeOf } from '../broker/names.js';

@@ -1,9 +1,9 @@
 import type { Inputs } from '../../admin/input.js';
-import type { AmqpQueue } from '../broker/amqp-queue.js';
+import { plainTable, tableOf } from '../broker/format/plain-table.js';
 import { publishOne } from '../broker/operator-publish.js';
-import { plainTable, tableOf } from '../broker/plain-table.js';
 import type { GotMessage } from '../broker/ports.js';
-import { QueueGetter } from '../broker/queue-getter.js';
+import type { AmqpQueue } from '../broker/queues/amqp-queue.js';
+import { QueueGetter } from '../broker/queues/queue-getter.js';
 import type { VirtualHost } from '../broker/virtual-host.js';
 import { ByteReader } from '../codec/byte-reader.js';
 import { type ContentProperties, decodeProperties } from '../codec/content.js';

@@ -1,6 +1,6 @@
 import type { Inputs } from '../../admin/input.js';
-import { plainPolicy, policyOf } from '../broker/definitions-import.js';
-import { tableOf } from '../broker/plain-table.js';
+import { plainPolicy, policyOf } from '../broker/definitions/import.js';
+import { tableOf } from '../broker/format/plain-table.js';
 import { AmqpError } from '../codec/reply.js';
 import type { FieldTable } from '../codec/table.js';
 import { checkName, type ManagementRequest, NothingThere, type RouteOperations } from './management.js';

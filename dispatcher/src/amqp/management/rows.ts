@@ -1,14 +1,14 @@
 import { createHash } from 'node:crypto';
-import type { AmqpQueue } from '../broker/amqp-queue.js';
 import type { Broker } from '../broker/broker.js';
 import type { OpenChannel } from '../broker/channel.js';
 import type { OpenConnection } from '../broker/connection.js';
-import { plainPolicy } from '../broker/definitions-import.js';
-import type { Binding, Exchange } from '../broker/exchange.js';
-import { plainTable } from '../broker/plain-table.js';
-import type { Policy } from '../broker/policies.js';
-import type { QueueConsumer } from '../broker/queue-consumer.js';
-import { tableText } from '../broker/table-text.js';
+import { plainPolicy } from '../broker/definitions/import.js';
+import type { Policy } from '../broker/definitions/policies.js';
+import { plainTable } from '../broker/format/plain-table.js';
+import { tableText } from '../broker/format/table-text.js';
+import type { AmqpQueue } from '../broker/queues/amqp-queue.js';
+import type { QueueConsumer } from '../broker/queues/queue-consumer.js';
+import type { Binding, Exchange } from '../broker/routing/exchange.js';
 import type { VirtualHost } from '../broker/virtual-host.js';
 
 /** What the tools of RabbitMQ show and look at, in its words. */

@@ -1,7 +1,7 @@
 import { TrunklineError } from '@trunkline/proto';
 import { dispatcherVersion } from '../../version.js';
 import type { Broker } from '../broker/broker.js';
-import { exchangeTypes } from '../broker/exchange.js';
+import { exchangeTypes } from '../broker/routing/exchange.js';
 import { MODEL } from '../connection/handshake.js';
 import { listing, listingInputs } from './listing.js';
 import type { ManagementOperation, ManagementRequest, RouteOperations } from './management.js';

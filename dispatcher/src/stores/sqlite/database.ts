@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { TrunklineError } from '@trunkline/proto/errors';
-import { type Chunk, type Commit, type Damage, type StoreContents, StoreDamage } from '../../queues/store.js';
+import { type Chunk, type Commit, type Damage, type StoreContents, StoreDamage } from '../../queues/storage/store.js';
 import { checkChunk } from '../check-chunk.js';
 import { recordSum } from './checksum.js';
 import { makeDirectory } from './directory.js';

@@ -1,5 +1,5 @@
 import { TrunklineError } from '@trunkline/proto/errors';
-import { StoreDamage } from '../../queues/store.js';
+import { StoreDamage } from '../../queues/storage/store.js';
 import type { Fault } from './messages.js';
 
 /** Result codes of SQLite that mean something to the store, or to who reads its log. */

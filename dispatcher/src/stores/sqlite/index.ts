@@ -1,6 +1,6 @@
 import { Worker } from 'node:worker_threads';
 import { TrunklineError } from '@trunkline/proto/errors';
-import type { Chunk, Commit, Store, StoreContents } from '../../queues/store.js';
+import type { Chunk, Commit, Store, StoreContents } from '../../queues/storage/store.js';
 import { errorOf } from './faults.js';
 import type { SqliteOptions, StoreReply, StoreRequest } from './messages.js';
 

@@ -1,5 +1,5 @@
 import type { ErrorCode } from '@trunkline/proto/errors';
-import type { Commit, Damage } from '../../queues/store.js';
+import type { Commit, Damage } from '../../queues/storage/store.js';
 
 /** How a durable store is set up; what is not given follows from the size of the device. */
 export interface SqliteOptions {

@@ -1,4 +1,4 @@
-import { type Chunk, type Damage, StoreDamage, type StoredQueue } from '../../queues/store.js';
+import { type Chunk, type Damage, StoreDamage, type StoredQueue } from '../../queues/storage/store.js';
 import { chunkSum } from './checksum.js';
 import { isCorrupt } from './faults.js';
 import type { Database, Statement } from './library.js';

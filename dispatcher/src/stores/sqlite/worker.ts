@@ -1,6 +1,6 @@
 import { MessageChannel, parentPort, workerData } from 'node:worker_threads';
 import { TrunklineError } from '@trunkline/proto/errors';
-import type { Chunk } from '../../queues/store.js';
+import type { Chunk } from '../../queues/storage/store.js';
 import { openingFault, StoreDatabase } from './database.js';
 import { faultOf } from './faults.js';
 import type { Fault, SqliteOptions, StoreReply, StoreRequest } from './messages.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { networkOf, SAVED_SECONDS, Visitors } from '../../../../dispatcher/dist/access/rates.js';
+import { networkOf, SAVED_SECONDS, Visitors } from '../../../../dispatcher/dist/access/rate-limits.js';
 import { configure, DispatcherWorld, noHandlers, nothing, type RawPeer } from '../../support/dispatcher-world.js';
 
 const services = [{ code: 100 }];

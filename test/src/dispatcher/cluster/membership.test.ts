@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '@trunkline/proto';
-import { Membership } from '../../../../dispatcher/dist/cluster/membership.js';
+import { Membership } from '../../../../dispatcher/dist/cluster/membership/membership.js';
 import { MemberLog } from '../../sim/member-log.js';
 import { SimProcess, World } from '../../sim/world.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Candidate, OwnerTable, WHOLE_SHARE } from '../../../../dispatcher/dist/cluster/owner.js';
+import { type Candidate, OwnerTable, WHOLE_SHARE } from '../../../../dispatcher/dist/cluster/membership/owner-table.js';
 
 const REQUESTS = Array.from({ length: 6000 }, (_, index) => `{"symbol":"S${index}"}`);
 

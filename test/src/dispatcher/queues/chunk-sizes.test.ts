@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { ChunkSizes } from '../../../../dispatcher/dist/queues/chunk-sizes.js';
+import { ChunkSizes } from '../../../../dispatcher/dist/queues/storage/chunk-sizes.js';
 
 interface Chunk {
   readonly first: number;

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Damage, Store, StoreContents } from '@trunkline/dispatcher/stores';
 import { encodeMessage, Type } from '@trunkline/proto';
-import { decodeGroup, encodeGroup } from '../../../../dispatcher/dist/queues/group-record.js';
-import { MessageStates } from '../../../../dispatcher/dist/queues/message-states.js';
-import { PublishedRanges } from '../../../../dispatcher/dist/queues/published-ranges.js';
+import { decodeGroup, encodeGroup } from '../../../../dispatcher/dist/queues/groups/group-record.js';
+import { MessageStates } from '../../../../dispatcher/dist/queues/groups/message-states.js';
+import { PublishedRanges } from '../../../../dispatcher/dist/queues/publish/published-ranges.js';
 import { Confirms, QueueWorld } from '../../support/queue-world.js';
 
 /** What the disk holds, as the next process would find it. */

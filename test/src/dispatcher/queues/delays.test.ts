@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { DueIndex } from '../../../../dispatcher/dist/queues/due-index.js';
+import { DueIndex } from '../../../../dispatcher/dist/queues/groups/due-index.js';
 import { Confirms, QueueWorld } from '../../support/queue-world.js';
 
 test('a delay that a consumer asked for survives a restart, and so does the count', async () => {

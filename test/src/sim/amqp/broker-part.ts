@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import { Queues } from '@trunkline/dispatcher';
 import { type Log, silentLog } from '@trunkline/proto';
 import { Broker } from '../../../../dispatcher/dist/amqp/broker/broker.js';
-import { toNative } from '../../../../dispatcher/dist/amqp/broker/native-form.js';
+import { toNative } from '../../../../dispatcher/dist/amqp/broker/format/native-form.js';
 import { AmqpConnection } from '../../../../dispatcher/dist/amqp/connection/connection.js';
 import type { AmqpSettings } from '../../../../dispatcher/dist/amqp/connection/connection-settings.js';
 import type { SimulatedDisk } from '../../support/simulated-store.js';

@@ -1,13 +1,13 @@
-import { DeadLetters } from '../../../../dispatcher/dist/amqp/broker/dead-letters.js';
+import { DeadLetters } from '../../../../dispatcher/dist/amqp/broker/queues/dead-letters.js';
 import { ChannelConsumer } from '../../../../dispatcher/dist/amqp/connection/channel-consumer.js';
 import { Confirms } from '../../../../dispatcher/dist/amqp/connection/confirms.js';
 import { Unacknowledged } from '../../../../dispatcher/dist/amqp/connection/unacknowledged.js';
-import { DeliveryLoop } from '../../../../dispatcher/dist/queues/delivery-loop.js';
-import { Group } from '../../../../dispatcher/dist/queues/group.js';
-import { Member } from '../../../../dispatcher/dist/queues/member.js';
-import { MessageStates } from '../../../../dispatcher/dist/queues/message-states.js';
-import { PublishBuffer } from '../../../../dispatcher/dist/queues/publish-buffer.js';
-import type { Run } from '../../../../dispatcher/dist/queues/publisher.js';
+import { DeliveryLoop } from '../../../../dispatcher/dist/queues/groups/delivery-loop.js';
+import { Group } from '../../../../dispatcher/dist/queues/groups/group.js';
+import { Member } from '../../../../dispatcher/dist/queues/groups/member.js';
+import { MessageStates } from '../../../../dispatcher/dist/queues/groups/message-states.js';
+import { PublishBuffer } from '../../../../dispatcher/dist/queues/publish/publish-buffer.js';
+import type { Run } from '../../../../dispatcher/dist/queues/publish/publisher.js';
 import type { Canary } from '../canaries.js';
 import { patch } from '../patch.js';
 

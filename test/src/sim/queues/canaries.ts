@@ -1,12 +1,12 @@
-import { DeliveryLoop } from '../../../../dispatcher/dist/queues/delivery-loop.js';
-import { Group } from '../../../../dispatcher/dist/queues/group.js';
-import { GroupStorage } from '../../../../dispatcher/dist/queues/group-storage.js';
-import { type MessagePage, PAGE_MESSAGES } from '../../../../dispatcher/dist/queues/message-page.js';
-import { MessageStates } from '../../../../dispatcher/dist/queues/message-states.js';
-import { PublishBuffer } from '../../../../dispatcher/dist/queues/publish-buffer.js';
-import { Publisher, type Run } from '../../../../dispatcher/dist/queues/publisher.js';
+import { DeliveryLoop } from '../../../../dispatcher/dist/queues/groups/delivery-loop.js';
+import { Group } from '../../../../dispatcher/dist/queues/groups/group.js';
+import { GroupStorage } from '../../../../dispatcher/dist/queues/groups/group-storage.js';
+import { type MessagePage, PAGE_MESSAGES } from '../../../../dispatcher/dist/queues/groups/message-page.js';
+import { MessageStates } from '../../../../dispatcher/dist/queues/groups/message-states.js';
+import { PublishBuffer } from '../../../../dispatcher/dist/queues/publish/publish-buffer.js';
+import { Publisher, type Run } from '../../../../dispatcher/dist/queues/publish/publisher.js';
 import { QueueGroups } from '../../../../dispatcher/dist/queues/queue-groups.js';
-import { Consumption } from '../../../../subscriber-sdk/dist/consumption.js';
+import { Consumption } from '../../../../subscriber-sdk/dist/consumers/consumption.js';
 import type { Canary } from '../canaries.js';
 import { patch } from '../patch.js';
 

@@ -1,6 +1,6 @@
 import type { Chunk, Commit, Store, StoreContents } from '@trunkline/dispatcher/stores';
-import { decodeGroup } from '../../../../dispatcher/dist/queues/group-record.js';
-import { MessagePage } from '../../../../dispatcher/dist/queues/message-page.js';
+import { decodeGroup } from '../../../../dispatcher/dist/queues/groups/group-record.js';
+import { MessagePage } from '../../../../dispatcher/dist/queues/groups/message-page.js';
 
 /** Is notified of what a store has on disk. */
 export interface StoreListener {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { NamePattern } from '../../../../../dispatcher/dist/amqp/broker/name-pattern.js';
+import { NamePattern } from '../../../../../dispatcher/dist/amqp/broker/definitions/name-pattern.js';
 import { BrokerOperator } from '../../../../../dispatcher/dist/amqp/broker/operator.js';
 import { root } from '../../../docs/repository.js';
 import { BrokerWorld, int, table } from '../../../support/broker-world.js';

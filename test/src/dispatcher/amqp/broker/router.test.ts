@@ -7,8 +7,8 @@ import {
   type ExchangeType,
   Binding as NewBinding,
   type QueueDestination,
-} from '../../../../../dispatcher/dist/amqp/broker/exchange.js';
-import { Router } from '../../../../../dispatcher/dist/amqp/broker/router.js';
+} from '../../../../../dispatcher/dist/amqp/broker/routing/exchange.js';
+import { Router } from '../../../../../dispatcher/dist/amqp/broker/routing/router.js';
 import type { FieldTable, FieldValue } from '../../../../../dispatcher/dist/amqp/codec/table.js';
 import { SeededRandom } from '../../../support/memory-link.js';
 

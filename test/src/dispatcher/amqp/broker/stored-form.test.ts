@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HEADER_BYTES, Type, writeHeader } from '@trunkline/proto';
-import { StoredMessages } from '../../../../../dispatcher/dist/amqp/broker/stored-content.js';
-import { encodeNames, encodeStored } from '../../../../../dispatcher/dist/amqp/broker/stored-form.js';
+import { StoredMessages } from '../../../../../dispatcher/dist/amqp/broker/format/stored-content.js';
+import { encodeNames, encodeStored } from '../../../../../dispatcher/dist/amqp/broker/format/stored-form.js';
 import { decodeProperties, encodeHeader } from '../../../../../dispatcher/dist/amqp/codec/content.js';
 import { AMQP_FORM } from '../../../../../dispatcher/dist/queues/index.js';
 

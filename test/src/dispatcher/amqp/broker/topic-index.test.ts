@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TopicIndex } from '../../../../../dispatcher/dist/amqp/broker/topic-index.js';
+import { TopicIndex } from '../../../../../dispatcher/dist/amqp/broker/routing/topic-index.js';
 import { SeededRandom } from '../../../support/memory-link.js';
 
 /** The rule as it is written down: words one by one, with every length that `#` may have. */

@@ -1,0 +1,224 @@
+import {
+  type AttributeValue,
+  DataMessage,
+  isWellFormed,
+  markedJson,
+  OFFSET,
+  readU32,
+  readU53,
+  shown,
+  TrunklineError,
+} from '@trunkline/proto';
+import type { Group, Queue } from '../../queues/index.js';
+import { nativeCopy, storedAt } from '../../queues/storage/stored-message.js';
+import { type Fields, type Inputs, invalid } from '../input.js';
+import type { Operated } from '../operated.js';
+import type { Action } from '../operation.js';
+
+/** Most messages of one `peek`. */
+const MAX_PEEK = 1000;
+/** Most bytes of bodies in one answer of `peek`. */
+const PEEK_BYTES = 1024 * 1024;
+/** So much is shown of a body that is longer. */
+const LONG_BYTES = 1024;
+
+const code = {
+  code: {
+    description: 'Service code of the queue.',
+    type: 'integer',
+    minimum: 1,
+    maximum: 0xffff_ffff,
+    required: true,
+  },
+} as const satisfies Inputs;
+const group = { group: { description: 'Name of the group.' } } as const satisfies Inputs;
+
+const action = (
+  summary: string,
+  inputs: Inputs,
+  run: (dispatcher: Operated, fields: Fields) => Promise<object>,
+): Action => ({ right: 'queues', at: 'queue', summary, inputs: { ...code, ...inputs }, run });
+
+/** What can be done to queues, by the name in `do`. */
+export const queueActions: Readonly<Record<string, Action>> = {
+  declareQueue: action(
+    'Declares a queue that survives restarts, or changes its options.',
+    {
+      name: { description: 'For people; the code if left out.', type: 'string', maxLength: 128 },
+      options: { description: 'Options of a queue, as in the configuration.', default: {} },
+    },
+    declareQueue,
+  ),
+  deleteQueue: action('Deletes a queue that was declared at run time.', {}, async ({ queues }, fields) => ({
+    deleted: await queues.delete(fields.code as number),
+  })),
+  purge: action('Drops all messages of a queue.', {}, async (dispatcher, fields) => {
+    const purged = queueOf(dispatcher, fields).purge();
+    await dispatcher.queues.committer.flushed();
+    return { purged };
+  }),
+  remove: action(
+    'Takes one message out of a queue.',
+    {
+      sequence: {
+        description: 'Sequence of the message.',
+        type: 'integer',
+        minimum: 1,
+        maximum: Number.MAX_SAFE_INTEGER,
+        required: true,
+      },
+    },
+    async (dispatcher, fields) => {
+      const removed = queueOf(dispatcher, fields).remove(fields.sequence as number);
+      await dispatcher.queues.committer.flushed();
+      return { removed };
+    },
+  ),
+  redeliver: action('Delivers again now what a group holds or has put off.', group, async (dispatcher, fields) => ({
+    redelivered: groupOf(dispatcher, fields).redeliver(),
+  })),
+  pauseGroup: action('Stops deliveries to a group, also over restarts.', group, (dispatcher, fields) =>
+    pause(dispatcher, fields, true),
+  ),
+  resumeGroup: action('Lets deliveries to a paused group go on.', group, (dispatcher, fields) =>
+    pause(dispatcher, fields, false),
+  ),
+  deleteGroup: action('Forgets a group and its position.', group, async (dispatcher, fields) => {
+    const { queue, name } = groupOf(dispatcher, fields);
+    return { deleted: await dispatcher.queues.deleteGroup(queue, name) };
+  }),
+  peek: action(
+    'Shows messages of a queue without taking them.',
+    {
+      after: {
+        description: 'Begin behind this sequence.',
+        type: 'integer',
+        minimum: 0,
+        maximum: Number.MAX_SAFE_INTEGER,
+        default: 0,
+      },
+      limit: { description: 'Most messages.', type: 'integer', minimum: 1, maximum: MAX_PEEK, default: 10 },
+      exact: { description: 'Integers beyond 2^53-1 as numbers, not as text.', type: 'boolean', default: false },
+      verbatim: {
+        description: 'JSON bodies as the text that was published, and attributes in a form that keeps their type.',
+        type: 'boolean',
+        default: false,
+      },
+    },
+    async (dispatcher, fields) => {
+      const { after, limit } = fields as { after: number; limit: number };
+      const form = fields.verbatim === true ? 'verbatim' : fields.exact === true ? 'exact' : 'plain';
+      return { items: await peek(queueOf(dispatcher, fields), after, limit, form) };
+    },
+  ),
+};
+
+async function declareQueue({ queues, owners, registry, readQueueOptions }: Operated, fields: Fields): Promise<object> {
+  const { code, name = String(code), options } = fields as { code: number; name?: string; options: unknown };
+  if (!isWellFormed(name)) invalid('name has half a surrogate pair: was it cut inside of a character?');
+  const owner = owners.find(code);
+  if (owner?.kind === 'service') {
+    const service = JSON.stringify(owner.service.name);
+    const message = `${code} is the code of the live service ${service}: the queue ${JSON.stringify(name)} needs another one`;
+    throw new TrunklineError('OPTION_INVALID', message);
+  }
+  const declared = queues.declare({ code, name, options: readQueueOptions(options) });
+  if (owner?.kind === 'range' && queues.find(code) !== undefined) registry.giveUp(code);
+  const queue = await declared;
+  return { code, id: queue.id };
+}
+
+async function pause(dispatcher: Operated, fields: Fields, paused: boolean): Promise<object> {
+  const changed = groupOf(dispatcher, fields).pause(paused);
+  await dispatcher.queues.committer.flushed();
+  return { changed };
+}
+
+function queueOf({ queues }: Operated, fields: Fields): Queue {
+  const queue = queues.find(fields.code as number);
+  if (queue === undefined) throw new TrunklineError('UNKNOWN_SERVICE', `no queue has the code ${String(fields.code)}`);
+  return queue;
+}
+
+function groupOf(dispatcher: Operated, fields: Fields): Group {
+  const queue = queueOf(dispatcher, fields);
+  const group = typeof fields.group === 'string' ? queue.groups.get(fields.group) : undefined;
+  if (group !== undefined) return group;
+  const names = [...queue.groups.keys()].map((name) => JSON.stringify(name));
+  if (fields.group === undefined) return invalid('group is left out: it names a group of the queue');
+  if (names.length === 0) return invalid(`queue ${String(fields.code)} has no groups`);
+  return invalid(`queue ${String(fields.code)} has no group ${shown(fields.group)}; it has ${names.join(', ')}`);
+}
+
+/** @throws TrunklineError STORE_DAMAGED for the first message that is asked for; one behind it ends the answer */
+async function peek(queue: Queue, after: number, limit: number, form: Form): Promise<object[]> {
+  const items: object[] = [];
+  let bytes = 0;
+  for (let next = Math.max(after, queue.floor) + 1; next <= queue.last && items.length < limit; ) {
+    next = queue.firstFrom(next);
+    const chunk = await queue.chunks.load(next).catch((error: unknown) => {
+      if (items.length === 0) throw error;
+    });
+    if (chunk === undefined) break;
+    for (
+      let at = chunk.offsetOf(next);
+      at < chunk.bytes.length && items.length < limit;
+      at += readU32(chunk.bytes, at)
+    ) {
+      next = readU53(chunk.bytes, at + OFFSET.sequence) + 1;
+      if (queue.removed.has(next - 1)) continue;
+      bytes += readU32(chunk.bytes, at);
+      if (bytes > PEEK_BYTES && items.length > 0) return items;
+      items.push(messageView(queue, chunk.bytes, at, form));
+    }
+  }
+  return items;
+}
+
+function messageView(queue: Queue, bytes: Uint8Array, at: number, form: Form): object {
+  const own = nativeCopy(bytes, at, at + readU32(bytes, at), queue.host.readNative);
+  const message = new DataMessage(own, 0);
+  const ageMs = Math.max(0, queue.time() - storedAt(bytes, at));
+  const head = { sequence: message.sequence, ageMs };
+  try {
+    const { tag, key, attrs, contentType, ttlMs, delayMs } = message.meta;
+    const values = Object.entries(attrs).map(([name, value]) => [name, attributeForms[form](value)]);
+    const meta = { tag, key, attrs: Object.fromEntries(values), contentType: contentType || undefined, ttlMs, delayMs };
+    return { ...head, ...meta, ...bodyView(message, form) };
+  } catch (error) {
+    return { ...head, unreadable: String(error) };
+  }
+}
+
+/**
+ * JSON as it is, other text as `text`, anything else as hex; of a body that is too long for an answer its `size` and how
+ * it begins. For those who do not ask for exact integers, JSON with some that a double may not hold is text, too, and
+ * all of it for those who want it as it was written.
+ */
+function bodyView(message: DataMessage, form: Form): object {
+  const { body, isJson } = message;
+  if (body.length > PEEK_BYTES) return { size: body.length, hex: hex(body.subarray(0, LONG_BYTES)) };
+  try {
+    const text = message.text();
+    if (form === 'verbatim') return isJson ? { text, json: true } : { text };
+    return isJson && (form === 'exact' || !/\d{16}/.test(text)) ? { body: message.json() } : { text };
+  } catch {
+    return { hex: hex(body) };
+  }
+}
+
+function hex(bytes: Uint8Array): string {
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
+}
+
+/** How a message is shown: with integers as text that a double may not hold, with exact integers, or as it was published. */
+type Form = 'plain' | 'exact' | 'verbatim';
+
+const attributeForms: Readonly<Record<Form, (value: AttributeValue) => unknown>> = {
+  plain: (value) => (value instanceof Uint8Array ? [...value] : typeof value === 'bigint' ? String(value) : value),
+  exact: (value) => {
+    if (value instanceof Uint8Array) return [...value];
+    return typeof value === 'number' && !Number.isFinite(value) ? String(value) : value;
+  },
+  verbatim: markedJson,
+};

@@ -1,0 +1,90 @@
+import type { AmqpChannelRow, AmqpConnectionRow, AmqpConsumerRow } from './clients.js';
+
+/** Rows of the lists, as the broker for AMQP clients makes them. */
+export interface VhostRow {
+  readonly name: string;
+  readonly connections: number;
+  readonly exchanges: number;
+  readonly queues: number;
+  readonly bindings: number;
+}
+
+export interface ExchangeRow {
+  readonly vhost: string;
+  readonly name: string;
+  readonly type: string;
+  readonly durable: boolean;
+  readonly autoDelete: boolean;
+  readonly internal: boolean;
+  readonly bindings: number;
+  readonly arguments: object;
+}
+
+export interface BindingRow {
+  readonly vhost: string;
+  readonly source: string;
+  readonly destination: string;
+  /** queue or exchange. */
+  readonly to: string;
+  readonly key: string;
+  readonly durable: boolean;
+  readonly arguments: object;
+}
+
+export interface PolicyRow {
+  readonly vhost: string;
+  readonly name: string;
+  readonly pattern: string;
+  /** all, queues, classic_queues or exchanges. */
+  readonly applyTo: string;
+  readonly priority: number;
+  readonly byOperator: boolean;
+  readonly definition: object;
+}
+
+export interface QueueTermsRow {
+  readonly vhost: string;
+  readonly name: string;
+  readonly durable: boolean;
+  readonly autoDelete: boolean;
+  readonly arguments: object;
+}
+
+export interface PublishedMessage {
+  readonly vhost: string;
+  readonly exchange: string;
+  readonly key: string;
+  readonly headers: object;
+  readonly body: string;
+}
+
+/** The broker for AMQP clients, as operators see it. Its functions throw TrunklineErrors. */
+export interface OperatedBroker {
+  vhosts(): Iterable<VhostRow>;
+  exchanges(): Iterable<ExchangeRow>;
+  bindings(): Iterable<BindingRow>;
+  policies(): Iterable<PolicyRow>;
+  connections(): Iterable<AmqpConnectionRow>;
+  channels(): Iterable<AmqpChannelRow>;
+  consumers(): Iterable<AmqpConsumerRow>;
+  closeConnection(id: number, reason: string): boolean;
+  declareVhost(name: string): Promise<void>;
+  deleteVhost(name: string): Promise<boolean>;
+  declareExchange(exchange: Omit<ExchangeRow, 'bindings'>): Promise<void>;
+  deleteExchange(vhost: string, name: string): Promise<boolean>;
+  /** Returns its name, which the broker chooses if none is given. */
+  declareQueue(queue: QueueTermsRow): Promise<string>;
+  deleteQueue(vhost: string, name: string): Promise<boolean>;
+  bind(binding: Omit<BindingRow, 'durable'>): Promise<void>;
+  unbind(binding: Omit<BindingRow, 'durable'>): Promise<boolean>;
+  setPolicy(policy: PolicyRow): Promise<void>;
+  deletePolicy(vhost: string, name: string, byOperator: boolean): Promise<boolean>;
+  /** Names of the queues that a message would go to. */
+  route(vhost: string, exchange: string, key: string, headers: object): readonly string[];
+  /** Publishes a message, and returns the names of the queues that have it. */
+  publish(message: PublishedMessage): Promise<readonly string[]>;
+  /** As JSON. @param vhost only this one */
+  definitions(vhost?: string): Promise<string>;
+  /** @param definitions an object, or the text of one */
+  takeDefinitions(definitions: unknown, vhost: string): Promise<object>;
+}

@@ -1,0 +1,134 @@
+import { writeJson } from '@trunkline/proto';
+import type { NodeCalls } from '../../cluster/rpc/node-calls.js';
+import { type Fields, invalid } from '../input.js';
+import type { Operated, OperatedCluster } from '../operated.js';
+import type { Action, View } from '../operation.js';
+import type { ListPart, Lists } from '../query/list.js';
+import { type OverviewPart, overviewOf } from '../views/overview.js';
+import { summedServices } from '../views/services.js';
+import { type SharingPart, sharingOfParts } from '../views/sharing.js';
+import { mergedPage } from './merged-list.js';
+import type { NodeAnswers, NodeQuestion } from './node-answers.js';
+import { askNodes, memberNames } from './nodes.js';
+
+/** One question of an operator, and the nodes that have not answered it. */
+interface ClusterQuestion extends Omit<NodeQuestion, 'kind'> {
+  readonly missing: Set<string>;
+}
+
+/** The subscribers of a stream at one node, and the stream's row there as JSON, if it has one. */
+export type StreamPart = ListPart & { readonly stream?: string };
+
+/** Views and actions in a cluster: each goes to the node that it is about, or is put together from all of them. */
+export class ClusterAdmin {
+  private summed = 0;
+
+  constructor(
+    private readonly dispatcher: Operated,
+    private readonly lists: Lists,
+    private readonly calls: NodeCalls,
+    readonly own: NodeAnswers,
+  ) {}
+
+  private get cluster(): OperatedCluster {
+    return this.dispatcher.cluster!;
+  }
+
+  /** Returns JSON. @throws TrunklineError PARAMS_INVALID, DISCONNECTED, and what the action throws */
+  run(name: string, action: Action, fields: Fields, node: string | undefined): Promise<string> {
+    if (action.at === 'named' && node === undefined) invalid('node is left out: each node has sessions of its own');
+    const home = this.homeOf(action, fields);
+    if (
+      name === 'declareQueue' &&
+      (this.dispatcher.configuration.cluster?.home === undefined || (node ?? home) !== home)
+    ) {
+      invalid('queues are declared at the node that "home" of "cluster" names, where the others look for them');
+    }
+    return this.ask(this.known(node) ?? home, { kind: 'do', name, fields });
+  }
+
+  /** Returns JSON. @throws as `run` */
+  async show(name: string, view: View, fields: Fields, node: string | undefined, every?: number): Promise<string> {
+    // a line is that of one node
+    if (node !== undefined || view.part === undefined || fields.line !== undefined) {
+      return this.ask(this.known(node) ?? this.homeOf(view, fields), { kind: 'show', name, fields, every });
+    }
+    const missing = new Set<string>();
+    const members = await this.whole({ name, fields, every, missing });
+    return `{${members},"missing":${JSON.stringify([...missing])}}`;
+  }
+
+  private homeOf({ at }: Action | View, { code }: Fields): string {
+    const { dispatcher } = this;
+    const home =
+      at === 'queue' ? dispatcher.homeOf(code as number) : at === 'broker' ? dispatcher.homes.main : undefined;
+    return home ?? this.cluster.self;
+  }
+
+  private known(node: string | undefined): string | undefined {
+    const names = memberNames(this.cluster);
+    return node === undefined || names.includes(node)
+      ? node
+      : invalid(`there is no node ${node}, but ${names.join(', ')}`);
+  }
+
+  private ask(node: string, question: NodeQuestion): Promise<string> {
+    if (node === this.cluster.self) return this.own.answer(question);
+    return this.calls.callWithText(node, 'admin', writeJson(question)!);
+  }
+
+  private async part<Part>(node: string, { name, every }: ClusterQuestion, fields: Fields): Promise<Part> {
+    return JSON.parse(await this.ask(node, { kind: 'part', name, fields, every })) as Part;
+  }
+
+  /** The members of the answer as JSON, without braces. */
+  private async whole(question: ClusterQuestion): Promise<string> {
+    const { dispatcher } = this;
+    const { name, fields, missing } = question;
+    const nodes = memberNames(this.cluster);
+    const parts = <Part>() => askNodes(dispatcher, nodes, missing, (node) => this.part<Part>(node, question, fields));
+    if (name === 'overview') {
+      return writeJson(overviewOf(dispatcher, [...(await parts<OverviewPart>()).values()], missing))!.slice(1, -1);
+    }
+    if (name === 'sharing') {
+      const found = [...(await parts<SharingPart>()).values()];
+      return writeJson(await sharingOfParts(dispatcher, fields.code as number, found))!.slice(1, -1);
+    }
+    if (name === 'services') {
+      const rows = await askNodes(dispatcher, nodes, missing, (node) => this.allRows(node, question));
+      return this.lists.pageOf(
+        name,
+        summedServices([...rows.values()].flat()),
+        { ...fields, rates: false, summed: ++this.summed },
+        question.every !== undefined,
+      );
+    }
+    let found = new Map<string, StreamPart>();
+    const page = await mergedPage(nodes, fields, async (asked) => {
+      found = await askNodes(dispatcher, [...asked.keys()], missing, (node) =>
+        this.part<StreamPart>(node, question, asked.get(node)!),
+      );
+      return found;
+    });
+    return name === 'stream' ? `"stream":${streamOf([...found.values()], fields)},${page}` : page;
+  }
+
+  private async allRows(node: string, question: ClusterQuestion): Promise<string[]> {
+    let rows: string[] = [];
+    for (;;) {
+      const fields = { rates: question.fields.rates, after: rows.length, limit: 10_000 };
+      const { items, more } = await this.part<ListPart>(node, question, fields);
+      rows = rows.concat(items);
+      if (!more || items.length === 0) return rows;
+    }
+  }
+}
+
+/** The row of a stream as its owner has it, with the subscribers of all nodes. @throws TrunklineError PARAMS_INVALID */
+function streamOf(parts: readonly StreamPart[], { code }: Fields): string {
+  const rows = parts.flatMap(({ stream }) => (stream === undefined ? [] : [JSON.parse(stream) as Fields]));
+  const row = rows.find(({ node, owner }) => node === owner) ?? rows[0];
+  if (row === undefined) invalid(`nobody subscribes to ${String(code)} with these params`);
+  const sum = (name: string) => rows.reduce((all, each) => all + (each[name] as number), 0);
+  return JSON.stringify({ ...row, subscribers: sum('subscribers'), messagesOut: sum('messagesOut') });
+}

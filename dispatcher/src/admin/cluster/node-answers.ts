@@ -1,0 +1,72 @@
+import { decodeParams, Timer, TrunklineError, writeJson } from '@trunkline/proto';
+import type { NodeCalls } from '../../cluster/rpc/node-calls.js';
+import { actions } from '../actions/index.js';
+import { type Fields, invalid } from '../input.js';
+import type { Operated } from '../operated.js';
+import { type Lists, subjectOf } from '../query/list.js';
+import type { Rates, SharedRates } from '../query/rates.js';
+import { views } from '../views/index.js';
+
+/** Rates are kept for so many answers of a live view that is asked for no more. */
+const UNASKED = 3;
+const MAX_KEPT = 3_600_000;
+
+/** What one node asks another one for an operator. Rights and inputs were checked where he came in. */
+export interface NodeQuestion {
+  /** `part`: what the node adds to the view of the whole cluster. */
+  readonly kind: 'do' | 'show' | 'part';
+  readonly name: string;
+  readonly fields: Fields;
+  /** Of a live view: when it is asked again, ms. */
+  readonly every?: number | undefined;
+}
+
+/** Answers what nodes ask for their operators, this one included. */
+export class NodeAnswers {
+  /** Rates that live views of nodes need, by their subjects. */
+  private readonly lent = new Map<string, { readonly rates: Rates; readonly timer: Timer }>();
+
+  constructor(
+    private readonly dispatcher: Operated,
+    private readonly lists: Lists,
+    private readonly rates: SharedRates,
+    calls: NodeCalls,
+  ) {
+    calls.serve('admin', async (bytes) =>
+      new TextEncoder().encode(await this.answer(decodeParams(bytes) as NodeQuestion)),
+    );
+  }
+
+  /** Returns JSON. @throws TrunklineError what the view or action throws */
+  async answer({ kind, name, fields, every }: NodeQuestion): Promise<string> {
+    const { dispatcher, lists } = this;
+    if (dispatcher.core.stopping) throw new TrunklineError('SHUTTING_DOWN', undefined, { retryable: true });
+    if (!Object.hasOwn(kind === 'do' ? actions : views, name)) invalid(`a node of another version knows no ${name}`);
+    if (kind === 'do') return writeJson(await actions[name]!.run(dispatcher, fields))!;
+    const view = views[name]!;
+    const live = every === undefined ? undefined : this.lend(subjectOf(name, fields), every);
+    if (kind === 'show') return view.show(dispatcher, fields, lists, live);
+    return JSON.stringify(await view.part?.(dispatcher, fields, lists, live));
+  }
+
+  private lend(subject: string, every: number): Rates {
+    const { clock, timers } = this.dispatcher.core.context;
+    const lent = this.lent.get(subject) ?? {
+      rates: this.rates.take(subject),
+      timer: new Timer({ onTimer: () => this.giveBack(subject) }),
+    };
+    this.lent.set(subject, lent);
+    const left = lent.timer.active ? lent.timer.deadline - clock.now() : 0;
+    timers.start(lent.timer, Math.max(left, Math.min(MAX_KEPT, every * UNASKED)));
+    return lent.rates;
+  }
+
+  private giveBack(subject: string): void {
+    this.lent.delete(subject);
+    this.rates.leave(subject);
+  }
+
+  close(): void {
+    for (const { timer } of this.lent.values()) this.dispatcher.core.context.timers.stop(timer);
+  }
+}

@@ -1,0 +1,71 @@
+import { Condition, type TypeKind } from '../../filters/index.js';
+import { type Fields, invalid } from '../input.js';
+import type { Columns, ListColumn, Moment } from './list.js';
+import { Selection } from './result-set.js';
+import type { RowReader } from './shared-scan.js';
+import { Finder, isFilter, type RowTexts } from './text-search.js';
+
+type ReadRow<Row> = ListColumn<Row>['value'];
+
+/** What somebody wants of a list: which rows, and in which order. */
+export class Choice<Row> implements RowReader<Row> {
+  readonly selection: Selection;
+  /** The columns that it looks at. */
+  readonly names: readonly string[];
+  private readonly finder: Finder<Row> | undefined = undefined;
+  private readonly condition: Condition | undefined = undefined;
+  /** The columns of the condition. */
+  private readonly readers: readonly ReadRow<Row>[];
+  private readonly sortedBy: ReadRow<Row> | undefined = undefined;
+
+  /**
+   * @param room most rows that are asked for; undefined: nobody knows yet
+   * @throws TrunklineError PARAMS_INVALID, FILTER_INVALID
+   */
+  constructor(
+    columns: Columns<Row>,
+    private readonly keyOf: (row: Row) => unknown,
+    fields: Fields,
+    room: number | undefined,
+  ) {
+    const { sort = '', find = '' } = fields as { sort?: string; find?: string };
+    const words = isFilter(find) ? '' : find.trim();
+    this.finder = words === '' ? undefined : new Finder(columns, words);
+    const descending = sort.startsWith('-');
+    const name = descending ? sort.slice(1) : sort;
+    if (name !== '' && !Object.hasOwn(columns, name)) {
+      invalid(`sort must be one of ${Object.keys(columns).join(', ')}, with or without "-" before it`);
+    }
+    const where = filterOf(fields);
+    this.condition = where === '' ? undefined : new Condition(where, typesOf(columns));
+    const names = this.condition?.names ?? [];
+    this.readers = names.map((each) => columns[each]!.value);
+    this.sortedBy = name === '' ? undefined : columns[name]!.value;
+    this.names = [name, ...names];
+    this.selection = new Selection(name === '' ? 0 : descending ? -1 : 1, room);
+  }
+
+  offer(row: Row, at: Moment, texts: RowTexts<Row>): void {
+    const { finder, condition, sortedBy } = this;
+    if (finder?.matches(row, at, texts) === false || condition?.matches(this.readers, row, at) === false) return;
+    this.selection.add(this.keyOf(row), sortedBy?.(row, at));
+  }
+}
+
+/** What `where` says, and `find` if it is a filter. */
+function filterOf({ where = '', find = '' }: { readonly where?: string; readonly find?: string }): string {
+  const filters = [where, isFilter(find) ? find : ''].filter((text) => text.trim() !== '');
+  return filters.length < 2 ? (filters[0] ?? '') : filters.map((text) => `(${text})`).join(' && ');
+}
+
+const kinds: Readonly<Record<ListColumn<unknown>['type'], TypeKind>> = {
+  integer: 'int',
+  string: 'string',
+  boolean: 'bool',
+  array: 'dyn',
+  object: 'dyn',
+};
+
+function typesOf<Row>(columns: Columns<Row>): Readonly<Record<string, TypeKind>> {
+  return Object.fromEntries(Object.entries(columns).map(([name, { type }]) => [name, kinds[type]]));
+}

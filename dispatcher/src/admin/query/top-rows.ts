@@ -1,0 +1,136 @@
+import type { Random } from '@trunkline/proto';
+import type { Core } from '../../core/core.js';
+
+/** Compares two rows by their numbers. No two are equal. */
+export type CompareRows = (a: number, b: number) => number;
+
+/** Keeps the first so many rows of all that are offered: a heap with the last of them on top. */
+export class FirstRows {
+  private readonly heap: number[] = [];
+
+  constructor(
+    private readonly count: number,
+    private readonly compare: CompareRows,
+  ) {}
+
+  /** The last one of those that are kept. */
+  get last(): number {
+    return this.heap[0]!;
+  }
+
+  /** Another row stands in the place of the last one. */
+  lastChanged(): void {
+    this.sink(0);
+  }
+
+  offer(row: number): void {
+    const { heap } = this;
+    if (heap.length < this.count) {
+      heap.push(row);
+      this.rise(heap.length - 1);
+    } else if (this.compare(row, heap[0]!) < 0) {
+      heap[0] = row;
+      this.sink(0);
+    }
+  }
+
+  private rise(from: number): void {
+    const { heap } = this;
+    for (let at = from; at > 0; ) {
+      const parent = (at - 1) >> 1;
+      if (this.compare(heap[at]!, heap[parent]!) <= 0) return;
+      this.swap(at, parent);
+      at = parent;
+    }
+  }
+
+  private sink(from: number): void {
+    const { heap } = this;
+    for (let at = from; ; ) {
+      const child = 2 * at + 1;
+      let last = at;
+      if (child < heap.length && this.compare(heap[child]!, heap[last]!) > 0) last = child;
+      if (child + 1 < heap.length && this.compare(heap[child + 1]!, heap[last]!) > 0) last = child + 1;
+      if (last === at) return;
+      this.swap(at, last);
+      at = last;
+    }
+  }
+
+  private swap(a: number, b: number): void {
+    const { heap } = this;
+    const row = heap[a]!;
+    heap[a] = heap[b]!;
+    heap[b] = row;
+  }
+
+  /** Takes the rows out, in order. */
+  async sorted(core: Core): Promise<number[]> {
+    const { heap } = this;
+    const rows = new Array<number>(heap.length);
+    await core.background.each([...rows.keys()].reverse().values(), (place) => {
+      rows[place] = heap[0]!;
+      const last = heap.pop()!;
+      if (heap.length > 0) heap[0] = last;
+      this.sink(0);
+      return undefined;
+    });
+    return rows;
+  }
+}
+
+/** The rows at the places from `from` to `to` of an order, without putting those before them in order. */
+export async function rowsAt(
+  core: Core,
+  size: number,
+  compare: CompareRows,
+  from: number,
+  to: number,
+): Promise<number[]> {
+  if (from >= size) return [];
+  const rows = new Uint32Array(size);
+  for (let row = 0; row < size; row++) rows[row] = row;
+  const { random } = core.context;
+  const nothing = () => undefined;
+  await core.background.each(divide(rows, compare, random, 0, from), nothing);
+  if (to < size) await core.background.each(divide(rows, compare, random, from, to), nothing);
+  const found = rows.subarray(from, to);
+  const first = new FirstRows(found.length, compare);
+  await core.background.each(found.values(), (row) => {
+    first.offer(row);
+    return undefined;
+  });
+  return first.sorted(core);
+}
+
+/** Rows that are compared between two pauses. */
+const STEP = 32;
+
+/** Brings the row that belongs at `place` there, smaller ones before it and greater ones behind it. All stay behind `low`. */
+function* divide(
+  rows: Uint32Array,
+  compare: CompareRows,
+  random: Random,
+  low: number,
+  place: number,
+): Generator<undefined> {
+  const swap = (a: number, b: number) => {
+    const row = rows[a]!;
+    rows[a] = rows[b]!;
+    rows[b] = row;
+  };
+  for (let first = low, end = rows.length; end - first > 1; ) {
+    const last = end - 1;
+    swap(first + Math.floor(random.next() * (end - first)), last);
+    const pivot = rows[last]!;
+    let border = first;
+    for (let at = first; at < last; at++) {
+      if (compare(rows[at]!, pivot) < 0) swap(at, border++);
+      if (at % STEP === 0) yield;
+    }
+    swap(border, last);
+    if (border === place) return;
+    if (border < place) first = border + 1;
+    else end = border;
+  }
+}

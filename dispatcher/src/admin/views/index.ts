@@ -1,0 +1,171 @@
+import { writeJson } from '@trunkline/proto';
+import { type Right, rights } from '../../access/role.js';
+import { definitions, route } from '../amqp/actions.js';
+import { channels, connections, consumers } from '../amqp/clients.js';
+import { bindings, exchanges, policies, vhosts } from '../amqp/topology.js';
+import { type Caller, may } from '../caller.js';
+import { nodes } from '../cluster/nodes.js';
+import type { Inputs } from '../input.js';
+import { invalid } from '../input.js';
+import type { Operated } from '../operated.js';
+import { atBroker, type View } from '../operation.js';
+import { type List, type Lists, listInputs } from '../query/list.js';
+import { audit } from './audit.js';
+import { configurationOf } from './configuration.js';
+import { overviewOf, overviewPart } from './overview.js';
+import { queues } from './queues.js';
+import { services } from './services.js';
+import { providers, sessions } from './sessions.js';
+import { sharingOf, sharingPart } from './sharing.js';
+import { streams } from './streams.js';
+import { findStream, streamFor, streamInputs, subscribersOfStream, subscriptionsOfSession } from './subscribers.js';
+
+/** What can be seen of a running dispatcher, by name. */
+export const views: Readonly<Record<string, View>> = {
+  status: {
+    right: 'view',
+    summary: 'How the dispatcher is doing.',
+    inputs: {},
+    show: async (dispatcher) => writeJson(statusOf(dispatcher))!,
+  },
+  overview: {
+    right: 'view',
+    summary: 'How everything is in one sentence, and what is wrong, the worst first.',
+    inputs: {},
+    show: async (dispatcher) => writeJson(overviewOf(dispatcher, [await overviewPart(dispatcher)]))!,
+    part: overviewPart,
+  },
+  services: wholeList('services', 'Services and queues, with what each has done since the start.', services),
+  streams: wholeList('streams', 'Streams: one for each distinct request.', streams),
+  sessions: wholeList('sessions', 'Sessions, with what waits for each and what it lost.', sessions),
+  queues: wholeList('queues', 'Queues and their groups.', queues),
+  ...atBroker({
+    vhosts: listView('vhosts', 'Virtual hosts for AMQP clients.', vhosts),
+    exchanges: listView('exchanges', 'Exchanges for AMQP clients.', exchanges),
+    bindings: listView('bindings', 'Where messages go from exchanges.', bindings),
+    policies: listView('policies', 'Policies: arguments for all queues and exchanges whose names fit.', policies),
+    connections: listView('connections', 'Connections of AMQP clients.', connections),
+    channels: listView('channels', 'Channels of AMQP clients.', channels),
+    consumers: listView('consumers', 'Consumers of AMQP clients.', consumers),
+    definitions,
+    route,
+  }),
+  providers: wholeList('providers', 'Providers.', providers),
+  nodes: listView('nodes', 'Dispatchers of the cluster.', nodes),
+  audit: wholeList('audit', 'What was refused, and what operators did, the newest first.', audit, 'audit'),
+  stream: {
+    right: 'view',
+    summary: 'One stream, and who shares it.',
+    inputs: { ...streamInputs, ...listInputs },
+    columns: subscribersOfStream.columns,
+    async show(dispatcher, fields, lists, live) {
+      const found = findStream(dispatcher, fields);
+      const page = await lists.page('stream', subscribersOfStream, { ...fields, line: found.line }, live);
+      return `{"stream":${lists.row(streams, found)},${page}}`;
+    },
+    async part(dispatcher, fields, lists, live) {
+      const found = streamFor(dispatcher, fields);
+      if (found === undefined) return { items: [], values: [], places: [], total: 0, more: false };
+      const part = await lists.part('stream', subscribersOfStream, { ...fields, line: found.line }, live);
+      return { ...part, stream: lists.row(streams, found) };
+    },
+  },
+  session: {
+    right: 'view',
+    summary: 'One session, and what it subscribes to.',
+    inputs: {
+      id: { description: 'Its id in the view "sessions".', type: 'integer', minimum: 1, required: true },
+      ...listInputs,
+    },
+    columns: subscriptionsOfSession.columns,
+    async show(dispatcher, fields, lists, live) {
+      const peer = dispatcher.peers.get(fields.id as number) ?? invalid(`there is no session ${String(fields.id)}`);
+      const page = await lists.page('session', subscriptionsOfSession, fields, live);
+      return `{"session":${lists.row(sessions, peer)},${page}}`;
+    },
+  },
+  configuration: {
+    right: 'reload',
+    summary: 'The configuration in force, with defaults and without secrets.',
+    inputs: {},
+    show: async ({ configuration }) => writeJson(configurationOf(configuration))!,
+  },
+  me: {
+    right: 'view',
+    summary: 'Who asks, and what he may do.',
+    inputs: {},
+    personal: true,
+    show: async (dispatcher, _fields, _lists, _live, caller) => writeJson(callerView(dispatcher, caller!))!,
+  },
+  sharing: {
+    right: 'view',
+    summary: 'Which members of the params keep requests of a service apart, and what leaving them out would save.',
+    inputs: {
+      code: { description: 'Service code.', type: 'integer', minimum: 1, maximum: 0xffff_ffff, required: true },
+    } satisfies Inputs,
+    show: async (dispatcher, { code }) => writeJson(await sharingOf(dispatcher, code as number))!,
+    part: (dispatcher, { code }) => sharingPart(dispatcher, code as number),
+  },
+};
+
+/** What the caller may do with each right: a page shows the actions that there are for him. */
+function callerView({ tokens, cluster }: Operated, caller: Caller): object {
+  const { name = '', role } = caller.principal ?? {};
+  return {
+    name,
+    role: role?.name ?? '',
+    session: caller.session ?? 0,
+    node: cluster?.self,
+    rights: rights.filter((right) => may(caller, right, tokens)),
+  };
+}
+
+function listView<Row>(name: string, summary: string, list: List<Row>, right: Right = 'view'): View {
+  return {
+    right,
+    summary,
+    inputs: listInputs,
+    columns: list.columns,
+    show: async (_: Operated, fields, lists: Lists, live) => `{${await lists.page(name, list, fields, live)}}`,
+  };
+}
+
+/** A list that has the rows of all nodes, in a cluster. */
+function wholeList<Row>(name: string, summary: string, list: List<Row>, right: Right = 'view'): View {
+  return {
+    ...listView(name, summary, list, right),
+    part: (_, fields, lists, live) => lists.part(name, list, fields, live),
+  };
+}
+
+function statusOf(dispatcher: Operated): object {
+  const { core, registry, peers, addresses } = dispatcher;
+  let subscribers = 0;
+  let stale = 0;
+  let withoutProvider = 0;
+  for (const service of registry.allServices()) {
+    subscribers += service.subscribers;
+    stale += service.totals.streams.stale;
+    withoutProvider += service.unserved.size;
+  }
+  return {
+    addresses,
+    ...(dispatcher.httpAddress === undefined ? {} : { http: dispatcher.httpAddress }),
+    ...(dispatcher.amqpAddresses.length === 0 ? {} : { amqp: dispatcher.amqpAddresses }),
+    uptimeMs: Math.round(core.now() - dispatcher.startedAt),
+    sessions: peers.size,
+    subscribers,
+    streams: registry.streamCount,
+    stale,
+    withoutProvider,
+    timers: core.context.timers.size,
+    lines: core.lines.size,
+    filters: core.filters.size,
+    strangers: dispatcher.host.strangers,
+    queues: [...dispatcher.queues.all()].length,
+    commits: dispatcher.queues.committer.commits,
+    counters: { ...core.counters },
+    limited: { ...core.limits.reached },
+    transport: dispatcher.transportCounters,
+  };
+}

@@ -1,0 +1,224 @@
+import { readJson, writeJson } from '@trunkline/proto';
+import type { Core } from '../../core/core.js';
+import type { Operated } from '../operated.js';
+import { paramsText } from '../query/column.js';
+
+/** Streams of one service that are looked at, the first ones. */
+const MAX_EXAMINED = 100_000;
+/** Members of params that are told apart. Requests with more of them have names that are values. */
+const MAX_MEMBERS = 64;
+/** Members with the most values, of which each two are left out together, too. */
+const MAX_PAIRED = 8;
+
+/** What would be if some members of the params were left out: upstream subscriptions, and how many fewer that is. */
+interface Saving {
+  readonly members: readonly ParamsMember[];
+  readonly upstreams: number;
+  readonly saved: number;
+}
+
+interface Examined {
+  readonly params: string;
+  readonly subscribers: number;
+}
+
+/** The first streams of a code at one node of a cluster, and how many it asks providers for. */
+export interface SharingPart {
+  readonly streams: readonly Examined[];
+  readonly owned: number;
+}
+
+/** One node sends params of so many characters at most. */
+const MAX_PART = 1024 * 1024;
+
+const encoder = new TextEncoder();
+
+/** One member of the params, over all streams. */
+class ParamsMember {
+  readonly values = new Set<number>();
+  /** Index of each stream that has it, and what its value adds to the sum of the stream. */
+  readonly streams: number[] = [];
+  readonly parts: number[] = [];
+
+  constructor(readonly name: string) {}
+}
+
+/**
+ * Why requests of a service that look alike do not share an upstream subscription. Each stream is the sum of numbers, one for
+ * each member of its params and its value, so leaving a member out is a subtraction.
+ */
+export async function sharingOf(
+  dispatcher: Operated,
+  code: number,
+  streams: Iterator<Examined> = dispatcher.registry.streamsOf(code),
+): Promise<object> {
+  const { core, registry } = dispatcher;
+  const sums: number[] = [];
+  /** The same where `1` and `"1"` are one, and `null` is as good as nothing. */
+  const loose: number[] = [];
+  const members = new Map<string, ParamsMember>();
+  let subscribers = 0;
+  let total = 0;
+  const examine = (stream: Examined): undefined => {
+    total++;
+    if (sums.length >= MAX_EXAMINED) return;
+    subscribers += stream.subscribers;
+    const index = sums.length;
+    let sum = 0;
+    let looseSum = 0;
+    for (const [name, value] of membersOf(stream.params)) {
+      const part = hash(`${name}:${writeJson(value)}`);
+      sum += part;
+      if (value !== null) looseSum += hash(`${name}:${typeof value === 'object' ? writeJson(value) : String(value)}`);
+      let member = members.get(name);
+      if (member === undefined && members.size < MAX_MEMBERS) {
+        member = new ParamsMember(name);
+        members.set(name, member);
+      }
+      member?.values.add(part);
+      member?.streams.push(index);
+      member?.parts.push(part);
+    }
+    sums.push(sum);
+    loose.push(looseSum);
+  };
+  await core.background.each(streams, examine);
+
+  const savings: Saving[] = [];
+  const all = [...members.values()];
+  const varying = all.filter(({ values }) => values.size > 1).sort((a, b) => b.values.size - a.values.size);
+  const paired = varying.slice(0, MAX_PAIRED);
+  const choices = [
+    ...all.map((member) => [member]),
+    ...paired.flatMap((one, index) => paired.slice(index + 1).map((other) => [one, other])),
+  ];
+  const distinct = new DistinctNumbers(core, sums.length);
+  for (const choice of choices) savings.push(await savingOf(choice, sums, distinct));
+  savings.sort((a, b) => b.saved - a.saved);
+  const single = savings.filter((saving) => saving.members.length === 1);
+  const two = savings.find((saving) => saving.members.length === 2);
+  return {
+    code,
+    service: registry.service(code)?.definition.name ?? '',
+    streams: total,
+    examined: sums.length,
+    subscribers,
+    members: single.map(({ members: [member], upstreams, saved }) => {
+      const { name, streams, values } = member!;
+      return { name, streams: streams.length, values: values.size, upstreams, saved };
+    }),
+    // two that go together, such as a user and a session, save nothing one by one
+    ...(two !== undefined && two.saved > 2 * (single[0]?.saved ?? 0)
+      ? { together: { names: two.members.map(({ name }) => name), upstreams: two.upstreams, saved: two.saved } }
+      : {}),
+    writtenDifferently: sums.length - (await distinct.count(loose)),
+  };
+}
+
+export async function sharingPart({ core, registry }: Operated, code: number): Promise<SharingPart> {
+  const streams: Examined[] = [];
+  let length = 0;
+  let owned = 0;
+  await core.background.each(registry.streamsOf(code), ({ params, subscribers, service }) => {
+    if (service.places?.isHere(code, params) !== false) owned++;
+    length += params.length;
+    if (length <= MAX_PART) streams.push({ params, subscribers });
+    return undefined;
+  });
+  return { streams, owned };
+}
+
+/** As `sharingOf`, for a whole cluster. */
+export async function sharingOfParts(
+  dispatcher: Operated,
+  code: number,
+  parts: readonly SharingPart[],
+): Promise<object> {
+  const all = new Map<string, Examined>();
+  await dispatcher.core.background.each(parts.flatMap(({ streams }) => streams).values(), ({ params, subscribers }) => {
+    all.set(params, { params, subscribers: subscribers + (all.get(params)?.subscribers ?? 0) });
+    return undefined;
+  });
+  const streams = Math.max(
+    all.size,
+    parts.reduce((sum, { owned }) => sum + owned, 0),
+  );
+  return { ...(await sharingOf(dispatcher, code, all.values())), streams };
+}
+
+async function savingOf(
+  members: readonly ParamsMember[],
+  sums: readonly number[],
+  distinct: DistinctNumbers,
+): Promise<Saving> {
+  const left = new Float64Array(sums);
+  for (const { streams, parts } of members) {
+    for (let index = 0; index < streams.length; index++) left[streams[index]!]! -= parts[index]!;
+  }
+  const upstreams = await distinct.count(left);
+  return { members, upstreams, saved: sums.length - upstreams };
+}
+
+/** Counts different numbers again and again, in short turns. */
+class DistinctNumbers {
+  private readonly mask: number;
+  /** A hash table with a place for each number, and the count that put it there: nothing has to be cleared. */
+  private readonly numbers: Float64Array;
+  private readonly counts: Uint32Array;
+  private current = 0;
+
+  /** @param max the numbers of one count, which are hashes */
+  constructor(
+    private readonly core: Core,
+    max: number,
+  ) {
+    const places = 2 ** Math.ceil(Math.log2(2 * max + 2));
+    this.mask = places - 1;
+    this.numbers = new Float64Array(places);
+    this.counts = new Uint32Array(places);
+  }
+
+  async count(all: Iterable<number>): Promise<number> {
+    const { mask, numbers, counts } = this;
+    const current = ++this.current;
+    let found = 0;
+    await this.core.background.each(all[Symbol.iterator](), (number) => {
+      let place = number & mask;
+      while (counts[place] === current && numbers[place] !== number) place = (place + 1) & mask;
+      if (counts[place] === current) return undefined;
+      counts[place] = current;
+      numbers[place] = number;
+      found++;
+      return undefined;
+    });
+    return found;
+  }
+}
+
+/** The members of an object. Other params are one member without a name. */
+function membersOf(params: string): [string, unknown][] {
+  if (params === '') return [];
+  const text = paramsText(params);
+  try {
+    // integers that a double does not hold must not become one
+    const value = /\d{16}/.test(text) ? readJson(encoder.encode(text), text) : (JSON.parse(text) as unknown);
+    if (typeof value === 'object' && value !== null && !Array.isArray(value)) return Object.entries(value);
+    return [['', value]];
+  } catch {
+    return [['', text]];
+  }
+}
+
+/** A number below 2^46, so that the sum of 100 of them is exact. */
+function hash(text: string): number {
+  let high = 0xdeadbeef;
+  let low = 0x41c6ce57;
+  for (let index = 0; index < text.length; index++) {
+    const unit = text.charCodeAt(index);
+    high = Math.imul(high ^ unit, 2654435761);
+    low = Math.imul(low ^ unit, 1597334677);
+  }
+  high = Math.imul(high ^ (high >>> 16), 2246822507) ^ Math.imul(low ^ (low >>> 13), 3266489909);
+  low = Math.imul(low ^ (low >>> 16), 2246822507) ^ Math.imul(high ^ (high >>> 13), 3266489909);
+  return (low >>> 0) * 2 ** 14 + (high >>> 18);
+}

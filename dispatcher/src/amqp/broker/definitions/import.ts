@@ -1,0 +1,294 @@
+import { writeJson } from '@trunkline/proto';
+import { AmqpError } from '../../codec/reply.js';
+import type { FieldTable } from '../../codec/table.js';
+import type { Broker } from '../broker.js';
+import { plainTable, tableOf } from '../format/plain-table.js';
+import { OPERATOR, randomName } from '../names.js';
+import type { VirtualHost } from '../virtual-host.js';
+import { type PolicyTerms, policyFault } from './policies.js';
+import { atOnce, DefinitionsReader, type Pace } from './reader.js';
+import { IMPORT_RECORD } from './records.js';
+
+/** What became of a file of definitions. */
+export interface DefinitionsReport {
+  /** How many of each kind are there now, whether they were there before or not. */
+  readonly taken: Readonly<Record<'vhosts' | 'exchanges' | 'queues' | 'bindings' | 'policies', number>>;
+  /** What could not be taken, each with the reason, for people. */
+  readonly left: readonly string[];
+}
+
+export type DefinitionEntry = Readonly<Record<string, unknown>>;
+
+/** Names in a report: beyond so many the rest is only counted. */
+const MAX_LEFT = 1000;
+/** Every cluster of RabbitMQ has them, and nobody misses them. */
+const OWN_PARAMETERS: readonly unknown[] = ['cluster_name', 'internal_cluster_id', 'cluster_tags'];
+
+/** Takes the definitions that RabbitMQ exports: virtual hosts, policies, exchanges, queues and bindings. */
+export class DefinitionsImport {
+  private readonly taken = { vhosts: 0, exchanges: 0, queues: 0, bindings: 0, policies: 0 };
+  private readonly left: string[] = [];
+  private leftOut = 0;
+
+  constructor(
+    private readonly broker: Broker,
+    /** For a file of one virtual host, whose entries name none. */
+    private readonly vhost = '/',
+    private readonly pace: Pace = atOnce,
+  ) {}
+
+  /**
+   * Takes what can be taken. What is there already and is the same counts as taken; what is there and is different stays. It is
+   * noted before, so a restart in between takes the rest.
+   * @param given an object, or the text of one
+   * @throws AmqpError PRECONDITION_FAILED: these are no definitions; RESOURCE_ERROR: the store takes nothing
+   */
+  async take(given: unknown): Promise<DefinitionsReport> {
+    const { broker, vhost } = this;
+    const definitions = await this.read(given);
+    const steps = this.steps(definitions);
+    const text = typeof given === 'string' ? given : writeJson(given)!;
+    const record = IMPORT_RECORD + randomName('', broker.random);
+    broker.record(record, new TextEncoder().encode(`${JSON.stringify(vhost)}\n${text}`));
+    try {
+      await this.pace(steps);
+    } finally {
+      broker.record(record, null);
+    }
+    await broker.stored();
+    return this.report();
+  }
+
+  /** As `take`, for what the configuration says at each start anyway. */
+  takeNow(definitions: unknown): DefinitionsReport {
+    if (!isEntry(definitions)) throw noDefinitions();
+    for (const _ of this.steps(definitions));
+    return this.report();
+  }
+
+  /** Goes on where the end of the process came in between. */
+  static resume(broker: Broker, key: string, record: Uint8Array): void {
+    const [vhost = '', ...lines] = new TextDecoder().decode(record).split('\n');
+    try {
+      const taking = new DefinitionsImport(broker, JSON.parse(vhost) as string);
+      const { taken } = taking.takeNow(JSON.parse(lines.join('\n')));
+      broker.log.info({ taken }, 'definitions taken that a stop had interrupted');
+    } catch (error) {
+      broker.log.error({ error: String(error) }, 'definitions that a stop had interrupted cannot be taken');
+    }
+    broker.record(key, null);
+  }
+
+  private async read(given: unknown): Promise<DefinitionEntry> {
+    if (typeof given !== 'string') {
+      if (isEntry(given)) return given;
+      throw noDefinitions();
+    }
+    const reader = new DefinitionsReader(given);
+    await this.pace(reader.read());
+    return reader.result;
+  }
+
+  private report(): DefinitionsReport {
+    if (this.leftOut > 0) this.left.push(`and ${this.leftOut} more`);
+    return { taken: this.taken, left: this.left };
+  }
+
+  /** Each turn takes one entry. @throws AmqpError PRECONDITION_FAILED, before anything is taken */
+  private steps(definitions: DefinitionEntry): Generator<undefined> {
+    const list = (kind: string) => entriesOf(definitions, kind);
+    const parameters = list('parameters');
+    const isOperatorPolicy = ({ component }: DefinitionEntry) => component === 'operator_policy';
+    return this.each([
+      [list('vhosts'), (entry) => this.virtualHost(entry)],
+      [list('policies'), (entry) => this.policy(entry, entry, false)],
+      [parameters.filter(isOperatorPolicy), (entry) => this.policy(entry, entry.value, true)],
+      [list('exchanges'), (entry) => this.exchange(entry)],
+      [list('queues'), (entry) => this.queue(entry)],
+      [list('bindings'), (entry) => this.binding(entry)],
+      [
+        list('users'),
+        ({ name }) => this.add(`user ${shown(name)}: who may come in stands in "access" of the configuration`),
+      ],
+      [list('permissions'), (entry) => this.permission(entry)],
+      [
+        list('topic_permissions'),
+        ({ user }) => this.add(`topic permission of ${shown(user)}: rights for routing keys are not supported`),
+      ],
+      [
+        parameters.filter((entry) => !isOperatorPolicy(entry)),
+        ({ component, name }) => this.add(`parameter ${shown(name)}: there is no ${String(component)}`),
+      ],
+      [
+        list('global_parameters').filter(({ name }) => !OWN_PARAMETERS.includes(name)),
+        ({ name }) => this.add(`global parameter ${shown(name)}: there are none`),
+      ],
+    ]);
+  }
+
+  private *each(
+    lists: readonly (readonly [entries: readonly DefinitionEntry[], take: (entry: DefinitionEntry) => void])[],
+  ): Generator<undefined> {
+    for (const [entries, take] of lists) {
+      for (const entry of entries) {
+        take(entry);
+        yield;
+      }
+    }
+  }
+
+  private virtualHost({ name }: DefinitionEntry): void {
+    this.try('vhosts', `virtual host ${shown(name)}`, () => this.broker.addVhost(textOf(name, 'name')));
+  }
+
+  private policy(entry: DefinitionEntry, value: unknown, byOperator: boolean): void {
+    const { name } = entry;
+    const what = `${byOperator ? 'operator policy' : 'policy'} ${shown(name)}`;
+    this.try('policies', what, () => {
+      const terms = policyOf(textOf(name, 'name'), value, byOperator);
+      const definition = new Map(terms.definition);
+      const wrong: string[] = [];
+      for (const [key, field] of terms.definition) {
+        const fault = policyFault(key, field);
+        if (fault === undefined) continue;
+        definition.delete(key);
+        wrong.push(`${key} ${fault}`);
+      }
+      // the rest of it is worth having
+      if (definition.size === 0 && wrong.length > 0) throw new AmqpError('PRECONDITION_FAILED', wrong.join(', '));
+      this.host(entry).setPolicy({ ...terms, definition });
+      if (wrong.length > 0) this.add(`${what}, a part of it: ${wrong.join(', ')}`);
+    });
+  }
+
+  private exchange(entry: DefinitionEntry): void {
+    const { name } = entry;
+    // every virtual host has them
+    if (name === '' || (typeof name === 'string' && name.startsWith('amq.'))) return;
+    this.try('exchanges', `exchange ${shown(name)}`, () =>
+      this.host(entry).declareExchange(
+        {
+          name: textOf(name, 'name'),
+          type: textOf(entry.type, 'type'),
+          durable: entry.durable !== false,
+          autoDelete: entry.auto_delete === true,
+          internal: entry.internal === true,
+          arguments: argumentsOf(entry),
+        },
+        OPERATOR,
+      ),
+    );
+  }
+
+  private queue(entry: DefinitionEntry): void {
+    this.try('queues', `queue ${shown(entry.name)}`, () =>
+      this.host(entry).declareQueue(
+        {
+          name: textOf(entry.name, 'name'),
+          durable: entry.durable !== false,
+          exclusive: false,
+          autoDelete: entry.auto_delete === true,
+          arguments: argumentsOf(entry),
+        },
+        OPERATOR,
+      ),
+    );
+  }
+
+  private binding(entry: DefinitionEntry): void {
+    const { source, destination } = entry;
+    this.try('bindings', `binding from ${shown(source)} to ${shown(destination)}`, () =>
+      this.host(entry).bind(
+        entry.destination_type === 'exchange' ? 'exchange' : 'queue',
+        {
+          source: textOf(source, 'source'),
+          destination: textOf(destination, 'destination'),
+          routingKey: textOf(entry.routing_key ?? '', 'routing_key'),
+          arguments: argumentsOf(entry),
+        },
+        OPERATOR,
+      ),
+    );
+  }
+
+  /** Says what the role has to have that stands for them. */
+  private permission({ user, vhost = this.vhost, configure, write, read }: DefinitionEntry): void {
+    const role = writeJson({ amqp: { [String(vhost)]: { configure, write, read } } })!;
+    this.add(`permission of ${shown(user)}: its role in "access" of the configuration needs ${role.slice(1, -1)}`);
+  }
+
+  private host({ vhost = this.vhost }: DefinitionEntry): VirtualHost {
+    const host = this.broker.vhosts.get(textOf(vhost, 'vhost'));
+    if (host === undefined) throw new AmqpError('NOT_FOUND', `no vhost '${vhost}'`);
+    return host;
+  }
+
+  private try(kind: keyof DefinitionsReport['taken'], what: string, take: () => unknown): void {
+    try {
+      take();
+      this.taken[kind]++;
+    } catch (error) {
+      if (!(error instanceof AmqpError)) throw error;
+      this.add(`${what}: ${error.text}`);
+    }
+  }
+
+  private add(line: string): void {
+    if (this.left.length < MAX_LEFT) this.left.push(line);
+    else this.leftOut++;
+  }
+}
+
+function noDefinitions(): AmqpError {
+  return new AmqpError('PRECONDITION_FAILED', 'definitions are a JSON object');
+}
+
+function entriesOf(definitions: DefinitionEntry, kind: string): readonly DefinitionEntry[] {
+  const list = definitions[kind] ?? [];
+  if (Array.isArray(list) && list.every(isEntry)) return list;
+  throw new AmqpError('PRECONDITION_FAILED', `"${kind}" is no list of objects`);
+}
+
+function isEntry(value: unknown): value is DefinitionEntry {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+function shown(name: unknown): string {
+  return JSON.stringify(name) ?? 'without a name';
+}
+
+function textOf(value: unknown, field: string): string {
+  if (typeof value === 'string') return value;
+  throw new AmqpError('PRECONDITION_FAILED', `"${field}" is no text`);
+}
+
+function argumentsOf({ arguments: args = {} }: DefinitionEntry): FieldTable {
+  return objectOf(args, 'arguments');
+}
+
+function objectOf(value: unknown, field: string): FieldTable {
+  if (isEntry(value)) return tableOf(value);
+  // PHP writes an empty object as a list
+  if (Array.isArray(value) && value.length === 0) return tableOf({});
+  throw new AmqpError('PRECONDITION_FAILED', `"${field}" is no object`);
+}
+
+/** Reads a policy as RabbitMQ writes it. @throws AmqpError PRECONDITION_FAILED */
+export function policyOf(name: string, value: unknown, byOperator: boolean): PolicyTerms {
+  if (!isEntry(value)) throw new AmqpError('PRECONDITION_FAILED', 'a policy is an object');
+  const { pattern, definition, priority = 0, 'apply-to': applyTo = 'all' } = value;
+  if (!Number.isSafeInteger(priority)) throw new AmqpError('PRECONDITION_FAILED', '"priority" is no whole number');
+  return {
+    name,
+    byOperator,
+    pattern: textOf(pattern, 'pattern'),
+    applyTo: textOf(applyTo, 'apply-to'),
+    priority: priority as number,
+    definition: objectOf(definition, 'definition'),
+  };
+}
+
+/** A policy as RabbitMQ writes it. */
+export function plainPolicy({ pattern, applyTo, priority, definition }: PolicyTerms): object {
+  return { pattern, 'apply-to': applyTo, definition: plainTable(definition), priority };
+}

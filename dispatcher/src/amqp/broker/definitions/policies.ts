@@ -1,0 +1,153 @@
+import { AmqpError } from '../../codec/reply.js';
+import { EMPTY_TABLE, type FieldTable, type FieldValue } from '../../codec/table.js';
+import type { NamedKind } from '../names.js';
+import { faultOf, isSmallest } from '../queues/queue-arguments.js';
+import { ALTERNATE } from '../routing/exchange.js';
+import { NamePattern } from './name-pattern.js';
+
+/** What a policy is for. The kinds of queues are those of RabbitMQ 3.12 and later; all queues here are classic ones. */
+const targets: Readonly<Record<string, readonly NamedKind[]>> = {
+  all: ['queue', 'exchange'],
+  queues: ['queue'],
+  classic_queues: ['queue'],
+  exchanges: ['exchange'],
+};
+
+/** What a policy says of queues, without `x-` as in an argument, and of exchanges. */
+const forQueues: ReadonlySet<string> = new Set([
+  'expires',
+  'message-ttl',
+  'max-length',
+  'max-length-bytes',
+  'overflow',
+  'dead-letter-exchange',
+  'dead-letter-routing-key',
+  'queue-mode',
+  'queue-version',
+]);
+
+export interface PolicyTerms {
+  readonly name: string;
+  /** An operator's policy: together with a user's policy the smaller bounds count. */
+  readonly byOperator: boolean;
+  /** Looked for in names of queues and exchanges. */
+  readonly pattern: string;
+  /** all, queues, classic_queues or exchanges. */
+  readonly applyTo: string;
+  /** Of several policies for a name the one with the highest counts. */
+  readonly priority: number;
+  readonly definition: FieldTable;
+}
+
+/** Gives arguments to all queues and exchanges whose names it fits. */
+export class Policy implements PolicyTerms {
+  readonly name: string;
+  readonly byOperator: boolean;
+  readonly pattern: string;
+  readonly applyTo: string;
+  readonly priority: number;
+  readonly definition: FieldTable;
+  private readonly names: NamePattern;
+  private readonly kinds: readonly NamedKind[];
+
+  /** @throws AmqpError PRECONDITION_FAILED */
+  constructor(terms: PolicyTerms) {
+    const { name, byOperator, pattern, applyTo, priority, definition } = terms;
+    this.name = name;
+    this.byOperator = byOperator;
+    this.pattern = pattern;
+    this.applyTo = applyTo;
+    this.priority = priority;
+    this.definition = definition;
+    const kinds = Object.hasOwn(targets, applyTo) ? targets[applyTo] : undefined;
+    if (kinds === undefined) throw invalid(name, `it applies to ${JSON.stringify(applyTo)}, which is not there`);
+    this.kinds = kinds;
+    this.names = new NamePattern(pattern);
+    if (definition.size === 0) throw invalid(name, 'its definition is empty');
+    for (const [key, value] of definition) {
+      const fault = policyFault(key, value);
+      if (fault !== undefined) throw invalid(name, `${key} ${fault}`);
+    }
+  }
+
+  appliesTo(kind: NamedKind, name: string): boolean {
+    return this.kinds.includes(kind) && this.names.matches(name);
+  }
+}
+
+function invalid(name: string, text: string): AmqpError {
+  return new AmqpError('PRECONDITION_FAILED', `policy ${JSON.stringify(name)} cannot be taken: ${text}`);
+}
+
+/** Why a member of a definition cannot be taken; undefined: it can be. */
+export function policyFault(key: string, value: FieldValue): string | undefined {
+  if (key === ALTERNATE) return value.type === 'S' ? undefined : 'is no name of an exchange';
+  if (!forQueues.has(key)) return 'is not supported';
+  const fault = faultOf(`x-${key}`, value);
+  return fault === undefined ? undefined : `is not valid: ${fault}`;
+}
+
+/** The policies of a virtual host. */
+export class Policies {
+  /** The highest priority stands first. */
+  private users: readonly Policy[] = [];
+  private operators: readonly Policy[] = [];
+
+  get size(): number {
+    return this.users.length + this.operators.length;
+  }
+
+  *[Symbol.iterator](): Generator<Policy> {
+    yield* this.users;
+    yield* this.operators;
+  }
+
+  find(name: string, byOperator: boolean): Policy | undefined {
+    return this.of(byOperator).find((policy) => policy.name === name);
+  }
+
+  private of(byOperator: boolean): readonly Policy[] {
+    return byOperator ? this.operators : this.users;
+  }
+
+  /** Adds a policy in place of one with the same name. */
+  put(policy: Policy): void {
+    const policies = [...this.without(policy.name, policy.byOperator), policy];
+    // those with the same priority: always the same one, whatever was declared first
+    policies.sort((a, b) => b.priority - a.priority || (a.name < b.name ? -1 : 1));
+    this.set(policy.byOperator, policies);
+  }
+
+  remove({ name, byOperator }: Policy): void {
+    this.set(byOperator, this.without(name, byOperator));
+  }
+
+  private without(name: string, byOperator: boolean): readonly Policy[] {
+    return this.of(byOperator).filter((policy) => policy.name !== name);
+  }
+
+  private set(byOperator: boolean, policies: readonly Policy[]): void {
+    if (byOperator) this.operators = policies;
+    else this.users = policies;
+  }
+
+  /** The one that counts for a name. */
+  policyFor(kind: NamedKind, name: string, byOperator = false): Policy | undefined {
+    return this.of(byOperator).find((policy) => policy.appliesTo(kind, name));
+  }
+
+  /** What policies say of a name: that of the user and that of the operator together. */
+  definitionFor(kind: NamedKind, name: string): FieldTable {
+    if (this.size === 0) return EMPTY_TABLE;
+    const user = this.policyFor(kind, name)?.definition;
+    const operator = this.policyFor(kind, name, true)?.definition;
+    if (user === undefined || operator === undefined) return user ?? operator ?? EMPTY_TABLE;
+    const merged = new Map(user);
+    for (const [key, value] of operator) {
+      const own = user.get(key);
+      if (own === undefined || !isSmallest(`x-${key}`) || Number(value.value) < Number(own.value))
+        merged.set(key, value);
+    }
+    return merged;
+  }
+}

@@ -1,0 +1,182 @@
+import {
+  type Attributes,
+  type AttributeValue,
+  bodyStart,
+  decodeMeta,
+  encodeMeta,
+  Flag,
+  HEADER_BYTES,
+  type Meta,
+  metaStart,
+  OFFSET,
+  readU32,
+  TrunklineError,
+  writeHeader,
+} from '@trunkline/proto';
+import { AMQP_FORM } from '../../../queues/index.js';
+import { type ContentProperties, decodeProperties, encodeHeader } from '../../codec/content.js';
+import { AmqpError } from '../../codec/reply.js';
+import type { FieldTable, FieldValue } from '../../codec/table.js';
+import { plainValue } from './plain-table.js';
+import { StoredForm } from './stored-form.js';
+
+/*
+ * Messages that cross between the two kinds of clients:
+ *
+ *   native                        AMQP
+ *   key                           routing key
+ *   tag                           type
+ *   contentType, JSON flag        content_type
+ *   ttlMs                         expiration
+ *   attrs                         headers, and properties that are texts: correlationId, replyTo, messageId, …
+ *   originCode, originParams      x-trunkline-code, x-trunkline-params
+ */
+
+const JSON_TYPE = 'application/json';
+/** Attributes that are properties, where they are short texts. */
+const TEXTS = ['correlationId', 'replyTo', 'messageId', 'appId', 'userId', 'contentEncoding'] as const;
+type TextProperty = (typeof TEXTS)[number];
+const renamed: readonly (readonly [attribute: string, header: string])[] = [
+  ['originCode', 'x-trunkline-code'],
+  ['originParams', 'x-trunkline-params'],
+];
+const headerNames = new Map(renamed);
+const attributeNames = new Map(renamed.map(([attribute, header]) => [header, attribute]));
+const encoder = new TextEncoder();
+/** The longest short string, bytes. */
+const MAX_SHORT = 255;
+
+/** A message as AMQP clients get it. */
+export interface AmqpForm {
+  readonly routingKey: string;
+  readonly headers: FieldTable;
+  /** Payload of the header frame. */
+  readonly header: Uint8Array;
+  readonly body: Uint8Array;
+  /** Where the next message begins. */
+  readonly end: number;
+}
+
+/** The native message that begins at `at`, in AMQP's words. */
+export function fromNative(bytes: Uint8Array, at: number): AmqpForm {
+  const { tag, key, attrs, contentType, ttlMs } = readMeta(bytes, at);
+  const headers = new Map<string, FieldValue>();
+  const texts: Partial<Record<TextProperty, string>> = {};
+  for (const [name, value] of Object.entries(attrs)) {
+    const text = TEXTS.find((known) => known === name);
+    if (text !== undefined && isShort(value)) texts[text] = value;
+    else if (isShort(name)) headers.set(headerNames.get(name) ?? name, fieldOf(value));
+  }
+  // what is too long for a short string is at least among the headers
+  if (!isShort(key)) headers.set('x-trunkline-key', { type: 'S', value: key });
+  if (!isShort(tag)) headers.set('x-trunkline-tag', { type: 'S', value: tag });
+  const isJson = (bytes[at + OFFSET.flags]! & Flag.JSON) !== 0;
+  const properties = {
+    ...texts,
+    contentType: (isShort(contentType) && contentType) || (isJson ? JSON_TYPE : undefined),
+    headers: headers.size > 0 ? headers : undefined,
+    expiration: ttlMs === undefined ? undefined : String(ttlMs),
+    type: isShort(tag) && tag !== '' ? tag : undefined,
+  };
+  const end = at + readU32(bytes, at);
+  const body = bytes.subarray(bodyStart(bytes, at), end);
+  return { routingKey: isShort(key) ? key : '', headers, header: encodeHeader(properties, body.length), body, end };
+}
+
+function readMeta(bytes: Uint8Array, at: number): Meta {
+  try {
+    return decodeMeta(bytes, metaStart(bytes, at), bodyStart(bytes, at));
+  } catch {
+    return { tag: '', key: '', attrs: {}, contentType: '' };
+  }
+}
+
+function isShort(value: AttributeValue): value is string {
+  return typeof value === 'string' && (value.length * 3 <= MAX_SHORT || encoder.encode(value).length <= MAX_SHORT);
+}
+
+function fieldOf(value: AttributeValue): FieldValue {
+  switch (typeof value) {
+    case 'string':
+      return { type: 'S', value };
+    case 'boolean':
+      return { type: 't', value };
+    case 'number':
+      return Number.isSafeInteger(value) ? { type: 'l', value } : { type: 'd', value };
+    case 'bigint':
+      return BigInt.asIntN(64, value) === value ? { type: 'l', value } : { type: 'S', value: String(value) };
+    default:
+      return { type: 'x', value };
+  }
+}
+
+/** A message in native words: header with sequence and time, meta and body of the stored one that begins at `at`. */
+export function toNative(bytes: Uint8Array, at: number): Uint8Array {
+  const content = new StoredForm();
+  content.read(bytes, at);
+  const properties = readProperties(content);
+  const { ttlMs } = readMeta(bytes, at);
+  const named = { tag: properties.type ?? '', key: content.routingKey, contentType: properties.contentType ?? '' };
+  const timed = ttlMs === undefined ? undefined : { ttlMs };
+  const meta = encodeWithin({ ...named, attrs: attributesOf(properties), ...timed }, { key: named.key, ...timed });
+  const body = bytes.subarray(content.bodyStart, content.bodyEnd);
+  const message = new Uint8Array(HEADER_BYTES + meta.length + body.length);
+  message.set(bytes.subarray(at, at + HEADER_BYTES));
+  const isJson = properties.contentType === JSON_TYPE && properties.contentEncoding === undefined;
+  const flags = (bytes[at + OFFSET.flags]! & ~AMQP_FORM) | (isJson ? Flag.JSON : 0);
+  const kept = message.slice(OFFSET.line, OFFSET.meta);
+  const type = message[OFFSET.type]!;
+  writeHeader(message, 0, message.length, { type, flags, metaLength: meta.length });
+  message.set(kept, OFFSET.line);
+  message.set(meta, HEADER_BYTES);
+  message.set(body, HEADER_BYTES + meta.length);
+  return message;
+}
+
+/** Properties of a stored message. What cannot be read is as good as absent: nobody would get the message otherwise. */
+export function readProperties({ bytes, propertiesStart, bodyStart }: StoredForm): ContentProperties {
+  try {
+    return decodeProperties(bytes, propertiesStart, bodyStart);
+  } catch (error) {
+    if (error instanceof AmqpError) return {};
+    throw error;
+  }
+}
+
+/** Headers may be longer than a meta. Then the message goes on with the shorter meta. */
+function encodeWithin(meta: Partial<Meta>, shorter: Partial<Meta>): Uint8Array {
+  try {
+    return encodeMeta(meta);
+  } catch (error) {
+    if (!(error instanceof TrunklineError)) throw error;
+    return encodeMeta(shorter);
+  }
+}
+
+function attributesOf(properties: ContentProperties): Attributes {
+  const attrs: Record<string, AttributeValue> = Object.create(null);
+  for (const name of TEXTS) {
+    const value = properties[name];
+    if (value !== undefined) attrs[name] = value;
+  }
+  for (const [name, field] of properties.headers ?? []) {
+    const value = attributeOf(field);
+    if (value !== undefined) attrs[attributeNames.get(name) ?? name] = value;
+  }
+  return attrs;
+}
+
+/** Tables and lists become JSON, as an attribute is a single value. */
+function attributeOf(field: FieldValue): AttributeValue | undefined {
+  switch (field.type) {
+    case 'V':
+      return undefined;
+    case 'D':
+      return field.value.value / 10 ** field.value.scale;
+    case 'F':
+    case 'A':
+      return JSON.stringify(plainValue(field));
+    default:
+      return field.value;
+  }
+}

@@ -1,0 +1,45 @@
+import { isAmqpForm } from '../../../queues/index.js';
+import type { FieldTable } from '../../codec/table.js';
+import type { StoredContent } from '../ports.js';
+import { fromNative } from './native-form.js';
+import { encodeNames, encodeStored, StoredForm } from './stored-form.js';
+
+const NOTHING = new Uint8Array(0);
+
+/** Reads stored messages one after the other. Native ones are put into AMQP's words. */
+export class StoredMessages extends StoredForm implements StoredContent {
+  private source: Uint8Array = NOTHING;
+  private position = 0;
+  private end = 0;
+
+  begin(bytes: Uint8Array, start: number, end: number): this {
+    this.source = bytes;
+    this.position = start;
+    this.end = end;
+    return this;
+  }
+
+  next(): boolean {
+    const { source, position } = this;
+    if (position >= this.end) return false;
+    if (isAmqpForm(source, position)) this.position = this.read(source, position);
+    else this.position = this.readNative(source, position);
+    return true;
+  }
+
+  private readNative(source: Uint8Array, position: number): number {
+    const { routingKey, header, body, end } = fromNative(source, position);
+    this.read(encodeStored({ meta: NOTHING, names: encodeNames('', routingKey), header, body }), 0);
+    return end;
+  }
+}
+
+/** A native message as one that was published to an exchange. */
+export function exchangeForm(
+  message: Uint8Array,
+  exchange: string,
+): { readonly routingKey: string; readonly headers: FieldTable; readonly stored: Uint8Array } {
+  const { routingKey, headers, header, body } = fromNative(message, 0);
+  const names = encodeNames(exchange, routingKey);
+  return { routingKey, headers, stored: encodeStored({ meta: NOTHING, names, header, body }) };
+}

@@ -1,0 +1,24 @@
+import type { FieldTable, FieldValue } from '../../codec/table.js';
+
+/** Text that is the same for tables with the same names, types and values, in whatever order they are. */
+export function tableText(table: FieldTable): string {
+  if (table.size === 0) return '';
+  const fields = [...table].sort(([one], [other]) => (one < other ? -1 : one > other ? 1 : 0));
+  return `{${fields.map(([name, value]) => `${JSON.stringify(name)}:${valueText(value)}`).join()}}`;
+}
+
+function valueText(field: FieldValue): string {
+  const { type, value } = field;
+  switch (field.type) {
+    case 'F':
+      return `F${tableText(field.value)}`;
+    case 'A':
+      return `A[${field.value.map(valueText).join()}]`;
+    case 'D':
+      return `D${field.value.value}e-${field.value.scale}`;
+    case 'S':
+      return typeof value === 'string' ? JSON.stringify(value) : `S${String(value)}`;
+    default:
+      return `${type}${String(value)}`;
+  }
+}

@@ -1,0 +1,170 @@
+import { encodeMeta, readU32 } from '@trunkline/proto';
+import { type Confirm, MIB, type PublishRefusal, SharedConfirm } from '../../../queues/index.js';
+import { readU16BE } from '../../codec/big-endian.js';
+import { CONTENT, decodeProperties, encodeHeader } from '../../codec/content.js';
+import { AmqpError } from '../../codec/reply.js';
+import type { FieldTable } from '../../codec/table.js';
+import { StoredMessages } from '../format/stored-content.js';
+import type { ChannelPort, PublishedContent } from '../ports.js';
+import { PublishRun, storedSize } from './publish-run.js';
+import type { Target } from './publish-target.js';
+import { copiesIn, MEANINGFUL, PublishedProperties } from './published-properties.js';
+
+/** The largest body, as RabbitMQ has it. */
+export const MAX_BODY = 128 * MIB;
+/** The reply code of `basic.return`. */
+const NO_ROUTE = 312;
+export const REPLY_TO = 'amq.rabbitmq.reply-to';
+
+/** What a channel knows of its connection and its user while it publishes. */
+export interface PublisherTerms {
+  /** The login; `user_id` has to be the same. */
+  readonly user: string;
+  /** Name of the queue behind `amq.rabbitmq.reply-to`, if the channel reads replies. */
+  readonly replyQueue: string | undefined;
+  /** Bytes that the queues have yet to take: more, or less again. */
+  unconfirmed(change: number): void;
+  /** The store takes nothing. */
+  storeRefused(reason: PublishRefusal): void;
+}
+
+/** Takes the messages that a channel publishes, and hands them on to queues in runs. */
+export class ChannelPublisher {
+  private readonly run = new PublishRun();
+  private readonly properties = new PublishedProperties();
+  private readonly returned = new StoredMessages();
+
+  constructor(
+    private readonly terms: PublisherTerms,
+    private readonly port: ChannelPort,
+  ) {}
+
+  /** @throws AmqpError */
+  publish(target: Target, content: PublishedContent): void {
+    const { bytes, headerStart, bodyStart, bodyEnd } = content;
+    if (bodyEnd - bodyStart > MAX_BODY) {
+      const text = `message size ${bodyEnd - bodyStart} is larger than max size ${MAX_BODY}`;
+      throw new AmqpError('PRECONDITION_FAILED', text);
+    }
+    if ((readU16BE(bytes, headerStart + CONTENT.flags) & MEANINGFUL) !== 0) this.publishWithProperties(target, content);
+    else this.add(target, content, 0, undefined);
+  }
+
+  private publishWithProperties(target: Target, content: PublishedContent): void {
+    const { properties } = this;
+    properties.read(content.bytes, content.headerStart);
+    const { userId, replyTo, timeToLive, priority } = properties;
+    const { user, replyQueue } = this.terms;
+    if (userId !== undefined && userId !== user) {
+      const text = `user_id property set to '${userId}' but authenticated user was '${user}'`;
+      throw new AmqpError('PRECONDITION_FAILED', text);
+    }
+    // a message that expires at once is still for the consumer that waits for it
+    const meta = timeToLive === undefined ? undefined : encodeMeta({ ttlMs: Math.max(1, timeToLive) });
+    if (replyTo === REPLY_TO) {
+      if (replyQueue === undefined) throw new AmqpError('PRECONDITION_FAILED', 'fast reply consumer does not exist');
+      this.addAlone(target, content, meta, { replyTo: replyQueue });
+    } else if (properties.mayHaveCopies) this.addAlone(target, content, meta, {});
+    else this.add(target, content, priority, meta);
+  }
+
+  private add(target: Target, content: PublishedContent, priority: number, meta: Uint8Array | undefined): void {
+    const { run } = this;
+    if (!run.fits(target, content, priority) || run.route.byHeaders || !run.hasRoom(storedSize(target, content))) {
+      this.flush();
+      let route = target.route();
+      if (route.byHeaders) {
+        this.properties.read(content.bytes, content.headerStart);
+        route = target.route(this.properties.headers);
+      }
+      run.begin(target, route, content, priority);
+    }
+    run.add(target, content, meta);
+  }
+
+  /** Publishes a message with routing keys or properties that no other has. */
+  private addAlone(
+    target: Target,
+    content: PublishedContent,
+    meta: Uint8Array | undefined,
+    changed: { readonly replyTo?: string },
+  ): void {
+    const { bytes, headerStart, headerEnd, bodyStart, bodyEnd } = content;
+    const given = decodeProperties(bytes, headerStart + CONTENT.flags, headerEnd);
+    const { headers } = given;
+    const copies = headers === undefined ? [] : [...copiesIn(headers, 'CC'), ...copiesIn(headers, 'BCC')];
+    const properties = { ...given, ...changed, headers: headers && withoutHidden(headers) };
+    this.flush();
+    this.run.begin(target, target.route(headers, copies), content, given.priority ?? 0);
+    this.run.add(target, content, meta, encodeHeader(properties, bodyEnd - bodyStart));
+    this.flush();
+  }
+
+  /** Hands on what was published so far. */
+  flush(): void {
+    const { run } = this;
+    if (run.count === 0) return;
+    const { queues } = run.route;
+    const { number, count } = run;
+    if (queues.length === 0) this.unroutable();
+    else {
+      const outcome = new PublishOutcome(this.terms, this.port, run.end - run.start, count, number > 0);
+      const confirm = queues.length === 1 ? outcome : new SharedConfirm(queues.length, number, count, outcome);
+      for (const queue of queues) queue.publish(run, confirm);
+    }
+    run.taken();
+  }
+
+  /** Nobody wants the messages: those that are mandatory are returned, and all of them are done with. */
+  private unroutable(): void {
+    const { run, returned, port } = this;
+    const { buffer, start, end, number, count } = run;
+    if (run.mandatory) {
+      for (let at = start; at < end; at += readU32(buffer, at)) {
+        port.returned(NO_ROUTE, 'NO_ROUTE', returned.begin(buffer, at, at + readU32(buffer, at)));
+      }
+    }
+    if (number > 0) port.confirmed(number, count);
+  }
+}
+
+function withoutHidden(headers: FieldTable): FieldTable {
+  if (!headers.has('BCC')) return headers;
+  const shown = new Map(headers);
+  shown.delete('BCC');
+  return shown;
+}
+
+/** Tells a channel what became of a run of messages. */
+class PublishOutcome implements Confirm {
+  constructor(
+    private readonly terms: PublisherTerms,
+    private readonly port: ChannelPort,
+    private readonly bytes: number,
+    private open: number,
+    private readonly confirms: boolean,
+  ) {
+    terms.unconfirmed(bytes);
+  }
+
+  stored(number: number, count: number): void {
+    if (this.confirms) this.port.confirmed(number, count);
+    this.done(count);
+  }
+
+  refused(number: number, count: number, reason: PublishRefusal): void {
+    const { code } = reason;
+    if (code === 'STORE_FULL' || code === 'STORE_FAILED') this.terms.storeRefused(reason);
+    if (this.confirms) {
+      // a queue that was deleted meanwhile wants nothing any more, which is no failure
+      if (code === 'UNKNOWN_SERVICE') this.port.confirmed(number, count);
+      else this.port.refused(number, count);
+    }
+    this.done(count);
+  }
+
+  private done(count: number): void {
+    this.open -= count;
+    if (this.open === 0) this.terms.unconfirmed(-this.bytes);
+  }
+}

@@ -1,0 +1,51 @@
+import { AmqpError } from '../../codec/reply.js';
+import type { FieldTable } from '../../codec/table.js';
+import { encodeNames } from '../format/stored-form.js';
+import { placeOf } from '../names.js';
+import type { PublishTarget } from '../ports.js';
+import type { AmqpQueue } from '../queues/amqp-queue.js';
+import type { Exchange } from '../routing/exchange.js';
+import type { Route } from '../routing/router.js';
+import type { VirtualHost } from '../virtual-host.js';
+
+/** An exchange and a routing key that a channel publishes to. */
+export class Target implements PublishTarget {
+  /** Exchange and routing key as each message has them. */
+  readonly encoded: Uint8Array;
+  private found: Exchange | undefined = undefined;
+
+  /** @throws AmqpError NOT_FOUND, ACCESS_REFUSED */
+  constructor(
+    readonly host: VirtualHost,
+    readonly exchange: string,
+    readonly routingKey: string,
+  ) {
+    this.encoded = encodeNames(exchange, routingKey);
+    this.find();
+  }
+
+  private find(): Exchange {
+    if (this.found !== undefined && !this.found.deleted) return this.found;
+    const exchange = this.host.exchange(this.exchange);
+    if (exchange.internal) {
+      const place = placeOf('exchange', exchange.name, this.host.name);
+      throw new AmqpError('ACCESS_REFUSED', `cannot publish to internal ${place}`);
+    }
+    this.found = exchange;
+    return exchange;
+  }
+
+  /**
+   * Where a message goes now. @param copies further routing keys
+   * @throws AmqpError NOT_FOUND: the exchange was deleted
+   */
+  route(headers?: FieldTable, copies: readonly string[] = []): Route<AmqpQueue> {
+    const exchange = this.find();
+    const { router } = this.host;
+    const route = router.find(exchange, this.routingKey, headers);
+    if (copies.length === 0) return route;
+    const queues = new Set(route.queues);
+    for (const key of copies) for (const queue of router.find(exchange, key, headers).queues) queues.add(queue);
+    return { ...route, queues: [...queues] };
+  }
+}

@@ -1,0 +1,111 @@
+import { readU16BE, readU32BE } from '../../codec/big-endian.js';
+import { CONTENT, Property } from '../../codec/content.js';
+import { AmqpError } from '../../codec/reply.js';
+import { decodeTable, EMPTY_TABLE, type FieldTable } from '../../codec/table.js';
+
+const LETTER_C = 67;
+/** Ten years, ms: RabbitMQ takes no longer times. */
+const MAX_TIME = 315_360_000_000;
+const decoder = new TextDecoder();
+
+/** Properties that mean something to the broker. Most messages have none of them. */
+export const MEANINGFUL =
+  Property.headers | Property.priority | Property.replyTo | Property.expiration | Property.userId;
+
+/**
+ * Reads the properties of a published message that the broker acts on. One object is used for all messages of a channel, and texts
+ * and headers are only read where somebody asks.
+ */
+export class PublishedProperties {
+  priority = 0;
+  private bytes: Uint8Array = new Uint8Array(0);
+  private headersAt = 0;
+  private replyToAt = 0;
+  private expirationAt = 0;
+  private userIdAt = 0;
+
+  /** The caller knows that the properties end where the header frame ends. */
+  read(bytes: Uint8Array, headerStart: number): void {
+    this.bytes = bytes;
+    this.priority = 0;
+    this.headersAt = 0;
+    this.replyToAt = 0;
+    this.expirationAt = 0;
+    this.userIdAt = 0;
+    const flags = readU16BE(bytes, headerStart + CONTENT.flags);
+    if ((flags & MEANINGFUL) !== 0) this.find(flags, headerStart + CONTENT.properties);
+  }
+
+  /** Goes over the properties in the order of the wire, up to the last one of interest. */
+  private find(flags: number, start: number): void {
+    const { bytes } = this;
+    let at = start;
+    for (let flag: number = Property.contentType; flag >= Property.userId; flag >>>= 1) {
+      if ((flags & flag) === 0) continue;
+      if (flag === Property.headers) {
+        this.headersAt = at;
+        at += 4 + readU32BE(bytes, at);
+      } else if (flag === Property.priority) this.priority = bytes[at++]!;
+      else if (flag === Property.deliveryMode) at++;
+      else if (flag === Property.timestamp) at += 8;
+      else {
+        if (flag === Property.replyTo) this.replyToAt = at;
+        else if (flag === Property.expiration) this.expirationAt = at;
+        else if (flag === Property.userId) this.userIdAt = at;
+        at += 1 + bytes[at]!;
+      }
+    }
+  }
+
+  private text(at: number): string | undefined {
+    return at === 0 ? undefined : decoder.decode(this.bytes.subarray(at + 1, at + 1 + this.bytes[at]!));
+  }
+
+  get replyTo(): string | undefined {
+    return this.text(this.replyToAt);
+  }
+
+  get userId(): string | undefined {
+    return this.text(this.userIdAt);
+  }
+
+  /** Milliseconds until the message expires. @throws AmqpError PRECONDITION_FAILED */
+  get timeToLive(): number | undefined {
+    const given = this.text(this.expirationAt);
+    if (given === undefined) return undefined;
+    const time = /^[0-9]+$/.test(given) ? Number(given) : Number.NaN;
+    if (time <= MAX_TIME) return time;
+    const why = Number.isNaN(time) ? 'it has to be a whole number of milliseconds as text' : 'it is too long';
+    throw new AmqpError('PRECONDITION_FAILED', `invalid expiration '${given}': ${why}`);
+  }
+
+  /** @throws AmqpError SYNTAX_ERROR */
+  get headers(): FieldTable {
+    const { bytes, headersAt: at } = this;
+    return at === 0 ? EMPTY_TABLE : decodeTable(bytes.subarray(at + 4, at + 4 + readU32BE(bytes, at)));
+  }
+
+  /** Whether there may be a header CC or BCC: only then the headers are worth reading. */
+  get mayHaveCopies(): boolean {
+    const { bytes, headersAt } = this;
+    if (headersAt === 0) return false;
+    const end = headersAt + 4 + readU32BE(bytes, headersAt);
+    for (let at = headersAt + 5; at < end; at++) if (bytes[at] === LETTER_C && bytes[at - 1] === LETTER_C) return true;
+    return false;
+  }
+}
+
+/** Further routing keys of a message. @throws AmqpError PRECONDITION_FAILED */
+export function copiesIn(headers: FieldTable, name: 'CC' | 'BCC'): readonly string[] {
+  const field = headers.get(name);
+  if (field === undefined) return [];
+  const values = field.type === 'A' ? field.value.map(({ value }) => value) : [undefined];
+  if (values.every((value) => typeof value === 'string')) return values;
+  throw new AmqpError('PRECONDITION_FAILED', `invalid message: the header ${name} is no list of texts`);
+}
+
+/** The keys in CC of a message that was taken already. */
+export function carbonCopies(headers: FieldTable): readonly string[] {
+  const field = headers.get('CC');
+  return field?.type === 'A' ? field.value.flatMap(({ value }) => (typeof value === 'string' ? [value] : [])) : [];
+}

@@ -1,0 +1,147 @@
+import { type Log, readU32 } from '@trunkline/proto';
+import { type Confirm, type DeadLetter, type PublishRefusal, SharedConfirm } from '../../../queues/index.js';
+import { encodeHeader } from '../../codec/content.js';
+import { EMPTY_TABLE, type FieldTable, type FieldValue } from '../../codec/table.js';
+import { readProperties } from '../format/native-form.js';
+import { StoredMessages } from '../format/stored-content.js';
+import { encodeNames, encodeStored } from '../format/stored-form.js';
+import { carbonCopies } from '../publish/published-properties.js';
+import type { AmqpQueue } from './amqp-queue.js';
+
+const DEATHS = 'x-death';
+const NOTHING = new Uint8Array(0);
+
+interface Death {
+  readonly reason: string;
+  readonly queue: string;
+  /** Seconds since 1970. */
+  readonly time: number;
+  readonly exchange: string;
+  readonly routingKeys: readonly string[];
+  readonly expiration: string | undefined;
+}
+
+const text = (value: string): FieldValue => ({ type: 'S', value });
+
+/** Brings what queues could not get done with to their dead letter exchanges. */
+export class DeadLetters {
+  constructor(
+    /** Milliseconds since 1970. */
+    private readonly date: () => number,
+    private readonly log: Log,
+  ) {}
+
+  /** `confirm` is told when every queue that wants the message has it, or at once where none does. */
+  send(queue: AmqpQueue, { bytes, at, reason: why }: DeadLetter, confirm: Confirm): void {
+    const { host, name, args } = queue;
+    const exchange = host.exchanges.get(args.deadLetterExchange ?? '');
+    const content = new StoredMessages().begin(bytes, at, at + readU32(bytes, at));
+    content.next();
+    const properties = readProperties(content);
+    const { headers = EMPTY_TABLE, expiration } = properties;
+    const reason = why === 'delivered too often' ? 'delivery_limit' : why;
+    const copies = carbonCopies(headers);
+    const death = {
+      reason,
+      queue: name,
+      time: Math.floor(this.date() / 1000),
+      exchange: content.exchange,
+      routingKeys: [content.routingKey, ...copies],
+      expiration,
+    };
+    const dead = new Map(withDeath(headers, death));
+    const { deadLetterRoutingKey } = args;
+    const keys = deadLetterRoutingKey === undefined ? death.routingKeys : [deadLetterRoutingKey];
+    if (deadLetterRoutingKey !== undefined) dead.delete('CC');
+    const found = new Set(exchange && keys.flatMap((key) => host.router.find(exchange, key, dead).queues));
+    const wanted = [...found].filter((target) => reason === 'rejected' || !this.isCycle(target, dead));
+    if (exchange === undefined || wanted.length === 0) {
+      confirm.assigned?.();
+      confirm.stored(0, 1, 0);
+      return;
+    }
+    const body = content.bytes.subarray(content.bodyStart, content.bodyEnd);
+    // with its expiration it would expire at once in the next queue, too
+    const header = encodeHeader({ ...properties, headers: dead, expiration: undefined }, body.length);
+    const names = encodeNames(exchange.name, keys[0]!);
+    const buffer = encodeStored({ meta: NOTHING, names, header, body });
+    const messages = { buffer, start: 0, end: buffer.length, count: 1, number: 0, priority: properties.priority ?? 0 };
+    const shared = wanted.length === 1 ? confirm : new SharedConfirm(wanted.length, 0, 1, confirm);
+    for (const target of wanted) target.publish(messages, new DeadLetterConfirm(shared));
+  }
+
+  /** Whether the message comes back to a queue without anybody having rejected it since: it would go round for ever. */
+  private isCycle({ name, place }: AmqpQueue, headers: FieldTable): boolean {
+    const deaths = headers.get(DEATHS);
+    if (deaths?.type !== 'A') return false;
+    for (const death of deaths.value) {
+      if (death.type !== 'F' || death.value.get('reason')?.value === 'rejected') return false;
+      if (death.value.get('queue')?.value !== name) continue;
+      this.log.debug({ queue: place }, 'a dead letter goes round in a circle and is dropped');
+      return true;
+    }
+    return false;
+  }
+}
+
+/** A queue that refuses a dead letter for good does not keep the others, and the queue that it comes from, waiting. */
+class DeadLetterConfirm implements Confirm {
+  constructor(private readonly confirm: Confirm) {}
+
+  assigned(): void {
+    this.confirm.assigned?.();
+  }
+
+  stored(number: number, count: number, sequence: number): void {
+    this.confirm.stored(number, count, sequence);
+  }
+
+  refused(number: number, count: number, reason: PublishRefusal): void {
+    if (reason.code === 'STORE_FULL' || reason.code === 'STORE_FAILED') {
+      this.confirm.refused(number, count, reason);
+      return;
+    }
+    this.confirm.assigned?.();
+    this.confirm.stored(number, count, 0);
+  }
+}
+
+/** Headers with one more death: the newest first, one entry for each queue and reason. */
+export function withDeath(headers: FieldTable, death: Death): FieldTable {
+  const known = headers.get(DEATHS);
+  const result = new Map(headers);
+  if (known === undefined) {
+    result.set('x-first-death-reason', text(death.reason));
+    result.set('x-first-death-queue', text(death.queue));
+    result.set('x-first-death-exchange', text(death.exchange));
+  }
+  // clients that publish a message again may have made something else of the header: it begins anew then
+  const deaths = known?.type === 'A' ? known.value : [];
+  const isSame = (entry: FieldValue) =>
+    entry.type === 'F' &&
+    entry.value.get('queue')?.value === death.queue &&
+    entry.value.get('reason')?.value === death.reason;
+  const before = deaths.find(isSame);
+  const others = deaths.filter((entry) => !isSame(entry));
+  const entry = before?.type === 'F' ? counted(before.value) : entryOf(death);
+  result.set(DEATHS, { type: 'A', value: [{ type: 'F', value: entry }, ...others] });
+  return result;
+}
+
+function counted(entry: FieldTable): FieldTable {
+  const count = entry.get('count')?.value;
+  return new Map(entry).set('count', { type: 'l', value: typeof count === 'number' ? count + 1 : 1 });
+}
+
+function entryOf({ reason, queue, time, exchange, routingKeys, expiration }: Death): FieldTable {
+  const entry = new Map<string, FieldValue>([
+    ['count', { type: 'l', value: 1 }],
+    ['reason', text(reason)],
+    ['queue', text(queue)],
+    ['time', { type: 'T', value: time }],
+    ['exchange', text(exchange)],
+    ['routing-keys', { type: 'A', value: routingKeys.map(text) }],
+  ]);
+  if (expiration !== undefined) entry.set('original-expiration', text(expiration));
+  return entry;
+}

@@ -1,0 +1,87 @@
+import { readU32 } from '@trunkline/proto';
+import type { Confirm, PublishRefusal } from '../../../queues/index.js';
+import type { AmqpQueue, PublishedMessages } from './amqp-queue.js';
+import { bodySize, type PriorityLevel } from './priority-level.js';
+import type { QueueArguments } from './queue-arguments.js';
+
+const FULL: PublishRefusal = Object.freeze({
+  code: 'QUEUE_FULL',
+  message: 'the queue is at its length',
+  retryable: true,
+});
+const NOBODY: Confirm = { stored() {}, refused() {} };
+
+/**
+ * Keeps `x-max-length` and `x-max-length-bytes` where the engine's own bounds do not: of queues that refuse what is too much, that
+ * have priorities, or in which nothing may wait.
+ */
+export class LengthLimit {
+  readonly dropsOldest: boolean;
+  private enforcing = false;
+
+  constructor(private readonly queue: AmqpQueue) {
+    this.dropsOldest = queue.args.overflow === 'drop-head';
+  }
+
+  static isNeeded({ overflow, maxPriority, maxLength, maxLengthBytes }: QueueArguments): boolean {
+    if (maxLength === undefined && maxLengthBytes === undefined) return false;
+    return overflow !== 'drop-head' || maxPriority > 0 || maxLength === 0 || maxLengthBytes === 0;
+  }
+
+  /** Drops the first messages that wait until the others may. As with RabbitMQ, those with a high priority are the first. */
+  enforce(): void {
+    if (this.enforcing) return;
+    this.enforcing = true;
+    const { levels, args } = this.queue;
+    const { maxLength = Number.POSITIVE_INFINITY, maxLengthBytes = Number.POSITIVE_INFINITY } = args;
+    let excess = levels.reduce((sum, { readyCount }) => sum + readyCount, 0) - maxLength;
+    for (const level of levels) if (excess > 0) excess -= level.drop(excess, 'maxlen');
+    for (const level of levels) {
+      while (level.readyCount > 0 && this.bytes > maxLengthBytes) level.drop(1, 'maxlen');
+    }
+    this.enforcing = false;
+  }
+
+  /** Bytes of the bodies that wait. */
+  private get bytes(): number {
+    return this.queue.levels.reduce((sum, { readyBytes }) => sum + readyBytes, 0);
+  }
+
+  /** Takes those of the messages for which there is room, and refuses the others. */
+  publish(level: PriorityLevel, messages: PublishedMessages, confirm: Confirm): void {
+    const { buffer, end } = messages;
+    const { maxLength = Number.POSITIVE_INFINITY, maxLengthBytes = Number.POSITIVE_INFINITY } = this.queue.args;
+    let room = maxLength;
+    for (const each of this.queue.levels) room -= each.readyCount + each.queue.publishBuffer.count;
+    let bytes = maxLengthBytes - (maxLengthBytes < Number.POSITIVE_INFINITY ? this.bytes : 0);
+    let number = messages.number;
+    /** Where the messages begin that are taken together. */
+    let start = messages.start;
+    let taken = 0;
+    const take = (to: number) => {
+      if (taken > 0) level.publish({ ...messages, start, end: to, count: taken, number: number - taken }, confirm);
+      taken = 0;
+    };
+    for (let at = start; at < end; at += readU32(buffer, at), number++) {
+      const size = bodySize(buffer, at);
+      if (room > 0 && size <= bytes) {
+        if (taken === 0) start = at;
+        taken++;
+        room--;
+        bytes -= size;
+        continue;
+      }
+      take(at);
+      this.refuse(buffer, at);
+      confirm.refused(number, 1, FULL);
+    }
+    take(end);
+  }
+
+  private refuse(bytes: Uint8Array, at: number): void {
+    const { queue } = this;
+    if (queue.args.overflow !== 'reject-publish-dlx' || queue.args.deadLetterExchange === undefined) return;
+    const dead = { bytes, at, group: '', sequence: 0, count: 0, reason: 'maxlen' };
+    queue.host.context.deadLetters.send(queue, dead, NOBODY);
+  }
+}

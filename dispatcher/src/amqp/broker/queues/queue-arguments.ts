@@ -1,0 +1,176 @@
+import { AmqpError } from '../../codec/reply.js';
+import { EMPTY_TABLE, type FieldTable, type FieldValue } from '../../codec/table.js';
+import { sameTable, sameValue } from '../routing/header-match.js';
+
+/** What happens when a queue is at its `x-max-length`. */
+const OVERFLOWS = ['drop-head', 'reject-publish', 'reject-publish-dlx'] as const;
+export type QueueOverflow = (typeof OVERFLOWS)[number];
+
+const MAX_PRIORITY = 255;
+/** Ten years, ms: RabbitMQ takes no longer times. */
+const MAX_TIME = 315_360_000_000;
+
+/** Names that RabbitMQ's documents have for the types of fields. */
+const typeNames: Readonly<Record<FieldValue['type'], string>> = {
+  S: 'longstr',
+  x: 'binary',
+  t: 'bool',
+  V: 'void',
+  F: 'table',
+  A: 'array',
+  b: 'byte',
+  B: 'unsignedbyte',
+  s: 'short',
+  u: 'unsignedshort',
+  I: 'signedint',
+  i: 'unsignedint',
+  l: 'long',
+  L: 'long',
+  T: 'timestamp',
+  f: 'float',
+  d: 'double',
+  D: 'decimal',
+};
+
+type ArgumentFault = string | undefined;
+type ArgumentCheck = (value: FieldValue, args: FieldTable) => ArgumentFault;
+
+const count: ArgumentCheck = ({ type, value }) => {
+  if (!'bBsuIilL'.includes(type)) return `expected integer, got ${typeNames[type]}`;
+  return Number(value) < 0 ? `{value_negative,${value}}` : undefined;
+};
+const time: ArgumentCheck = (field, args) =>
+  count(field, args) ?? (Number(field.value) > MAX_TIME ? `{value_too_large,${field.value}}` : undefined);
+const text: ArgumentCheck = ({ type, value }) =>
+  type === 'S' && typeof value === 'string' ? undefined : `{unacceptable_type,${typeNames[type]}}`;
+const oneOf =
+  (...known: readonly (string | number)[]): ArgumentCheck =>
+  ({ type, value }) =>
+    known.some((each) => each === value) ? undefined : `unsupported value '${type === 'F' ? 'table' : value}'`;
+
+/** The arguments that a queue knows. Others are ignored. */
+const checks: ReadonlyMap<string, ArgumentCheck> = new Map<string, ArgumentCheck>([
+  ['x-expires', (field, args) => time(field, args) ?? (Number(field.value) === 0 ? '{value_zero,0}' : undefined)],
+  ['x-message-ttl', time],
+  ['x-max-length', count],
+  ['x-max-length-bytes', count],
+  ['x-overflow', oneOf(...OVERFLOWS)],
+  ['x-dead-letter-exchange', text],
+  [
+    'x-dead-letter-routing-key',
+    (field, args) =>
+      text(field, args) ?? (args.has('x-dead-letter-exchange') ? undefined : 'routing_key_but_no_dlx_defined'),
+  ],
+  [
+    'x-max-priority',
+    (field, args) =>
+      count(field, args) ?? (Number(field.value) > MAX_PRIORITY ? `{max_value_exceeded,${field.value}}` : undefined),
+  ],
+  ['x-queue-type', oneOf('classic')],
+  ['x-queue-mode', oneOf('default', 'lazy')],
+  ['x-queue-version', oneOf(1, 2)],
+  ['x-single-active-consumer', ({ type }) => (type === 't' ? undefined : `{unacceptable_type,${typeNames[type]}}`)],
+]);
+
+/** Arguments that a policy has, too: the smaller of both counts. Of all others the queue's own one does. */
+const smallest: ReadonlySet<string> = new Set(['x-expires', 'x-message-ttl', 'x-max-length', 'x-max-length-bytes']);
+
+export function isSmallest(name: string): boolean {
+  return smallest.has(name);
+}
+
+/** What is wrong with an argument that a policy gives; undefined: nothing. */
+export function faultOf(name: string, field: FieldValue): string | undefined {
+  // a policy may name the key alone, for queues that name the exchange
+  const args = name === 'x-dead-letter-routing-key' ? new Map([['x-dead-letter-exchange', field]]) : EMPTY_TABLE;
+  return checks.get(name)?.(field, args);
+}
+
+/** What the arguments of `queue.declare`, and policies, ask for. Times are milliseconds. */
+export class QueueArguments {
+  readonly expires: number | undefined = undefined;
+  readonly messageTtl: number | undefined = undefined;
+  readonly maxLength: number | undefined = undefined;
+  readonly maxLengthBytes: number | undefined = undefined;
+  readonly overflow: QueueOverflow;
+  readonly deadLetterExchange: string | undefined = undefined;
+  readonly deadLetterRoutingKey: string | undefined = undefined;
+  /** 0: messages have no priority. */
+  readonly maxPriority: number;
+  readonly singleActiveConsumer: boolean;
+
+  private constructor(
+    /** What was declared. */
+    readonly table: FieldTable,
+    /** What policies say, by the names of arguments without `x-`. */
+    readonly policy: FieldTable,
+  ) {
+    const given = (name: string) => policy.get(name.slice(2))?.value;
+    const number = (name: string) => {
+      const values = [table.get(name)?.value, given(name)].filter((value) => value !== undefined);
+      return values.length === 0 ? undefined : Math.min(...values.map(Number));
+    };
+    const string = (name: string) => (table.get(name)?.value ?? given(name)) as string | undefined;
+    this.expires = number('x-expires');
+    this.messageTtl = number('x-message-ttl');
+    this.maxLength = number('x-max-length');
+    this.maxLengthBytes = number('x-max-length-bytes');
+    this.overflow = (string('x-overflow') as QueueOverflow | undefined) ?? 'drop-head';
+    this.deadLetterExchange = string('x-dead-letter-exchange');
+    this.deadLetterRoutingKey = string('x-dead-letter-routing-key');
+    this.maxPriority = number('x-max-priority') ?? 0;
+    this.singleActiveConsumer = table.get('x-single-active-consumer')?.value === true;
+  }
+
+  /**
+   * @param queue as errors name it
+   * @throws AmqpError PRECONDITION_FAILED
+   */
+  static read(table: FieldTable, queue: string): QueueArguments {
+    for (const [name, check] of checks) {
+      const field = table.get(name);
+      const fault = field && check(field, table);
+      if (fault !== undefined)
+        throw new AmqpError('PRECONDITION_FAILED', `invalid arg '${name}' for ${queue}: ${fault}`);
+    }
+    return new QueueArguments(table, EMPTY_TABLE);
+  }
+
+  /** The same declaration under other policies. */
+  under(policy: FieldTable): QueueArguments {
+    return sameTable(this.policy, policy) ? this : new QueueArguments(this.table, policy);
+  }
+
+  /**
+   * Compares the arguments that queues know with those of another declaration. @throws AmqpError PRECONDITION_FAILED
+   */
+  checkSame(given: FieldTable, queue: string): void {
+    for (const name of checks.keys()) checkSameArgument(name, this.table.get(name), given.get(name), queue);
+  }
+}
+
+/** @throws AmqpError PRECONDITION_FAILED */
+export function checkSameArgument(
+  name: string,
+  current: FieldValue | undefined,
+  given: FieldValue | undefined,
+  place: string,
+): void {
+  if (current === given || (current !== undefined && given !== undefined && sameValue(current, given))) return;
+  // a queue without a type is a classic one
+  if (name === 'x-queue-type' && (current ?? given)?.value === 'classic' && !(current && given)) return;
+  const both = current !== undefined && given !== undefined;
+  throw inequivalent(name, shown(current, both), shown(given, both), place);
+}
+
+export function inequivalent(name: string, current: string, given: string, place: string): AmqpError {
+  const text = `inequivalent arg '${name}' for ${place}: received ${given} but current is ${current}`;
+  return new AmqpError('PRECONDITION_FAILED', text);
+}
+
+function shown(field: FieldValue | undefined, short: boolean): string {
+  if (field === undefined) return 'none';
+  const { type } = field;
+  const value = type === 'F' || type === 'A' ? typeNames[type] : String(field.value);
+  return short ? `'${value}'` : `the value '${value}' of type '${typeNames[type]}'`;
+}

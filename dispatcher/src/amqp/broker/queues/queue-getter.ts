@@ -1,0 +1,91 @@
+import { OFFSET, readU53 } from '@trunkline/proto';
+import type { DeliveryTerms, Member, MemberPort, Range } from '../../../queues/index.js';
+import { StoredMessages } from '../format/stored-content.js';
+import type { DeliveredMessages, DeliveryOrigin, GotMessage } from '../ports.js';
+import type { AmqpQueue } from './amqp-queue.js';
+import type { PriorityLevel } from './priority-level.js';
+
+/** Takes messages from a queue one by one, for `basic.get`. What is not acknowledged stays with it until the channel closes. */
+export class QueueGetter {
+  private readonly members = new Map<PriorityLevel, GettingMember>();
+
+  constructor(readonly queue: AmqpQueue) {}
+
+  async get(noAck: boolean): Promise<GotMessage | undefined> {
+    const { queue } = this;
+    queue.touch();
+    for (const level of [...queue.levels]) {
+      const delivery = await this.member(level).take();
+      if (delivery === undefined) continue;
+      if (noAck) delivery.origin.ack([{ first: delivery.first, last: delivery.first }]);
+      return { delivery, remaining: queue.messageCount };
+    }
+    return undefined;
+  }
+
+  private member(level: PriorityLevel): GettingMember {
+    let member = this.members.get(level);
+    if (member === undefined) {
+      member = new GettingMember(level);
+      this.members.set(level, member);
+    }
+    return member;
+  }
+
+  leave(): void {
+    for (const member of this.members.values()) member.leave();
+  }
+}
+
+class GettingMember implements MemberPort, DeliveryOrigin {
+  readonly room = 1;
+  readonly maxMessage = 2 ** 31;
+  private readonly member: Member;
+  private got: DeliveredMessages | undefined = undefined;
+  private closed = false;
+  private end: (() => void) | undefined = undefined;
+
+  constructor(level: PriorityLevel) {
+    this.member = level.consumers().join(this, { window: 0 });
+  }
+
+  take(): Promise<DeliveredMessages | undefined> {
+    if (this.closed) return Promise.resolve(undefined);
+    return new Promise((resolve) => {
+      this.end = () => resolve(undefined);
+      this.member.takeOne(() => {
+        const { got } = this;
+        this.got = undefined;
+        resolve(got);
+      });
+    });
+  }
+
+  deliver(bytes: Uint8Array, start: number, end: number, { count, redelivered }: DeliveryTerms): void {
+    const first = readU53(bytes, start + OFFSET.sequence);
+    this.got = { origin: this, first, count, redelivered, content: new StoredMessages().begin(bytes, start, end) };
+  }
+
+  recall(): void {}
+
+  lost(): void {}
+
+  /** The queue is gone: whoever waits for a message gets none. */
+  ended(): void {
+    this.closed = true;
+    this.end?.();
+  }
+
+  ack(ranges: readonly Range[]): void {
+    this.member.ackSoon(ranges);
+  }
+
+  nack(ranges: readonly Range[], requeue: boolean): void {
+    if (requeue) this.member.nack(ranges, 0, '');
+    else this.member.reject(ranges);
+  }
+
+  leave(): void {
+    this.member.leave(false);
+  }
+}

@@ -1,0 +1,201 @@
+import { EMPTY_TABLE, type FieldTable } from '../../codec/table.js';
+import { tableText } from '../format/table-text.js';
+import { HeaderMatch } from './header-match.js';
+import { TopicIndex } from './topic-index.js';
+
+export const ALTERNATE = 'alternate-exchange';
+export const exchangeTypes = ['direct', 'fanout', 'topic', 'headers'] as const;
+export type ExchangeType = (typeof exchangeTypes)[number];
+
+/** What exchanges know of a queue. */
+export interface QueueDestination {
+  readonly kind: 'queue';
+  readonly name: string;
+  readonly durable: boolean;
+  /** Bindings that lead to it. */
+  readonly bindings: Set<Binding>;
+}
+
+export type Destination = QueueDestination | Exchange;
+
+/** Brings messages from an exchange to a queue or to another exchange. */
+export class Binding {
+  /** Name of its record, if it has one. */
+  record: string | undefined = undefined;
+
+  constructor(
+    readonly source: Exchange,
+    readonly destination: Destination,
+    readonly routingKey: string,
+    readonly args: FieldTable,
+  ) {}
+
+  /** Whether a restart keeps it: both of its ends are there again then. */
+  get durable(): boolean {
+    return this.source.durable && this.destination.durable;
+  }
+}
+
+/** Finds the bindings that a message takes. The same binding may be found more than once. */
+interface BindingIndex {
+  add(binding: Binding): void;
+  remove(binding: Binding): void;
+  match(routingKey: string, headers: FieldTable, found: (binding: Binding) => void): void;
+}
+
+class FanoutIndex implements BindingIndex {
+  private readonly bindings = new Set<Binding>();
+
+  add(binding: Binding): void {
+    this.bindings.add(binding);
+  }
+
+  remove(binding: Binding): void {
+    this.bindings.delete(binding);
+  }
+
+  match(_routingKey: string, _headers: FieldTable, found: (binding: Binding) => void): void {
+    for (const binding of this.bindings) found(binding);
+  }
+}
+
+class DirectIndex implements BindingIndex {
+  private readonly byKey = new Map<string, Set<Binding>>();
+
+  add(binding: Binding): void {
+    const { routingKey } = binding;
+    const known = this.byKey.get(routingKey);
+    if (known === undefined) this.byKey.set(routingKey, new Set([binding]));
+    else known.add(binding);
+  }
+
+  remove(binding: Binding): void {
+    const known = this.byKey.get(binding.routingKey);
+    if (known?.delete(binding) && known.size === 0) this.byKey.delete(binding.routingKey);
+  }
+
+  match(routingKey: string, _headers: FieldTable, found: (binding: Binding) => void): void {
+    for (const binding of this.byKey.get(routingKey) ?? []) found(binding);
+  }
+}
+
+class PatternIndex implements BindingIndex {
+  private readonly topics = new TopicIndex<Binding>();
+
+  add(binding: Binding): void {
+    this.topics.add(binding.routingKey, binding);
+  }
+
+  remove(binding: Binding): void {
+    this.topics.remove(binding.routingKey, binding);
+  }
+
+  match(routingKey: string, _headers: FieldTable, found: (binding: Binding) => void): void {
+    this.topics.match(routingKey, found);
+  }
+}
+
+class HeadersIndex implements BindingIndex {
+  private readonly matches = new Map<Binding, HeaderMatch>();
+
+  add(binding: Binding): void {
+    this.matches.set(binding, new HeaderMatch(binding.args));
+  }
+
+  remove(binding: Binding): void {
+    this.matches.delete(binding);
+  }
+
+  match(_routingKey: string, headers: FieldTable, found: (binding: Binding) => void): void {
+    for (const [binding, match] of this.matches) if (match.matches(headers)) found(binding);
+  }
+}
+
+const indexes: Readonly<Record<ExchangeType, new () => BindingIndex>> = {
+  direct: DirectIndex,
+  fanout: FanoutIndex,
+  topic: PatternIndex,
+  headers: HeadersIndex,
+};
+
+export interface ExchangeDefinition {
+  readonly name: string;
+  readonly type: ExchangeType;
+  readonly durable: boolean;
+  readonly autoDelete: boolean;
+  readonly internal: boolean;
+  readonly args: FieldTable;
+}
+
+/** Takes messages and knows where they go. */
+export class Exchange implements ExchangeDefinition {
+  readonly kind = 'exchange';
+  readonly name: string;
+  readonly type: ExchangeType;
+  readonly durable: boolean;
+  readonly autoDelete: boolean;
+  readonly internal: boolean;
+  readonly args: FieldTable;
+  /** Name of the exchange that gets what no binding takes. */
+  alternate: string | undefined = undefined;
+  /** Bindings that lead to it. */
+  readonly bindings = new Set<Binding>();
+  /** Bindings that lead from it, by their terms. */
+  private readonly outgoing = new Map<string, Binding>();
+  private readonly index: BindingIndex;
+  deleted = false;
+
+  constructor({ name, type, durable, autoDelete, internal, args }: ExchangeDefinition) {
+    this.name = name;
+    this.type = type;
+    this.durable = durable;
+    this.autoDelete = autoDelete;
+    this.internal = internal;
+    this.args = args;
+    this.applyPolicy(EMPTY_TABLE);
+    this.index = new indexes[type]();
+  }
+
+  /** What its own arguments say counts more than what policies do. */
+  applyPolicy(policy: FieldTable): void {
+    const alternate = (this.args.get(ALTERNATE) ?? policy.get(ALTERNATE))?.value;
+    this.alternate = typeof alternate === 'string' ? alternate : undefined;
+  }
+
+  get bindingCount(): number {
+    return this.outgoing.size;
+  }
+
+  outgoingBindings(): Iterable<Binding> {
+    return this.outgoing.values();
+  }
+
+  /** The binding with exactly these terms. */
+  find(destination: Destination, routingKey: string, args: FieldTable): Binding | undefined {
+    return this.outgoing.get(termsOf({ destination, routingKey, args }));
+  }
+
+  /** Adds a binding at both of its ends. */
+  add(binding: Binding): void {
+    this.outgoing.set(termsOf(binding), binding);
+    binding.destination.bindings.add(binding);
+    this.index.add(binding);
+  }
+
+  /** Removes a binding at both of its ends. */
+  remove(binding: Binding): void {
+    if (!this.outgoing.delete(termsOf(binding))) return;
+    binding.destination.bindings.delete(binding);
+    this.index.remove(binding);
+  }
+
+  /** Finds the bindings that a message takes. The same one may be found more than once. */
+  match(routingKey: string, headers: FieldTable, found: (binding: Binding) => void): void {
+    this.index.match(routingKey, headers, found);
+  }
+}
+
+function termsOf({ destination, routingKey, args }: Pick<Binding, 'destination' | 'routingKey' | 'args'>): string {
+  const { kind, name } = destination;
+  return `${kind} ${name.length} ${name} ${routingKey.length} ${routingKey} ${tableText(args)}`;
+}

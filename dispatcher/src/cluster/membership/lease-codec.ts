@@ -1,0 +1,50 @@
+import type { Lease } from '../ports.js';
+
+/** What each field of a lease has to be. */
+const fields: Readonly<Record<keyof Lease, (value: unknown) => boolean>> = {
+  node: isText,
+  incarnation: isText,
+  duration: isCount,
+  acted: isCount,
+  term: isCount,
+  history: isText,
+  share: isCount,
+  codes: isRanges,
+  silent: isRanges,
+  addresses: (value) => Array.isArray(value) && value.every(isText),
+  key: isText,
+  table: isText,
+  version: isText,
+};
+
+function isText(value: unknown): boolean {
+  return typeof value === 'string';
+}
+
+function isRanges(value: unknown): boolean {
+  return Array.isArray(value) && value.length % 2 === 0 && value.every(isCount);
+}
+
+function isCount(value: unknown): boolean {
+  return Number.isSafeInteger(value) && (value as number) >= 0;
+}
+
+/** A lease as it is stored: JSON, so that people can read it with the tools of NATS. */
+export function writeLease(lease: Lease): Uint8Array {
+  return new TextEncoder().encode(JSON.stringify(lease));
+}
+
+/** Returns undefined for what is no lease of this node. Fields of later versions are left out. */
+export function readLease(node: string, bytes: Uint8Array): Lease | undefined {
+  try {
+    const found = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes)) as Record<string, unknown>;
+    if (found.node !== node) return undefined;
+    const entries = Object.entries(fields).map(([name, isValid]) => {
+      if (!isValid(found[name])) throw new TypeError(name);
+      return [name, found[name]] as const;
+    });
+    return Object.fromEntries(entries) as unknown as Lease;
+  } catch {
+    return undefined;
+  }
+}

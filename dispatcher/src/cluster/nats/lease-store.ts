@@ -1,0 +1,317 @@
+import type { ConsumerConfig, JetStreamClient, JetStreamManager, StreamConfig, StreamInfo } from '@nats-io/jetstream';
+import type { Msg, NatsConnection as NatsClient, Subscription } from '@nats-io/transport-node';
+import type { Log } from '@trunkline/proto';
+import { readLease, writeLease } from '../membership/lease-codec.js';
+import type { Lease, MemberEvents, Members } from '../ports.js';
+import { BucketReading, placeIn } from './bucket-watch.js';
+import type { NatsConnection } from './connection.js';
+
+/** A write that has no answer for so long has failed, ms. */
+const TIMEOUT = 1000;
+/** What was written has to come back within this time, ms, or the reading begins anew. */
+const ECHO = 1000;
+/** First and longest pause before the reading begins anew once more, ms. */
+const FIRST_RETRY = 100;
+const LONGEST_RETRY = 5000;
+/** A server that has given no leases for so long is cut off from the others, ms. Their election of a leader takes less. */
+const SERVER_CUT_OFF = 10_000;
+/** Pause between two looks at whether the other nodes are there, ms, and while one is not. */
+const PING = 250;
+const PING_ABSENT = 100;
+/** A server forgets a reader that is gone after this time, nanoseconds. */
+const READER_LEFT = 30_000_000_000;
+/** So many changes of one lease are kept: whoever was away for a moment gets all of them. It is the most that a bucket keeps. */
+const HISTORY = 64;
+const OPERATION = 'KV-Operation';
+const NOTHING = new Uint8Array(0);
+
+/**
+ * Leases in a key-value bucket of JetStream, one key a node: `nats kv ls trunkline_<cluster>`. Its revisions put the changes of all nodes
+ * into one order, and every write names the revision that it replaces.
+ */
+export class NatsMembers implements Members {
+  private events: MemberEvents | undefined = undefined;
+  private client: NatsClient | undefined = undefined;
+  private writer: JetStreamClient | undefined = undefined;
+  private manager: JetStreamManager | undefined = undefined;
+  private readonly reading = new BucketReading();
+  /** Revisions of the removals of leases. Who has none names the newest of them. */
+  private readonly removals = new Map<string, number>();
+  private readonly nodes = new Set<string>();
+  private readonly absent = new Set<string>();
+  private readonly stream: string;
+  private readonly subjects: string;
+  /** Number of the present reader, what it sends, and the pause before the next one. */
+  private reader = 0;
+  private subscription: Subscription | undefined = undefined;
+  private pause = FIRST_RETRY;
+  private retryTimer: NodeJS.Timeout | undefined = undefined;
+  private echoTimer: NodeJS.Timeout | undefined = undefined;
+  private pingTimer: NodeJS.Timeout | undefined = undefined;
+  private closed = false;
+  private trouble = '';
+  /** Since when this server has confirmed no write. */
+  private failingSince: number | undefined = undefined;
+  private readonly run = Math.floor(performance.timeOrigin + performance.now()).toString(36);
+
+  constructor(
+    private readonly connection: NatsConnection,
+    private readonly replicas: number,
+    private readonly log: Log,
+  ) {
+    const bucket = `trunkline_${connection.cluster}`;
+    this.stream = `KV_${bucket}`;
+    this.subjects = `$KV.${bucket}.`;
+    connection.receive('absent', (node) => {
+      this.absent.add(node);
+      if (this.nodes.has(node)) this.events?.onAbsent(node);
+    });
+  }
+
+  open(events: MemberEvents): void {
+    this.events = events;
+    this.connection.addUser(this);
+    this.ping();
+  }
+
+  connected(client: NatsClient): void {
+    if (this.closed) return;
+    this.client = client;
+    this.failingSince = undefined;
+    this.events?.onConnected();
+    this.pause = FIRST_RETRY;
+    void this.read();
+  }
+
+  disconnected(): void {
+    this.forgetReader();
+    this.client = undefined;
+    if (!this.closed) this.events?.onDisconnected();
+  }
+
+  // ---- reading ----
+
+  /** Begins to read, or goes on where it was. */
+  private async read(): Promise<void> {
+    this.forgetReader();
+    const { client, reader } = this;
+    if (client === undefined || this.closed) return;
+    try {
+      const { manager, last } = await this.openBucket(client);
+      if (reader !== this.reader) return;
+      if (last < this.reading.revision) this.reset();
+      const subject = `_INBOX.${this.nameOf(reader)}`;
+      this.reading.begin(this.nameOf(reader));
+      const callback = (error: Error | null, message: Msg) => {
+        if (error === null) this.connection.guard(() => this.received(message));
+      };
+      this.subscription = client.subscribe(subject, { callback });
+      const { num_pending, delivered } = await manager.consumers.add(this.stream, await this.consumer(reader, subject));
+      if (reader !== this.reader) return;
+      this.trouble = '';
+      if (num_pending + delivered.consumer_seq === 0) this.complete();
+    } catch (error) {
+      if (reader === this.reader) this.readAgain((error as Error).message);
+    }
+  }
+
+  private nameOf(reader: number): string {
+    return `${this.connection.node}-${this.run}-${reader}`;
+  }
+
+  private async consumer(reader: number, subject: string): Promise<Partial<ConsumerConfig>> {
+    const { AckPolicy, DeliverPolicy } = await import('@nats-io/jetstream');
+    const { revision } = this.reading;
+    const start =
+      revision === 0
+        ? { deliver_policy: DeliverPolicy.LastPerSubject }
+        : { deliver_policy: DeliverPolicy.StartSequence, opt_start_seq: revision + 1 };
+    return {
+      ...start,
+      name: this.nameOf(reader),
+      deliver_subject: subject,
+      filter_subject: `${this.subjects}>`,
+      ack_policy: AckPolicy.None,
+      inactive_threshold: READER_LEFT,
+      mem_storage: true,
+      num_replicas: 1,
+    };
+  }
+
+  /** Reads again after a while that grows for as long as it is in vain. */
+  private readAgain(reason: string): void {
+    if (this.closed || this.retryTimer !== undefined) return;
+    if (reason !== this.trouble) this.log.warn({ bucket: this.stream, reason }, 'leases are read again');
+    this.trouble = reason;
+    this.retryTimer = setTimeout(() => void this.read(), this.pause);
+    this.pause = Math.min(LONGEST_RETRY, this.pause * 2);
+    this.failingSince ??= performance.now();
+    if (performance.now() - this.failingSince >= SERVER_CUT_OFF) this.connection.changeServer();
+  }
+
+  private forgetReader(): void {
+    clearTimeout(this.retryTimer);
+    this.retryTimer = undefined;
+    if (this.subscription !== undefined) {
+      this.subscription.unsubscribe();
+      this.subscription = undefined;
+      // a server that is not asked forgets it by itself, as nobody takes what it sends
+      if (this.client !== undefined) {
+        this.manager?.consumers.delete(this.stream, this.nameOf(this.reader)).catch(() => {});
+      }
+    }
+    this.reader++;
+  }
+
+  /** Makes the bucket if there is none. Returns the newest revision in it, too. */
+  private async openBucket(client: NatsClient): Promise<{ manager: JetStreamManager; last: number }> {
+    const { jetstreamManager } = await import('@nats-io/jetstream');
+    const manager = await jetstreamManager(client, { timeout: TIMEOUT * 2, checkAPI: false });
+    const { config, state } = await this.findBucket(manager);
+    if (config.num_replicas < this.replicas) {
+      await manager.streams.update(this.stream, { num_replicas: this.replicas });
+      this.log.info({ bucket: this.stream, replicas: this.replicas }, 'the bucket has more replicas');
+    }
+    this.manager = manager;
+    this.writer = manager.jetstream();
+    return { manager, last: state.last_seq };
+  }
+
+  private async findBucket(manager: JetStreamManager): Promise<StreamInfo> {
+    const { JetStreamApiCodes, JetStreamApiError } = await import('@nats-io/jetstream');
+    try {
+      return await manager.streams.info(this.stream);
+    } catch (error) {
+      if (!(error instanceof JetStreamApiError) || error.code !== JetStreamApiCodes.StreamNotFound) throw error;
+      return manager.streams.add(await this.bucket());
+    }
+  }
+
+  private async bucket(): Promise<Partial<StreamConfig> & { name: string }> {
+    const { DiscardPolicy, RetentionPolicy, StorageType } = await import('@nats-io/jetstream');
+    return {
+      name: this.stream,
+      description: `Nodes of the Trunkline cluster ${this.connection.cluster}`,
+      subjects: [`${this.subjects}>`],
+      max_msgs_per_subject: HISTORY,
+      retention: RetentionPolicy.Limits,
+      discard: DiscardPolicy.New,
+      storage: StorageType.File,
+      num_replicas: this.replicas,
+      allow_rollup_hdrs: true,
+      deny_delete: true,
+      // answers must come from whoever decides about writes
+      allow_direct: false,
+    };
+  }
+
+  private received(message: Msg): void {
+    const place = message.reply === undefined ? undefined : placeIn(message.reply);
+    if (place === undefined || this.closed) return;
+    const step = this.reading.next(place);
+    if (step === 'ignore') return;
+    if (step === 'resume') {
+      this.readAgain('a change did not arrive');
+      return;
+    }
+    if (step === 'begin anew') {
+      this.reset();
+      this.readAgain('changes were missed');
+      return;
+    }
+    const node = message.subject.slice(this.subjects.length);
+    const isRemoved = message.headers?.has(OPERATION) || message.headers?.has('Nats-Marker-Reason');
+    const lease = isRemoved ? undefined : readLease(node, message.data);
+    if (lease === undefined && !isRemoved)
+      this.log.warn({ node, revision: place.revision }, 'this is no lease of a node');
+    if (isRemoved) this.removals.set(node, place.revision);
+    else this.removals.delete(node);
+    if (lease === undefined) this.nodes.delete(node);
+    else this.nodes.add(node);
+    this.absent.delete(node);
+    if (lease !== undefined || this.reading.complete) this.events?.onLease(node, place.revision, lease);
+    if (place.pending === 0) this.complete();
+  }
+
+  private complete(): void {
+    this.pause = FIRST_RETRY;
+    if (this.reading.complete) return;
+    this.reading.complete = true;
+    this.events?.onComplete();
+  }
+
+  /** What was told so far counts no more: everything is told anew. */
+  private reset(): void {
+    this.reading.forget();
+    this.removals.clear();
+    this.nodes.clear();
+    this.events?.onReset();
+  }
+
+  // ---- writing ----
+
+  write(lease: Lease, previous: number): Promise<number> {
+    return this.put(lease.node, writeLease(lease), previous, false);
+  }
+
+  async remove(node: string, revision: number): Promise<void> {
+    await this.put(node, NOTHING, revision, true).catch(() => {});
+  }
+
+  private async put(node: string, data: Uint8Array, previous: number, isRemoval: boolean): Promise<number> {
+    const { writer, client } = this;
+    if (writer === undefined || client === undefined) throw new Error('no connection to NATS');
+    const lastSubjectSequence = previous === 0 ? (this.removals.get(node) ?? 0) : previous;
+    const { headers } = await import('@nats-io/transport-node');
+    const more = headers();
+    if (isRemoval) more.set(OPERATION, 'DEL');
+    try {
+      const options = { expect: { lastSubjectSequence }, timeout: TIMEOUT, headers: more };
+      const { seq } = await writer.publish(`${this.subjects}${node}`, data, options);
+      this.failingSince = undefined;
+      this.expect(seq);
+      return seq;
+    } catch (error) {
+      const found = /wrong last sequence: (\d+)/.exec((error as Error).message);
+      // the newest revision is on its way, or the bucket is not the one that it was
+      if (found !== null && Number(found[1]) >= lastSubjectSequence) this.expect(Number(found[1]));
+      else if (this.client === client) this.readAgain((error as Error).message);
+      throw error;
+    }
+  }
+
+  /** A reader can fall silent without a word, as after a restart of its server: then this revision does not come. */
+  private expect(revision: number): void {
+    if (revision <= this.reading.revision || this.echoTimer !== undefined) return;
+    this.echoTimer = setTimeout(() => {
+      this.echoTimer = undefined;
+      if (this.client !== undefined && this.reading.revision < revision) this.readAgain('the server tells no changes');
+    }, ECHO);
+  }
+
+  // ---- who is there ----
+
+  /** A server says at once that nobody receives what is sent to a node. */
+  private ping(): void {
+    if (this.closed) return;
+    const { connection } = this;
+    const wasAbsent = this.absent.size > 0;
+    this.absent.clear();
+    for (const node of this.nodes) {
+      if (node === connection.node) continue;
+      connection.publish(
+        connection.subjectOf(node, 'ping'),
+        NOTHING,
+        connection.subjectOf(connection.node, `absent.${node}`),
+      );
+    }
+    this.pingTimer = setTimeout(() => this.ping(), wasAbsent ? PING_ABSENT : PING);
+  }
+
+  async close(): Promise<void> {
+    this.closed = true;
+    for (const timer of [this.retryTimer, this.echoTimer, this.pingTimer]) clearTimeout(timer);
+    this.forgetReader();
+    await this.client?.flush().catch(() => {});
+  }
+}

@@ -1,0 +1,126 @@
+import { joinBytes, type Link, type LinkEvents } from '@trunkline/proto';
+import type { NatsPort } from './transport.js';
+
+/** What a link needs of its transport. */
+export interface NatsLinkOwner {
+  readonly port: NatsPort;
+  readonly maxBatch: number;
+  forget(link: NatsLink): void;
+}
+
+/** First and longest pause before a dialled link looks again for a node that was not there, ms. */
+const FIRST_RETRY = 100;
+const LONGEST_RETRY = 2000;
+
+/** One peer over NATS. What gets lost breaks the link, as with a socket. */
+export class NatsLink implements Link {
+  readonly label: string;
+  /** Identifies it by what comes: the peer, which end the peer is, and the id that the dialling end chose. */
+  readonly key: string;
+  private readonly subject: string;
+  private readonly reply: string;
+  private up: boolean;
+  private closed = false;
+  private retry: NodeJS.Timeout | undefined = undefined;
+  private pause = FIRST_RETRY;
+  trouble = '';
+  /** What has come of a long batch, and the number of the batch. */
+  private parts: Uint8Array[] = [];
+  private partsOf = 0;
+  private lastPart = Number.NEGATIVE_INFINITY;
+  private sentInParts = 0;
+
+  constructor(
+    private readonly owner: NatsLinkOwner,
+    peer: string,
+    private readonly end: 'd' | 'a',
+    id: string,
+    readonly events: LinkEvents,
+  ) {
+    const { port } = owner;
+    this.key = `${peer}.${end === 'd' ? 'a' : 'd'}.${id}`;
+    this.label = `nats:${peer}`;
+    this.subject = port.subjectOf(peer, `link.${port.node}.${end}.${id}`);
+    this.reply = port.subjectOf(port.node, `lost.${this.key}`);
+    this.up = end === 'a';
+  }
+
+  /** There is a connection to NATS: a dialled link that is down tries its peer. */
+  connected(): void {
+    if (this.closed || this.up || this.owner.port.client === undefined) return;
+    clearTimeout(this.retry);
+    this.up = true;
+    this.events.onUp?.(this);
+  }
+
+  send(batch: Uint8Array): void {
+    if (!this.up || this.closed) return;
+    const { maxPayload } = this.owner.port;
+    if (batch.length <= maxPayload) this.publish(this.subject, batch);
+    else this.sendInParts(batch, maxPayload);
+  }
+
+  private sendInParts(batch: Uint8Array, size: number): void {
+    const number = ++this.sentInParts;
+    const count = Math.ceil(batch.length / size);
+    for (let index = 0; index < count; index++) {
+      const part = batch.subarray(index * size, (index + 1) * size);
+      this.publish(`${this.subject}.${number}.${index}.${count}`, part);
+    }
+  }
+
+  private publish(subject: string, data: Uint8Array): void {
+    if (this.owner.port.publish(subject, data, this.reply)) return;
+    // whoever sends expects no event before that is done
+    queueMicrotask(() => this.lost('no connection to NATS'));
+  }
+
+  /** Takes a part of a long batch. Returns the batch once it is complete. */
+  joined(number: number, index: number, count: number, data: Uint8Array): Uint8Array | undefined {
+    const { parts } = this;
+    if (index === 0) {
+      parts.length = 0;
+      this.partsOf = number;
+    }
+    // a part is missing, or it is longer than a batch may be: the session finds out that something did not come
+    if (number !== this.partsOf || index !== parts.length || count * data.length > this.owner.maxBatch + data.length) {
+      parts.length = 0;
+      this.partsOf = 0;
+      return undefined;
+    }
+    this.lastPart = performance.now();
+    parts.push(data);
+    return parts.length < count ? undefined : joinBytes(parts.splice(0));
+  }
+
+  partSilence(): number {
+    return this.parts.length === 0 ? Number.POSITIVE_INFINITY : performance.now() - this.lastPart;
+  }
+
+  /** The peer is there. */
+  arrived(): void {
+    this.pause = FIRST_RETRY;
+  }
+
+  /** Something that was sent has not arrived. */
+  lost(reason: string): void {
+    if (!this.up || this.closed) return;
+    this.up = false;
+    this.trouble = reason;
+    this.parts = [];
+    if (this.end === 'a') {
+      this.closed = true;
+      this.owner.forget(this);
+    } else {
+      this.retry = setTimeout(() => this.connected(), this.pause);
+      this.pause = Math.min(LONGEST_RETRY, this.pause * 2);
+    }
+    this.events.onDown?.(this, reason);
+  }
+
+  close(): void {
+    this.closed = true;
+    clearTimeout(this.retry);
+    this.owner.forget(this);
+  }
+}

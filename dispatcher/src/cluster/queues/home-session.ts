@@ -1,0 +1,180 @@
+import {
+  knownCode,
+  OFFSET,
+  payload,
+  readU32,
+  readU53,
+  type Session,
+  type TrunklineError,
+  Type,
+  writeU32,
+} from '@trunkline/proto';
+import type { Peer } from '../../peers/peer.js';
+import { type NodeDialling, NodeSession, type NodeSessionEvents } from '../rpc/node-session.js';
+import { SendQueue } from '../rpc/send-queue.js';
+import { RemoteConsumer } from './remote-consumer.js';
+import { awayText, RemotePublishers, sendAgain } from './remote-publishers.js';
+
+/** The smallest window that a session may have, bytes. */
+const MIN_WINDOW = 1024;
+
+/**
+ * Stands for one client at the home of queues. It has the client's instance there, so the home knows a publisher, or a consumer
+ * without a group, at whichever node it comes back; and credit of its own, so a slow client holds up no other one.
+ */
+export class HomeSession implements NodeSessionEvents {
+  readonly publishers: RemotePublishers;
+  private readonly home: NodeSession;
+  /** By their request ids at the home, and by their lines there. */
+  private readonly consumers = new Map<number, RemoteConsumer>();
+  private readonly lines = new Map<number, RemoteConsumer>();
+  /** Deliveries that came when the client had no credit left. */
+  private readonly waiting = new SendQueue();
+  /** Bytes of deliveries for which the home has no new credit yet. */
+  private owed = 0;
+  private paused = false;
+
+  constructor(
+    private readonly peer: Peer,
+    dialling: NodeDialling,
+    node: string,
+  ) {
+    const { session, core } = peer;
+    // what is under way when the client has used half of its window fits into the other half
+    const half = Math.floor(Math.min(session.peerWindow, core.context.limits.receiveWindow) / 2);
+    this.home = new NodeSession(dialling, node, this, {
+      instance: session.peer.instance,
+      name: `node ${dialling.self} for ${peer.name}`.toWellFormed(),
+      limits: { maxMessage: session.peerMaxMessage, receiveWindow: Math.max(MIN_WINDOW, half) },
+    });
+    this.publishers = new RemotePublishers(peer, this.home);
+  }
+
+  get inFlightCount(): number {
+    let count = 0;
+    for (const { inFlightCount } of this.consumers.values()) count += inFlightCount;
+    return count;
+  }
+
+  consume(code: number, fields: payload.Request): void {
+    const consumer = new RemoteConsumer(this.peer, code, fields, this.home, ({ line, homeLine }) => {
+      this.consumers.delete(line);
+      this.lines.delete(homeLine);
+    });
+    this.consumers.set(consumer.line, consumer);
+    this.peer.consumers.set(fields.request, consumer);
+    consumer.ask();
+    consumer.pause(this.paused);
+    if (this.home.isAway) this.notify(consumer);
+  }
+
+  private notify({ code, fields: { request } }: RemoteConsumer): void {
+    const { session } = this.peer;
+    if (!session.peerFeatures.includes('again')) return;
+    const notice = { ranges: [request, request], code: 'DISCONNECTED', message: awayText(this.home.node, code) };
+    session.send({ type: Type.NOTICE, code }, payload.notice.encode(notice));
+  }
+
+  /** Passes on what the client has room for, and lets the home send as much again. As a local queue it takes half of the window. */
+  wake(): void {
+    const { session, core } = this.peer;
+    this.waiting.drain(session);
+    const paused = session.busy || core.stopping || !this.waiting.isEmpty;
+    if (paused !== this.paused) for (const consumer of this.consumers.values()) consumer.pause(paused);
+    this.paused = paused;
+    if (this.owed === 0 || paused) return;
+    if (session.isHalfFree) {
+      this.home.session?.consume(this.owed);
+      this.owed = 0;
+    } else session.awaitHalf();
+  }
+
+  /** @param lost the client has not said BYE */
+  close(lost: boolean): void {
+    this.home.close(lost ? 'SESSION_LOST' : 'CLOSED');
+  }
+
+  // ---- the home ----
+
+  onOpen(): void {
+    for (const consumer of this.consumers.values()) consumer.ask();
+    this.publishers.homeBack();
+  }
+
+  onAway({ code, message }: TrunklineError): void {
+    if (code === 'KICKED') {
+      this.peer.session.close(code, message);
+      return;
+    }
+    this.waiting.drop();
+    this.owed = 0;
+    this.publishers.homeAway();
+    for (const consumer of this.consumers.values()) {
+      if (consumer.homeLine === 0) this.notify(consumer);
+      else {
+        consumer.forget();
+        sendAgain(this.peer, consumer, consumer.fields.request);
+      }
+    }
+    this.wake();
+  }
+
+  onData(_: Session, batch: Uint8Array, start: number, end: number, count: number): void {
+    const consumer = this.lines.get(readU32(batch, start + OFFSET.line));
+    this.owed += end - start;
+    if (consumer !== undefined) {
+      for (let at = start; at < end; at += readU32(batch, at)) writeU32(batch, at + OFFSET.line, consumer.line);
+      consumer.delivered(count);
+      this.waiting.send(this.peer.session, { bytes: batch.subarray(start, end), count });
+    }
+    this.wake();
+  }
+
+  onControl(home: Session, type: number, batch: Uint8Array, at: number): void {
+    const message = batch.subarray(at, at + readU32(batch, at));
+    if (type === Type.PUBLISHED) this.peer.session.sendEncoded(message);
+    else if (type === Type.ACCEPTED) this.accepted(home, message);
+    else if (type === Type.REFUSED) this.refused(home, message);
+    else {
+      const consumer = this.lines.get(readU32(message, OFFSET.line));
+      if (consumer !== undefined) this.ofLine(home, consumer, message);
+    }
+  }
+
+  private accepted(home: Session, message: Uint8Array): void {
+    const answer = home.decode(payload.accepted, message, 0);
+    const consumer = answer && this.consumers.get(answer.request);
+    if (consumer === undefined) return;
+    const { code, line, fields } = consumer;
+    consumer.homeLine = readU32(message, OFFSET.line);
+    this.lines.set(consumer.homeLine, consumer);
+    const header = { type: Type.ACCEPTED, code, line, sequence: readU53(message, OFFSET.sequence) };
+    this.peer.session.send(header, payload.accepted.encode({ ...answer, request: fields.request }));
+  }
+
+  private refused(home: Session, message: Uint8Array): void {
+    const answer = home.decode(payload.refused, message, 0);
+    const consumer = answer && this.consumers.get(answer.request);
+    if (answer === undefined || consumer === undefined) return;
+    const { request: _, code, ...rest } = answer;
+    consumer.forget();
+    this.peer.refuse(consumer.code, consumer.fields.request, { ...rest, code: knownCode(code, 'REFUSED') });
+  }
+
+  private ofLine(home: Session, consumer: RemoteConsumer, message: Uint8Array): void {
+    const { session } = this.peer;
+    const type = message[OFFSET.type];
+    writeU32(message, OFFSET.line, consumer.line);
+    if (type === Type.SETTLED || type === Type.END) {
+      const settled = type === Type.SETTLED ? home.decode(payload.settled, message, 0) : undefined;
+      if (settled !== undefined) consumer.answered(settled);
+      if (type === Type.END) consumer.forget();
+      // never behind deliveries: a handler may wait for it before it takes the next one
+      session.sendEncoded(message);
+      return;
+    }
+    if (type === Type.RECALL) consumer.over(home.decode(payload.recall, message, 0)?.ranges ?? []);
+    const isLoss = type === Type.GAP && home.decode(payload.gap, message, 0)?.count !== 0;
+    if (isLoss || session.peerFeatures.includes('recall')) this.waiting.send(session, { bytes: message, count: 0 });
+  }
+}

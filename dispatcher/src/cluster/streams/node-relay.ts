@@ -1,0 +1,131 @@
+import { payload, type Session, Type } from '@trunkline/proto';
+import { Relay } from '../../protocol/relay/relay.js';
+import { RelayRequest } from '../../protocol/relay/relay-request.js';
+import type { Upstream } from '../../providers/upstream.js';
+import { isOtherTerm, skipTo } from '../../streams/placement.js';
+import type { Stream } from '../../streams/stream.js';
+
+/** Another node of the cluster, as the provider of what it owns. All nodes have one history of each stream. */
+export class NodeRelay extends Relay {
+  /** Bytes of responses that subscribers with overflow `block` have not taken. */
+  held = 0;
+
+  protected override newRequest(upstream: Upstream): RelayRequest {
+    return new NodeRequest(upstream, upstream.stream as Stream, this);
+  }
+
+  /** Each subscriber's own policy is applied here. The owner must neither conflate for all of them nor end the link. */
+  protected override overflowOf(allowed: readonly string[]): string {
+    return allowed.includes('block') ? 'block' : 'dropOldest';
+  }
+
+  override request(upstream: Upstream): void {
+    if (this.requests.has(upstream.generation)) return;
+    super.request(upstream);
+    (upstream.stream as Stream).ownerChanged(upstream);
+    this.tellFurthest(upstream);
+  }
+
+  /** A subscriber takes no sequence below one that it has had, so the owner has to know of it. */
+  tellFurthest(upstream: Upstream): void {
+    const stream = upstream.stream as Stream;
+    const sequence = stream.service.places?.history.furthest(stream) ?? 0;
+    if (sequence <= stream.sequence || !this.requests.has(upstream.generation)) return;
+    this.peer?.session.send({ type: Type.POSITION, code: stream.code, line: upstream.generation, sequence });
+  }
+
+  tellMembers(upstream: Upstream, lane: string, members: number): void {
+    this.send(upstream, Type.SHARE, payload.share.encode({ request: upstream.generation, lane, members }));
+  }
+
+  /** Sends something about a request, while it stands. */
+  send({ generation, stream }: Upstream, type: number, bytes: Uint8Array): void {
+    if (this.requests.has(generation)) this.peer?.session.send({ type, code: stream.code }, bytes);
+  }
+
+  override control(session: Session, type: number, batch: Uint8Array, at: number): void {
+    const share = type === Type.SHARE ? session.decode(payload.share, batch, at) : undefined;
+    if (share === undefined) super.control(session, type, batch, at);
+    else (this.requests.get(share.request) as NodeRequest | undefined)?.stream.shares.take(share.lane, share);
+  }
+
+  /** The link is for all services, so its credit comes back at once. A subscriber that blocks stops its own request, by FLOW. */
+  protected override pass(
+    session: Session,
+    request: NodeRequest,
+    batch: Uint8Array,
+    start: number,
+    end: number,
+    count: number,
+  ): void {
+    session.consume(end - start);
+    request.hold(end - start);
+    this.messages.pass(request, request.upstream, batch, start, end, count);
+    if (this.held > this.core.context.limits.receiveWindow) request.pause();
+  }
+}
+
+/** One request at the owner. Sequences are the owner's, so the stream itself says where it is. */
+class NodeRequest extends RelayRequest {
+  private held = 0;
+  private paused = false;
+
+  constructor(
+    upstream: Upstream,
+    readonly stream: Stream,
+    private readonly relay: NodeRelay,
+  ) {
+    super(upstream);
+  }
+
+  hold(bytes: number): void {
+    this.held += bytes;
+    this.relay.held += bytes;
+  }
+
+  consume(bytes: number): void {
+    this.hold(-bytes);
+    if (this.paused && this.held === 0) this.flow(true);
+  }
+
+  pause(): void {
+    if (!this.paused && this.held > 0) this.flow(false);
+  }
+
+  private flow(open: boolean): void {
+    this.paused = !open;
+    this.relay.send(this.upstream, Type.FLOW, payload.flow.encode({ request: this.id, held: this.held, open }));
+  }
+
+  override startFrom(): payload.Start {
+    const { sequence, epoch } = this.stream;
+    return { from: payload.StartFrom.AFTER, sequence, epoch, count: 0 };
+  }
+
+  override begin({ snapshot, status }: payload.KeyedAccepted, joined: number): boolean {
+    this.reading = snapshot;
+    this.stale = status === 'stale';
+    // who waits here is answered at once
+    if (!snapshot && this.stream.status === 'pending') skipTo(this.stream, joined);
+    return false;
+  }
+
+  override moveTo(): void {}
+
+  override received(): void {}
+
+  override missed({ count, last }: payload.Gap): void {
+    const { stream } = this;
+    if (last <= stream.sequence) return;
+    if (count > 0 && !isOtherTerm(stream.sequence, last)) stream.upstreamMissed(count, last);
+    // what came between two owners nobody knows: subscribers hear of the new one
+    else if (!this.reading) skipTo(stream, last);
+    // some of what is kept may be older, and comes now
+    else if (stream.history !== undefined) stream.history.dropped = last;
+  }
+
+  override complete(sequence: number): void {
+    this.reading = false;
+    this.stream.reach(sequence);
+  }
+}

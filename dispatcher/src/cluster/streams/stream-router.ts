@@ -1,0 +1,309 @@
+import { type Flushable, Timer, type TimerOwner } from '@trunkline/proto';
+import { type Doorkeeper, NODE_TOKEN } from '../../access/authenticator.js';
+import type { Core } from '../../core/core.js';
+import type { ProviderMessages } from '../../protocol/provider-messages.js';
+import type { ProviderSessions } from '../../protocol/provider-sessions.js';
+import type { RelayWays } from '../../protocol/relay/relay.js';
+import type { Provider } from '../../providers/provider.js';
+import type { Upstream } from '../../providers/upstream.js';
+import { followOwner, isAnswered, missOwner, type StreamPlaces } from '../../streams/placement.js';
+import type { Registry } from '../../streams/registry.js';
+import { Stream } from '../../streams/stream.js';
+import type { KnownNode } from '../membership/known-nodes.js';
+import { hexText, Membership } from '../membership/membership.js';
+import { hashOf, WHOLE_SHARE } from '../membership/owner-table.js';
+import { ServedCodes } from '../membership/served-codes.js';
+import type { ClusterOptions, Lease, NodeState, NodeWay } from '../ports.js';
+import { ClusterHistory } from './cluster-history.js';
+import { NodeLink } from './node-link.js';
+import { PendingCancels } from './pending-cancels.js';
+
+/** A change of the owner is told to subscribers if nobody has answered so long after it, ms. */
+const QUIET = 1000;
+/** It is looked so often which providers are up, ms. */
+const LOOK = 1000;
+const NOBODY: readonly Provider[] = [];
+
+/** The other nodes of the cluster: each stream is asked for where its owner is. */
+export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
+  readonly membership: Membership;
+  readonly history: ClusterHistory;
+  private readonly links = new Map<string, NodeLink>();
+  /** Live streams that nobody has answered since their owner changed, and since when: the longest first. */
+  private readonly unanswered = new Map<Stream, number>();
+  /** Runs while there are such streams. */
+  private readonly quiet = new Timer(this);
+  private readonly cancels: PendingCancels;
+  /** Looks at providers, which come and go. */
+  private readonly look = new Timer(this);
+  private readonly served: ServedCodes;
+  private table = '';
+
+  constructor(
+    private readonly core: Core,
+    private readonly registry: Registry,
+    private readonly messages: ProviderMessages,
+    private readonly sessions: ProviderSessions,
+    private readonly cluster: ClusterOptions,
+    doorkeeper: Doorkeeper,
+  ) {
+    const { context, log } = core;
+    this.served = new ServedCodes(log, () => core.now(), cluster.lease);
+    this.cancels = new PendingCancels(core, cluster.lease);
+    const key = NODE_TOKEN + hexText(context.random.bytes(16));
+    this.membership = new Membership({
+      cluster,
+      context,
+      log,
+      describe: () => ({
+        codes: this.served.ranges,
+        silent: this.served.silent,
+        table: this.table,
+        version: cluster.version,
+        key,
+      }),
+      onOwners: (change) => this.ownersChanged(change),
+      onReleased: () => this.released(),
+    });
+    this.history = new ClusterHistory(core, registry, this.membership);
+    doorkeeper.nodeKey = key;
+    registry.places = this;
+    registry.offers.onChange = () => context.flusher.add(this);
+  }
+
+  open(homes: string): void {
+    this.tableChanged(homes);
+    this.membership.open();
+    this.core.context.timers.start(this.look, LOOK);
+  }
+
+  /** Hands over what this node owns, while it still answers. */
+  leave(): Promise<void> {
+    return this.membership.leave();
+  }
+
+  async close(): Promise<void> {
+    this.core.context.timers.stop(this.quiet);
+    this.cancels.stop();
+    this.core.context.timers.stop(this.look);
+    for (const link of this.links.values()) link.close();
+    this.links.clear();
+    await this.membership.close();
+  }
+
+  // ---- what this node says of itself ----
+
+  /** The forwarding table is another one. @param homes says where queues are */
+  tableChanged(homes: string): void {
+    const services = [...this.registry.allServices()].map(({ definition }) => definition);
+    this.table = hashOf(JSON.stringify([services, homes])).toString(16);
+    this.lookAtProviders();
+    this.membership.describeAgain();
+  }
+
+  /** Providers may have come or gone. */
+  flush(): void {
+    if (this.lookAtProviders()) this.membership.describeAgain();
+  }
+
+  /** Looks for which codes there are providers. Returns whether that has changed. */
+  private lookAtProviders(): boolean {
+    const statics = [...this.registry.allServices()].filter(({ definition }) => definition.providers !== 'dynamic');
+    return this.served.update(statics, this.registry.offers.all(), [...this.membership.nodes.others()]);
+  }
+
+  // ---- where a stream is asked for ----
+
+  get self(): string {
+    return this.cluster.node;
+  }
+
+  ownerOf(code: number, params: string): string | undefined {
+    return this.membership.ownerOf(code, params);
+  }
+
+  isHere(code: number, params: string): boolean {
+    return this.membership.ownerOf(code, params) === this.cluster.node && this.membership.mayOwn;
+  }
+
+  elsewhere(stream: Stream): readonly Provider[] | undefined {
+    const { code, params } = stream;
+    const owner = this.membership.ownerOf(code, params);
+    if (owner === this.cluster.node) {
+      if (!this.membership.mayOwn || this.membership.mayBeHeld(code, params)) return NOBODY;
+      this.history.take(stream);
+      return undefined;
+    }
+    // its turn to follow is still to come: until then other nodes would get from here what they have had from the owner
+    if (stream.nodes.length > 0) return NOBODY;
+    this.history.giveUp(stream);
+    const provider = owner === undefined ? undefined : this.links.get(owner)?.provider;
+    return provider?.up ? [provider] : NOBODY;
+  }
+
+  follow(stream: Stream): void {
+    if (stream.service.places === undefined) return;
+    if (!this.isHere(stream.code, stream.params)) this.history.giveUp(stream);
+    const wasAnswered = isAnswered(stream);
+    followOwner(stream, this);
+    if (wasAnswered && !isAnswered(stream)) this.watch(stream);
+  }
+
+  private ownersChanged(change: number): void {
+    this.dial();
+    this.flush();
+    const { massEvents } = this.core;
+    massEvents.each(this.registry.allStreams(), (stream) => this.follow(stream));
+    massEvents.after(() => this.cancels.wait(this.sessions.providers, () => this.membership.letGo(change)));
+    // nobody waits for a node without a lease, however many streams it has
+    if (!this.membership.mayOwn) massEvents.hurry(() => false);
+  }
+
+  /** From now on nobody answers for the stream. */
+  private watch(stream: Stream): void {
+    this.unanswered.delete(stream);
+    this.unanswered.set(stream, this.core.now());
+    if (!this.quiet.active) this.core.context.timers.start(this.quiet, QUIET);
+  }
+
+  private missOwners(): void {
+    const now = this.core.now();
+    const missed: Stream[] = [];
+    for (const [stream, since] of this.unanswered) {
+      const rest = since + QUIET - now;
+      if (rest > 0) {
+        this.core.context.timers.start(this.quiet, rest);
+        break;
+      }
+      this.unanswered.delete(stream);
+      missed.push(stream);
+    }
+    this.core.massEvents.each(missed.values(), missOwner);
+  }
+
+  onTimer(timer: Timer): void {
+    if (timer === this.look) {
+      this.core.context.timers.start(this.look, LOOK);
+      if (!this.core.stopping) for (const link of this.links.values()) link.look();
+      this.flush();
+      return;
+    }
+    this.missOwners();
+  }
+
+  /** What waited for another node may be asked for. */
+  private released(): void {
+    for (const { relay, provider } of this.links.values()) {
+      if (!relay.hasRefused) continue;
+      relay.hasRefused = false;
+      this.core.massEvents.each([...provider.upstreams].values(), (upstream) => upstream.offered());
+    }
+    this.assignWaiting();
+  }
+
+  private assignWaiting(): void {
+    for (const { unserved } of this.registry.allServices()) {
+      this.core.massEvents.each(unserved.values(), (stream) => stream.assign());
+    }
+  }
+
+  // ---- node links ----
+
+  /** How a further session reaches another node; undefined while this one has none with it. */
+  wayTo(node: string): NodeWay | undefined {
+    return this.links.get(node)?.way;
+  }
+
+  /** Dials who has come, and leaves who has gone. */
+  private dial(): void {
+    const { nodes } = this.membership;
+    for (const [node, link] of this.links) {
+      if (nodes.get(node)?.lease.incarnation === link.lease.incarnation) continue;
+      this.links.delete(node);
+      link.close();
+    }
+    for (const lease of nodes.others()) {
+      if (!this.links.has(lease.node) && lease.addresses.length > 0) this.links.set(lease.node, this.connect(lease));
+    }
+  }
+
+  private connect(lease: Lease): NodeLink {
+    const { core, messages, sessions, self } = this;
+    const { transport } = sessions.dialling;
+    return new NodeLink(lease, {
+      core,
+      messages,
+      sessions,
+      transport,
+      self,
+      ways: this,
+      onUp: () => this.assignWaiting(),
+    });
+  }
+
+  /** What runs through other nodes is no way of its own: a node asks providers alone for others. */
+  received(): void {}
+
+  refusalOf(): undefined {
+    return undefined;
+  }
+
+  moved(upstream: Upstream): void {
+    const { stream } = upstream;
+    if (stream instanceof Stream) {
+      stream.leaveUpstream(upstream, false);
+      stream.assign();
+      this.watch(stream);
+    }
+  }
+
+  // ---- for operators ----
+
+  /** The nodes that this one knows, itself first. */
+  nodes(): NodeState[] {
+    const { node: self } = this.cluster;
+    const known = [...this.membership.nodes.all()].sort((a, b) => (a.lease.node < b.lease.node ? -1 : 1));
+    const others = known.filter(({ lease }) => lease.node !== self);
+    const { nodes, former } = this.membership;
+    const gone = former.all(this.core.now()).filter(({ node }) => node !== self && nodes.get(node) === undefined);
+    return [this.ownState(), ...others.map((other) => this.stateOf(other)), ...gone];
+  }
+
+  private ownState(): NodeState {
+    const { membership, cluster } = this;
+    const { state, mayOwn, isAlone, nodes } = membership;
+    let upstreams = 0;
+    for (const { totals } of this.registry.allServices()) upstreams += totals.upstreamCount;
+    const own = nodes.get(cluster.node);
+    return {
+      node: cluster.node,
+      self: true,
+      state: state === 'member' ? (mayOwn && !isAlone ? 'up' : 'alone') : state === 'joining' ? 'joining' : 'leaving',
+      since: own?.since ?? this.core.now(),
+      version: cluster.version,
+      share: (own?.lease.share ?? 0) / WHOLE_SHARE,
+      address: '',
+      upstreams,
+      behind: own !== undefined && membership.isBehind(own.lease),
+      differs: false,
+    };
+  }
+
+  private stateOf({ lease, since }: KnownNode): NodeState {
+    const { node, version, share, table } = lease;
+    const link = this.links.get(node);
+    const isUp = link?.provider.up === true;
+    return {
+      node,
+      self: false,
+      state: share === 0 ? 'leaving' : isUp ? 'up' : 'unreachable',
+      since,
+      version,
+      share: share / WHOLE_SHARE,
+      address: link?.way?.address ?? '',
+      upstreams: link?.provider.upstreams.size ?? 0,
+      behind: this.membership.isBehind(lease),
+      differs: table !== this.table,
+    };
+  }
+}

@@ -1,0 +1,303 @@
+import {
+  Flag,
+  IdMap,
+  keyBytes,
+  knownCode,
+  OFFSET,
+  payload,
+  readU32,
+  readU53,
+  type Session,
+  Type,
+  writeU32,
+} from '@trunkline/proto';
+import type { Core } from '../../core/core.js';
+import type { Peer } from '../../peers/peer.js';
+import type { RelayPort } from '../../providers/provider.js';
+import type { Ending, Upstream } from '../../providers/upstream.js';
+import { Stream } from '../../streams/stream.js';
+import type { ProviderMessages } from '../provider-messages.js';
+import { RelayRequest } from './relay-request.js';
+
+/** This dispatcher filters and chooses subscribers itself, so it needs every response. */
+const TERMS: payload.Terms = { filter: '', returnHandler: 'broadcast', group: '', rate: 0, overflow: '' };
+
+/** What a relay needs to know of the ways between dispatchers. */
+export interface RelayWays {
+  /** The other dispatcher said who answers there. */
+  received(relay: Relay, routes: payload.Routes): void;
+  refusalOf(relay: Relay, code: number): Ending | undefined;
+  /** Of nodes: the other one does not own the request any more. */
+  moved?(upstream: Upstream): void;
+}
+
+/**
+ * Another dispatcher as a provider. What an upstream subscription asks for becomes a request as subscribers have them, and
+ * what comes back becomes the answers of a provider.
+ */
+export class Relay implements RelayPort {
+  protected peer: Peer | undefined = undefined;
+  /** By the generation of their upstreams, which is their request id. */
+  protected readonly requests = new IdMap<RelayRequest>();
+  /** By the line id that the other dispatcher has for them. */
+  private readonly lines = new IdMap<RelayRequest>();
+  /** It has refused something that it did not own yet, and may own now. */
+  hasRefused = false;
+  /** Where streams were when the session before was lost. */
+  private places = new WeakMap<object, RelayRequest>();
+
+  constructor(
+    protected readonly core: Core,
+    protected readonly messages: ProviderMessages,
+    private readonly ways: RelayWays,
+    /** How the table names it. */
+    readonly name: string,
+    readonly label: string,
+  ) {}
+
+  // ---- the session ----
+
+  opened(peer: Peer): void {
+    this.peer = peer;
+    if (peer.session.peerFeatures.includes('relay')) peer.session.send({ type: Type.ROUTES });
+  }
+
+  lost(): void {
+    this.peer = undefined;
+    for (const request of this.requests.values()) this.leave(request);
+    this.requests.clear();
+    this.lines.clear();
+  }
+
+  /** The upstream subscriptions at the other dispatcher. */
+  upstreams(): Upstream[] {
+    return [...this.requests.values()].map(({ upstream }) => upstream);
+  }
+
+  /** Remembers where the stream is, for the next request. */
+  private leave(request: RelayRequest): void {
+    if (request.epoch !== '') this.places.set(request.upstream.stream, request);
+  }
+
+  private forget(request: RelayRequest): void {
+    this.requests.delete(request.id);
+    if (request.line !== 0 && this.lines.get(request.line) === request) this.lines.delete(request.line);
+  }
+
+  // ---- what upstream subscriptions ask ----
+
+  request(upstream: Upstream): void {
+    const { session } = this.peer ?? {};
+    if (session === undefined || this.requests.has(upstream.generation)) return;
+    const { stream } = upstream;
+    const request = this.newRequest(upstream);
+    const start = request.startFrom(this.takePlace(upstream), streamOf(upstream)?.status === 'pending');
+    this.requests.set(request.id, request);
+    const terms = { ...TERMS, overflow: this.overflowOf(stream.service.definition.overflow) };
+    const written = payload.writeRequest(request.id, keyBytes(stream.params), terms, start);
+    session.sendWritten({ type: Type.REQUEST, code: stream.code }, written);
+  }
+
+  /** @param allowed what subscribers may ask for here, the default first */
+  protected overflowOf([allowed]: readonly string[]): string {
+    return allowed === 'block' ? allowed : '';
+  }
+
+  protected newRequest(upstream: Upstream): RelayRequest {
+    return new RelayRequest(upstream);
+  }
+
+  /** Where the stream was here, unless another provider has answered since: its responses would come again. */
+  private takePlace({ stream }: Upstream): RelayRequest | undefined {
+    const place = this.places.get(stream);
+    this.places.delete(stream);
+    const { generation = 0 } = stream instanceof Stream ? stream : {};
+    return generation === 0 || place?.generation === generation ? place : undefined;
+  }
+
+  probe(upstream: Upstream): void {
+    const request = this.requests.get(upstream.generation);
+    if (request !== undefined && !request.stale) upstream.answerReceived(this.core.now());
+  }
+
+  closed(upstream: Upstream, cancel: boolean): void {
+    const request = this.requests.get(upstream.generation);
+    if (request === undefined) return;
+    this.forget(request);
+    if (cancel) this.cancel(request);
+  }
+
+  private cancel({ id, upstream }: RelayRequest): void {
+    const bytes = payload.cancel.encode({ request: id });
+    this.peer?.session.send({ type: Type.CANCEL, code: upstream.stream.code }, bytes);
+  }
+
+  refusalOf(code: number): Ending | undefined {
+    return this.ways.refusalOf(this, code);
+  }
+
+  /** Ends a subscription that leads back to this dispatcher. */
+  refuse(upstream: Upstream, ending: Ending): void {
+    const request = this.requests.get(upstream.generation);
+    if (request === undefined) return;
+    this.forget(request);
+    this.cancel(request);
+    upstream.stream.upstreamEnded(upstream, ending);
+  }
+
+  // ---- what the other dispatcher says ----
+
+  control(session: Session, type: number, batch: Uint8Array, at: number): void {
+    switch (type) {
+      case Type.ACCEPTED:
+        this.accepted(session, batch, at);
+        return;
+      case Type.REFUSED:
+        this.refused(session, batch, at);
+        return;
+      case Type.NOTICE:
+        this.notice(session, batch, at);
+        return;
+      case Type.ROUTES: {
+        const routes = session.decode(payload.routes, batch, at);
+        if (routes !== undefined) this.ways.received(this, routes);
+        return;
+      }
+      default: {
+        const request = this.lines.get(readU32(batch, at + OFFSET.line));
+        if (request !== undefined) this.ofLine(session, request, type, batch, at);
+      }
+    }
+  }
+
+  private ofLine(session: Session, request: RelayRequest, type: number, batch: Uint8Array, at: number): void {
+    const { upstream } = request;
+    if (type === Type.STATUS) {
+      const status = session.decode(payload.status, batch, at);
+      if (status === undefined) return;
+      request.stale = status.state === 'stale';
+      if (request.stale) upstream.sourceLost(status.reason);
+      else if (!request.reading) {
+        if (upstream.state === 'live') streamOf(upstream)?.markBoundary();
+        upstream.answerReceived(session.lastReceived);
+      }
+    } else if (type === Type.GAP) {
+      const gap = session.decode(payload.gap, batch, at);
+      if (gap === undefined || (gap.request !== 0 && gap.request !== request.id)) return;
+      request.missed(gap);
+    } else if (type === Type.POSITION) {
+      if (!request.reading) request.moveTo(readU53(batch, at + OFFSET.sequence));
+    } else if (type === Type.END) {
+      const end = session.decode(payload.end, batch, at);
+      if (end === undefined) return;
+      this.forget(request);
+      if (end.code === 'NOT_PROVIDED' && this.ways.moved !== undefined) {
+        this.leave(request);
+        this.ways.moved(upstream);
+        return;
+      }
+      upstream.answerReceived(session.lastReceived);
+      const code = end.code === '' ? 'COMPLETED' : knownCode(end.code, 'REFUSED');
+      upstream.stream.upstreamEnded(upstream, { code, message: end.message, exit: end.exit });
+    } else session.countFault('unexpected');
+  }
+
+  private accepted(session: Session, batch: Uint8Array, at: number): void {
+    const answer = session.decode(payload.keyedAccepted, batch, at);
+    const request = answer && this.requests.get(answer.request);
+    const line = readU32(batch, at + OFFSET.line);
+    if (answer === undefined || request === undefined || request.line === line) return;
+    const { upstream } = request;
+    const stream = streamOf(upstream);
+    const isNew = stream?.status === 'pending';
+    const waits = isNew && answer.snapshot;
+    request.line = line;
+    this.lines.set(line, request);
+    const hasLost = request.begin(answer, readU53(batch, at + OFFSET.sequence));
+    // who waits gets what is kept as a snapshot, once it is here; who was here before gets what is new to him as it comes
+    if (!waits && !staysStale(request)) upstream.answerReceived(session.lastReceived);
+    if (hasLost && !isNew) stream?.upstreamMissed(0);
+    if (request.stale && !waits) upstream.sourceLost(SOURCE_SILENT);
+  }
+
+  private refused(session: Session, batch: Uint8Array, at: number): void {
+    const answer = session.decode(payload.refused, batch, at);
+    const request = answer && this.requests.get(answer.request);
+    if (answer === undefined || request === undefined) return;
+    const { upstream } = request;
+    const { code, message, retryable } = answer;
+    this.forget(request);
+    if (code === 'NOT_PROVIDED') this.hasRefused = true;
+    if (code === 'NOT_PROVIDED' || (retryable && streamOf(upstream)?.status !== 'pending')) {
+      // as after a restart, when everything is asked for at once: those who had an answer need not lose it
+      this.leave(request);
+      upstream.notProvided();
+    } else upstream.stream.upstreamEnded(upstream, { code: knownCode(code, 'REFUSED'), message, retryable });
+  }
+
+  /** Requests wait there because nobody provides their code. */
+  private notice(session: Session, batch: Uint8Array, at: number): void {
+    const notice = session.decode(payload.notice, batch, at);
+    if (notice?.code !== 'NOT_PROVIDED') return;
+    const { ranges } = notice;
+    for (let index = 0; index + 1 < ranges.length; index += 2) {
+      const [first, last] = [ranges[index]!, ranges[index + 1]!];
+      if (last - first >= this.requests.size) {
+        for (const request of [...this.requests.values()]) if (request.id >= first && request.id <= last) wait(request);
+      } else for (let id = first; id <= last; id++) wait(this.requests.get(id));
+    }
+  }
+
+  data(session: Session, batch: Uint8Array, start: number, end: number, count: number): void {
+    const request = this.lines.get(readU32(batch, start + OFFSET.line));
+    if (request === undefined || this.peer?.session !== session || batch[start + OFFSET.type] !== Type.RESPONSE) {
+      this.core.counters.outdated += count;
+      session.consume(end - start);
+      return;
+    }
+    const { upstream } = request;
+    const flags = batch[start + OFFSET.flags]!;
+    if ((flags & Flag.SNAPSHOT_END) !== 0) {
+      session.consume(end - start);
+      request.complete(readU53(batch, start + OFFSET.sequence));
+      if (!staysStale(request)) upstream.answerReceived(session.lastReceived);
+      if (request.stale) upstream.sourceLost(SOURCE_SILENT);
+      return;
+    }
+    const { line } = upstream.stream;
+    let last = start;
+    for (let at = start; at < end; at += readU32(batch, at)) {
+      writeU32(batch, at + OFFSET.line, line);
+      writeU32(batch, at + OFFSET.generation, upstream.generation);
+      last = at;
+    }
+    request.received(readU53(batch, last + OFFSET.sequence), count);
+    if (request.reading) batch[start + OFFSET.flags] = flags & ~Flag.SNAPSHOT;
+    // what a node has kept begins the new generation, too
+    if (!request.reading || staysStale(request)) upstream.answerReceived(session.lastReceived);
+    this.pass(session, request, batch, start, end, count);
+  }
+
+  protected pass(
+    session: Session,
+    { upstream }: RelayRequest,
+    batch: Uint8Array,
+    start: number,
+    end: number,
+    count: number,
+  ): void {
+    this.messages.pass(session, upstream, batch, start, end, count);
+  }
+}
+
+const SOURCE_SILENT = 'provider silent';
+
+const streamOf = ({ stream }: Upstream): Stream | undefined => (stream instanceof Stream ? stream : undefined);
+
+/** A new owner answers before it has a source. Subscribers that know of none must not hear "live" for that. */
+const staysStale = ({ stale, upstream }: RelayRequest): boolean =>
+  stale && upstream.provider.isNode && streamOf(upstream)?.status === 'stale';
+
+function wait(request: RelayRequest | undefined): void {
+  if (request?.line === 0) request.upstream.notProvided();
+}

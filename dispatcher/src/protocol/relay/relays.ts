@@ -1,0 +1,129 @@
+import { keyBytes, type Log, paramsKey, payload, Type } from '@trunkline/proto';
+import type { Core } from '../../core/core.js';
+import type { Peer } from '../../peers/peer.js';
+import type { Provider } from '../../providers/provider.js';
+import type { Ending } from '../../providers/upstream.js';
+import { placeOf } from '../../table/relay-name.js';
+import type { ServiceDefinition } from '../../table/service.js';
+import type { ProviderMessages } from '../provider-messages.js';
+import { Relay, type RelayWays } from './relay.js';
+import { type CodeRoute, findRoutes, ID_BYTES, isLoop, type KnownRoutes, MAX_ROUTES } from './relay-routes.js';
+
+/**
+ * The other dispatchers that this one asks, and those that ask it. All of them tell each other through whom codes come, so a
+ * loop is found by each dispatcher in it as soon as it is closed (PROTOCOL.md §22).
+ */
+export class Relays implements RelayWays {
+  private ownId = '';
+  private readonly known = new Map<string, KnownRoutes>();
+  /** Codes that would lead back here, by relay. */
+  private loops = new Map<string, readonly CodeRoute[]>();
+  private readonly relays = new Map<string, Relay>();
+  /** Dispatchers that ask this one, each with what it was last told. */
+  private readonly askers = new Map<Peer, string>();
+  private routes: readonly CodeRoute[] = [];
+  private readonly log: Log;
+
+  constructor(
+    private readonly core: Core,
+    private readonly messages: ProviderMessages,
+    private readonly services: () => readonly ServiceDefinition[],
+  ) {
+    this.log = core.log;
+  }
+
+  /** Of this dispatcher, not of its process, which may have several. */
+  private get id(): string {
+    if (this.ownId === '') this.ownId = paramsKey(this.core.context.random.bytes(ID_BYTES));
+    return this.ownId;
+  }
+
+  /** The relay that a provider of the table is, if it is another dispatcher. */
+  at(provider: Provider): Relay | undefined {
+    if (!placeOf(provider.id).isRelay) return undefined;
+    const relay = new Relay(this.core, this.messages, this, provider.id, provider.label);
+    provider.relay = relay;
+    provider.pacer.unlimited = true;
+    this.relays.set(provider.id, relay);
+    return relay;
+  }
+
+  /** Its session is gone. With `final` there will be no other. */
+  lost(relay: Relay, final: boolean): void {
+    relay.lost();
+    if (final && this.relays.get(relay.name) === relay) this.relays.delete(relay.name);
+    if (this.known.delete(relay.name)) this.update();
+  }
+
+  /** The table has changed. */
+  reloaded(): void {
+    if (this.relays.size > 0) this.update();
+  }
+
+  /** A dispatcher that relays from here wants to know who answers. */
+  asked(peer: Peer): void {
+    this.askers.set(peer, '');
+    this.tell();
+  }
+
+  closed(peer: Peer): void {
+    this.askers.delete(peer);
+  }
+
+  received(relay: Relay, { dispatcher, routes }: payload.Routes): void {
+    if (dispatcher.length !== ID_BYTES) return;
+    const found = routes
+      .filter(({ from, to, path }) => from <= to && path.length > 0 && path.length % ID_BYTES === 0)
+      .slice(0, MAX_ROUTES)
+      .map(({ from, to, path }) => ({ from, to, path: paramsKey(path) }));
+    this.known.set(relay.name, { dispatcher: paramsKey(dispatcher), routes: found });
+    this.update();
+  }
+
+  private update(): void {
+    const found = findRoutes(this.id, this.services(), (provider) => this.known.get(provider));
+    this.routes = [...found.values()].flat().slice(0, MAX_ROUTES);
+    const before = this.loops;
+    this.loops = new Map();
+    for (const [name, routes] of found) {
+      const loops = routes.filter((route) => isLoop(this.id, route));
+      if (loops.length === 0) continue;
+      this.loops.set(name, loops);
+      const codes = codesOf(loops);
+      if (before.has(name) && codesOf(before.get(name)!) === codes) continue;
+      const relay = this.relays.get(name)!;
+      this.log.error({ relay: relay.label, codes }, 'relays form a loop: these codes would come from this dispatcher');
+      this.core.massEvents.each(relay.upstreams().values(), (upstream) => {
+        const ending = this.refusalOf(relay, upstream.stream.code);
+        if (ending !== undefined) relay.refuse(upstream, ending);
+      });
+    }
+    this.tell();
+  }
+
+  refusalOf({ name, label }: Relay, code: number): Ending | undefined {
+    if (this.loops.size === 0) return undefined;
+    if (!this.loops.get(name)?.some(({ from, to }) => code >= from && code <= to)) return undefined;
+    const message = `relays form a loop: ${code} comes from ${label}, which gets it from this dispatcher`;
+    return { code: 'CONFIG_INVALID', message };
+  }
+
+  /** Tells those who ask what has changed for them. */
+  private tell(): void {
+    if (this.askers.size === 0) return;
+    const routes = this.routes.map(({ from, to, path }) => ({ from, to, path: keyBytes(path) }));
+    const bytes = payload.routes.encode({ dispatcher: keyBytes(this.id), routes });
+    const text = paramsKey(bytes);
+    for (const [peer, before] of this.askers) {
+      if (before === text) continue;
+      this.askers.set(peer, text);
+      peer.session.send({ type: Type.ROUTES }, bytes);
+    }
+  }
+}
+
+/** For people: `1000-1999, 2001`, the first few of them. */
+function codesOf(routes: readonly CodeRoute[]): string {
+  const texts = [...new Set(routes.map(({ from, to }) => (from === to ? `${from}` : `${from}-${to}`)))];
+  return texts.length > 10 ? `${texts.slice(0, 10).join(', ')} and ${texts.length - 10} more` : texts.join(', ');
+}

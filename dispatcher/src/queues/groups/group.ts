@@ -1,0 +1,338 @@
+import { MAX_DELAY, Timer, type TimerOwner } from '@trunkline/proto';
+import type { MessageFilter } from '../options.js';
+import type { Queue } from '../queue.js';
+import type { Range } from '../ranges.js';
+import { DeadLetterer } from './dead-letterer.js';
+import { DeliveryLoop } from './delivery-loop.js';
+import type { GroupState, LostMessages } from './group-record.js';
+import { type GroupRules, groupDefaults } from './group-rules.js';
+import { GroupStorage } from './group-storage.js';
+import type { TakenBack } from './in-flight.js';
+import { Member, type MemberPort, type MemberTerms } from './member.js';
+import type { MessageStates } from './message-states.js';
+import { ReadyMessages } from './ready-messages.js';
+
+/** So many delays are ended at once. Others have their turn before the next ones. */
+const MAX_DUE_AT_ONCE = 4096;
+/**
+ * Consumers that share one read position of a queue. A message is always in exactly one of these states: not read yet
+ * (from `next` on), in flight to a member, or one of those that `states` names.
+ */
+export class Group implements TimerOwner {
+  readonly states: MessageStates;
+  /** The first message that the group has not read yet. */
+  next: number;
+  /** By priority, the highest first. */
+  readonly members: Member[] = [];
+  rules: GroupRules = groupDefaults;
+  /** Since when no member takes messages as large as one that waits. */
+  tooLargeSince: number | undefined = undefined;
+  redelivered = 0;
+  deadLettered = 0;
+  expired = 0;
+  closed = false;
+  /** An operator has paused the group: its members get nothing, and settle what they have. */
+  paused: boolean;
+  readonly deadLetterer = new DeadLetterer(this);
+  readonly readyMessages = new ReadyMessages(this);
+  readonly storage: GroupStorage;
+  /** Messages that were dropped while the group had no member: its next members are notified. */
+  lost: LostMessages;
+  private readonly timer = new Timer(this);
+  private readonly deliveryLoop: DeliveryLoop;
+
+  constructor(
+    readonly queue: Queue,
+    /** The name of a private group, which ends with its only member and is never stored, is empty. */
+    readonly name: string,
+    public filter: MessageFilter | undefined,
+    { next, reserved, lost, states, paused = false }: GroupState,
+  ) {
+    this.states = states;
+    this.next = next;
+    this.lost = lost;
+    this.paused = paused;
+    this.storage = new GroupStorage(this, reserved);
+    this.deliveryLoop = new DeliveryLoop(this);
+    this.arm();
+  }
+
+  get durable(): boolean {
+    return this.name !== '' && this.queue.durable;
+  }
+
+  /** Every message up to this sequence is settled. The position never goes back. */
+  get position(): number {
+    return this.states.position;
+  }
+
+  get inFlightCount(): number {
+    let sum = 0;
+    for (const member of this.members) sum += member.inFlight.size;
+    return sum;
+  }
+
+  /** Number of members that get messages without asking for each. */
+  get consumerCount(): number {
+    let count = 0;
+    for (const { window } of this.members) if (window > 0) count++;
+    return count;
+  }
+
+  private get unreadCount(): number {
+    const { next, queue } = this;
+    if (next > queue.last) return 0;
+    return queue.last - next + 1 - queue.removed.countIn(next, queue.last);
+  }
+
+  /** Number of messages that are neither in flight nor settled. */
+  get waitingCount(): number {
+    return this.unreadCount + this.states.waitingCount;
+  }
+
+  /** Number of messages that the next consumer may get. */
+  get readyCount(): number {
+    return this.unreadCount + this.states.readyCount;
+  }
+
+  isDone(sequence: number): boolean {
+    return this.states.isSettled(sequence);
+  }
+
+  // ---- members ----
+
+  /** Adds a member, which gets no message before its `start` is called. */
+  join(port: MemberPort, terms: MemberTerms): Member {
+    const member = new Member(this, port, terms);
+    const { members } = this;
+    let at = members.length;
+    while (at > 0 && members[at - 1]!.priority < member.priority) at--;
+    members.splice(at, 0, member);
+    return member;
+  }
+
+  /** Notifies the members of messages that were dropped while the group had none. */
+  notifyLost(): void {
+    const { count, first, last } = this.lost;
+    if (count === 0) return;
+    this.lost = { count: 0, first: 0, last: 0 };
+    for (const { port } of this.members) port.lost(count, first, last, 'retention');
+    this.changed();
+  }
+
+  /** Removes a member; its messages in flight go to the others at once. */
+  leave(member: Member, lost: boolean): void {
+    const at = this.members.indexOf(member);
+    if (at < 0) return;
+    this.members.splice(at, 1);
+    this.deliveryLoop.forget(member);
+    if (this.name === '' && !(lost && this.queue.groupSet.detach(this, member.consumer))) {
+      this.queue.groupSet.close(this);
+      return;
+    }
+    this.takeBack(member.inFlight.takeAll(lost), 'the consumer left');
+    this.changed(false);
+    this.pump();
+  }
+
+  pump(): void {
+    if (!this.closed) this.deliveryLoop.run();
+  }
+
+  /** Stops deliveries, or lets them go on. Restarts remember it. Returns whether that is a change. */
+  pause(paused: boolean): boolean {
+    if (this.paused === paused) return false;
+    this.paused = paused;
+    this.changed();
+    this.rules.pauseChanged?.(paused);
+    this.pump();
+    return true;
+  }
+
+  /** Has the next message delivered to a member, whatever its window. `done` says whether there was one. */
+  takeOne(member: Member, done: (found: boolean) => void): void {
+    this.deliveryLoop.take(member, done);
+    this.pump();
+  }
+
+  // ---- what becomes of messages ----
+
+  /** Marks messages as done with. A restart remembers that once the group's record is stored. */
+  settle(first: number, last: number): void {
+    const before = this.states.position;
+    this.states.settle(first, last);
+    this.changed(false);
+    if (this.states.position > before) this.queue.groupSet.advanced(before);
+    if (this.states.position < last) this.queue.settledPieces.add(first, last);
+  }
+
+  /**
+   * Takes back messages that were rejected, timed out, or whose member left. One rule covers all of them: they are
+   * delivered again before new messages, after `delay` ms, or become dead letters after `maxDeliveries`. `counted`: a
+   * handler had begun with them.
+   */
+  requeue(parts: readonly Range[], delay: number, reason: string, counted = true): void {
+    if (parts.length === 0) return;
+    const { states } = this;
+    const { maxDeliveries } = this.queue.options;
+    for (const { first, last } of parts) {
+      if (delay === 0 && (maxDeliveries === 0 || !counted)) {
+        states.requeue(first, last, counted);
+        continue;
+      }
+      for (let sequence = first; sequence <= last; sequence++) {
+        if (states.isSettled(sequence)) continue;
+        const count = states.countOf(sequence) + (counted ? 1 : 0);
+        states.setCount(sequence, count);
+        if (maxDeliveries > 0 && count >= maxDeliveries) this.deadLetterer.add(sequence, count, reason);
+        else if (delay > 0) this.delay(sequence, this.queue.time() + delay, false);
+        else states.requeue(sequence, sequence, false);
+      }
+    }
+    this.changed(false);
+  }
+
+  /** Drops the oldest messages that wait for a consumer. Returns how many there were. */
+  dropReady(count: number, reason: 'purged' | 'maxlen'): number {
+    const dropped = this.readyMessages.drop(count, reason);
+    this.pump();
+    return dropped;
+  }
+
+  /** Makes dead letters of messages, or drops them where the queue has no place for those. */
+  reject(parts: readonly Range[], reason: string, deliveries = 0): void {
+    const { states, queue } = this;
+    for (const { first, last } of parts) {
+      if (queue.hasDeadLetters) {
+        for (let sequence = first; sequence <= last; sequence++) {
+          this.deadLetterer.add(sequence, states.countOf(sequence) + deliveries, reason);
+        }
+        continue;
+      }
+      this.deadLettered += last - first + 1;
+      queue.deadLettered += last - first + 1;
+      this.settle(first, last);
+    }
+  }
+
+  private takeBack({ begun, buffered }: TakenBack, reason: string): void {
+    this.requeue(begun, 0, reason);
+    this.requeue(buffered, 0, reason, false);
+  }
+
+  /** Delivers a message at `due` at the earliest. `fresh`: no consumer ever got it. */
+  delay(sequence: number, due: number, fresh: boolean): void {
+    this.states.delay(sequence, due, fresh);
+    this.changed(false);
+    this.arm();
+  }
+
+  /** Settles a message whose ttl is over, as a dead letter if there is a queue for them. */
+  expire(sequence: number): void {
+    this.expired++;
+    if (!this.queue.hasDeadLetters) this.settle(sequence, sequence);
+    else this.deadLetterer.add(sequence, this.states.countOf(sequence), 'expired');
+  }
+
+  /** Settles a message that is stored in the dead letter queue, or that is dropped as there is none. */
+  finishDeadLetter(sequence: number): void {
+    this.deadLettered++;
+    this.queue.deadLettered++;
+    // a consumer without a group says where it goes on, so it has to know that the message does not come again
+    if (this.name === '') for (const { port } of this.members) port.lost(0, sequence, sequence, 'dead letter');
+    this.settle(sequence, sequence);
+    this.pump();
+  }
+
+  /** Requeues every message that is in flight or delayed, for an operator. Returns how many messages that are. */
+  redeliver(): number {
+    let count = this.states.endDelays(Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY);
+    for (const { inFlight, port } of this.members) {
+      count += inFlight.size;
+      const taken = inFlight.takeAll(false);
+      this.takeBack(taken, 'redelivered by an operator');
+      port.recall([...taken.begun, ...taken.buffered]);
+    }
+    this.changed(false);
+    this.pump();
+    return count;
+  }
+
+  /**
+   * Settles the messages from `from` to `to`, which the queue dropped or cannot read, and notifies members of the loss.
+   */
+  skipTo(from: number, to: number, reason: string): void {
+    const { states } = this;
+    const start = Math.max(from, states.position + 1);
+    if (start > to) return;
+    const unread = states.waitingCount > 0 ? start : Math.max(start, this.next);
+    let lost = states.countOpen(start, to);
+    for (const member of this.members) for (const part of member.inFlight.all()) lost -= overlap(part, start, to);
+    this.next = Math.max(this.next, to + 1);
+    this.settle(start, to);
+    this.changed();
+    if (lost <= 0) return;
+    for (const { port } of this.members) port.lost(lost, unread, to, reason);
+    if (this.members.length > 0) return;
+    const { lost: before } = this;
+    this.lost = { count: before.count + lost, first: before.first || unread, last: to };
+  }
+
+  // ---- time ----
+
+  /** Makes sure that the timer fires at `deadline` at the latest, which is when the next delay is over unless given. */
+  arm(deadline = this.nextDue()): void {
+    const { timer, queue } = this;
+    if (this.closed || deadline === Number.POSITIVE_INFINITY) return;
+    const now = queue.clock.now();
+    const wait = Math.min(MAX_DELAY, Math.max(0, deadline - now));
+    if (!timer.active || timer.deadline > now + wait) queue.timers.start(timer, wait);
+  }
+
+  /** When the next delay is over, by the clock. */
+  private nextDue(): number {
+    const { earliestDue } = this.states;
+    const { clock } = this.queue;
+    return earliestDue === undefined ? Number.POSITIVE_INFINITY : clock.now() + earliestDue - this.queue.time();
+  }
+
+  onTimer(): void {
+    const now = this.queue.clock.now();
+    let next = Number.POSITIVE_INFINITY;
+    for (const { inFlight, port } of this.members) {
+      const taken = inFlight.takeDue(now);
+      if (taken.begun.length + taken.buffered.length > 0) {
+        this.takeBack(taken, 'not acknowledged in time');
+        port.recall([...taken.begun, ...taken.buffered]);
+      }
+      next = Math.min(next, inFlight.earliestDeadline);
+    }
+    if (this.states.endDelays(this.queue.time(), MAX_DUE_AT_ONCE) > 0) this.changed(false);
+    this.arm(Math.min(next, this.nextDue()));
+    this.pump();
+  }
+
+  // ---- the record ----
+
+  /** Has the group's record stored. If it is not `urgent`, the record waits for a commit that takes place anyway. */
+  changed(urgent = true): void {
+    if (this.durable && !this.closed) this.queue.host.groupChanged(this, urgent);
+  }
+
+  stopTimers(): void {
+    this.queue.timers.stop(this.timer);
+    this.deliveryLoop.close();
+    this.deadLetterer.close();
+  }
+
+  /** Ends the group. The caller notifies its members. */
+  close(): void {
+    this.closed = true;
+    this.stopTimers();
+    this.storage.close();
+  }
+}
+
+function overlap({ first, last }: Range, from: number, to: number): number {
+  return Math.max(0, Math.min(last, to) - Math.max(first, from) + 1);
+}

@@ -1,0 +1,70 @@
+import { Fifo } from '@trunkline/proto';
+import type { Range } from '../ranges.js';
+import type { Chunk } from './store.js';
+
+/** Chunks of one queue in memory, in the order of their sequences. */
+export class ChunkList<Item extends Chunk> {
+  private readonly chunks = new Fifo<Item>();
+  bytes = 0;
+
+  get size(): number {
+    return this.chunks.size;
+  }
+
+  get oldest(): Item | undefined {
+    return this.chunks.peek();
+  }
+
+  get newest(): Item | undefined {
+    return this.chunks.at(this.chunks.size - 1);
+  }
+
+  push(chunk: Item): void {
+    this.bytes += chunk.bytes.byteLength;
+    this.chunks.push(chunk);
+  }
+
+  /** Forgets the oldest chunk. */
+  shift(): void {
+    this.bytes -= this.chunks.shift()?.bytes.byteLength ?? 0;
+  }
+
+  /** Forgets chunks that end at or below a sequence. */
+  trim(upTo: number): void {
+    while (this.oldest !== undefined && this.oldest.last <= upTo) this.shift();
+  }
+
+  /** Forgets the chunks that lie wholly within a range. */
+  free({ first, last }: Range): void {
+    let from = this.indexOf(first);
+    if (from < this.size && this.chunks.at(from)!.first < first) from++;
+    let to = from;
+    for (; to < this.size && this.chunks.at(to)!.last <= last; to++) this.bytes -= this.chunks.at(to)!.bytes.byteLength;
+    this.chunks.remove(from, to - from);
+  }
+
+  /** The chunk with a message. */
+  find(sequence: number): Item | undefined {
+    const { oldest } = this;
+    if (oldest === undefined || oldest.first > sequence) return undefined;
+    const chunk = this.chunks.at(this.indexOf(sequence));
+    return chunk !== undefined && chunk.first <= sequence ? chunk : undefined;
+  }
+
+  /** The chunks from the one with a message on, or from the first one above it. */
+  *from(sequence: number): Generator<Item> {
+    for (let index = this.indexOf(sequence); index < this.size; index++) yield this.chunks.at(index)!;
+  }
+
+  /** Index of the first chunk that ends at or above a sequence. */
+  private indexOf(sequence: number): number {
+    let low = 0;
+    let high = this.size;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (this.chunks.at(middle)!.last < sequence) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}

@@ -1,0 +1,388 @@
+import { type Flushable, type Flusher, type Log, Timer, type Timers, TrunklineError } from '@trunkline/proto';
+import type { Group } from '../groups/group.js';
+import type { GroupCommit } from '../groups/group-storage.js';
+import { MIB } from '../options.js';
+import type { CommitBudget, PublishBatch } from '../publish/publish-buffer.js';
+import type { Publisher, PublishRefusal } from '../publish/publisher.js';
+import type { Queue } from '../queue.js';
+import type { QueueTime } from '../queue-time.js';
+import type { Range } from '../ranges.js';
+import type { Commit, Store } from './store.js';
+
+/** The bounds of one commit. */
+const COMMIT_BYTES = MIB;
+const COMMIT_MESSAGES = 2048;
+const MAX_UNDER_WAY = 2;
+/** Wait before a store that failed is tried again, ms. */
+export const STORE_RETRY = 500;
+/** Records that nobody waits for are stored with the next messages, and after this time if none come, ms. */
+const LAZY_COMMIT_DELAY = 50;
+export const TIME_RECORD = 'time';
+
+export function queueRecord(id: number): string {
+  return `queue/${id}`;
+}
+
+export function groupRecord(id: number, name: string): string {
+  return `group/${id}/${name}`;
+}
+
+/** The record of removed messages of a queue. */
+export function removedRecord(id: number, page: number): string {
+  return `removed/${id}/${page}`;
+}
+
+/** The record of consecutive messages of a group. */
+export function pageRecord(id: number, name: string, page: number): string {
+  return `page/${id}/${page}/${name}`;
+}
+
+export function publisherRecord(id: number, publisher: string): string {
+  return `publisher/${id}/${publisher}`;
+}
+
+/** The record of what a publisher published longer ago. */
+export function publishedRecord(id: number, publisher: string): string {
+  return `published/${id}/${publisher}`;
+}
+
+export interface CommitterOptions {
+  readonly store: Store | undefined;
+  readonly flusher: Flusher;
+  readonly timers: Timers;
+  readonly log: Log;
+  readonly time: QueueTime;
+  /** The records of a queue that changed. */
+  takeRecords(queue: Queue): Iterable<readonly [key: string, record: Uint8Array | null]>;
+}
+
+/** Queues of which a commit deletes messages. */
+interface ChangedQueues {
+  readonly trimmed: readonly Queue[];
+  /** Queues of which the commit deletes all messages. */
+  readonly emptied: readonly Queue[];
+  /** Ranges within which the commit deletes chunks. */
+  readonly freed: readonly (Range & { readonly queue: Queue })[];
+}
+
+/** A commit that the store works on, and who is notified of its outcome. */
+interface CommitUnderWay {
+  readonly batches: readonly PublishBatch[];
+  readonly groups: ReadonlyMap<Group, GroupCommit>;
+  readonly publishers: ReadonlyMap<Publisher, Queue>;
+  readonly records: ReadonlyMap<string, Uint8Array | null>;
+  readonly changed: ChangedQueues;
+  readonly drops: readonly number[];
+  readonly done: readonly ((error?: TrunklineError) => void)[];
+}
+
+/**
+ * Puts commits together: everything that came while earlier commits were under way goes into the next one. Messages of
+ * queues in memory are stored at the end of the step in which they came.
+ */
+export class Committer implements Flushable {
+  /** Why publishes are refused while the store fails. */
+  refusal: PublishRefusal | undefined = undefined;
+  commits = 0;
+  private readonly queues = new Set<Queue>();
+  private readonly groups = new Set<Group>();
+  private publishers = new Map<Publisher, Queue>();
+  private records = new Map<string, Uint8Array | null>();
+  /** The newest version of each record of failed commits. It is stored again unless a newer one waits. */
+  private readonly failedRecords = new Map<string, Uint8Array | null>();
+  private drops: number[] = [];
+  private done: ((error?: TrunklineError) => void)[] = [];
+  private urgent = false;
+  private scheduled = false;
+  private underWay = 0;
+  /** Set while commits that were under way with a failed one have not ended: no new commit begins meanwhile. */
+  private failed: TrunklineError | undefined = undefined;
+  /** Whether the store refuses records, too. */
+  private blocked = false;
+  /** Code of the failure that was logged last. The log gets one line for each, until the store takes messages again. */
+  private loggedFailure: string | undefined = undefined;
+  private closed = false;
+  private readonly retry = new Timer({ onTimer: () => this.retryStore() });
+  private readonly lazyTimer = new Timer({ onTimer: () => this.schedule() });
+  private settledListeners: (() => void)[] = [];
+  private readonly changedRecords: Queue[] = [];
+
+  constructor(private readonly options: CommitterOptions) {}
+
+  queueChanged(queue: Queue, urgent: boolean): void {
+    this.queues.add(queue);
+    if (urgent) this.schedule();
+    else this.scheduleLazily();
+  }
+
+  groupChanged(group: Group, urgent: boolean): void {
+    this.groups.add(group);
+    if (urgent) this.schedule();
+    else this.scheduleLazily();
+  }
+
+  publisherChanged(queue: Queue, publisher: Publisher): void {
+    this.publishers.set(publisher, queue);
+  }
+
+  /** Deletes what is stored of a publisher. */
+  forgetPublisher(queue: Queue, publisher: Publisher): void {
+    this.publishers.delete(publisher);
+    this.record(publisherRecord(queue.id, publisher.id), null);
+    if (publisher.ranges.hasOlder) this.record(publishedRecord(queue.id, publisher.id), null);
+  }
+
+  /** Writes a record with the next commit, or with `null` deletes it. */
+  record(key: string, value: Uint8Array | null): void {
+    this.records.set(key, value);
+    this.schedule();
+  }
+
+  /** Deletes what is stored of a group that was deleted. */
+  deleteGroup({ queue, name, states }: Group): void {
+    this.record(groupRecord(queue.id, name), null);
+    for (const page of states.storedPages()) this.record(pageRecord(queue.id, name, page), null);
+  }
+
+  /** Deletes all messages of a queue that was deleted. */
+  dropMessages(queue: number): void {
+    this.drops.push(queue);
+    this.schedule();
+  }
+
+  /** Resolves when everything up to now is stored. @throws TrunklineError STORE_FULL, STORE_FAILED */
+  flushed(): Promise<void> {
+    if (this.options.store === undefined) return Promise.resolve();
+    return new Promise((resolve, reject) => {
+      this.done.push((error) => (error === undefined ? resolve() : reject(error)));
+      this.schedule();
+    });
+  }
+
+  /** Resolves when everything is stored, or when the store takes nothing. */
+  settled(): Promise<void> {
+    if (this.groups.size + this.queues.size > 0) this.schedule();
+    if (!this.scheduled && this.underWay === 0 && !this.hasWork()) return Promise.resolve();
+    if (this.blocked) return Promise.resolve();
+    return new Promise((resolve) => this.settledListeners.push(resolve));
+  }
+
+  private schedule(): void {
+    this.urgent = true;
+    if (this.scheduled || this.closed) return;
+    this.scheduled = true;
+    this.options.flusher.add(this);
+  }
+
+  private scheduleLazily(): void {
+    if (!this.urgent && !this.lazyTimer.active && !this.closed)
+      this.options.timers.start(this.lazyTimer, LAZY_COMMIT_DELAY);
+  }
+
+  flush(): void {
+    this.scheduled = false;
+    for (const queue of this.queues) if (!queue.durable) this.storeInMemory(queue);
+    while (this.hasWork() && this.underWay < MAX_UNDER_WAY && this.failed === undefined && !this.blocked) this.commit();
+    if (this.blocked || (this.underWay === 0 && !this.hasWork()))
+      for (const resolve of this.settledListeners.splice(0)) resolve();
+  }
+
+  private storeInMemory(queue: Queue): void {
+    this.queues.delete(queue);
+    for (;;) {
+      const batch = queue.publishBuffer.takeBatch({ bytes: COMMIT_BYTES, messages: COMMIT_MESSAGES });
+      if (batch === undefined) break;
+      queue.stored(batch);
+    }
+  }
+
+  private hasWork(): boolean {
+    if (this.options.store === undefined) return false;
+    const { queues, groups, records, drops, done } = this;
+    // with nothing to store nothing is urgent: the next change that may wait has to start its timer
+    if (queues.size + groups.size + records.size + drops.length + done.length === 0) this.urgent = false;
+    return this.urgent;
+  }
+
+  private commit(): void {
+    const { store } = this.options;
+    if (store === undefined) return;
+    this.urgent = false;
+    const budget = { bytes: COMMIT_BYTES, messages: COMMIT_MESSAGES };
+    const batches = this.takeBatches(budget);
+    const changed = this.takeQueueRecords();
+    const groups = this.prepareGroups();
+    const { records, publishers, drops, done } = this;
+    this.records = new Map();
+    this.publishers = new Map();
+    this.drops = [];
+    this.done = [];
+    const put = new Map(records);
+    for (const [{ id, ranges }, queue] of publishers) {
+      const { newer, older } = ranges.takeChanges();
+      put.set(publisherRecord(queue.id, id), newer);
+      if (older !== undefined) put.set(publishedRecord(queue.id, id), older);
+    }
+    for (const [{ queue, name }, { head, pages }] of groups) {
+      put.set(groupRecord(queue.id, name), head);
+      for (const [page, record] of pages) put.set(pageRecord(queue.id, name, page), record);
+    }
+    const time = this.options.time.takeRecord();
+    if (time !== undefined) put.set(TIME_RECORD, time);
+    const commit: Commit = {
+      // the store may transfer the bytes to another thread, and readers here still need them
+      append: batches.map(({ queue, chunk: { first, last, bytes } }) => ({
+        queue: queue.id,
+        first,
+        last,
+        bytes: bytes.slice(),
+      })),
+      put,
+      trim: changed.trimmed.map(({ id, floor }) => ({ queue: id, upTo: floor })),
+      drop: [...drops, ...changed.emptied.map(({ id }) => id)],
+      free: changed.freed.map(({ queue, first, last }) => ({ queue: queue.id, first, last })),
+    };
+    const underWay = { batches, groups, publishers, records, changed, drops, done };
+    this.underWay++;
+    this.commits++;
+    store.commit(commit).then(
+      () => this.commitStored(underWay),
+      (error: unknown) => this.commitFailed(underWay, error),
+    );
+  }
+
+  private takeBatches(budget: CommitBudget): PublishBatch[] {
+    const batches: PublishBatch[] = [];
+    const more: Queue[] = [];
+    for (const queue of this.queues) {
+      if (!queue.durable) continue;
+      if (budget.bytes <= 0 || budget.messages <= 0) break;
+      this.queues.delete(queue);
+      // a commit deletes after it has appended, so a queue that is to be emptied must not append in the same commit
+      const batch = queue.dropDue ? undefined : queue.publishBuffer.takeBatch(budget);
+      if (queue.publishBuffer.hasPending) more.push(queue);
+      if (queue.recordDue) this.changedRecords.push(queue);
+      if (batch === undefined) continue;
+      batches.push(batch);
+      // messages are delivered only if the group's stored record reserves them, so both are stored at once
+      for (const group of queue.groups.values()) if (group.members.length > 0) this.groups.add(group);
+    }
+    // queues with messages left go to the end, so that none waits for ever
+    for (const queue of more) this.queues.add(queue);
+    if (this.queues.size > 0) this.urgent = true;
+    return batches;
+  }
+
+  /** Encodes the records of queues that changed. Returns the queues of which messages are deleted. */
+  private takeQueueRecords(): ChangedQueues {
+    const trimmed: Queue[] = [];
+    const emptied: Queue[] = [];
+    const freed: (Range & { queue: Queue })[] = [];
+    for (const queue of this.changedRecords.splice(0)) {
+      if (queue.closed || !queue.recordDue) continue;
+      queue.recordDue = false;
+      for (const [key, record] of this.options.takeRecords(queue)) this.records.set(key, record);
+      if (queue.dropDue) emptied.push(queue);
+      else if (queue.trimDue) trimmed.push(queue);
+      queue.dropDue = false;
+      queue.trimDue = false;
+      for (const range of queue.settledPieces.due.splice(0)) freed.push({ queue, ...range });
+    }
+    return { trimmed, emptied, freed };
+  }
+
+  private prepareGroups(): Map<Group, GroupCommit> {
+    const cuts = new Map<Group, GroupCommit>();
+    for (const group of this.groups) if (!group.closed) cuts.set(group, group.storage.prepareCommit());
+    this.groups.clear();
+    return cuts;
+  }
+
+  private commitStored({ batches, groups, done }: CommitUnderWay): void {
+    this.underWay--;
+    if (batches.length > 0) this.storeRecovered();
+    // groups come first: otherwise they would see messages that are not reserved yet, and ask for another commit
+    for (const commit of groups.values()) commit.flushed();
+    for (const batch of batches) batch.queue.stored(batch);
+    for (const notify of done) notify();
+    this.commitEnded();
+  }
+
+  private storeRecovered(): void {
+    this.refusal = undefined;
+    if (this.loggedFailure !== undefined) this.options.log.info({}, 'the store takes messages again');
+    this.loggedFailure = undefined;
+  }
+
+  private commitFailed(underWay: CommitUnderWay, cause: unknown): void {
+    const { batches, groups, publishers, records, changed, drops, done } = underWay;
+    this.underWay--;
+    const error =
+      cause instanceof TrunklineError ? cause : new TrunklineError('STORE_FAILED', String(cause), { cause });
+    this.failed ??= error;
+    if (this.loggedFailure !== error.code) {
+      this.loggedFailure = error.code;
+      this.options.log.error({ code: error.code, error: error.message }, 'the store takes nothing');
+    }
+    const refusal = refusalOf(error);
+    this.refusal = refusal;
+    for (const batch of [...batches].reverse()) batch.queue.failed(batch, refusal);
+    for (const [group, commit] of groups) {
+      commit.failed();
+      if (!group.closed) this.groups.add(group);
+    }
+    for (const { ranges } of publishers.keys()) ranges.notStored();
+    this.options.time.notStored();
+    for (const [key, value] of records) this.failedRecords.set(key, value);
+    for (const queue of changed.trimmed) queue.trimDue = true;
+    for (const queue of changed.emptied) queue.dropDue = true;
+    for (const { queue, first, last } of changed.freed) queue.settledPieces.due.push({ first, last });
+    for (const queue of new Set([...changed.trimmed, ...changed.emptied, ...changed.freed.map(({ queue }) => queue)])) {
+      queue.recordDue = true;
+      this.queues.add(queue);
+    }
+    this.drops.unshift(...drops);
+    this.urgent = true;
+    for (const notify of done) notify(error);
+    // a commit without messages failed, so the store has no room for records either
+    if (batches.length === 0) this.blocked = true;
+    this.commitEnded();
+  }
+
+  private commitEnded(): void {
+    if (this.failed !== undefined && this.underWay === 0) {
+      const { refusal } = this;
+      if (this.failed.code !== 'STORE_FULL') this.blocked = true;
+      this.failed = undefined;
+      this.records = new Map([...this.failedRecords, ...this.records]);
+      this.failedRecords.clear();
+      // publishers are notified now, rather than by their timeout
+      if (refusal !== undefined)
+        for (const queue of this.queues) if (queue.durable) queue.publishBuffer.refuse(refusal);
+      if (!this.closed) this.options.timers.start(this.retry, STORE_RETRY);
+    }
+    if (!this.scheduled && !this.closed) {
+      this.scheduled = true;
+      this.options.flusher.add(this);
+    }
+  }
+
+  /** Accepts publishes again. The first ones show whether the store takes them. */
+  private retryStore(): void {
+    this.refusal = undefined;
+    this.blocked = false;
+    this.schedule();
+  }
+
+  close(): void {
+    this.options.timers.stop(this.retry);
+    this.options.timers.stop(this.lazyTimer);
+    this.closed = true;
+    this.blocked = true;
+  }
+}
+
+function refusalOf(error: TrunklineError): PublishRefusal {
+  const code = error.code === 'STORE_FULL' ? 'STORE_FULL' : 'STORE_FAILED';
+  return { code, message: error.message, retryable: true };
+}

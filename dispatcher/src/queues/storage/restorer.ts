@@ -1,0 +1,220 @@
+import { TrunklineError } from '@trunkline/proto';
+import { Declaration } from '../declaration.js';
+import {
+  applyFirstFormat,
+  decodeGroup,
+  type FirstFormat,
+  type GroupHead,
+  type GroupState,
+} from '../groups/group-record.js';
+import { MessagePage } from '../groups/message-page.js';
+import { MessageStates } from '../groups/message-states.js';
+import type { MessageFilter } from '../options.js';
+import { PublishedRanges } from '../publish/published-ranges.js';
+import { Publisher } from '../publish/publisher.js';
+import { Queue } from '../queue.js';
+import type { QueueHost } from '../queue-host.js';
+import { TIME_RECORD } from './committer.js';
+import type { Damage, StoreContents, StoredQueue } from './store.js';
+
+type Records = readonly (readonly [name: string, bytes: Uint8Array, key: string])[];
+/** The records of queues: their keys begin with the kind and the queue's number. */
+const KINDS = ['queue', 'publisher', 'published', 'group', 'page', 'removed'] as const;
+type RecordKind = (typeof KINDS)[number];
+
+/** A queue that was restored from a store. */
+export interface Restored {
+  readonly queue: Queue;
+  readonly declaration: Declaration;
+}
+
+/** Restores queues, their publishers and their groups from the contents of a store. */
+export class Restorer {
+  /** An id above those of all queues in the store, damaged ones included. */
+  nextId = 1;
+  /** Records by the beginning of their keys: what they are and of which queue. */
+  private readonly records = new Map<string, [string, Uint8Array, string][]>();
+  /** Keys of records that belong to no group or publisher. */
+  readonly orphans: string[] = [];
+  /** Records that are not the engine's. */
+  readonly foreign = new Map<string, Uint8Array>();
+
+  constructor(
+    private readonly host: QueueHost,
+    private readonly contents: StoreContents,
+    /** Called for everything that cannot be restored. */
+    private readonly onDamage: (damage: Damage) => void,
+  ) {
+    // records are grouped by queue in one pass: searching all of them for each queue would take quadratic time
+    for (const [key, bytes] of contents.records) {
+      const [kind, id] = key.split('/', 2);
+      if (!KINDS.includes(kind as RecordKind)) {
+        if (key !== TIME_RECORD) this.foreign.set(key, bytes);
+        continue;
+      }
+      const queue = Number(id);
+      if (id === undefined || !Number.isSafeInteger(queue)) continue;
+      this.nextId = Math.max(this.nextId, queue + 1);
+      const place = `${kind}/${id}`;
+      const found = this.records.get(place) ?? [];
+      found.push([key.slice(place.length + 1), bytes, key]);
+      this.records.set(place, found);
+    }
+    for (const { queue } of contents.queues) this.nextId = Math.max(this.nextId, queue + 1);
+  }
+
+  private recordsOf(kind: RecordKind, queue: number): Records {
+    return this.records.get(`${kind}/${queue}`) ?? [];
+  }
+
+  /** Decodes a record. One that cannot be read is reported as damage, and the others are restored all the same. */
+  decoded<T>(key: string, decode: () => T): T | undefined {
+    try {
+      return decode();
+    } catch (error) {
+      if (!(error instanceof TrunklineError)) throw error;
+      this.onDamage({ queue: undefined, first: 0, last: 0, message: `record ${key}: ${error.message}` });
+      return undefined;
+    }
+  }
+
+  restore(): Restored[] {
+    const { records, queues, damages } = this.contents;
+    const stored = new Map(queues.map((each) => [each.queue, each]));
+    const broken = new Map<number, Damage>();
+    for (const damage of damages) {
+      if (damage.queue !== undefined && !stored.has(damage.queue)) broken.set(damage.queue, damage);
+    }
+    const restored: Restored[] = [];
+    for (const [key, bytes] of records) {
+      const id = Number(key.startsWith('queue/') ? key.slice('queue/'.length) : Number.NaN);
+      if (!Number.isSafeInteger(id)) continue;
+      const record = this.decoded(key, () => Declaration.decode(bytes));
+      if (record === undefined) continue;
+      const queue = new Queue(this.host, id, record.declaration.options);
+      for (const [page, removed, name] of this.recordsOf('removed', id)) {
+        this.decoded(name, () => queue.removed.restore(Number(page), removed));
+      }
+      queue.restore(record.state, stored.get(id));
+      this.restoreContents(queue, stored.get(id), broken.get(id));
+      stored.delete(id);
+      restored.push({ queue, declaration: record.declaration });
+    }
+    for (const { queue, first, last } of stored.values()) {
+      this.onDamage({ queue, first, last, message: 'messages of a queue whose record is missing' });
+    }
+    return restored;
+  }
+
+  private restoreContents(queue: Queue, stored: StoredQueue | undefined, damage: Damage | undefined): void {
+    const publishers = this.readPublishers(queue.id);
+    const groups = this.read(this.recordsOf('group', queue.id), (bytes) => decodeGroup(bytes));
+    if (stored === undefined && damage !== undefined) {
+      queue.restoreDamage(lastKnownSequence(damage, publishers.values(), groups.values()), damage.message);
+    }
+    for (const [id, ranges] of publishers) {
+      const forgot = ranges.forgetAbove(queue.last);
+      const publisher = new Publisher(id, ranges);
+      queue.publishBuffer.publishers.set(id, publisher);
+      // the sequences go to other messages, and the next restart must not take those for this publisher's
+      if (forgot) this.host.publisherChanged(queue, publisher);
+    }
+    const pages = this.readPages(queue.id, groups);
+    for (const [name, head] of groups) {
+      const state = this.stateOf(queue, name, head, pages.get(name) ?? []);
+      queue.groupSet.attach(name, this.filter(head.filter), state).storage.hasGroup = true;
+    }
+    queue.groupSet.restored();
+  }
+
+  private read<T>(records: Records, decode: (bytes: Uint8Array, name: string) => T): Map<string, T> {
+    const read = new Map<string, T>();
+    for (const [name, bytes, key] of records) {
+      const value = this.decoded(key, () => decode(bytes, name));
+      if (value !== undefined) read.set(name, value);
+    }
+    return read;
+  }
+
+  private readPublishers(queue: number): Map<string, PublishedRanges> {
+    const publishers = this.read(this.recordsOf('publisher', queue), (bytes) => PublishedRanges.decode(bytes));
+    for (const [id, bytes, key] of this.recordsOf('published', queue)) {
+      const ranges = publishers.get(id);
+      if (ranges === undefined) this.orphans.push(key);
+      else this.decoded(key, () => ranges.restoreOlder(bytes));
+    }
+    return publishers;
+  }
+
+  /** The pages of a queue's groups, by group. */
+  private readPages(queue: number, groups: ReadonlyMap<string, unknown>): Map<string, [number, MessagePage][]> {
+    const read = new Map<string, [number, MessagePage][]>();
+    for (const [place, bytes, key] of this.recordsOf('page', queue)) {
+      const [index] = place.split('/', 1);
+      const name = place.slice(index!.length + 1);
+      const page = groups.has(name) ? this.decoded(key, () => MessagePage.decode(bytes)) : undefined;
+      if (page === undefined) {
+        this.orphans.push(key);
+        continue;
+      }
+      const pages = read.get(name) ?? [];
+      pages.push([Number(index), page]);
+      read.set(name, pages);
+    }
+    return read;
+  }
+
+  /**
+   * The state of a group, limited to the end of its queue. If the end of the queue is lost, new messages get the sequences
+   * of the lost ones, and the group must not take them for settled or delivered.
+   */
+  private stateOf(
+    { id, last, options }: Queue,
+    name: string,
+    head: GroupHead & { firstFormat?: FirstFormat },
+    pages: readonly [number, MessagePage][],
+  ): GroupState {
+    const { firstFormat, lost, paused } = head;
+    const known = firstFormat === undefined ? head.next - 1 : Math.max(head.position, lastSettled(firstFormat));
+    if (known > last) {
+      const message = `the group ${name} had read message ${known}, and the queue ends at ${last}`;
+      this.onDamage({ queue: id, first: last + 1, last: known, message });
+    }
+    const next = Math.min(head.next, last + 1);
+    const reserved = Math.min(head.reserved, last);
+    const states = new MessageStates(Math.min(head.position, last));
+    const delivered = head.active ? this.host.time() : Number.NEGATIVE_INFINITY;
+    for (const [index, page] of pages) states.restorePage(index, page, last, delivered);
+    // a message that was delivered once, or not at all, is not a dead letter because of that
+    if (firstFormat !== undefined) applyFirstFormat(states, firstFormat, reserved, options.maxDeliveries === 1 ? 0 : 1);
+    states.restored(next, head.begun);
+    return { next, reserved, lost, states, paused };
+  }
+
+  private filter(text: string): MessageFilter | undefined {
+    if (text === '') return undefined;
+    try {
+      return this.host.compile(text);
+    } catch (error) {
+      if (!(error instanceof TrunklineError)) throw error;
+      this.host.log.error({ filter: text, error: error.message }, 'a stored filter does not compile any more');
+      return { text, matches: () => false, broken: error };
+    }
+  }
+}
+
+/** The last sequence of a damaged queue. If the store does not know it, publishers' and groups' records show it. */
+function lastKnownSequence(
+  { last }: Damage,
+  publishers: Iterable<PublishedRanges>,
+  groups: Iterable<GroupHead>,
+): number {
+  let end = last === Number.MAX_SAFE_INTEGER ? 0 : last;
+  for (const { lastSequence } of publishers) end = Math.max(end, lastSequence);
+  for (const { next, reserved } of groups) end = Math.max(end, next - 1, reserved);
+  return end;
+}
+
+function lastSettled({ settled }: FirstFormat): number {
+  return settled[settled.length - 1]?.last ?? 0;
+}

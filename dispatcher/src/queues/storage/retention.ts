@@ -1,0 +1,94 @@
+import { OFFSET, readU32, readU53, Timer } from '@trunkline/proto';
+import type { Queue } from '../queue.js';
+import { storedAt } from './stored-message.js';
+
+const MIN_AGE_CHECK = 50;
+const MAX_AGE_CHECK = 60_000;
+
+/** Deletes the oldest messages of a queue: those over its bounds, and those that are too old. */
+export class Retention {
+  private readonly timer = new Timer({ onTimer: () => this.checkAge() });
+  private checking = false;
+
+  constructor(private readonly queue: Queue) {}
+
+  enforceBounds(): void {
+    const { queue } = this;
+    const { full, maxMessages, maxBytes } = queue.options;
+    if (full !== 'dropOldest') return;
+    if (maxMessages > 0 && queue.depth > maxMessages) this.drop(this.endOfOldest(queue.depth - maxMessages));
+    while (maxBytes > 0 && queue.chunkSizes.bytes > maxBytes) {
+      const end = queue.chunkSizes.oldestEnd;
+      if (end === undefined) return;
+      this.drop(end);
+    }
+  }
+
+  /** The last of the oldest `count` messages. */
+  private endOfOldest(count: number): number {
+    const { queue } = this;
+    let left = count;
+    for (const { first, last } of queue.removed.holes(queue.floor + 1, queue.last)) {
+      if (last - first + 1 >= left) return first + left - 1;
+      left -= last - first + 1;
+    }
+    return queue.last;
+  }
+
+  private drop(to: number): void {
+    const { queue } = this;
+    const upTo = Math.max(to, queue.floor);
+    queue.dropped += upTo - queue.floor - queue.removed.countIn(queue.floor + 1, upTo);
+    queue.raiseFloor(upTo);
+  }
+
+  watch(): void {
+    const { queue } = this;
+    const { maxAge, retain } = queue.options;
+    const age = Math.min(maxAge || Number.POSITIVE_INFINITY, retain || Number.POSITIVE_INFINITY);
+    if (queue.closed || age === Number.POSITIVE_INFINITY) queue.timers.stop(this.timer);
+    else queue.timers.start(this.timer, Math.min(MAX_AGE_CHECK, Math.max(MIN_AGE_CHECK, age / 10)));
+  }
+
+  private async checkAge(): Promise<void> {
+    const { queue } = this;
+    this.watch();
+    if (this.checking) return;
+    this.checking = true;
+    try {
+      while (!queue.closed && (await this.dropExpired()));
+    } catch (error) {
+      queue.log.warn({ queue: queue.id, error: String(error) }, 'the age of messages cannot be read');
+    }
+    this.checking = false;
+  }
+
+  /**
+   * Drops messages of the oldest chunk that are too old, and with them what lies before it and cannot be read. Returns
+   * whether the whole chunk was dropped.
+   */
+  private async dropExpired(): Promise<boolean> {
+    const { queue } = this;
+    const chunk = await queue.chunks.loadOldest();
+    const { maxAge, retain } = queue.options;
+    if (chunk === undefined || queue.closed) return false;
+    const now = queue.time();
+    const consumed = retain > 0 ? queue.groupSet.consumedUpTo() : queue.floor;
+    let upTo = queue.floor;
+    const { bytes } = chunk;
+    for (let at = 0; at < bytes.length; at += readU32(bytes, at)) {
+      const sequence = readU53(bytes, at + OFFSET.sequence);
+      const age = now - storedAt(bytes, at);
+      if (!(maxAge > 0 && age >= maxAge) && !(sequence <= consumed && age >= retain)) break;
+      upTo = Math.max(upTo, sequence);
+    }
+    if (upTo <= queue.floor) return false;
+    if (upTo <= consumed) queue.raiseFloor(upTo);
+    else this.drop(upTo);
+    return upTo === chunk.last;
+  }
+
+  stop(): void {
+    this.queue.timers.stop(this.timer);
+  }
+}

@@ -1,0 +1,416 @@
+import {
+  Flag,
+  HEADER_BYTES,
+  IdMap,
+  knownCode,
+  type Log,
+  OFFSET,
+  payload,
+  readU32,
+  readU53,
+  type Session,
+  TrunklineError,
+  Type,
+  type WaitingEvent,
+} from '@trunkline/proto';
+import { charge, Message, separate, settle } from '../message.js';
+import type { RequestFields } from '../options.js';
+import { SharedResponse, type SharedWindow, WindowShare } from '../window-share.js';
+import { type EntryOwner, Line, SubscriptionEntry } from './subscription-entry.js';
+import { Unanswered } from './unanswered.js';
+
+/** Service codes for which it is remembered what their requests wait for. */
+const MAX_MISSING = 1024;
+
+/** The subscriptions of a client and the lines of its session: brings what the dispatcher says to the right ones. */
+export class SubscriptionTable implements EntryOwner {
+  private readonly entries = new IdMap<SubscriptionEntry>();
+  private readonly lines = new IdMap<Line>();
+  private session: Session | undefined = undefined;
+  private window: SharedWindow | undefined = undefined;
+  /** Whether the dispatcher says exactly what is missing (PROTOCOL.md §18.4). */
+  private exact = false;
+  private lastRequest = 0;
+  private roundAgain = false;
+  /** Request ids of others in the session. */
+  private readonly taken = new Set<number>();
+  readonly unanswered = new Unanswered();
+  /** What the dispatcher last said that requests wait for, by service code; until one of that code is answered. */
+  readonly missing = new Map<number, string>();
+
+  constructor(
+    readonly log: Log,
+    /** Subscriptions wait that have no listener for it. */
+    private readonly onWaiting: (waiting: WaitingEvent, subscriptions: number) => void,
+  ) {}
+
+  get size(): number {
+    return this.entries.size;
+  }
+
+  get lineCount(): number {
+    return this.lines.size;
+  }
+
+  /** Makes room for a subscription; `send` follows when the caller is ready for answers. */
+  add(fields: RequestFields): SubscriptionEntry {
+    const entry = new SubscriptionEntry(this, this.freeRequest(), fields, this.unanswered.add());
+    this.entries.set(entry.request, entry);
+    return entry;
+  }
+
+  private freeRequest(): number {
+    // In the first round through the numbers none was used before.
+    if (!this.roundAgain && this.lastRequest < 0xffffffff) return ++this.lastRequest;
+    this.roundAgain = true;
+    do this.lastRequest = (this.lastRequest % 0xffffffff) + 1;
+    while (this.entries.has(this.lastRequest) || this.taken.has(this.lastRequest));
+    return this.lastRequest;
+  }
+
+  /** A request id for something else than a subscription, until it is released. */
+  reserve(): number {
+    const request = this.freeRequest();
+    this.taken.add(request);
+    return request;
+  }
+
+  release(request: number): void {
+    this.taken.delete(request);
+  }
+
+  /**
+   * Sends the REQUEST if there is a session; otherwise the next one begins with it. Within a session it is not sent
+   * again: what gets lost on the link ends the session (PROTOCOL.md M-26), and a dispatcher that has much to do would
+   * only get more.
+   */
+  send(entry: SubscriptionEntry): void {
+    const { session } = this;
+    if (session === undefined || entry.over) return;
+    const { request, code, params, terms } = entry;
+    const written = payload.writeRequest(request, params, terms, entry.start(this.exact));
+    const length = HEADER_BYTES + written.length;
+    if (length > session.peerMaxMessage) {
+      const text = `request has ${length} bytes, at most ${session.peerMaxMessage}`;
+      this.remove(entry, false);
+      // The refusal comes after `subscribe` has returned, because its caller has no listeners before.
+      Promise.resolve().then(() => entry.input.refused(new TrunklineError('MESSAGE_TOO_LARGE', text)));
+      return;
+    }
+    session.sendWritten({ type: Type.REQUEST, code }, written);
+  }
+
+  /** Forgets the entry. `notify`: the dispatcher does not know yet that it ended (rule 8). */
+  remove(entry: SubscriptionEntry, notify: boolean): void {
+    if (entry.over) return;
+    entry.end();
+    this.answered(entry);
+    this.entries.delete(entry.request);
+    this.leave(entry);
+    entry.share?.close();
+    if (notify && this.session?.state === 'open') {
+      const bytes = payload.cancel.encode({ request: entry.request });
+      this.session.send({ type: Type.CANCEL, code: entry.code }, bytes);
+    }
+  }
+
+  private answered(entry: SubscriptionEntry): void {
+    if (entry.unanswered === undefined) return;
+    this.unanswered.answered(entry.unanswered);
+    entry.unanswered = undefined;
+  }
+
+  private leave(entry: SubscriptionEntry): void {
+    const { line } = entry;
+    if (line === undefined) return;
+    entry.line = undefined;
+    line.remove(entry);
+    if (line.empty) this.lines.delete(line.id);
+  }
+
+  /** A session began: everything is requested again, in one burst (rule 11). */
+  open(session: Session, window: SharedWindow): void {
+    this.session = session;
+    this.window = window;
+    this.exact = session.peerFeatures.includes('position');
+    for (const entry of [...this.entries.values()]) this.send(entry);
+  }
+
+  lost(reason: string): void {
+    this.session = undefined;
+    this.missing.clear();
+    this.lines.clear();
+    const entries = [...this.entries.values()];
+    for (const entry of entries) entry.detach();
+    for (const entry of entries) {
+      entry.reportGap();
+      if (!entry.over) entry.input.disconnected(reason);
+    }
+  }
+
+  /** Ends everything from this side. `failed`: loops throw the error. */
+  close(error: TrunklineError, failed: boolean): void {
+    for (const entry of [...this.entries.values()]) entry.input.dropped(error, failed);
+    this.session = undefined;
+    this.lines.clear();
+  }
+
+  /** Returns whether the message is the table's business. */
+  control(session: Session, type: number, batch: Uint8Array, at: number): boolean {
+    switch (type) {
+      case Type.ACCEPTED:
+        this.accepted(session, batch, at);
+        return true;
+      case Type.REFUSED:
+        return this.refused(session, batch, at);
+      case Type.STATUS: {
+        const status = session.decode(payload.status, batch, at);
+        if (status === undefined) return true;
+        const generation = readU32(batch, at + OFFSET.generation);
+        const state = status.state === 'stale' ? 'stale' : 'live';
+        this.each(batch, at, (entry) => entry.input.status(state, status.reason, generation));
+        return true;
+      }
+      case Type.GAP: {
+        const gap = session.decode(payload.gap, batch, at);
+        if (gap === undefined) return true;
+        if (gap.reason !== 'history') this.lines.get(readU32(batch, at + OFFSET.line))?.missed(gap);
+        this.each(batch, at, (entry) => {
+          const own = entry.concerned(gap);
+          // A GAP about the history says how much of it was lost. Before any other GAP the loss is reported without a count.
+          if (gap.reason !== 'history') entry.reportGap();
+          else if (gap.request === 0 || gap.request === entry.request) entry.gapNotified();
+          if (own !== undefined && !entry.over) entry.input.gap(own);
+        });
+        return true;
+      }
+      case Type.POSITION: {
+        const sequence = readU53(batch, at + OFFSET.sequence);
+        this.each(batch, at, (entry) => {
+          // What is kept is still to come.
+          if (entry.line?.joining !== entry) entry.moveTo(sequence);
+        });
+        return true;
+      }
+      case Type.NOTICE:
+        return this.notice(session, batch, at);
+      case Type.END: {
+        const end = session.decode(payload.end, batch, at);
+        if (end !== undefined) this.each(batch, at, (entry) => this.end(entry, endError(end)));
+        return true;
+      }
+      default:
+        return false;
+    }
+  }
+
+  /** Requests wait, for instance because nobody provides their code. Returns whether it is about any of this table. */
+  private notice(session: Session, batch: Uint8Array, at: number): boolean {
+    const notice = session.decode(payload.notice, batch, at);
+    // Towards a provider the header names no code: that one is about its offers.
+    if (notice === undefined || readU32(batch, at + OFFSET.code) === 0) return notice === undefined;
+    const waiting = { code: knownCode(notice.code, 'NOT_PROVIDED'), message: `waiting: ${notice.message}` };
+    if (this.missing.size >= MAX_MISSING) this.missing.delete(this.missing.keys().next().value!);
+    this.missing.set(readU32(batch, at + OFFSET.code), notice.message);
+    let unnoticed = 0;
+    for (const entry of this.within(notice.ranges)) if (!entry.input.waiting(waiting)) unnoticed++;
+    if (unnoticed > 0) this.onWaiting(waiting, unnoticed);
+    return true;
+  }
+
+  /** The entries of pairs of request ids. A peer may say any number: no more ids are looked for than there are entries. */
+  private *within(ranges: readonly number[]): Generator<SubscriptionEntry> {
+    for (let index = 0; index + 1 < ranges.length; index += 2) {
+      const [first, last] = [ranges[index]!, ranges[index + 1]!];
+      if (last - first > this.entries.size) {
+        for (const entry of [...this.entries.values()]) {
+          if (entry.request >= first && entry.request <= last) yield entry;
+        }
+      } else {
+        for (let request = first; request <= last; request++) {
+          const entry = this.entries.get(request);
+          if (entry !== undefined) yield entry;
+        }
+      }
+    }
+  }
+
+  private each(batch: Uint8Array, at: number, call: (entry: SubscriptionEntry) => void): void {
+    const line = this.lines.get(readU32(batch, at + OFFSET.line));
+    if (line === undefined) return;
+    for (const entry of [...line.entries]) if (!entry.over) call(entry);
+  }
+
+  private end(entry: SubscriptionEntry, error: TrunklineError): void {
+    this.remove(entry, false);
+    entry.input.ended(error);
+  }
+
+  private accepted(session: Session, batch: Uint8Array, at: number): void {
+    const answer = session.decode(payload.keyedAccepted, batch, at);
+    if (answer === undefined) return;
+    const id = readU32(batch, at + OFFSET.line);
+    const entry = this.entries.get(answer.request);
+    // The request was cancelled meanwhile, or the answer is a repetition. The snapshot that follows is for nobody.
+    if (entry === undefined || entry.line?.id === id) return;
+    const sequence = readU53(batch, at + OFFSET.sequence);
+    if (entry.line !== undefined) {
+      // It leaves its equals, which it would hold up, and goes on where it is.
+      this.move(entry, id, sequence, answer.snapshot);
+      return;
+    }
+    this.answered(entry);
+    if (this.missing.size > 0) this.missing.delete(entry.code);
+    const { epoch } = answer;
+    this.join(entry, id, sequence, answer.snapshot);
+    entry.line!.count = answer.count;
+    if (entry.begin(answer) || (entry.gapDue && !this.exact)) Promise.resolve().then(() => entry.reportGap());
+    const generation = readU32(batch, at + OFFSET.generation);
+    const { snapshot, resumed, status } = answer;
+    entry.input.accepted({ sequence, epoch, generation, snapshot, resumed }, status === 'stale' ? 'stale' : 'live');
+    if (!snapshot && !entry.over) entry.input.kept(0, sequence);
+  }
+
+  /** The entry goes on on another line. `reading`: the rest of its snapshot comes there. */
+  private move(entry: SubscriptionEntry, id: number, sequence: number, reading: boolean): void {
+    const { joined, keptCount } = entry;
+    this.join(entry, id, sequence, reading);
+    if (!reading) return;
+    entry.joined = joined;
+    entry.keptCount = keptCount;
+  }
+
+  private join(entry: SubscriptionEntry, id: number, sequence: number, snapshot: boolean): void {
+    this.leave(entry);
+    const known = this.lines.get(id);
+    const joining = snapshot ? entry : undefined;
+    entry.joined = sequence;
+    entry.keptCount = 0;
+    if (known === undefined) {
+      entry.line = new Line(id, entry, joining);
+      this.lines.set(id, entry.line);
+      return;
+    }
+    entry.line = known;
+    known.add(entry);
+    known.joining = joining;
+  }
+
+  private refused(session: Session, batch: Uint8Array, at: number): boolean {
+    const answer = session.decode(payload.refused, batch, at);
+    if (answer === undefined) return true;
+    const entry = this.entries.get(answer.request);
+    // An id that was given out here crossed with its CANCEL. Any other is about something that another role sent.
+    if (entry === undefined) return answer.request > 0 && answer.request <= this.lastRequest;
+    this.remove(entry, false);
+    const { message, retryable, position } = answer;
+    const more = { retryable, position: position === 0 ? undefined : position };
+    entry.input.refused(new TrunklineError(knownCode(answer.code, 'REFUSED'), message || undefined, more));
+    return true;
+  }
+
+  /** Returns whether anybody here has the line. */
+  data(session: Session, batch: Uint8Array, start: number, end: number, count: number): boolean {
+    const line = this.lines.get(readU32(batch, start + OFFSET.line));
+    if (line === undefined) return false;
+    const flags = batch[start + OFFSET.flags]!;
+    if ((flags & (Flag.SNAPSHOT | Flag.SNAPSHOT_END)) !== 0) this.snapshot(session, line, batch, start, flags);
+    else {
+      if (line.count > 0) line.count += count;
+      this.live(session, line, batch, start, end);
+    }
+    if ((flags & Flag.FINAL) !== 0) {
+      for (const entry of [...line.entries]) if (!entry.over) this.end(entry, new TrunklineError('COMPLETED'));
+    }
+    return true;
+  }
+
+  private live(session: Session, line: Line, batch: Uint8Array, start: number, end: number): void {
+    if (line.only !== undefined) {
+      this.liveOf(session, line.only, batch, start, end);
+      return;
+    }
+    const { entries } = line;
+    const count = entries.length;
+    let done = 0;
+    for (let index = 0; index < count; index++) entries[index]!.reportGap();
+    // The generation is the same throughout a run.
+    const generation = readU32(batch, start + OFFSET.generation);
+    for (let at = start, next = start; at < end; at = next) {
+      next = at + readU32(batch, at);
+      const sequence = readU53(batch, at + OFFSET.sequence);
+      let shared: SharedResponse | undefined;
+      for (let index = 0; index < count; index++) {
+        const entry = entries[index]!;
+        if (entry.over || !entry.take(sequence)) continue;
+        const own = separate({ batch, at });
+        entry.input.message(own, sequence, generation);
+        if (settle(own)) continue;
+        shared ??= new SharedResponse();
+        charge(own, shared.hold(this.shareOf(entry), next - at));
+        if (entry.over) entry.share?.close();
+      }
+      if (shared === undefined) done += next - at;
+    }
+    if (done > 0) session.consume(done);
+    for (let index = 0; index < count; index++) entries[index]!.share?.arrived(end - start);
+  }
+
+  private shareOf(entry: SubscriptionEntry): WindowShare {
+    entry.share ??= new WindowShare(this.window!, entry);
+    return entry.share;
+  }
+
+  /** The handlers of the entry are not done with a message. */
+  private hold(entry: SubscriptionEntry, message: Message): void {
+    const share = this.shareOf(entry);
+    charge(message, share);
+    share.hold(message.length);
+    // The handler has ended it.
+    if (entry.over) share.close();
+  }
+
+  /** The same for a line with one entry. Another one may join meanwhile: what comes in this run is not for that one. */
+  private liveOf(session: Session, entry: SubscriptionEntry, batch: Uint8Array, start: number, end: number): void {
+    let done = 0;
+    entry.reportGap();
+    const generation = readU32(batch, start + OFFSET.generation);
+    for (let at = start, next = start; at < end; at = next) {
+      next = at + readU32(batch, at);
+      const message = new Message(session, batch, at);
+      const sequence = readU53(batch, at + OFFSET.sequence);
+      if (!entry.over && entry.take(sequence)) entry.input.message(message, sequence, generation);
+      if (settle(message)) done += next - at;
+      else this.hold(entry, message);
+    }
+    if (done > 0) session.consume(done);
+    entry.share?.arrived(end - start);
+  }
+
+  private snapshot(session: Session, line: Line, batch: Uint8Array, at: number, flags: number): void {
+    const entry = line.joining;
+    if ((flags & Flag.SNAPSHOT_END) !== 0) {
+      line.joining = undefined;
+      session.consume(readU32(batch, at));
+      if (entry === undefined) return;
+      entry.complete();
+      if (!entry.over) entry.input.kept(entry.keptCount, entry.joined);
+      return;
+    }
+    const message = new Message(session, batch, at);
+    if (entry !== undefined) {
+      entry.reportGap();
+      const { sequence, generation } = message;
+      if (!entry.over && entry.takeKept(sequence)) entry.input.message(message, sequence, generation);
+    }
+    if (settle(message)) session.consume(message.length);
+    else if (entry !== undefined) this.hold(entry, message);
+    entry?.share?.arrived(message.length);
+  }
+}
+
+/** Codes of a newer peer read as a refusal by the source: nobody may take them for a good end. */
+function endError(end: { code: string; message: string; exit: number | undefined }): TrunklineError {
+  const code = end.code === '' ? 'COMPLETED' : knownCode(end.code, 'REFUSED');
+  return new TrunklineError(code, end.message || undefined, { exit: end.exit });
+}
