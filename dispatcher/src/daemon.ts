@@ -3,9 +3,9 @@ import { collectGarbageEarly, type LogOutput, nodeContext, proverOf } from '@tru
 import { systemUptime } from '@trunkline/proto/node';
 import { type CurveOptions, openTransport, type WebOptions } from '@trunkline/proto/transport';
 import { Credentials } from './access/credentials.js';
-import type { AmqpDoor } from './amqp/index.js';
+import type { AmqpEndpoint } from './amqp/index.js';
 import { AuditFile } from './audit-file.js';
-import type { ClusterDoor } from './cluster/index.js';
+import type { ClusterRuntime } from './cluster/index.js';
 import { readConfiguration, readQueueOptions } from './config/index.js';
 import { createLog, type DaemonLog } from './daemon-log.js';
 import { Dispatcher, type ReloadReport, type StopReport } from './dispatcher.js';
@@ -39,8 +39,8 @@ export class Daemon {
     private readonly handlers: Handlers,
     private readonly audit: AuditFile,
     private readonly http: HttpServer | Scrapes | undefined,
-    private readonly amqp: AmqpDoor | undefined,
-    private readonly cluster: ClusterDoor | undefined,
+    private readonly amqp: AmqpEndpoint | undefined,
+    private readonly cluster: ClusterRuntime | undefined,
   ) {}
 
   /**
@@ -83,7 +83,7 @@ export class Daemon {
     const { counters } = dispatcher.core;
     if (output !== undefined) output.onDropped = () => counters.droppedLogLines++;
     let http: HttpServer | Scrapes | undefined;
-    let amqp: AmqpDoor | undefined;
+    let amqp: AmqpEndpoint | undefined;
     try {
       const server = await openHttp(dispatcher, log);
       http = server ?? (await openScrapes(dispatcher));
@@ -200,7 +200,11 @@ export class Daemon {
 }
 
 /** The way to the other nodes, whose code and libraries are loaded only if the configuration has a cluster. @throws TrunklineError CONFIG_INVALID */
-async function openNodes({ cluster }: Configuration, transport: Transport, log: Log): Promise<ClusterDoor | undefined> {
+async function openNodes(
+  { cluster }: Configuration,
+  transport: Transport,
+  log: Log,
+): Promise<ClusterRuntime | undefined> {
   if (cluster === undefined) return undefined;
   const { openCluster } = await import('./cluster/index.js');
   return openCluster(cluster, transport, log);
@@ -225,7 +229,7 @@ async function openScrapes(dispatcher: Dispatcher): Promise<Scrapes | undefined>
 }
 
 /** The ports for AMQP, whose code is loaded only if the configuration has them. @throws TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID */
-async function openAmqp(dispatcher: Dispatcher): Promise<AmqpDoor | undefined> {
+async function openAmqp(dispatcher: Dispatcher): Promise<AmqpEndpoint | undefined> {
   if (dispatcher.configuration.amqp === undefined) return undefined;
   const { openAmqpDoor } = await import('./amqp/index.js');
   const door = await openAmqpDoor(dispatcher);

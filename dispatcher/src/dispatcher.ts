@@ -17,15 +17,15 @@ import {
 } from '@trunkline/proto';
 import type { CredentialTools } from './access/access.js';
 import { AuditTrail } from './access/audit.js';
-import { Doorkeeper } from './access/authenticator.js';
+import { Authenticator } from './access/authenticator.js';
 import type { OperatedBroker } from './admin/amqp/broker.js';
 import { answerAdmin } from './admin/code-zero.js';
+import type { AdminContext, ReloadReport } from './admin/context.js';
 import { Admin } from './admin/index.js';
-import type { Operated, ReloadReport } from './admin/operated.js';
 import { toNative } from './amqp/broker/format/native-form.js';
-import { OtherNodes } from './cluster/node-services.js';
+import { NodeServices } from './cluster/node-services.js';
 import type { ClusterOptions } from './cluster/ports.js';
-import { Nodes } from './cluster/streams/stream-router.js';
+import { StreamRouter } from './cluster/streams/stream-router.js';
 import { Core } from './core/core.js';
 import type { Handlers } from './handlers/handlers.js';
 import { Drain } from './peers/drain.js';
@@ -91,20 +91,20 @@ export interface StopReport {
 }
 
 /** Puts the rooms together: sessions and peers, messages and their handlers, configuration and registry. */
-export class Dispatcher implements Operated {
+export class Dispatcher implements AdminContext {
   readonly core: Core;
   readonly registry: Registry;
   readonly host: SessionHost;
   readonly peers: ReadonlyMap<number, Peer>;
   readonly peerTable: PeerTable;
-  readonly doorkeeper: Doorkeeper;
+  readonly authenticator: Authenticator;
   readonly statics: StaticProviders;
   readonly queues: Queues;
   readonly owners: CodeOwners;
   readonly admin: Admin;
   /** The other nodes, in a cluster. */
-  readonly cluster: Nodes | undefined = undefined;
-  readonly otherNodes: OtherNodes | undefined = undefined;
+  readonly cluster: StreamRouter | undefined = undefined;
+  readonly nodeServices: NodeServices | undefined = undefined;
   private readonly recorder: Recorder;
   readonly readQueueOptions: (given: unknown) => QueueOptions;
   readonly startedAt: number;
@@ -135,7 +135,7 @@ export class Dispatcher implements Operated {
     this.startedAt = context.clock.now();
     const { store, date = () => 0, uptime, readQueueOptions = noOptions, credentials, writeAudit } = options;
     this.core = new Core(context, log, configuration.session.outboxBytes, new AuditTrail(date, writeAudit));
-    this.doorkeeper = new Doorkeeper(log, this.core.audit, credentials, configuration);
+    this.authenticator = new Authenticator(log, this.core.audit, credentials, configuration);
     if (configuration.limits !== undefined) this.core.limits.rates = configuration.limits;
     this.events = {
       onOpen: (session) => void this.peerTable.opened(session),
@@ -152,10 +152,10 @@ export class Dispatcher implements Operated {
     const compile = (filter: string) => compileFor(this.core, filter);
     this.queues = new Queues({ clock, timers, flusher, log, store, date, uptime, compile, readNative: toNative });
     this.owners = new CodeOwners(this.registry, this.queues);
-    this.otherNodes = this.reachNodes(options);
+    this.nodeServices = this.reachNodes(options);
     this.admin = new Admin(this);
     const { maxSubscriptions } = configuration.session;
-    this.queueMessages = new QueueMessages(this.core, this.queues, maxSubscriptions, this.otherNodes?.queues);
+    this.queueMessages = new QueueMessages(this.core, this.queues, maxSubscriptions, this.nodeServices?.queues);
     this.providers = new ProviderMessages(this.core);
     this.peerTable = new PeerTable(this.core, this.providers.currentHold, date);
     this.peers = this.peerTable.present;
@@ -173,12 +173,12 @@ export class Dispatcher implements Operated {
     this.providerSessions = new ProviderSessions(this.core, this.registry, this.relays, dialling);
     this.cluster = this.joinCluster(options.cluster);
     this.recorder = new Recorder(this.core, this.registry, this.queues, this.providers.currentHold);
-    if (this.otherNodes !== undefined) this.recorder.useNodes(this.otherNodes.calls, () => this.homes);
+    if (this.nodeServices !== undefined) this.recorder.useNodes(this.nodeServices.calls, () => this.homes);
     this.host = new SessionHost({
       context: this.cluster === undefined ? context : { ...context, isNode: true },
       events: this.events,
       maxSessions: configuration.session.maxSessions,
-      authenticate: (hello, link) => admit(this.doorkeeper, this.core.limits, hello, link),
+      authenticate: (hello, link) => admit(this.authenticator, this.core.limits, hello, link),
       onFull: (link, message) => void this.core.limits.exceeded('sessions', strangerAt(link), message),
     });
   }
@@ -208,15 +208,24 @@ export class Dispatcher implements Operated {
     this.started = true;
   }
 
-  private joinCluster(options: ClusterOptions | undefined): Nodes | undefined {
+  private joinCluster(options: ClusterOptions | undefined): StreamRouter | undefined {
     if (options === undefined) return undefined;
-    return new Nodes(this.core, this.registry, this.providers, this.providerSessions, options, this.doorkeeper);
+    return new StreamRouter(
+      this.core,
+      this.registry,
+      this.providers,
+      this.providerSessions,
+      options,
+      this.authenticator,
+    );
   }
 
-  private reachNodes({ cluster, transport }: DispatcherOptions): OtherNodes | undefined {
+  private reachNodes({ cluster, transport }: DispatcherOptions): NodeServices | undefined {
     if (cluster === undefined) return undefined;
-    const wayTo = (node: string) => this.cluster?.wayTo(node);
-    return new OtherNodes({ core: this.core, transport, self: cluster.node, wayTo }, (code) => this.homeOf(code));
+    const wayTo = (node: string) => this.cluster?.routeTo(node);
+    return new NodeServices({ core: this.core, transport, self: cluster.node, routeTo: wayTo }, (code) =>
+      this.homeOf(code),
+    );
   }
 
   /** Whether the code is known to be that of a queue, here or at another node. */
@@ -269,7 +278,7 @@ export class Dispatcher implements Operated {
 
   private credit(peer: Peer): void {
     // deliveries from other nodes first: their time runs
-    this.otherNodes?.wake(peer);
+    this.nodeServices?.wake(peer);
     peer.drain();
     if (peer.consumers.size > 0) this.queueMessages.wake(peer);
   }
@@ -283,7 +292,7 @@ export class Dispatcher implements Operated {
       return;
     }
     peer.busyChanged();
-    this.otherNodes?.wake(peer);
+    this.nodeServices?.wake(peer);
     this.core.log.info({ session: id, peer: name }, busy ? 'session silent: the peer may be busy' : 'session goes on');
     if (provider !== undefined && !this.core.stopping) this.providerSessions.busyChanged(provider, busy);
   }
@@ -294,7 +303,7 @@ export class Dispatcher implements Operated {
     this.relays.closed(peer);
     if (reason.code === 'SHUTTING_DOWN') this.drain?.count(peer);
     this.peerTable.closed(peer, reason);
-    this.otherNodes?.closed(peer, reason.code === 'SESSION_LOST');
+    this.nodeServices?.closed(peer, reason.code === 'SESSION_LOST');
     const { provider } = peer;
     // a static provider that was back for a moment may not have been up
     if (provider?.session !== session) return;
@@ -330,7 +339,7 @@ export class Dispatcher implements Operated {
         this.subscriptions.position(peer, batch, at);
         return;
       case Type.AGAIN:
-        this.otherNodes?.queues.again(peer, batch, at);
+        this.nodeServices?.queues.again(peer, batch, at);
         return;
       case Type.ACK:
       case Type.NACK:
@@ -354,7 +363,7 @@ export class Dispatcher implements Operated {
       return;
     }
     if (peer.isNode) {
-      this.otherNodes!.receive(peer, batch, start, end);
+      this.nodeServices!.receive(peer, batch, start, end);
       return;
     }
     if (type >= FIRST_APPLICATION_TYPE) {
@@ -404,15 +413,15 @@ export class Dispatcher implements Operated {
     this.statics.update(configuration.services);
     this.relays.reloaded();
     this.homes = new QueueHomes(this.configuration);
-    if (this.homes.movesFrom(homes)) this.otherNodes?.queues.homesChanged();
+    if (this.homes.movesFrom(homes)) this.nodeServices?.queues.homesChanged();
     this.cluster?.tableChanged(this.homes.text);
     this.configureQueues(configuration, clashes);
     this.recorder.update(configuration.services);
-    this.doorkeeper.reload(configuration);
+    this.authenticator.reload(configuration);
     if (configuration.limits !== undefined) this.core.limits.rates = configuration.limits;
     const { codeUse } = this.offers;
     this.core.massEvents.each(this.peers.values(), (peer) => {
-      applyAccess(peer, this.doorkeeper);
+      applyAccess(peer, this.authenticator);
       const { provider } = peer;
       if (provider !== undefined)
         noticeChangedOffers(peer, provider, this.registry.offers.by(provider), before, codeUse);
@@ -475,7 +484,7 @@ export class Dispatcher implements Operated {
     this.host.refuseNew();
     // requests that wait their turn are not begun any more
     for (const { provider } of this.peers.values()) if (provider !== undefined) provider.pacer.paused = true;
-    for (const peer of this.peers.values()) this.otherNodes?.wake(peer);
+    for (const peer of this.peers.values()) this.nodeServices?.wake(peer);
     const inFlight = () => this.queueMessages.inFlightCount > 0;
     const drain = new Drain(this.core, this.peers, this.configuration.drain, inFlight);
     this.drain = drain;
@@ -489,12 +498,12 @@ export class Dispatcher implements Operated {
     this.host.close();
     this.statics.close();
     this.peerTable.former.close();
-    this.core.massEvents.hurry(() => false);
+    this.core.massEvents.runUntil(() => false);
     // lingering streams have no subscriber whose session would end them
     this.recorder.close();
     this.admin.close();
     this.registry.close();
-    this.otherNodes?.calls.close();
+    this.nodeServices?.calls.close();
     await this.cluster?.close();
     await this.closeListeners();
     await this.queues.close();

@@ -4,7 +4,7 @@ import { DataMessage, Flag } from '@trunkline/proto';
 const SPENT = -(2 ** 30);
 
 /** Who is told that handlers are done with so many bytes: the session, or what a subscription holds of its window. */
-export interface Creditor {
+export interface CreditSink {
   consume(bytes: number): void;
 }
 
@@ -17,7 +17,7 @@ const BODY = Symbol('body');
 export let hold: (message: Message) => void;
 export let release: (message: Message) => void;
 /** From now on somebody else is told when the handlers are done with it. */
-export let charge: (message: Message, creditor: Creditor) => void;
+export let charge: (message: Message, creditor: CreditSink) => void;
 /** Called once, after the message was handed to everybody: true when nobody holds it and the caller consumes it. */
 export let settle: (message: Message) => boolean;
 
@@ -26,11 +26,11 @@ export let settle: (message: Message) => boolean;
  * against the credit of the session until the handlers are done with it (PROTOCOL.md §6).
  */
 export class Message extends DataMessage {
-  private [CREDITOR]: Creditor;
+  private [CREDITOR]: CreditSink;
   /** Whoever is not done with it; the first is its delivery, until `settle`. */
   private [HOLDERS] = 1;
 
-  constructor(creditor: Creditor, batch: Uint8Array, at: number) {
+  constructor(creditor: CreditSink, batch: Uint8Array, at: number) {
     super(batch, at);
     this[CREDITOR] = creditor;
   }
@@ -78,7 +78,7 @@ class OwnMessage extends Message {
   }
 }
 
-const NOBODY: Creditor = { consume() {} };
+const NOBODY: CreditSink = { consume() {} };
 
 /** The same response as a message of its own, whose bytes need not be given back. */
 export function separate({ batch, at }: Pick<Message, 'batch' | 'at'>): Message {

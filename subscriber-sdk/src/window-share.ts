@@ -1,6 +1,6 @@
 import { payload, type Session, type SessionContext, Timer, type TimerOwner, Type } from '@trunkline/proto';
 import type { Consumption } from './consumers/consumption.js';
-import type { Creditor } from './message.js';
+import type { CreditSink } from './message.js';
 import type { Subscription } from './subscriptions/subscription.js';
 
 /** Whose messages they are. */
@@ -33,7 +33,7 @@ const MAX_LENT_WINDOWS = 16;
  * they are not done with. While they are slow, their bytes are given back to the session all the same, so that all others
  * go on, and the dispatcher is told how much more they take (PROTOCOL.md §20).
  */
-export class WindowShare implements Creditor {
+export class WindowShare implements CreditSink {
   /** Bytes. */
   held = 0;
   isSlow = false;
@@ -170,7 +170,7 @@ export class SharedResponse {
   private readonly holders = new Set<WindowShare>();
 
   /** Returns whom a holder's message tells that its handlers are done. */
-  hold(share: WindowShare, bytes: number): Creditor {
+  hold(share: WindowShare, bytes: number): CreditSink {
     share.hold(bytes, this.holders.size > 0);
     this.holders.add(share);
     return {

@@ -6,7 +6,7 @@ import type { AuditTrail } from './audit.js';
 export const NODE_TOKEN = 'node ';
 
 /** Who somebody is, or why he does not get in. */
-export type Found = Principal | TrunklineError;
+export type AuthResult = Principal | TrunklineError;
 
 /** What the configuration says of who gets in. */
 interface Admitted {
@@ -15,7 +15,7 @@ interface Admitted {
 }
 
 /** Finds for every door who somebody is, and notes whom it refuses. */
-export class Doorkeeper {
+export class Authenticator {
   /** What other nodes of the cluster show; undefined: there is no cluster. */
   nodeKey: string | undefined = undefined;
   private access: Access;
@@ -38,10 +38,10 @@ export class Doorkeeper {
    * Finds who shows this token; empty: none is shown.
    * @param name what it calls itself @param shown a key, which counts where there is no token
    */
-  identify(token: string, name: string, address: string, shown?: ShownKey): Found | Promise<Found> {
+  identify(token: string, name: string, address: string, shown?: ShownKey): AuthResult | Promise<AuthResult> {
     const isNode = this.nodeKey !== undefined && token.startsWith(NODE_TOKEN);
     const found = isNode ? this.identifyNode(token) : this.access.identify(token, shown);
-    const noted = (result: Found) => {
+    const noted = (result: AuthResult) => {
       if (result instanceof TrunklineError) this.refused(result, name, address);
       return result;
     };
@@ -54,12 +54,12 @@ export class Doorkeeper {
   }
 
   /** One that does not know this process yet must not get in as anybody: requests could go round. */
-  private identifyNode(token: string): Found {
+  private identifyNode(token: string): AuthResult {
     return this.isNode(token) ? NODE : new TrunklineError('UNAUTHENTICATED');
   }
 
   /** Finds who has a client certificate with this name. */
-  identifyCertificate(name: string, address: string): Found {
+  identifyCertificate(name: string, address: string): AuthResult {
     const found = this.access.identifyCertificate(name);
     if (found instanceof TrunklineError) this.refused(found, name, address);
     return found;

@@ -5,19 +5,19 @@ export interface RateLimits {
 }
 
 /** What was saved up in this time may come at once, s: after a restart all peers are back in one moment. */
-export const SAVED_SECONDS = 10;
+export const BURST_SECONDS = 10;
 /** Addresses and names that are remembered. Beyond it newcomers share one entry. */
 const MAX_KNOWN = 200_000;
 
 /** How much more may happen now: so much a second, and what was saved up. */
-export class Allowance {
+export class TokenBucket {
   private left = Number.POSITIVE_INFINITY;
   private at = 0;
 
   /** Takes one away. Returns false if there is none. @param now ms */
   take(perSecond: number, now: number): boolean {
     if (perSecond === Number.POSITIVE_INFINITY) return true;
-    this.left = Math.min(perSecond * SAVED_SECONDS, this.left + ((now - this.at) * perSecond) / 1000);
+    this.left = Math.min(perSecond * BURST_SECONDS, this.left + ((now - this.at) * perSecond) / 1000);
     this.at = now;
     if (this.left < 1) return false;
     this.left--;
@@ -26,9 +26,9 @@ export class Allowance {
 }
 
 /** All that comes from one address, or has one name. */
-export class Visitor {
-  readonly sessions = new Allowance();
-  readonly requests = new Allowance();
+export class ClientQuota {
+  readonly sessions = new TokenBucket();
+  readonly requests = new TokenBucket();
   /** Sessions that count their requests here. */
   users = 0;
   lastSeen = 0;
@@ -38,9 +38,9 @@ export class Visitor {
 }
 
 /** Remembers who has come lately. Who was away for `SAVED_SECONDS` may do as much as one who was never here. */
-export class Visitors {
-  private readonly known = new Map<string, Visitor>();
-  private readonly others = new Visitor('address');
+export class ClientQuotas {
+  private readonly known = new Map<string, ClientQuota>();
+  private readonly others = new ClientQuota('address');
   private lookedAt = 0;
 
   get size(): number {
@@ -48,13 +48,13 @@ export class Visitors {
   }
 
   /** @param now ms */
-  find(what: 'address' | 'name', which: string, now: number): Visitor {
+  find(what: 'address' | 'name', which: string, now: number): ClientQuota {
     const key = `${what} ${what === 'address' ? networkOf(which) : which}`;
     let visitor = this.known.get(key);
     if (visitor === undefined) {
       this.forgetOld(now);
       if (this.known.size >= MAX_KNOWN) return this.others;
-      visitor = new Visitor(what);
+      visitor = new ClientQuota(what);
       this.known.set(key, visitor);
     }
     visitor.lastSeen = now;
@@ -62,7 +62,7 @@ export class Visitors {
   }
 
   private forgetOld(now: number): void {
-    const old = now - SAVED_SECONDS * 1000;
+    const old = now - BURST_SECONDS * 1000;
     if (this.lookedAt > old) return;
     this.lookedAt = now;
     for (const [key, { users, lastSeen }] of this.known) if (users === 0 && lastSeen <= old) this.known.delete(key);

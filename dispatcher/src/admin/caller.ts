@@ -26,7 +26,7 @@ export interface Caller {
  * `tokens` in the configuration, whoever is on this machine may do everything, over HTTP as over the other doors.
  * @throws TrunklineError UNAUTHENTICATED: a token is needed; FORBIDDEN: another one is needed
  */
-export function demand(caller: Caller, right: Right, tokens: readonly string[]): void {
+export function authorize(caller: Caller, right: Right, tokens: readonly string[]): void {
   const { door, authenticated, local, principal } = caller;
   if (principal !== undefined && !principal.role.may(right)) {
     throw new TrunklineError('FORBIDDEN', `the role "${principal.role.name}" has not the right "${right}"`);
@@ -43,7 +43,7 @@ export function demand(caller: Caller, right: Right, tokens: readonly string[]):
 /** Whether `demand` lets the caller do that. */
 export function may(caller: Caller, right: Right, tokens: readonly string[]): boolean {
   try {
-    demand(caller, right, tokens);
+    authorize(caller, right, tokens);
     return true;
   } catch {
     return false;

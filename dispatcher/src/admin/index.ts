@@ -1,11 +1,11 @@
 import { TrunklineError, writeJson } from '@trunkline/proto';
 import { actions } from './actions/index.js';
-import { type Caller, demand } from './caller.js';
+import { authorize, type Caller } from './caller.js';
 import { ClusterAdmin } from './cluster/cluster-admin.js';
 import { NodeAnswers } from './cluster/node-answers.js';
+import type { AdminContext } from './context.js';
 import { type Fields, type Inputs, invalid, readInputs } from './input.js';
 import { LiveViews, type Watcher } from './live-views.js';
-import type { Operated } from './operated.js';
 import type { Action, View } from './operation.js';
 import { Lists, subjectOf } from './query/list.js';
 import { type Rates, SharedRates } from './query/rates.js';
@@ -14,7 +14,7 @@ import { views } from './views/index.js';
 import { shortName } from './words.js';
 
 export { actions } from './actions/index.js';
-export { type Caller, demand } from './caller.js';
+export { authorize, type Caller } from './caller.js';
 export type { Watcher } from './live-views.js';
 export { views } from './views/index.js';
 
@@ -52,11 +52,11 @@ export class Admin {
   /** Number of the last live view that is for one caller alone. */
   private personal = 0;
 
-  constructor(private readonly dispatcher: Operated) {
+  constructor(private readonly dispatcher: AdminContext) {
     this.kept = new KeptSelections(dispatcher.core);
     this.lists = new Lists(dispatcher, this.kept);
     this.live = new LiveViews(dispatcher.core);
-    const { calls } = dispatcher.otherNodes ?? {};
+    const { calls } = dispatcher.nodeServices ?? {};
     this.cluster =
       calls &&
       new ClusterAdmin(dispatcher, this.lists, calls, new NodeAnswers(dispatcher, this.lists, this.rates, calls));
@@ -72,7 +72,7 @@ export class Admin {
     const action = find(actions, given.do);
     if (action !== undefined) {
       return this.noted(caller, given, async () => {
-        demand(caller, action.right, dispatcher.tokens);
+        authorize(caller, action.right, dispatcher.tokens);
         const [fields, node] = [readInputs(action.inputs, given), this.nodeOf(given)];
         return (
           this.cluster?.run(given.do as string, action, fields, node) ??
@@ -155,7 +155,7 @@ export class Admin {
       return invalid(`params must be {"show": VIEW}, one of ${all[0]}, or {"do": ACTION}, one of ${all[1]}`);
     }
     try {
-      demand(caller, view.right, this.dispatcher.tokens);
+      authorize(caller, view.right, this.dispatcher.tokens);
     } catch (error) {
       this.note(caller, `show ${String(show)}`, '', (error as TrunklineError).code);
       throw error;

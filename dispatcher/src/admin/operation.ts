@@ -1,7 +1,7 @@
 import type { Right } from '../access/role.js';
 import type { Caller } from './caller.js';
+import type { AdminContext } from './context.js';
 import type { Fields, Inputs } from './input.js';
-import type { Operated } from './operated.js';
 import type { ListColumn, Lists } from './query/list.js';
 import type { Rates } from './query/rates.js';
 
@@ -24,7 +24,7 @@ export function atBroker<T extends Operation>(operations: Readonly<Record<string
 
 /** Something that an operator can do to the dispatcher. */
 export interface Action extends Operation {
-  run(dispatcher: Operated, fields: Fields): Promise<object>;
+  run(dispatcher: AdminContext, fields: Fields): Promise<object>;
 }
 
 /** Something that an operator can look at. */
@@ -34,7 +34,7 @@ export interface View extends Operation {
   /** Whether the answer is about the caller, and for nobody else therefore. */
   readonly personal?: true;
   /** Returns the answer as JSON. @param live what it remembers, if it is asked again and again */
-  show(dispatcher: Operated, fields: Fields, lists: Lists, live?: Rates, caller?: Caller): Promise<string>;
+  show(dispatcher: AdminContext, fields: Fields, lists: Lists, live?: Rates, caller?: Caller): Promise<string>;
   /** Of a view of the whole cluster: what one node adds to it. */
-  part?(dispatcher: Operated, fields: Fields, lists: Lists, live?: Rates): Promise<object>;
+  part?(dispatcher: AdminContext, fields: Fields, lists: Lists, live?: Rates): Promise<object>;
 }

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { pipeline } from 'node:stream';
-import type { OtherNodes } from '../cluster/node-services.js';
+import type { NodeServices } from '../cluster/node-services.js';
 import type { RemoteApi } from '../http/management-api.js';
 import { HANDSHAKE_MS } from './connection/connection.js';
 import type { AmqpListener } from './connection/listener.js';
@@ -31,7 +31,7 @@ export class AmqpGateway {
 
   private constructor(
     private readonly subject: ManagementSubject,
-    private readonly nodes: OtherNodes,
+    private readonly nodes: NodeServices,
     private readonly home: string,
   ) {
     this.management = managementAt(subject, nodes.calls, home);
@@ -39,7 +39,7 @@ export class AmqpGateway {
   }
 
   /** @throws TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID */
-  static async open(subject: ManagementSubject, nodes: OtherNodes, home: string): Promise<AmqpGateway> {
+  static async open(subject: ManagementSubject, nodes: NodeServices, home: string): Promise<AmqpGateway> {
     const gateway = new AmqpGateway(subject, nodes, home);
     await gateway.ports.listen(subject.configuration.amqp!);
     subject.core.log.info({ amqp: gateway.addresses, home }, 'AMQP port open');
@@ -111,7 +111,7 @@ export class AmqpGateway {
 }
 
 /** At the home: clients of the other nodes are clients like all others. */
-export function acceptTunnels({ tunnels }: OtherNodes, listener: AmqpListener): void {
+export function acceptTunnels({ tunnels }: NodeServices, listener: AmqpListener): void {
   tunnels.accept = (tunnel, about) => {
     const { peer, certificateName, socket: local } = JSON.parse(about) as ClientOrigin;
     const socket = Object.assign(new TunnelSocket(tunnel), local);

@@ -1,6 +1,6 @@
 import { type Log, TrunklineError } from '@trunkline/proto';
 import type { Principal } from '../access/access.js';
-import type { Doorkeeper, Found } from '../access/authenticator.js';
+import type { Authenticator, AuthResult } from '../access/authenticator.js';
 import type { AllowedVirtualHost } from '../access/role.js';
 import { Pattern } from '../filters/pattern.js';
 import type { VirtualHostRight } from './broker/ports.js';
@@ -13,22 +13,22 @@ const GUEST = 'guest';
  * Finds who a client of AMQP is: its password is a token, and its name that of the token. `guest` with the password `guest` is
  * somebody who shows nothing. Undefined: he is not let in.
  */
-export async function logIn(doorkeeper: Doorkeeper, log: Log, login: AmqpLogin): Promise<KnownUser | undefined> {
+export async function logIn(authenticator: Authenticator, log: Log, login: AmqpLogin): Promise<KnownUser | undefined> {
   const { mechanism, user, password, peer } = login;
-  if (mechanism === 'EXTERNAL') return userOf(doorkeeper, user, doorkeeper.identifyCertificate(user, peer));
+  if (mechanism === 'EXTERNAL') return userOf(authenticator, user, authenticator.identifyCertificate(user, peer));
   const isGuest = user === GUEST && password === GUEST;
-  const principal = await doorkeeper.identify(isGuest ? '' : password, user, peer);
+  const principal = await authenticator.identify(isGuest ? '' : password, user, peer);
   if (principal instanceof TrunklineError) return undefined;
   const isSomebodyElse = principal.by === 'hash' && principal.name !== user;
   if (isSomebodyElse || (principal.by === 'nothing' && !isGuest)) {
     log.warn({ user, peer }, 'AMQP login refused: no token has this name and password');
     return undefined;
   }
-  return userOf(doorkeeper, user, principal);
+  return userOf(authenticator, user, principal);
 }
 
-function userOf(doorkeeper: Doorkeeper, name: string, found: Found): KnownUser | undefined {
-  return found instanceof TrunklineError ? undefined : new KnownUser(name, found, doorkeeper);
+function userOf(authenticator: Authenticator, name: string, found: AuthResult): KnownUser | undefined {
+  return found instanceof TrunklineError ? undefined : new KnownUser(name, found, authenticator);
 }
 
 /** Somebody who was let in, with what his role says of virtual hosts. */
@@ -38,7 +38,7 @@ export class KnownUser implements AmqpUser {
   constructor(
     readonly name: string,
     public principal: Principal,
-    private readonly doorkeeper: Doorkeeper,
+    private readonly authenticator: Authenticator,
   ) {}
 
   get expires(): number | undefined {
@@ -54,7 +54,7 @@ export class KnownUser implements AmqpUser {
   }
 
   review(): boolean {
-    const found = this.doorkeeper.identifyAgain(this.principal);
+    const found = this.authenticator.identifyAgain(this.principal);
     if (found !== undefined) this.principal = found;
     return found !== undefined;
   }

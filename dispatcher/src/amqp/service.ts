@@ -1,5 +1,5 @@
-import type { Doorkeeper } from '../access/authenticator.js';
-import type { OtherNodes } from '../cluster/node-services.js';
+import type { Authenticator } from '../access/authenticator.js';
+import type { NodeServices } from '../cluster/node-services.js';
 import type { Core } from '../core/core.js';
 import type { Queues } from '../queues/index.js';
 import type { CodeOwners } from '../table/code-owners.js';
@@ -19,14 +19,14 @@ import { ManagementApi } from './management/management.js';
 const MAX_MESSAGE = 128 * 1024 * 1024;
 
 /** What AMQP needs of a dispatcher. */
-export interface AmqpSubject {
-  readonly doorkeeper: Doorkeeper;
+export interface AmqpContext {
+  readonly authenticator: Authenticator;
   readonly configuration: Configuration;
   readonly core: Core;
   readonly queues: Queues;
   readonly owners: CodeOwners;
   readonly homes: QueueHomes;
-  readonly otherNodes: OtherNodes | undefined;
+  readonly nodeServices: NodeServices | undefined;
   readonly tokens: readonly string[];
   readonly startedAt: number;
   /** Operators see the broker, and services can be recorded into its exchanges. */
@@ -38,7 +38,7 @@ export interface AmqpSubject {
 /** Clients of AMQP: the broker and the ports that it is reached by. */
 export class AmqpService {
   private constructor(
-    private readonly subject: AmqpSubject,
+    private readonly subject: AmqpContext,
     readonly broker: Broker,
     readonly listener: AmqpListener,
     /** For the tools of RabbitMQ, at the HTTP port. */
@@ -46,7 +46,7 @@ export class AmqpService {
   ) {}
 
   /** The store is open, and the queues of the configuration are there. @throws TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID */
-  static async open(subject: AmqpSubject): Promise<AmqpService> {
+  static async open(subject: AmqpContext): Promise<AmqpService> {
     const { configuration, queues, owners, core } = subject;
     const { context, log } = core;
     const { codes, definitions } = configuration.amqp!;
@@ -69,13 +69,13 @@ export class AmqpService {
       version: dispatcherVersion,
       maxMessage: MAX_MESSAGE,
       date,
-      logIn: (login) => logIn(subject.doorkeeper, log, login),
+      logIn: (login) => logIn(subject.authenticator, log, login),
     });
     log.info({ amqp: listener.addresses }, 'AMQP port open');
     const management = new ManagementApi(broker, operator, subject);
-    if (subject.otherNodes !== undefined) {
-      acceptTunnels(subject.otherNodes, listener);
-      serveManagement(subject.otherNodes.calls, management);
+    if (subject.nodeServices !== undefined) {
+      acceptTunnels(subject.nodeServices, listener);
+      serveManagement(subject.nodeServices.calls, management);
     }
     return new AmqpService(subject, broker, listener, management);
   }
@@ -91,8 +91,8 @@ export class AmqpService {
   }
 
   async close(): Promise<void> {
-    const { otherNodes } = this.subject;
-    if (otherNodes !== undefined) otherNodes.tunnels.accept = undefined;
+    const { nodeServices } = this.subject;
+    if (nodeServices !== undefined) nodeServices.tunnels.accept = undefined;
     await this.listener.close();
     this.broker.close();
   }

@@ -2,12 +2,12 @@ import { type LinkEvents, type Log, type Transport, TrunklineError } from '@trun
 import type { ClusterDefinition } from '../table/service.js';
 import { dispatcherVersion } from '../version.js';
 import { NatsConnection } from './nats/connection.js';
-import { NatsMembers } from './nats/lease-store.js';
+import { NatsLeaseStore } from './nats/lease-store.js';
 import { NATS, NatsTransport } from './nats/transport.js';
 import type { ClusterOptions } from './ports.js';
 
 /** What makes a dispatcher a node of a cluster, over NATS. */
-export interface ClusterDoor {
+export interface ClusterRuntime {
   readonly options: ClusterOptions;
   /** The transport of the dispatcher, with the addresses of nodes. */
   readonly transport: Transport;
@@ -16,7 +16,7 @@ export interface ClusterDoor {
 }
 
 /** Connects to NATS in the background. @throws TrunklineError CONFIG_INVALID: the client for NATS is not installed */
-export async function openCluster(definition: ClusterDefinition, others: Transport, log: Log): Promise<ClusterDoor> {
+export async function openCluster(definition: ClusterDefinition, others: Transport, log: Log): Promise<ClusterRuntime> {
   await loadClient();
   const { name, node, servers, credentialsFile, tls, replicas, address, lease, grace, alone } = definition;
   const connection = new NatsConnection({ servers, credentialsFile, tls }, name, node, log);
@@ -26,7 +26,7 @@ export async function openCluster(definition: ClusterDefinition, others: Transpo
     options: {
       node,
       version: dispatcherVersion,
-      members: new NatsMembers(connection, replicas, log),
+      members: new NatsLeaseStore(connection, replicas, log),
       listen: [here],
       addresses: address === undefined ? [here] : [address, here],
       lease,

@@ -6,7 +6,7 @@ import { type NodeDialling, NodeType } from './rpc/node-session.js';
 import { Tunnels } from './rpc/tunnels.js';
 
 /** All that goes between this node and the others beside live streams. */
-export class OtherNodes {
+export class NodeServices {
   readonly queues: RemoteQueues;
   readonly calls: NodeCalls;
   readonly tunnels: Tunnels;

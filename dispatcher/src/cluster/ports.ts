@@ -45,7 +45,7 @@ export interface MemberEvents {
 }
 
 /** Where the nodes of a cluster keep their leases: one list, one order of changes. */
-export interface Members {
+export interface LeaseStore {
   /** Begins to tell what there is. It goes on trying for as long as it is not closed. */
   open(events: MemberEvents): void;
   /**
@@ -63,7 +63,7 @@ export interface ClusterOptions {
   readonly node: string;
   /** Of this dispatcher, for operators. */
   readonly version: string;
-  readonly members: Members;
+  readonly members: LeaseStore;
   /** Further addresses at which the dispatcher listens, for other nodes alone. */
   readonly listen: readonly string[];
   /** Where other nodes reach it, the best address first. */
@@ -77,7 +77,7 @@ export interface ClusterOptions {
 }
 
 /** Where another node is dialled, and what it is shown. */
-export interface NodeWay {
+export interface NodeRoute {
   readonly address: string;
   readonly token: string;
 }

@@ -2,9 +2,9 @@ import type { Flushable, Log, Session, SessionContext } from '@trunkline/proto';
 import { AuditTrail } from '../access/audit.js';
 import { FilterCompiler } from '../filters/index.js';
 import { Background } from './background.js';
+import { BulkTaskQueue } from './bulk-task-queue.js';
 import { Limits } from './limits.js';
 import { LineTable } from './lines.js';
-import { MassEvents } from './mass-events.js';
 
 /** Failures of one kind of handler are logged at most once in this time, ms. */
 const HANDLER_LOG_PAUSE = 1000;
@@ -48,7 +48,7 @@ export class Core implements Flushable {
   readonly lines = new LineTable<object>();
   readonly filters: FilterCompiler;
   readonly limits: Limits;
-  readonly massEvents: MassEvents;
+  readonly massEvents: BulkTaskQueue;
   readonly background: Background;
   /** Set during a stop: nothing is sent to providers any more. */
   stopping = false;
@@ -70,7 +70,7 @@ export class Core implements Flushable {
     readonly outboxBytes: number,
     readonly audit = new AuditTrail(() => 0),
   ) {
-    this.massEvents = new MassEvents(context);
+    this.massEvents = new BulkTaskQueue(context);
     this.background = new Background(context);
     this.limits = new Limits(context.clock, log, audit);
     this.scratch.set(context.random.bytes(8));

@@ -1,6 +1,6 @@
 import { type Clock, type Log, TrunklineError } from '@trunkline/proto';
 import type { AuditSubject, AuditTrail } from '../access/audit.js';
-import { type RateLimits, type Visitor, Visitors } from '../access/rate-limits.js';
+import { type ClientQuota, ClientQuotas, type RateLimits } from '../access/rate-limits.js';
 
 /** What there can be too much of. */
 export const limitNames = ['sessions', 'requests', 'subscriptions', 'filters'] as const;
@@ -18,7 +18,7 @@ export class Limits {
   rates: RateLimits = UNLIMITED;
   /** How often each was reached since the start. */
   readonly reached: Record<LimitName, number> = { sessions: 0, requests: 0, subscriptions: 0, filters: 0 };
-  private readonly visitors = new Visitors();
+  private readonly visitors = new ClientQuotas();
   private readonly notified = new Map<LimitName, number>();
 
   constructor(
@@ -28,7 +28,7 @@ export class Limits {
   ) {}
 
   /** Whose sessions and requests are counted together: all from one address, and all with one name. An empty text is nobody. */
-  whoIs(address: string, name: string): Visitor[] {
+  whoIs(address: string, name: string): ClientQuota[] {
     const now = this.clock.now();
     return [
       ...(address === '' ? [] : [this.visitors.find('address', address, now)]),
@@ -39,7 +39,7 @@ export class Limits {
   /** Counts one more of them. Returns why it is refused, if it is. */
   count(
     what: 'sessions' | 'requests',
-    visitors: readonly Visitor[],
+    visitors: readonly ClientQuota[],
     by: { readonly subject: AuditSubject },
   ): TrunklineError | undefined {
     const max = what === 'sessions' ? this.rates.sessionsPerSecond : this.rates.requestsPerSecond;

@@ -1,2 +1,2 @@
 export { type HttpLimits, httpLimits } from './responses.js';
-export { HttpServer, type HttpSubject } from './server.js';
+export { type HttpContext, HttpServer } from './server.js';

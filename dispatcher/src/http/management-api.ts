@@ -8,7 +8,7 @@ export interface RemoteLogin {
 }
 
 /** A request below `/api/` of somebody who has logged in so. */
-export interface RemoteQuestion {
+export interface ApiRequest {
   readonly method: string;
   /** The parts behind `/api/`, as they came. */
   readonly path: readonly string[];
@@ -18,7 +18,7 @@ export interface RemoteQuestion {
   readonly login: RemoteLogin;
 }
 
-export interface RemoteAnswer {
+export interface ApiResponse {
   readonly status: number;
   /** JSON, or nothing. */
   readonly body: string;
@@ -31,7 +31,7 @@ export interface RemoteAnswer {
 export interface RemoteApi {
   /** Undefined: he is not let in. */
   logIn(name: string, password: string, address: string): Promise<RemoteLogin | undefined>;
-  answer(question: RemoteQuestion): Promise<RemoteAnswer>;
+  answer(question: ApiRequest): Promise<ApiResponse>;
 }
 
 /** Name and password of a request; undefined: it has none. */

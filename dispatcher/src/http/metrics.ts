@@ -1,5 +1,5 @@
 import { readdir } from 'node:fs/promises';
-import type { Operated } from '../admin/operated.js';
+import type { AdminContext } from '../admin/context.js';
 import type { Provider } from '../providers/provider.js';
 import type { QueueEntry } from '../queues/index.js';
 import type { Service } from '../streams/services.js';
@@ -139,7 +139,7 @@ function addMetrics<T>(text: MetricsText, of: string, metrics: readonly Metric<T
 }
 
 /** All metrics of a dispatcher. None has a label by stream, session or request: there may be a million of them. */
-export async function metricsOf(dispatcher: Operated, delay: EventLoopDelay): Promise<string> {
+export async function metricsOf(dispatcher: AdminContext, delay: EventLoopDelay): Promise<string> {
   const text = new MetricsText();
   await addServices(text, dispatcher);
   await addQueues(text, dispatcher);
@@ -149,7 +149,7 @@ export async function metricsOf(dispatcher: Operated, delay: EventLoopDelay): Pr
   return text.toString();
 }
 
-async function addServices(text: MetricsText, { core, registry }: Operated): Promise<void> {
+async function addServices(text: MetricsText, { core, registry }: AdminContext): Promise<void> {
   const values: MetricValues = new Map();
   const now = core.now();
   const names = [...registry.allServices()].map(({ definition }) => definition.name);
@@ -162,7 +162,7 @@ async function addServices(text: MetricsText, { core, registry }: Operated): Pro
   addMetrics(text, 'service', serviceMetrics, values);
 }
 
-async function addQueues(text: MetricsText, { core, queues }: Operated): Promise<void> {
+async function addQueues(text: MetricsText, { core, queues }: AdminContext): Promise<void> {
   const values: MetricValues = new Map();
   const entries = [...queues.all()];
   const labels = new Labels(entries.map(({ declaration }) => declaration.name));
@@ -193,7 +193,7 @@ async function addQueues(text: MetricsText, { core, queues }: Operated): Promise
   text.add('trunkline_queue_group_paused', 'gauge', '1 while an operator has paused the group.', paused);
 }
 
-async function addSessions(text: MetricsText, { core, peers, statics }: Operated): Promise<void> {
+async function addSessions(text: MetricsText, { core, peers, statics }: AdminContext): Promise<void> {
   const byTransport = new Map<string, number>();
   let behind = 0;
   let bytes = 0;
@@ -225,7 +225,7 @@ async function addSessions(text: MetricsText, { core, peers, statics }: Operated
 }
 
 /** As this node sees them: where nodes differ, some of them do not hear each other. */
-function addNodes(text: MetricsText, { cluster }: Operated): void {
+function addNodes(text: MetricsText, { cluster }: AdminContext): void {
   if (cluster === undefined) return;
   const states = new Map<string, number>();
   const nodes = cluster.nodes();
@@ -239,7 +239,7 @@ function addNodes(text: MetricsText, { cluster }: Operated): void {
 
 function addProcess(
   text: MetricsText,
-  { core, transportCounters }: Operated,
+  { core, transportCounters }: AdminContext,
   delay: EventLoopDelay,
   files: number | undefined,
 ): void {

@@ -47,7 +47,7 @@ const statuses: Partial<Record<ErrorCode, number>> = {
 };
 
 /** Sends answers, within a bound of memory and of time. */
-export class Answers {
+export class HttpResponder {
   private unsent = 0;
 
   constructor(private readonly limits: HttpLimits) {}

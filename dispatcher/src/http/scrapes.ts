@@ -1,5 +1,5 @@
 import { askNodes, memberNames } from '../admin/cluster/nodes.js';
-import type { Operated } from '../admin/operated.js';
+import type { AdminContext } from '../admin/context.js';
 import { EventLoopDelay } from './event-loop-delay.js';
 import { metricsOf } from './metrics.js';
 import { joinMetrics, label, type MetricSample, MetricsText } from './metrics-text.js';
@@ -13,8 +13,8 @@ export class Scrapes {
   /** The metrics that are being made: whoever asks meanwhile gets the same. */
   private making: Promise<string> | undefined = undefined;
 
-  constructor(private readonly dispatcher: Operated) {
-    dispatcher.otherNodes?.calls.serveText('metrics', () => this.own());
+  constructor(private readonly dispatcher: AdminContext) {
+    dispatcher.nodeServices?.calls.serveText('metrics', () => this.own());
   }
 
   own(): Promise<string> {
@@ -26,11 +26,11 @@ export class Scrapes {
 
   /** Those of all nodes that answer, each sample with the name of its node. */
   async ofCluster(): Promise<string> {
-    const { cluster, otherNodes } = this.dispatcher;
-    if (cluster === undefined || otherNodes === undefined) return this.own();
+    const { cluster, nodeServices } = this.dispatcher;
+    if (cluster === undefined || nodeServices === undefined) return this.own();
     const nodes = memberNames(cluster);
     const texts = await askNodes(this.dispatcher, nodes, new Set(), (node) =>
-      node === cluster.self ? this.own() : otherNodes.calls.callWithText(node, 'metrics', ''),
+      node === cluster.self ? this.own() : nodeServices.calls.callWithText(node, 'metrics', ''),
     );
     const answers = new MetricsText();
     const samples = nodes.map((node): MetricSample => [label(NODE_LABEL, node), texts.has(node) ? 1 : 0]);

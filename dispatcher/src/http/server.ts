@@ -5,9 +5,9 @@ import type { Duplex } from 'node:stream';
 import { type Log, TrunklineError, writeJson } from '@trunkline/proto';
 import { admit, connectionLimit } from '@trunkline/proto/transport';
 import type { Principal } from '../access/access.js';
-import type { Doorkeeper } from '../access/authenticator.js';
-import { type Admin, type Caller, demand, views } from '../admin/index.js';
-import type { Operated } from '../admin/operated.js';
+import type { Authenticator } from '../access/authenticator.js';
+import type { AdminContext } from '../admin/context.js';
+import { type Admin, authorize, type Caller, views } from '../admin/index.js';
 import type { HttpDefinition } from '../table/service.js';
 import { dispatcherVersion } from '../version.js';
 import { checkAction, Guards, isLocal } from './guards.js';
@@ -15,7 +15,7 @@ import { LiveAnswer } from './live-answer.js';
 import { credentialsOf, type RemoteApi } from './management-api.js';
 import { openApi } from './open-api.js';
 import { jsonOf, questionOf } from './query.js';
-import { Answers, bodyOf, type HttpLimits, httpLimits, MAX_BODY } from './responses.js';
+import { bodyOf, type HttpLimits, HttpResponder, httpLimits, MAX_BODY } from './responses.js';
 import { Scrapes } from './scrapes.js';
 import { CONSOLE, contentOf, PAGE_POLICY, type StaticFile, staticFiles } from './static-files.js';
 import { type UpgradeRefusal, WEB_SOCKET_PATH, WebSockets } from './web-sockets.js';
@@ -30,11 +30,11 @@ const MAX_LONG_BODY = 64 * 1024 * 1024;
 const MAX_LONG_BODIES = 2;
 
 /** What the port answers questions about. */
-export interface HttpSubject extends Operated {
+export interface HttpContext extends AdminContext {
   readonly admin: Admin;
   /** Whether it is open for sessions: the store is open, everything listens, and no stop has begun. */
   readonly isReady: boolean;
-  readonly doorkeeper: Doorkeeper;
+  readonly authenticator: Authenticator;
 }
 
 type HttpHandler = (request: IncomingMessage, response: ServerResponse, url: URL) => Promise<void> | void;
@@ -42,7 +42,7 @@ type HttpHandler = (request: IncomingMessage, response: ServerResponse, url: URL
 /** The HTTP port for operators and monitoring. */
 export class HttpServer {
   private readonly server: Server;
-  private readonly answers: Answers;
+  private readonly answers: HttpResponder;
   private readonly scrapes: Scrapes;
   /** For those who log in with a name and a password. */
   remoteApi: RemoteApi | undefined = undefined;
@@ -51,12 +51,12 @@ export class HttpServer {
   private webSockets: WebSockets | undefined = undefined;
 
   private constructor(
-    private readonly subject: HttpSubject,
+    private readonly subject: HttpContext,
     private readonly log: Log,
     private readonly limits: HttpLimits,
     maxConnections: number | undefined,
   ) {
-    this.answers = new Answers(limits);
+    this.answers = new HttpResponder(limits);
     this.scrapes = new Scrapes(subject);
     const options = {
       headersTimeout: limits.requestMs,
@@ -75,7 +75,7 @@ export class HttpServer {
   /** @throws TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID */
   static async listen(
     definition: HttpDefinition,
-    subject: HttpSubject,
+    subject: HttpContext,
     log: Log,
     limits = httpLimits,
   ): Promise<HttpServer> {
@@ -247,7 +247,7 @@ export class HttpServer {
     const token = /^Bearer +(.+)$/i.exec(request.headers.authorization ?? '')?.[1] ?? '';
     const address = request.socket.remoteAddress ?? '';
     this.count(address, '', '');
-    const principal = await this.subject.doorkeeper.identify(token, 'http', address);
+    const principal = await this.subject.authenticator.identify(token, 'http', address);
     if (principal instanceof TrunklineError) throw principal;
     return this.callerFor(request, principal);
   }
@@ -318,7 +318,7 @@ export class HttpServer {
   }
 
   private async scrape(request: IncomingMessage, response: ServerResponse, which: 'own' | 'ofCluster'): Promise<void> {
-    demand(await this.callerOf(request), 'metrics', this.subject.tokens);
+    authorize(await this.callerOf(request), 'metrics', this.subject.tokens);
     this.answers.send(response, 200, 'text/plain; version=0.0.4; charset=utf-8', await this.scrapes[which]());
   }
 

@@ -12,7 +12,7 @@ import {
 } from '@trunkline/proto';
 import { ANYBODY, NODE, type Principal } from '../access/access.js';
 import type { AuditSubject } from '../access/audit.js';
-import type { Visitor } from '../access/rate-limits.js';
+import type { ClientQuota } from '../access/rate-limits.js';
 import type { Verb } from '../access/role.js';
 import type { Core } from '../core/core.js';
 import type { LimitName } from '../core/limits.js';
@@ -37,7 +37,7 @@ const UNREADABLE: Refusal = {
   message: 'the request cannot be decoded: a text in it may have been cut inside of a character',
 };
 
-const NOBODY: readonly Visitor[] = [];
+const NOBODY: readonly ClientQuota[] = [];
 
 /** Pause between two looks at what a busy peer holds up, ms. */
 const LOOK_AFTER = 1000;
@@ -80,7 +80,7 @@ export class Peer implements TimerOwner {
   /** Set if its token expires. */
   expiry: Expiry | undefined = undefined;
   /** Whose requests its own are counted with: those of its address and of its name. */
-  private visitors: readonly Visitor[] = NOBODY;
+  private visitors: readonly ClientQuota[] = NOBODY;
   /** Requests that were refused because of a limit. */
   limited = 0;
   /** The different filters of its subscriptions, each with the number of these. */
@@ -167,7 +167,7 @@ export class Peer implements TimerOwner {
   }
 
   /** From now on its requests count for its address and its name. */
-  countFor(visitors: readonly Visitor[]): void {
+  countFor(visitors: readonly ClientQuota[]): void {
     for (const visitor of this.visitors) visitor.users--;
     for (const visitor of visitors) visitor.users++;
     this.visitors = visitors;

@@ -1,4 +1,4 @@
-import type { Doorkeeper } from '../access/authenticator.js';
+import type { Authenticator } from '../access/authenticator.js';
 import type { AccessRole } from '../access/role.js';
 import type { Peer } from '../peers/peer.js';
 import { StreamMember } from '../streams/member.js';
@@ -8,11 +8,11 @@ import { StreamMember } from '../streams/member.js';
  * session that provides or consumes, or that gets another filter, begins anew, and so does one whose token counts no more: its
  * peer comes back by itself and is asked at the doors.
  */
-export function applyAccess(peer: Peer, doorkeeper: Doorkeeper): void {
+export function applyAccess(peer: Peer, authenticator: Authenticator): void {
   // the dispatcher itself chose whom it dialled
   if (peer.provider?.address !== undefined) return;
   const before = peer.principal.role;
-  const now = doorkeeper.identifyAgain(peer.principal);
+  const now = authenticator.identifyAgain(peer.principal);
   if (now === undefined) {
     peer.session.close('UNAUTHENTICATED', 'the configuration has changed', true);
     return;

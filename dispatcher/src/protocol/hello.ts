@@ -1,7 +1,7 @@
 import { type Link, type payload, TrunklineError } from '@trunkline/proto';
 import { NODE } from '../access/access.js';
 import type { AuditSubject } from '../access/audit.js';
-import type { Doorkeeper, Found } from '../access/authenticator.js';
+import type { Authenticator, AuthResult } from '../access/authenticator.js';
 import type { Limits } from '../core/limits.js';
 
 /** Somebody who has no session yet, in the audit log. */
@@ -14,24 +14,24 @@ export function strangerAt({ label }: Link): AuditSubject {
  * only after that.
  */
 export function admit(
-  doorkeeper: Doorkeeper,
+  authenticator: Authenticator,
   limits: Limits,
   hello: payload.Hello,
   link: Link,
-): Found | Promise<Found> {
+): AuthResult | Promise<AuthResult> {
   const { token, name, key } = hello;
   // a node has a session for each of its clients that uses queues here: they were counted where they came in
-  if (doorkeeper.isNode(token)) return NODE;
+  if (authenticator.isNode(token)) return NODE;
   const by = { subject: strangerAt(link) };
   const refused = limits.count('sessions', limits.whoIs(link.remoteAddress ?? '', ''), by);
   if (refused !== undefined) return refused;
-  const counted = (found: Found): Found => {
+  const counted = (found: AuthResult): AuthResult => {
     if (found instanceof TrunklineError || found.name === '') return found;
     const subject = { ...by.subject, name: found.name, role: found.role.name };
     return limits.count('sessions', limits.whoIs('', found.name), { subject }) ?? found;
   };
   // elsewhere somebody may have listened, and shows what he has heard
   const shown = link.encrypted === true && key.length > 0 ? hello : undefined;
-  const found = doorkeeper.identify(token, name, link.label, shown);
+  const found = authenticator.identify(token, name, link.label, shown);
   return found instanceof Promise ? found.then(counted) : counted(found);
 }

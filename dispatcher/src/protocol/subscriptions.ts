@@ -74,7 +74,7 @@ export class Subscriptions {
     if (!isNode) session.countFault('unexpected');
     else if (node instanceof StreamMember) {
       const { stream } = node.lane;
-      stream.service.places?.history.reached(stream, readU53(batch, at + OFFSET.sequence));
+      stream.service.placement?.history.reached(stream, readU53(batch, at + OFFSET.sequence));
     }
   }
 
@@ -100,10 +100,10 @@ export class Subscriptions {
       );
     }
     // a node asks the owner, who asks providers alone: so requests never go round
-    if (peer.isNode && service.places?.isHere(code, fields.key) !== true) {
+    if (peer.isNode && service.placement?.isHere(code, fields.key) !== true) {
       throw new TrunklineError('NOT_PROVIDED', 'another node owns the request', { retryable: true });
     }
-    if (peer.isNode && !service.places!.history.isEpochOf({ code, params: fields.key }, start.epoch)) {
+    if (peer.isNode && !service.placement!.history.isEpochOf({ code, params: fields.key }, start.epoch)) {
       throw new TrunklineError('NOT_PROVIDED', 'the cluster has begun anew', { retryable: true });
     }
     const overflow = this.checkLimits(peer, service, fields);
@@ -150,7 +150,7 @@ export class Subscriptions {
   }
 
   private hurry(hasRoom: () => boolean): boolean {
-    this.core.massEvents.hurry(hasRoom);
+    this.core.massEvents.runUntil(hasRoom);
     return hasRoom();
   }
 
@@ -207,12 +207,12 @@ export class Subscriptions {
       throw new TrunklineError('OVERFLOW_NOT_ALLOWED', message);
     }
     const { request, start } = fields;
-    if (service.places !== undefined && start.sequence > stream.sequence && sameBytes(start.epoch, stream.epoch)) {
-      service.places.history.reached(stream, start.sequence);
+    if (service.placement !== undefined && start.sequence > stream.sequence && sameBytes(start.epoch, stream.epoch)) {
+      service.placement.history.reached(stream, start.sequence);
     }
     // a request for which another node is asked counts there: the owner knows whether it shares
     if (stream.members > 0 || stream.served) service.totals.shared++;
-    else if (service.places?.isHere(code, fields.key) !== false) service.totals.opened++;
+    else if (service.placement?.isHere(code, fields.key) !== false) service.totals.opened++;
     // one whose handlers are behind must not hold up its equal
     const isSlow = other !== undefined && !isGroup && peer.slow?.get(other) !== undefined;
     const variant = isSlow ? aloneIn(request) : clash ? overflow : '';
@@ -228,7 +228,7 @@ export class Subscriptions {
     peer.requests.set(request, member);
     if (stream.members === 1 && !stream.served) stream.assign();
     if (!waits) stream.answer(member, request, start);
-    else if (stream.noticed !== '') this.registry.notices.join(stream, member, request);
+    else if (stream.lastNotice !== '') this.registry.notices.join(stream, member, request);
   }
 
   /** The member goes on where its process was in the lane before. That session may not be known to be lost yet. */
@@ -254,9 +254,9 @@ export class Subscriptions {
 
   private stream(service: Service, code: number, params: string, options: LaneOptions): Stream {
     // A stream whose turn is still to come gets responses of the owner before, which the one who asks may have had elsewhere.
-    if (service.places !== undefined && this.core.massEvents.behind) {
+    if (service.placement !== undefined && this.core.massEvents.behind) {
       const late = this.registry.find(code, params);
-      if (late !== undefined) service.places.follow(late);
+      if (late !== undefined) service.placement.follow(late);
     }
     const lineFree = !this.core.lines.full || this.lineComesFree();
     const existing = this.registry.find(code, params);

@@ -5,8 +5,8 @@ import type { OutboxEntry } from '../peers/outbox/outbox-entry.js';
 import type { Missed, Subscriber } from '../peers/outbox/recipient.js';
 import type { Peer } from '../peers/peer.js';
 import type { Overflow } from '../table/service.js';
+import { DeliveryCounter } from './delivery-counter.js';
 import type { Lane } from './lane.js';
-import { Tally } from './tally.js';
 
 /** More than any session has to do: a member whose handlers are behind comes last. */
 const SLOW_LOAD = 2 ** 50;
@@ -18,7 +18,7 @@ export class StreamMember implements LaneMember, Subscriber {
   /** Set when the session cancelled the subscription: nothing is sent for it any more. */
   left = false;
   /** Set if the lane has a line of its own: there the sequences do not say how many responses were for the member. */
-  tally: Tally | undefined = undefined;
+  tally: DeliveryCounter | undefined = undefined;
   /** Responses that are counted as missed, and of which no GAP has told. */
   untold = 0;
   /** The newest of its entries in the outbox, which links to the older ones. */
@@ -41,7 +41,7 @@ export class StreamMember implements LaneMember, Subscriber {
     this.start = start;
     const { filter } = lane.options;
     if (filter !== undefined) peer.addFilter(filter);
-    if (lane.counts) this.tally = new Tally(lane.stream.sequence + 1);
+    if (lane.counts) this.tally = new DeliveryCounter(lane.stream.sequence + 1);
   }
 
   /** Adds a request. `start` is given if it is not answered yet. */
@@ -157,7 +157,7 @@ export class StreamMember implements LaneMember, Subscriber {
   }
 
   /** Sends the responses that came after the member joined. The snapshot has the others. */
-  private sendNewer(tally: Tally, buffer: Uint8Array, start: number, end: number): void {
+  private sendNewer(tally: DeliveryCounter, buffer: Uint8Array, start: number, end: number): void {
     for (let at = start; at < end; ) {
       const next = at + readU32(buffer, at);
       if (readU53(buffer, at + OFFSET.sequence) > tally.joinedAt) {

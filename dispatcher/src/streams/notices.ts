@@ -37,8 +37,8 @@ export class Notices implements TimerOwner {
 
   /** A request joined a stream whose other subscribers were notified already. */
   join(stream: Stream, { peer }: StreamMember, request: number): void {
-    if (stream.noticed === '' || !takesNotices(peer.session)) return;
-    send(peer.session, stream.code, stream.noticed, [request, request]);
+    if (stream.lastNotice === '' || !takesNotices(peer.session)) return;
+    send(peer.session, stream.code, stream.lastNotice, [request, request]);
   }
 
   onTimer(): void {
@@ -60,8 +60,8 @@ export class Notices implements TimerOwner {
     for (let index = 0; index < count; index++) {
       const stream = this.waiting.shift()!;
       const missing = stream.missing;
-      if (missing === stream.noticed || missing === '') continue;
-      stream.noticed = missing;
+      if (missing === stream.lastNotice || missing === '') continue;
+      stream.lastNotice = missing;
       collect(stream, missing === 'NOT_PROVIDED' ? absent : silent);
     }
     sendAll(absent, 'NOT_PROVIDED');

@@ -8,13 +8,13 @@ export const TERM = 2 ** 32;
 const ELSEWHERE: Ending = { code: 'NOT_PROVIDED', message: 'another node owns the request', retryable: true };
 
 /** Which node of a cluster asks the providers for a request. */
-export interface StreamPlaces {
+export interface Placement {
   /** Its name; undefined: nobody does. */
   ownerOf(code: number, params: string): string | undefined;
   /** Whether this dispatcher does. */
   isHere(code: number, params: string): boolean;
   /** Who is asked instead of a provider; empty: nobody can be asked now. Undefined: a provider is asked. */
-  elsewhere(stream: Stream): readonly Provider[] | undefined;
+  remoteProviders(stream: Stream): readonly Provider[] | undefined;
   /** The stream goes to its owner, if that is another one. It may end by that. */
   follow(stream: Stream): void;
   readonly history: OneHistory;
@@ -33,9 +33,9 @@ export interface OneHistory {
 }
 
 /** The nodes have changed: closes the upstreams of a stream that are not the owner's, and asks the owner. */
-export function followOwner(stream: Stream, places: StreamPlaces): void {
-  const isHere = places.isHere(stream.code, stream.params);
-  const owner = isHere ? [] : (places.elsewhere(stream) ?? []);
+export function followOwner(stream: Stream, placement: Placement): void {
+  const isHere = placement.isHere(stream.code, stream.params);
+  const owner = isHere ? [] : (placement.remoteProviders(stream) ?? []);
   for (const upstream of stream.upstreams) {
     const { provider } = upstream;
     if (isHere ? provider.isNode : !owner.includes(provider)) stream.leaveUpstream(upstream, true);

@@ -9,7 +9,7 @@ import { ForwardingTable } from '../table/forwarding-table.js';
 import type { ServiceDefinition } from '../table/service.js';
 import { adoptService } from './adopt-service.js';
 import { Notices } from './notices.js';
-import type { StreamPlaces } from './placement.js';
+import type { Placement } from './placement.js';
 import { Service, type ServiceOwner } from './services.js';
 import { Stream } from './stream.js';
 
@@ -29,7 +29,7 @@ export class Registry implements ServiceOwner {
   onStreamClosed: (stream: Stream) => void = () => {};
   /** Set by the recorder. */
   record: ServiceOwner['record'] = () => {};
-  places: StreamPlaces | undefined = undefined;
+  placement: Placement | undefined = undefined;
   readonly notices: Notices;
   /** The table that counts. A reload puts another one in its place. */
   table: ForwardingTable;
@@ -105,7 +105,7 @@ export class Registry implements ServiceOwner {
     if (byParams.size === 0) this.streams.delete(stream.code);
     stream.service.streams--;
     stream.service.totals.leave(stream, this.core.roughNow());
-    this.places?.history.closed(stream);
+    this.placement?.history.closed(stream);
     this.onStreamClosed(stream);
   }
 

@@ -12,14 +12,14 @@ import { sendHandlers } from '../handlers/send/index.js';
 import type { Offers } from '../providers/offers.js';
 import type { Provider } from '../providers/provider.js';
 import type { ServiceDefinition } from '../table/service.js';
-import type { StreamPlaces } from './placement.js';
+import type { Placement } from './placement.js';
 import { ServiceTotals } from './service-totals.js';
 import type { Stream } from './stream.js';
 
 /** The owner of the services, which is notified of what happens to their streams. */
 export interface ServiceOwner {
   /** Set in a cluster. */
-  readonly places: StreamPlaces | undefined;
+  readonly placement: Placement | undefined;
   /** The stream closed. */
   streamClosed(stream: Stream): void;
   /** The stream waits for its first answer, and lost its provider or got one after its subscribers were notified. */
@@ -86,8 +86,8 @@ export class Service {
   }
 
   /** Set where its requests have one owner among the nodes of a cluster. */
-  get places(): StreamPlaces | undefined {
-    return this.definition.upstream === 'each' ? undefined : this.owner.places;
+  get placement(): Placement | undefined {
+    return this.definition.upstream === 'each' ? undefined : this.owner.placement;
   }
 
   returnHandler(name: string): ReturnHandler | undefined {
@@ -108,7 +108,7 @@ export class Service {
 
   /** Whether the provider may serve the code, whether or not it is up. */
   serves(code: number, provider: Provider): boolean {
-    if (provider.isNode) return this.places !== undefined;
+    if (provider.isNode) return this.placement !== undefined;
     return this.definition.providers === 'dynamic'
       ? this.offers.has(provider, code)
       : this.staticProviders.includes(provider);

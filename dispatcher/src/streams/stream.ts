@@ -32,9 +32,9 @@ const NODE_LINGER = 10_000;
 const NO_NODES: readonly StreamMember[] = [];
 
 /** What few streams have, so that each of many is smaller. */
-class Rarities {
+class StreamExtras {
   /** What its subscribers were last notified that they wait for. */
-  noticed: Missing = '';
+  lastNotice: Missing = '';
   /** Set while the stream is recorded, and lives without subscribers therefore. */
   pinned = false;
   special: SpecialLanes | undefined = undefined;
@@ -67,7 +67,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
   private readonly birth: number;
   /** The lane without a filter and with the return handler `broadcast`. It has the stream's line id. */
   private plain: Lane | undefined = undefined;
-  private rare: Rarities | undefined = undefined;
+  private rare: StreamExtras | undefined = undefined;
 
   constructor(
     public service: Service,
@@ -88,15 +88,15 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /** Identifies the stream's history. The bytes are valid until the next epoch is asked for. */
   get epoch(): Uint8Array {
-    return this.service.places?.history.epochOf(this) ?? this.core.epoch(this.birth);
+    return this.service.placement?.history.epochOf(this) ?? this.core.epoch(this.birth);
   }
 
-  get noticed(): Missing {
-    return this.rare === undefined ? '' : this.rare.noticed;
+  get lastNotice(): Missing {
+    return this.rare === undefined ? '' : this.rare.lastNotice;
   }
 
-  set noticed(missing: Missing) {
-    this.rarities.noticed = missing;
+  set lastNotice(missing: Missing) {
+    this.rarities.lastNotice = missing;
   }
 
   get pinned(): boolean {
@@ -108,8 +108,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.rarities.pinned = true;
   }
 
-  private get rarities(): Rarities {
-    this.rare ??= new Rarities();
+  private get rarities(): StreamExtras {
+    this.rare ??= new StreamExtras();
     return this.rare;
   }
 
@@ -198,7 +198,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
       return;
     }
     this.service.subscribers += change;
-    if (lane.isGroup && this.service.places !== undefined) this.shares.membersChanged(lane as SpecialLane);
+    if (lane.isGroup && this.service.placement !== undefined) this.shares.membersChanged(lane as SpecialLane);
   }
 
   /** Removes a member. With the last one `linger` begins (rule 8). */
@@ -258,14 +258,14 @@ export class Stream implements TimerOwner, UpstreamOwner {
    * Subscribes at the chosen provider(s), or lets the stream wait for one. `without` is chosen only if no other is up.
    */
   assign(without?: Provider): void {
-    for (const provider of this.service.places?.elsewhere(this) ?? this.service.choose(this, without)) {
+    for (const provider of this.service.placement?.remoteProviders(this) ?? this.service.choose(this, without)) {
       if (this.upstreamOf(provider) === undefined) this.append(new Upstream(this, provider));
     }
     const { unserved, owner } = this.service;
     if (this.upstream === undefined) {
       const { size } = unserved;
       if (unserved.add(this).size > size && this.status === 'pending') owner.streamWaits(this);
-    } else if (unserved.size > 0 && unserved.delete(this) && this.noticed !== '') owner.streamWaits(this);
+    } else if (unserved.size > 0 && unserved.delete(this) && this.lastNotice !== '') owner.streamWaits(this);
   }
 
   /** The provider is up and has no handler for the code. */
@@ -280,7 +280,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
   get missing(): Missing {
     if (this.status !== 'pending' || this.members === 0) return '';
     for (let each = this.upstream; each !== undefined; each = each.sibling) {
-      if (each.state !== 'waiting') return this.noticed === '' ? '' : 'TIMEOUT';
+      if (each.state !== 'waiting') return this.lastNotice === '' ? '' : 'TIMEOUT';
     }
     return 'NOT_PROVIDED';
   }

@@ -2,7 +2,7 @@ import { aborted, keyBytes, type Log, onAbort, paramsKey, payload } from '@trunk
 import type { RequestFields } from '../options.js';
 import type { WindowShare } from '../window-share.js';
 import type { GapEvent, Subscription, SubscriptionInput, SubscriptionOwner } from './subscription.js';
-import type { Wave } from './unanswered.js';
+import type { RequestBatch } from './unanswered.js';
 
 /** No position in the stream is known. */
 const NOWHERE = -1;
@@ -104,7 +104,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
     readonly request: number,
     { code, params, terms, start }: RequestFields,
     /** Until the request is answered for the first time. */
-    public unanswered: Wave | undefined,
+    public unanswered: RequestBatch | undefined,
   ) {
     this.code = code;
     this.params = params;

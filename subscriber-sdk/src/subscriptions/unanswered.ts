@@ -1,21 +1,21 @@
 /** The requests that were made between two calls of `all`. */
-export interface Wave {
+export interface RequestBatch {
   left: number;
   done: (() => void) | undefined;
 }
 
 /** Counts the requests that have no answer: one promise for any number of them. */
 export class Unanswered {
-  private wave: Wave = { left: 0, done: undefined };
+  private wave: RequestBatch = { left: 0, done: undefined };
   private before: Promise<void> = Promise.resolve();
 
   /** A request is made. What is returned goes to `answered`, once. */
-  add(): Wave {
+  add(): RequestBatch {
     this.wave.left++;
     return this.wave;
   }
 
-  answered(wave: Wave): void {
+  answered(wave: RequestBatch): void {
     if (--wave.left === 0) wave.done?.();
   }
 

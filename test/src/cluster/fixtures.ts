@@ -1,6 +1,6 @@
 import { silentLog } from '@trunkline/proto';
 import { NatsConnection } from '../../../dispatcher/dist/cluster/nats/connection.js';
-import { NatsMembers } from '../../../dispatcher/dist/cluster/nats/lease-store.js';
+import { NatsLeaseStore } from '../../../dispatcher/dist/cluster/nats/lease-store.js';
 import type { Lease, MemberEvents } from '../../../dispatcher/dist/cluster/ports.js';
 import type { NatsServer } from '../support/nats-server.js';
 
@@ -24,7 +24,7 @@ export const leaseOf = (node: string, more: Partial<Lease> = {}): Lease => ({
 /** A node's view of the leases, and everything that it was told: `a@5`, `-a@6` for one that was removed, and the words below. */
 export class TestMember implements MemberEvents, AsyncDisposable {
   readonly connection: NatsConnection;
-  readonly members: NatsMembers;
+  readonly members: NatsLeaseStore;
   readonly told: string[] = [];
   readonly leases = new Map<string, { readonly revision: number; readonly lease: Lease }>();
   readonly absent = new Set<string>();
@@ -38,7 +38,7 @@ export class TestMember implements MemberEvents, AsyncDisposable {
   ) {
     const url = typeof server === 'string' ? server : server.url;
     this.connection = new NatsConnection({ servers: [url] }, 'test', node, silentLog);
-    this.members = new NatsMembers(this.connection, 1, silentLog);
+    this.members = new NatsLeaseStore(this.connection, 1, silentLog);
     this.members.open(this);
   }
 

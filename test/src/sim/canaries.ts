@@ -12,12 +12,12 @@ import { Subscriptions } from '../../../dispatcher/dist/protocol/subscriptions.j
 import { Pacer, Prober } from '../../../dispatcher/dist/providers/pacer.js';
 import type { Provider } from '../../../dispatcher/dist/providers/provider.js';
 import { Upstream } from '../../../dispatcher/dist/providers/upstream.js';
+import { DeliveryCounter } from '../../../dispatcher/dist/streams/delivery-counter.js';
 import { HistoryReader } from '../../../dispatcher/dist/streams/history-reader.js';
 import { SpecialLane } from '../../../dispatcher/dist/streams/lane.js';
 import { StreamMember } from '../../../dispatcher/dist/streams/member.js';
 import { Registry } from '../../../dispatcher/dist/streams/registry.js';
 import { Stream } from '../../../dispatcher/dist/streams/stream.js';
-import { Tally } from '../../../dispatcher/dist/streams/tally.js';
 import { ProviderSession } from '../../../publisher-sdk/dist/provider-session.js';
 import { Delivery } from '../../../subscriber-sdk/dist/subscriptions/delivery.js';
 import { SubscriptionEntry } from '../../../subscriber-sdk/dist/subscriptions/subscription-entry.js';
@@ -341,7 +341,7 @@ export const canaries: readonly Canary[] = [
   {
     name: 'what a filter left out counts as lost (rule 11)',
     checkers: ['losses'],
-    break: () => patch(Tally, 'since', (self, _original, args) => self.count - Number(args[0]) + 1),
+    break: () => patch(DeliveryCounter, 'since', (self, _original, args) => self.count - Number(args[0]) + 1),
   },
   {
     name: 'a loss is not told (rule 11)',

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ClusterHistory } from '../../../dispatcher/dist/cluster/streams/cluster-history.js';
-import { Nodes } from '../../../dispatcher/dist/cluster/streams/stream-router.js';
-import { MassEvents } from '../../../dispatcher/dist/core/mass-events.js';
+import { StreamRouter } from '../../../dispatcher/dist/cluster/streams/stream-router.js';
+import { BulkTaskQueue } from '../../../dispatcher/dist/core/bulk-task-queue.js';
 import { Subscriptions } from '../../../dispatcher/dist/protocol/subscriptions.js';
 import { Stream } from '../../../dispatcher/dist/streams/stream.js';
 import { SubscriptionEntry } from '../../../subscriber-sdk/dist/subscriptions/subscription-entry.js';
@@ -28,7 +28,7 @@ const cases: RareCase[] = [
     what: 'a new owner is asked before the stream has had its turn',
     break: () =>
       patch(Subscriptions, 'stream', (_self, original, args) => {
-        const mend = patch(Nodes, 'follow', ignore);
+        const mend = patch(StreamRouter, 'follow', ignore);
         try {
           return original(...args);
         } finally {
@@ -46,7 +46,7 @@ const cases: RareCase[] = [
   },
   {
     what: 'a node without a lease has much to let go',
-    break: () => patch(MassEvents, 'hurry', ignore),
+    break: () => patch(BulkTaskQueue, 'hurry', ignore),
     finds: /one upstream/,
     from: 13,
   },

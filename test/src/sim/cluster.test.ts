@@ -35,7 +35,7 @@ test('canary: an owner that does not wait for the one before it is found', async
 });
 
 test('canary: a node that owns on without a lease is found', async (t) => {
-  t.after(patch(Fence, 'isUp', () => false));
+  t.after(patch(Fence, 'isFenced', () => false));
   assert.match(String(await firstFailure(60)), /one upstream/);
 });
 

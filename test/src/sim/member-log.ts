@@ -1,4 +1,4 @@
-import type { Lease, MemberEvents, Members } from '../../../dispatcher/dist/cluster/ports.js';
+import type { Lease, LeaseStore, MemberEvents } from '../../../dispatcher/dist/cluster/ports.js';
 import type { SimProcess, World } from './world.js';
 
 /** After so long without an answer a write has failed, ms. */
@@ -74,7 +74,7 @@ export class MemberLog {
 }
 
 /** One node's connection to the log. */
-export class SimMembers implements Members {
+export class SimMembers implements LeaseStore {
   vanished = false;
   private events: MemberEvents | undefined = undefined;
   isCut = false;

@@ -1,7 +1,7 @@
 import { Dispatcher, type StopReport } from '@trunkline/dispatcher';
 import type { TrunklineError } from '@trunkline/proto';
 import type { EndEvent, GapEvent, SnapshotEvent, StatusEvent } from '@trunkline/subscriber/core';
-import { MassEvents } from '../../../dispatcher/dist/core/mass-events.js';
+import { BulkTaskQueue } from '../../../dispatcher/dist/core/bulk-task-queue.js';
 import { SimAccess } from './access.js';
 import { AmqpSimulation } from './amqp/simulation.js';
 import { type Checker, makeCheckers, messagesOf, type Watched, WireBook } from './checkers/index.js';
@@ -127,7 +127,7 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
       world.spend(1);
       return original(...args);
     });
-    const mass = patch(MassEvents, 'next', (_self, original, args) => {
+    const mass = patch(BulkTaskQueue, 'next', (_self, original, args) => {
       world.spend(1);
       return original(...args);
     });

@@ -1,5 +1,5 @@
 import { brokerActions } from '../amqp/actions.js';
-import type { ReloadReport } from '../operated.js';
+import type { ReloadReport } from '../context.js';
 import { type Action, atBroker } from '../operation.js';
 import { queueActions } from './queues.js';
 

@@ -11,8 +11,8 @@ import {
 } from '@trunkline/proto';
 import type { Group, Queue } from '../../queues/index.js';
 import { nativeCopy, storedAt } from '../../queues/storage/stored-message.js';
+import type { AdminContext } from '../context.js';
 import { type Fields, type Inputs, invalid } from '../input.js';
-import type { Operated } from '../operated.js';
 import type { Action } from '../operation.js';
 
 /** Most messages of one `peek`. */
@@ -36,7 +36,7 @@ const group = { group: { description: 'Name of the group.' } } as const satisfie
 const action = (
   summary: string,
   inputs: Inputs,
-  run: (dispatcher: Operated, fields: Fields) => Promise<object>,
+  run: (dispatcher: AdminContext, fields: Fields) => Promise<object>,
 ): Action => ({ right: 'queues', at: 'queue', summary, inputs: { ...code, ...inputs }, run });
 
 /** What can be done to queues, by the name in `do`. */
@@ -113,7 +113,10 @@ export const queueActions: Readonly<Record<string, Action>> = {
   ),
 };
 
-async function declareQueue({ queues, owners, registry, readQueueOptions }: Operated, fields: Fields): Promise<object> {
+async function declareQueue(
+  { queues, owners, registry, readQueueOptions }: AdminContext,
+  fields: Fields,
+): Promise<object> {
   const { code, name = String(code), options } = fields as { code: number; name?: string; options: unknown };
   if (!isWellFormed(name)) invalid('name has half a surrogate pair: was it cut inside of a character?');
   const owner = owners.find(code);
@@ -128,19 +131,19 @@ async function declareQueue({ queues, owners, registry, readQueueOptions }: Oper
   return { code, id: queue.id };
 }
 
-async function pause(dispatcher: Operated, fields: Fields, paused: boolean): Promise<object> {
+async function pause(dispatcher: AdminContext, fields: Fields, paused: boolean): Promise<object> {
   const changed = groupOf(dispatcher, fields).pause(paused);
   await dispatcher.queues.committer.flushed();
   return { changed };
 }
 
-function queueOf({ queues }: Operated, fields: Fields): Queue {
+function queueOf({ queues }: AdminContext, fields: Fields): Queue {
   const queue = queues.find(fields.code as number);
   if (queue === undefined) throw new TrunklineError('UNKNOWN_SERVICE', `no queue has the code ${String(fields.code)}`);
   return queue;
 }
 
-function groupOf(dispatcher: Operated, fields: Fields): Group {
+function groupOf(dispatcher: AdminContext, fields: Fields): Group {
   const queue = queueOf(dispatcher, fields);
   const group = typeof fields.group === 'string' ? queue.groups.get(fields.group) : undefined;
   if (group !== undefined) return group;

@@ -1,10 +1,10 @@
 import { TrunklineError } from '@trunkline/proto';
-import type { Operated } from '../operated.js';
+import type { AdminContext } from '../context.js';
 import type { List } from '../query/list.js';
 import type { OperatedBroker } from './broker.js';
 
 /** @throws TrunklineError OPTION_INVALID */
-export function brokerOf({ broker }: Pick<Operated, 'broker'>): OperatedBroker {
+export function brokerOf({ broker }: Pick<AdminContext, 'broker'>): OperatedBroker {
   if (broker !== undefined) return broker;
   throw new TrunklineError('OPTION_INVALID', 'the configuration has no "amqp", so there are no virtual hosts');
 }

@@ -1,7 +1,7 @@
 import { writeJson } from '@trunkline/proto';
 import type { NodeCalls } from '../../cluster/rpc/node-calls.js';
+import type { AdminContext, OperatedCluster } from '../context.js';
 import { type Fields, invalid } from '../input.js';
-import type { Operated, OperatedCluster } from '../operated.js';
 import type { Action, View } from '../operation.js';
 import type { ListPart, Lists } from '../query/list.js';
 import { type OverviewPart, overviewOf } from '../views/overview.js';
@@ -24,7 +24,7 @@ export class ClusterAdmin {
   private summed = 0;
 
   constructor(
-    private readonly dispatcher: Operated,
+    private readonly dispatcher: AdminContext,
     private readonly lists: Lists,
     private readonly calls: NodeCalls,
     readonly own: NodeAnswers,

@@ -1,8 +1,8 @@
 import { decodeParams, Timer, TrunklineError, writeJson } from '@trunkline/proto';
 import type { NodeCalls } from '../../cluster/rpc/node-calls.js';
 import { actions } from '../actions/index.js';
+import type { AdminContext } from '../context.js';
 import { type Fields, invalid } from '../input.js';
-import type { Operated } from '../operated.js';
 import { type Lists, subjectOf } from '../query/list.js';
 import type { Rates, SharedRates } from '../query/rates.js';
 import { views } from '../views/index.js';
@@ -27,7 +27,7 @@ export class NodeAnswers {
   private readonly lent = new Map<string, { readonly rates: Rates; readonly timer: Timer }>();
 
   constructor(
-    private readonly dispatcher: Operated,
+    private readonly dispatcher: AdminContext,
     private readonly lists: Lists,
     private readonly rates: SharedRates,
     calls: NodeCalls,

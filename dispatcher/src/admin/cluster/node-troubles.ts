@@ -1,5 +1,5 @@
 import type { NodeState } from '../../cluster/ports.js';
-import type { Operated } from '../operated.js';
+import type { AdminContext } from '../context.js';
 import { dateOf } from '../query/column.js';
 import type { Moment } from '../query/list.js';
 import type { Trouble } from '../views/troubles.js';
@@ -26,7 +26,7 @@ const HOMELESS: Words = [
 ];
 
 /** What is wrong between the nodes, as this one sees it. @param silent those that have not answered */
-export function nodeTroubles({ cluster, homes }: Operated, silent: ReadonlySet<string>, at: Moment): Trouble[] {
+export function nodeTroubles({ cluster, homes }: AdminContext, silent: ReadonlySet<string>, at: Moment): Trouble[] {
   const nodes = cluster?.nodes() ?? [];
   const troubles = nodes.flatMap(({ node, state, since, differs }) => {
     const isGone = state === 'lost' || state === 'left';

@@ -1,6 +1,6 @@
 import { Timer, TrunklineError } from '@trunkline/proto';
 import type { NodeState } from '../../cluster/ports.js';
-import type { Operated, OperatedCluster } from '../operated.js';
+import type { AdminContext, OperatedCluster } from '../context.js';
 import { dateOf, flag, integer, text } from '../query/column.js';
 import type { List } from '../query/list.js';
 
@@ -47,7 +47,7 @@ export function memberNames(cluster: OperatedCluster): string[] {
  * @param missing gets those that are away or late @throws TrunklineError what is wrong with the question
  */
 export async function askNodes<Answer>(
-  { core, cluster }: Operated,
+  { core, cluster }: AdminContext,
   names: readonly string[],
   missing: Set<string>,
   ask: (node: string) => Promise<Answer>,

@@ -1,18 +1,18 @@
 import { Condition, type TypeKind } from '../../filters/index.js';
 import { type Fields, invalid } from '../input.js';
 import type { Columns, ListColumn, Moment } from './list.js';
-import { Selection } from './result-set.js';
+import { ResultSet } from './result-set.js';
 import type { RowReader } from './shared-scan.js';
-import { Finder, isFilter, type RowTexts } from './text-search.js';
+import { isFilter, type RowTexts, TextSearch } from './text-search.js';
 
 type ReadRow<Row> = ListColumn<Row>['value'];
 
 /** What somebody wants of a list: which rows, and in which order. */
-export class Choice<Row> implements RowReader<Row> {
-  readonly selection: Selection;
+export class ListQuery<Row> implements RowReader<Row> {
+  readonly selection: ResultSet;
   /** The columns that it looks at. */
   readonly names: readonly string[];
-  private readonly finder: Finder<Row> | undefined = undefined;
+  private readonly finder: TextSearch<Row> | undefined = undefined;
   private readonly condition: Condition | undefined = undefined;
   /** The columns of the condition. */
   private readonly readers: readonly ReadRow<Row>[];
@@ -30,7 +30,7 @@ export class Choice<Row> implements RowReader<Row> {
   ) {
     const { sort = '', find = '' } = fields as { sort?: string; find?: string };
     const words = isFilter(find) ? '' : find.trim();
-    this.finder = words === '' ? undefined : new Finder(columns, words);
+    this.finder = words === '' ? undefined : new TextSearch(columns, words);
     const descending = sort.startsWith('-');
     const name = descending ? sort.slice(1) : sort;
     if (name !== '' && !Object.hasOwn(columns, name)) {
@@ -42,7 +42,7 @@ export class Choice<Row> implements RowReader<Row> {
     this.readers = names.map((each) => columns[each]!.value);
     this.sortedBy = name === '' ? undefined : columns[name]!.value;
     this.names = [name, ...names];
-    this.selection = new Selection(name === '' ? 0 : descending ? -1 : 1, room);
+    this.selection = new ResultSet(name === '' ? 0 : descending ? -1 : 1, room);
   }
 
   offer(row: Row, at: Moment, texts: RowTexts<Row>): void {

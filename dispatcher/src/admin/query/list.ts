@@ -1,11 +1,11 @@
 import { writeJson } from '@trunkline/proto';
+import type { AdminContext } from '../context.js';
 import { type Fields, type Inputs, invalid } from '../input.js';
-import type { Operated } from '../operated.js';
 import { text } from './column.js';
-import { Choice } from './list-query.js';
+import { ListQuery } from './list-query.js';
 import { type Rates, ratedColumns } from './rates.js';
-import type { KeptSelections, Selection } from './result-set.js';
-import { Passes } from './shared-scan.js';
+import type { KeptSelections, ResultSet } from './result-set.js';
+import { SharedScan } from './shared-scan.js';
 import { RowTexts } from './text-search.js';
 
 /** What an answer may have, characters of JSON: a page with long params ends earlier than its limit says. */
@@ -33,10 +33,10 @@ export interface List<Row> {
   /** Columns that it has in a cluster, beside `node`. */
   inCluster?(self: string): Columns<Row>;
   /** Every row. What comes and goes while they are read may or may not be among them. */
-  all(dispatcher: Operated, fields: Fields): Iterable<Row>;
+  all(dispatcher: AdminContext, fields: Fields): Iterable<Row>;
   /** What is remembered of a row until its page is asked for, and the row again, unless it is gone. */
   key(row: Row): unknown;
-  find(dispatcher: Operated, key: unknown): Row | undefined;
+  find(dispatcher: AdminContext, key: unknown): Row | undefined;
   /** For lists that may be very long: a small number that no other row has at the same time. Keys are numbers there. */
   place?(row: Row): number;
   /** Columns whose values have to be read first. */
@@ -106,13 +106,13 @@ type Keeping = 'never' | 'more' | 'any';
 
 /** Answers questions for lists: sorted, filtered and counted over all rows, in short turns, and a page at a time. */
 export class Lists {
-  private readonly passes: Passes;
+  private readonly passes: SharedScan;
 
   constructor(
-    private readonly dispatcher: Operated,
+    private readonly dispatcher: AdminContext,
     private readonly kept: KeptSelections,
   ) {
-    this.passes = new Passes(dispatcher);
+    this.passes = new SharedScan(dispatcher);
   }
 
   /**
@@ -160,7 +160,7 @@ export class Lists {
       invalid('the rest of this list is not kept any more: ask again without "after"');
     }
     const room = once ? (after as number) + limit + 1 : undefined;
-    const choose = () => this.select(name, list, fields, new Choice(columns, list.key, fields, room), rates);
+    const choose = () => this.select(name, list, fields, new ListQuery(columns, list.key, fields, room), rates);
     const selection = known ?? (await choose());
     const skipped = known === undefined ? (after as number) : 0;
     // one more shows whether there is a further page
@@ -193,9 +193,9 @@ export class Lists {
     name: string,
     list: List<Row>,
     fields: Fields,
-    choice: Choice<Row>,
+    choice: ListQuery<Row>,
     rates: Rates | undefined,
-  ): Promise<Selection> {
+  ): Promise<ResultSet> {
     if (list.slow?.some((each) => choice.names.includes(each))) {
       const at = this.moment();
       const texts = new RowTexts(list.columns);
@@ -213,7 +213,7 @@ export class Lists {
   /** Writes rows until the answer is long enough. Returns how many of them are done with. */
   private async write<Row>(
     list: List<Row>,
-    selection: Selection,
+    selection: ResultSet,
     rows: number[],
     { items, values, places }: WrittenRows,
   ): Promise<number> {

@@ -13,7 +13,7 @@ const MAX_ORDERED = 1000;
  * The rows that a question found, in the order that it asked for. Values change and rows come and go while somebody reads
  * page after page: what was found stays, so no row is missed and none comes twice.
  */
-export class Selection {
+export class ResultSet {
   private readonly keys: unknown[] = [];
   /** What the rows are sorted by, as it was when they were found. */
   private readonly values: unknown[] = [];
@@ -120,7 +120,7 @@ const rank = (value: unknown): number =>
 
 interface KeptSelection {
   readonly view: string;
-  readonly selection: Selection;
+  readonly selection: ResultSet;
   used: number;
 }
 
@@ -135,7 +135,7 @@ export class KeptSelections implements TimerOwner {
   constructor(private readonly core: Core) {}
 
   /** Returns the number under which it is found again. */
-  keep(view: string, selection: Selection): number {
+  keep(view: string, selection: ResultSet): number {
     const id = ++this.last;
     this.kept.set(id, { view, selection, used: this.core.now() });
     this.rows += selection.size;
@@ -147,7 +147,7 @@ export class KeptSelections implements TimerOwner {
     return id;
   }
 
-  find(id: number, view: string): Selection | undefined {
+  find(id: number, view: string): ResultSet | undefined {
     const found = this.kept.get(id);
     if (found?.view !== view) return undefined;
     this.kept.delete(id);

@@ -1,5 +1,5 @@
+import type { AdminContext } from '../context.js';
 import type { Fields } from '../input.js';
-import type { Operated } from '../operated.js';
 import type { List, Moment } from './list.js';
 import type { Rates } from './rates.js';
 import { RowTexts } from './text-search.js';
@@ -22,12 +22,12 @@ interface Pass<Row> {
  * streams it is the way through them that costs, not one more question on it. Who asks while a pass is under way takes part in
  * the next one.
  */
-export class Passes {
+export class SharedScan {
   /** Those that have not begun, and those that have, by what they show. */
   private readonly waiting = new Map<string, unknown>();
   private readonly running = new Map<string, Promise<void>>();
 
-  constructor(private readonly dispatcher: Operated) {}
+  constructor(private readonly dispatcher: AdminContext) {}
 
   /**
    * Resolves when the reader was shown all rows.

@@ -35,7 +35,7 @@ export class RowTexts<Row> {
 }
 
 /** Finds rows by what stands in them, as people look for them. */
-export class Finder<Row> {
+export class TextSearch<Row> {
   private readonly numbers: readonly ListColumn<Row>[];
   private readonly wanted: string;
   private readonly number: number;

@@ -5,9 +5,9 @@ import { channels, connections, consumers } from '../amqp/clients.js';
 import { bindings, exchanges, policies, vhosts } from '../amqp/topology.js';
 import { type Caller, may } from '../caller.js';
 import { nodes } from '../cluster/nodes.js';
+import type { AdminContext } from '../context.js';
 import type { Inputs } from '../input.js';
 import { invalid } from '../input.js';
-import type { Operated } from '../operated.js';
 import { atBroker, type View } from '../operation.js';
 import { type List, type Lists, listInputs } from '../query/list.js';
 import { audit } from './audit.js';
@@ -109,7 +109,7 @@ export const views: Readonly<Record<string, View>> = {
 };
 
 /** What the caller may do with each right: a page shows the actions that there are for him. */
-function callerView({ tokens, cluster }: Operated, caller: Caller): object {
+function callerView({ tokens, cluster }: AdminContext, caller: Caller): object {
   const { name = '', role } = caller.principal ?? {};
   return {
     name,
@@ -126,7 +126,7 @@ function listView<Row>(name: string, summary: string, list: List<Row>, right: Ri
     summary,
     inputs: listInputs,
     columns: list.columns,
-    show: async (_: Operated, fields, lists: Lists, live) => `{${await lists.page(name, list, fields, live)}}`,
+    show: async (_: AdminContext, fields, lists: Lists, live) => `{${await lists.page(name, list, fields, live)}}`,
   };
 }
 
@@ -138,7 +138,7 @@ function wholeList<Row>(name: string, summary: string, list: List<Row>, right: R
   };
 }
 
-function statusOf(dispatcher: Operated): object {
+function statusOf(dispatcher: AdminContext): object {
   const { core, registry, peers, addresses } = dispatcher;
   let subscribers = 0;
   let stale = 0;

@@ -1,5 +1,5 @@
 import { nodeTroubles } from '../cluster/node-troubles.js';
-import type { Operated } from '../operated.js';
+import type { AdminContext } from '../context.js';
 import type { Moment } from '../query/list.js';
 import { counted, durationText, factorText } from '../words.js';
 import { type Findings, findTroubles, type Trouble, Worst } from './troubles.js';
@@ -40,7 +40,7 @@ type Sums = Pick<Overview, (typeof summed)[number]>;
 /** What one dispatcher has. `lost`: there ever was a gap. */
 export type OverviewPart = Sums & Pick<Overview, 'noLossMs' | 'items' | 'total'> & { readonly lost: boolean };
 
-export async function overviewPart(dispatcher: Operated): Promise<OverviewPart> {
+export async function overviewPart(dispatcher: AdminContext): Promise<OverviewPart> {
   const { core, registry, startedAt, cluster } = dispatcher;
   const { troubles, ...found } = await findTroubles(dispatcher, { now: core.now(), date: dispatcher.date() });
   let subscribers = 0;
@@ -75,7 +75,7 @@ function atNode(trouble: Trouble, node: string): Trouble {
 
 /** @param found of this dispatcher, or of the nodes of its cluster @param silent nodes that have not answered */
 export function overviewOf(
-  dispatcher: Operated,
+  dispatcher: AdminContext,
   found: readonly OverviewPart[],
   silent: ReadonlySet<string> = new Set(),
 ): Overview {

@@ -1,6 +1,6 @@
 import type { Peer } from '../../peers/peer.js';
 import type { Provider } from '../../providers/provider.js';
-import type { Operated } from '../operated.js';
+import type { AdminContext } from '../context.js';
 import { array, counter, dateOf, flag, integer, text } from '../query/column.js';
 import type { List, ListColumn } from '../query/list.js';
 import { hangingRequests } from './hanging-requests.js';
@@ -45,7 +45,7 @@ export const sessions: List<Peer> = {
   find: ({ peers }, key) => peers.get(key as number),
 };
 
-function* allProviders({ peers, statics }: Operated): Generator<Provider> {
+function* allProviders({ peers, statics }: AdminContext): Generator<Provider> {
   yield* statics.all();
   for (const { provider } of peers.values()) {
     if (provider !== undefined && provider.address === undefined) yield provider;

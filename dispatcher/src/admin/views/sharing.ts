@@ -1,6 +1,6 @@
 import { readJson, writeJson } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
-import type { Operated } from '../operated.js';
+import type { AdminContext } from '../context.js';
 import { paramsText } from '../query/column.js';
 
 /** Streams of one service that are looked at, the first ones. */
@@ -48,7 +48,7 @@ class ParamsMember {
  * each member of its params and its value, so leaving a member out is a subtraction.
  */
 export async function sharingOf(
-  dispatcher: Operated,
+  dispatcher: AdminContext,
   code: number,
   streams: Iterator<Examined> = dispatcher.registry.streamsOf(code),
 ): Promise<object> {
@@ -115,12 +115,12 @@ export async function sharingOf(
   };
 }
 
-export async function sharingPart({ core, registry }: Operated, code: number): Promise<SharingPart> {
+export async function sharingPart({ core, registry }: AdminContext, code: number): Promise<SharingPart> {
   const streams: Examined[] = [];
   let length = 0;
   let owned = 0;
   await core.background.each(registry.streamsOf(code), ({ params, subscribers, service }) => {
-    if (service.places?.isHere(code, params) !== false) owned++;
+    if (service.placement?.isHere(code, params) !== false) owned++;
     length += params.length;
     if (length <= MAX_PART) streams.push({ params, subscribers });
     return undefined;
@@ -130,7 +130,7 @@ export async function sharingPart({ core, registry }: Operated, code: number): P
 
 /** As `sharingOf`, for a whole cluster. */
 export async function sharingOfParts(
-  dispatcher: Operated,
+  dispatcher: AdminContext,
   code: number,
   parts: readonly SharingPart[],
 ): Promise<object> {

@@ -34,7 +34,7 @@ export const streams: List<Stream> = {
 
 export const OWNER = 'The node that asks the provider.';
 
-export function ownerOf({ service: { places }, code, params }: Stream, self: string): string {
+export function ownerOf({ service: { placement: places }, code, params }: Stream, self: string): string {
   return places === undefined ? self : (places.ownerOf(code, params) ?? '');
 }
 

@@ -1,8 +1,8 @@
 import { encodeParams } from '@trunkline/proto';
 import { StreamMember } from '../../streams/member.js';
 import type { Stream } from '../../streams/stream.js';
+import type { AdminContext } from '../context.js';
 import { type Fields, type Inputs, invalid } from '../input.js';
-import type { Operated } from '../operated.js';
 import { counter, flag, integer, paramsText, text } from '../query/column.js';
 import type { List } from '../query/list.js';
 import { OWNER, ownerOf, streams } from './streams.js';
@@ -36,7 +36,7 @@ const members = {
   find,
 } satisfies Partial<List<StreamMember>>;
 
-function find(_: Operated, key: unknown): StreamMember | undefined {
+function find(_: AdminContext, key: unknown): StreamMember | undefined {
   return key instanceof StreamMember && key.index >= 0 ? key : undefined;
 }
 
@@ -71,7 +71,7 @@ export const streamInputs = {
 } as const satisfies Inputs;
 
 /** @throws TrunklineError PARAMS_INVALID: there is none */
-export function findStream(dispatcher: Operated, { line, code, params }: Fields): Stream {
+export function findStream(dispatcher: AdminContext, { line, code, params }: Fields): Stream {
   if (line !== undefined) {
     return streams.find(dispatcher, line) ?? invalid(`there is no stream ${String(line)}: it may have ended`);
   }
@@ -79,7 +79,7 @@ export function findStream(dispatcher: Operated, { line, code, params }: Fields)
 }
 
 /** @throws TrunklineError PARAMS_INVALID */
-export function streamFor({ registry }: Operated, { code, params }: Fields): Stream | undefined {
+export function streamFor({ registry }: AdminContext, { code, params }: Fields): Stream | undefined {
   if (code === undefined) return invalid('line is left out, or code and params');
   const key = Array.from(encodeParams(params), (byte) => String.fromCharCode(byte)).join('');
   return registry.find(code as number, key);

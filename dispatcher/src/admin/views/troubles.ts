@@ -2,7 +2,7 @@ import type { Peer } from '../../peers/peer.js';
 import type { QueueEntry } from '../../queues/index.js';
 import type { Service } from '../../streams/services.js';
 import type { Stream } from '../../streams/stream.js';
-import type { Operated } from '../operated.js';
+import type { AdminContext } from '../context.js';
 import { dateOf, paramsText } from '../query/column.js';
 import type { Moment } from '../query/list.js';
 import { bytesText, counted, shortName } from '../words.js';
@@ -83,7 +83,7 @@ export interface Findings {
 }
 
 /** Looks for everything that is wrong, in turns with the work of the dispatcher. */
-export async function findTroubles(dispatcher: Operated, at: Moment): Promise<Findings> {
+export async function findTroubles(dispatcher: AdminContext, at: Moment): Promise<Findings> {
   const worst = new Worst();
   const { refusal } = dispatcher.queues.committer;
   if (refusal !== undefined) worst.add(storeTrouble(refusal));
@@ -164,7 +164,7 @@ class Source {
 
 /** A stream that comes from another node is counted there, and told here, too, for the subscribers that it hits. */
 async function addStreams(
-  { core, registry }: Operated,
+  { core, registry }: AdminContext,
   worst: Worst,
   at: Moment,
 ): Promise<Pick<Findings, 'stale' | 'unserved'>> {
@@ -177,7 +177,7 @@ async function addStreams(
     const { status, service } = stream;
     if (status === 'live') return false;
     const kind = troubleOf(stream, at.now);
-    const isRelayed = service.places !== undefined && stream.upstreams[0]?.provider.isNode === true;
+    const isRelayed = service.placement !== undefined && stream.upstreams[0]?.provider.isNode === true;
     if ((kind === 'stale' || kind === 'unserved') && !isRelayed) counts[kind]++;
     if (kind !== undefined) {
       let ofService = sources.get(service);
@@ -202,7 +202,7 @@ function troubleOf({ status, served, missing, since }: Stream, now: number): Sou
 }
 
 /** Static providers that are not connected. Another one may do their work meanwhile. */
-function addAbsent({ statics }: Operated, worst: Worst): void {
+function addAbsent({ statics }: AdminContext, worst: Worst): void {
   for (const { up, label } of statics.all()) {
     if (up) continue;
     worst.add({
@@ -218,7 +218,7 @@ function addAbsent({ statics }: Operated, worst: Worst): void {
 }
 
 /** Returns how many sessions are behind. */
-async function addSessions({ core, peers }: Operated, worst: Worst, at: Moment): Promise<number> {
+async function addSessions({ core, peers }: AdminContext, worst: Worst, at: Moment): Promise<number> {
   let behind = 0;
   await core.background.each(peers.values(), (peer) => {
     const { waitingBytes, lostAt } = peer;
@@ -248,7 +248,7 @@ function slowSession(peer: Peer, waitingBytes: number, at: Moment): Trouble {
 }
 
 /** Groups for which messages wait and nobody reads, and dead letters. */
-async function addQueues({ core, queues }: Operated, worst: Worst, at: Moment): Promise<void> {
+async function addQueues({ core, queues }: AdminContext, worst: Worst, at: Moment): Promise<void> {
   const deadLetters = new Set([...queues.all()].map(({ declaration }) => declaration.options.deadLetter));
   const troubled: QueueEntry[] = [];
   await core.background.each(queues.all(), (entry) => {

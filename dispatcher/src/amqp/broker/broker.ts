@@ -8,7 +8,7 @@ import {
   SharedConfirm,
 } from '../../queues/index.js';
 import { AmqpError } from '../codec/reply.js';
-import { OpenConnection } from './connection.js';
+import { BrokerConnectionImpl } from './connection.js';
 import { type BrokerContext, type BrokerLimits, brokerLimits } from './context.js';
 import { DefinitionsImport } from './definitions/import.js';
 import { encodeVhost, RECORDS, vhostRecord } from './definitions/records.js';
@@ -48,7 +48,7 @@ export class Broker implements BrokerPort, BrokerContext {
   readonly deadLetters: DeadLetters;
   readonly owners = new Map<number, AmqpQueue>();
   readonly vhosts = new Map<string, VirtualHost>();
-  readonly connections = new Set<OpenConnection>();
+  readonly connections = new Set<BrokerConnectionImpl>();
   /** Why the store takes no messages at the moment. */
   blockedReason: string | undefined = undefined;
   private readonly limits: BrokerLimits;
@@ -124,7 +124,7 @@ export class Broker implements BrokerPort, BrokerContext {
   connect(terms: ConnectionTerms, port: ConnectionPort): BrokerConnection {
     const host = this.vhosts.get(terms.vhost);
     if (host === undefined) throw new AmqpError('NOT_ALLOWED', `vhost '${terms.vhost}' not found`);
-    const connection = new OpenConnection(this, host, terms, port);
+    const connection = new BrokerConnectionImpl(this, host, terms, port);
     this.connections.add(connection);
     return connection;
   }
@@ -137,7 +137,7 @@ export class Broker implements BrokerPort, BrokerContext {
     return this.options.date();
   }
 
-  closed(connection: OpenConnection): void {
+  closed(connection: BrokerConnectionImpl): void {
     this.connections.delete(connection);
   }
 

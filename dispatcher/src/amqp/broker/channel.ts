@@ -1,7 +1,7 @@
 import type { PublishRefusal } from '../../queues/index.js';
 import { AmqpError } from '../codec/reply.js';
 import type { FieldTable } from '../codec/table.js';
-import type { OpenConnection } from './connection.js';
+import type { BrokerConnectionImpl } from './connection.js';
 import { cleanName, type NamedKind, placeOf, randomName } from './names.js';
 import type {
   BindingTerms,
@@ -21,14 +21,14 @@ import { ChannelPublisher, type PublisherTerms, REPLY_TO } from './publish/chann
 import { Target } from './publish/publish-target.js';
 import type { AmqpQueue } from './queues/amqp-queue.js';
 import { QueueArguments } from './queues/queue-arguments.js';
-import { type ConsumingChannel, QueueConsumer, UNLIMITED } from './queues/queue-consumer.js';
+import { type PrefetchLimiter, QueueConsumer, UNLIMITED } from './queues/queue-consumer.js';
 import { QueueGetter } from './queues/queue-getter.js';
 
 /** A channel has at most so many consumers. */
 const MAX_CONSUMERS = 10_000;
 
 /** One channel of a connection: what it publishes, what it reads, and its limits. */
-export class OpenChannel implements BrokerChannel, ConsumingChannel, PublisherTerms {
+export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, PublisherTerms {
   replyQueue: string | undefined = undefined;
   private readonly publishing: ChannelPublisher;
   readonly consumers = new Set<QueueConsumer>();
@@ -42,7 +42,7 @@ export class OpenChannel implements BrokerChannel, ConsumingChannel, PublisherTe
   unacked = 0;
 
   constructor(
-    readonly connection: OpenConnection,
+    readonly connection: BrokerConnectionImpl,
     readonly port: ChannelPort,
   ) {
     this.publishing = new ChannelPublisher(this, port);

@@ -1,6 +1,6 @@
 import type { AmqpChannelRow, AmqpConnectionRow, AmqpConsumerRow } from '../../admin/amqp/clients.js';
 import type { Broker } from './broker.js';
-import type { OpenConnection } from './connection.js';
+import type { BrokerConnectionImpl } from './connection.js';
 
 /** Clients of the broker with their channels and consumers, as operators see them. */
 export function* connectionRows({ connections }: Broker): Generator<AmqpConnectionRow> {
@@ -19,7 +19,7 @@ export function* connectionRows({ connections }: Broker): Generator<AmqpConnecti
 }
 
 /** Product and version, as far as the client says them. */
-function clientOf({ terms }: OpenConnection): string {
+function clientOf({ terms }: BrokerConnectionImpl): string {
   const said = ['product', 'version'].map((name) => terms.details?.client.get(name)?.value);
   return said.filter((text) => typeof text === 'string').join(' ');
 }

@@ -1,5 +1,5 @@
 import { MIB, type PublishRefusal } from '../../queues/index.js';
-import { OpenChannel } from './channel.js';
+import { BrokerChannelImpl } from './channel.js';
 import type { BrokerUser, QueueOwner } from './names.js';
 import type { BrokerChannel, BrokerConnection, ChannelPort, ConnectionPort, ConnectionTerms } from './ports.js';
 import type { AmqpQueue } from './queues/amqp-queue.js';
@@ -16,20 +16,20 @@ export interface ConnectionHost {
   nextConnection(): number;
   readonly blockedReason: string | undefined;
   storeRefused(reason: PublishRefusal): void;
-  closed(connection: OpenConnection): void;
+  closed(connection: BrokerConnectionImpl): void;
 }
 
 /** One client: its channels, and the queues that are for it alone. */
-export class OpenConnection implements BrokerConnection, QueueOwner {
+export class BrokerConnectionImpl implements BrokerConnection, QueueOwner {
   readonly user: BrokerUser;
   readonly id: number;
   /** Milliseconds since 1970. */
   readonly since: number;
-  readonly channels = new Set<OpenChannel>();
+  readonly channels = new Set<BrokerChannelImpl>();
   /** Exclusive queues. */
   readonly owned = new Set<AmqpQueue>();
   /** Channels with messages that no queue has yet. */
-  readonly publishing = new Set<OpenChannel>();
+  readonly publishing = new Set<BrokerChannelImpl>();
   /** Consumers that wait until the socket takes more. */
   readonly waiting = new Set<QueueConsumer>();
   private unconfirmedBytes = 0;
@@ -62,7 +62,7 @@ export class OpenConnection implements BrokerConnection, QueueOwner {
   }
 
   openChannel(port: ChannelPort): BrokerChannel {
-    const channel = new OpenChannel(this, port);
+    const channel = new BrokerChannelImpl(this, port);
     this.channels.add(channel);
     return channel;
   }

@@ -9,7 +9,7 @@ import { contentLength, copyPart, type FrameOutput } from './output.js';
 const TAG_AND_FLAG = 9;
 
 /** The channel of a consumer. */
-export interface ConsumerChannel {
+export interface DeliveryWriter {
   readonly number: number;
   readonly output: FrameOutput;
   /** Longest body of a frame that the client takes, bytes. */
@@ -31,7 +31,7 @@ export class ChannelConsumer implements ConsumerPort {
   constructor(
     readonly tag: string,
     private readonly noAck: boolean,
-    private readonly channel: ConsumerChannel,
+    private readonly channel: DeliveryWriter,
   ) {
     const writer = new ByteWriter(64);
     writer.u32(methodId('basic.deliver'));

@@ -10,7 +10,7 @@ import { readU32BE, readU64BE } from '../codec/big-endian.js';
 import { ByteWriter } from '../codec/byte-writer.js';
 import { decodeMethod, type MethodArguments, type MethodName, methodId } from '../codec/methods.js';
 import { AmqpError } from '../codec/reply.js';
-import type { ChannelConsumer, ConsumerChannel } from './channel-consumer.js';
+import type { ChannelConsumer, DeliveryWriter } from './channel-consumer.js';
 import { handleMethod } from './channel-methods.js';
 import { Confirms } from './confirms.js';
 import { FRAME_END, FRAME_EXTRA, FRAME_HEAD, FRAME_TYPE } from './frames.js';
@@ -62,7 +62,7 @@ const CLOSE = methodId('channel.close');
 const CLOSE_OK = methodId('channel.close-ok');
 
 /** A channel: reads publishes and acknowledgements by hand, and gives all other methods to `handleMethod`. */
-export class AmqpChannel implements ConsumerChannel, ChannelPort {
+export class AmqpChannel implements DeliveryWriter, ChannelPort {
   readonly output: FrameOutput;
   readonly maxBody: number;
   readonly broker: BrokerChannel;

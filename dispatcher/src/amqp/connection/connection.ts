@@ -7,7 +7,7 @@ import { EMPTY_TABLE, type FieldTable } from '../codec/table.js';
 import { methodIn, replyText } from './channel.js';
 import { type ChannelHost, Channels } from './channels.js';
 import type { AmqpSettings, AmqpUser, ClientSocket } from './connection-settings.js';
-import { FRAME_EXTRA, FRAME_HEAD, FRAME_TYPE, FrameCutter, type FrameSink } from './frames.js';
+import { FRAME_EXTRA, FRAME_HEAD, FRAME_TYPE, FrameDecoder, type FrameSink } from './frames.js';
 import {
   capabilitiesOf,
   checkTune,
@@ -67,7 +67,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
   channelMax: number = TUNE.channelMax;
   wantsCancel = false;
   private capabilities: ReadonlySet<string> = new Set();
-  private readonly cutter = new FrameCutter(this, MIN_FRAME);
+  private readonly cutter = new FrameDecoder(this, MIN_FRAME);
   private opened: BrokerConnection | undefined = undefined;
   private header: Uint8Array | undefined = new Uint8Array(0);
   private mechanism = '';

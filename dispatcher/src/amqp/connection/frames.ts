@@ -30,7 +30,7 @@ export interface FrameSink {
  * Cuts a stream of bytes into frames. Frames that lie within one chunk are not copied. The size of a frame is checked before any
  * memory is taken for it.
  */
-export class FrameCutter {
+export class FrameDecoder {
   private readonly head = new Uint8Array(FRAME_HEAD);
   private headBytes = 0;
   /** A frame that a chunk ended in. */

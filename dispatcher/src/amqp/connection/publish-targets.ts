@@ -6,7 +6,7 @@ import { AmqpError } from '../codec/reply.js';
 const SLOTS = 256;
 
 /** `basic.publish` as it was read: the same bytes mean the same. */
-interface KnownPublish {
+interface CachedPublish {
   readonly bytes: Uint8Array;
   readonly target: PublishTarget;
   readonly mandatory: boolean;
@@ -14,13 +14,13 @@ interface KnownPublish {
 
 /** Finds out where a publish goes without making texts of it, if the same was said before. */
 export class PublishTargets {
-  private readonly slots: (KnownPublish | undefined)[] = [];
-  private last: KnownPublish | undefined = undefined;
+  private readonly slots: (CachedPublish | undefined)[] = [];
+  private last: CachedPublish | undefined = undefined;
 
   constructor(private readonly broker: BrokerChannel) {}
 
   /** Reads the arguments of `basic.publish`. @throws AmqpError */
-  find(bytes: Uint8Array, start: number, end: number): KnownPublish {
+  find(bytes: Uint8Array, start: number, end: number): CachedPublish {
     const { last } = this;
     if (last !== undefined && isSame(last.bytes, bytes, start, end)) return last;
     let hash = end - start;
@@ -37,7 +37,7 @@ export class PublishTargets {
     return found;
   }
 
-  private read(bytes: Uint8Array): KnownPublish {
+  private read(bytes: Uint8Array): CachedPublish {
     const reader = new ByteReader(bytes);
     reader.u16();
     const exchange = reader.shortText();

@@ -1,7 +1,7 @@
 import { TrunklineError } from '@trunkline/proto';
 import type { Caller } from '../../admin/index.js';
 import type { NodeCalls } from '../../cluster/rpc/node-calls.js';
-import type { RemoteAnswer, RemoteApi, RemoteLogin } from '../../http/management-api.js';
+import type { ApiResponse, RemoteApi, RemoteLogin } from '../../http/management-api.js';
 import { failure, logInTool, type ManagementSubject } from './management.js';
 
 /** A request of a tool, as the node where it came in passes it on. The home decides by its own roles. */
@@ -28,7 +28,7 @@ export function managementAt(subject: ManagementSubject, calls: NodeCalls, home:
       const shown = { name: login.name, password: passwords.get(login)! };
       const request: PassedRequest = { ...rest, ...shown, query: String(query), caller };
       try {
-        return JSON.parse(await calls.callWithText(home, 'management', JSON.stringify(request))) as RemoteAnswer;
+        return JSON.parse(await calls.callWithText(home, 'management', JSON.stringify(request))) as ApiResponse;
       } catch (error) {
         if (!(error instanceof TrunklineError)) throw error;
         return failure(503, 'service_unavailable', error.message);

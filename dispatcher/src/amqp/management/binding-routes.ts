@@ -1,7 +1,7 @@
 import type { NamedKind } from '../broker/names.js';
 import type { Binding } from '../broker/routing/exchange.js';
 import type { VirtualHost } from '../broker/virtual-host.js';
-import { type ManagementOperation, type ManagementRequest, NothingThere, type RouteOperations } from './management.js';
+import { type ManagementOperation, type ManagementRequest, NotFoundError, type RouteOperations } from './management.js';
 import { argumentsIn, exchangeIn, hostsOf } from './name-routes.js';
 import { bindingRow, defaultBindingRow, keyOf, type ManagementRow } from './rows.js';
 import { list, mapped } from './server-routes.js';
@@ -27,7 +27,7 @@ const ofOne = (matches: (row: ManagementRow, name: string) => boolean): Manageme
 /** @throws NothingThere */
 function* between({ broker, names }: ManagementRequest, kind: NamedKind): Generator<Binding> {
   const source = broker.vhosts.get(names[0]!)?.exchanges.get(exchangeIn(names[1]!));
-  if (source === undefined) throw new NothingThere();
+  if (source === undefined) throw new NotFoundError();
   for (const binding of source.outgoingBindings()) {
     if (binding.destination.kind === kind && binding.destination.name === names[2]) yield binding;
   }
@@ -58,7 +58,7 @@ const one = (kind: NamedKind): RouteOperations => {
       if (decodeURIComponent(keyOf(binding)) === request.names[3] || keyOf(binding) === request.names[3])
         return binding;
     }
-    throw new NothingThere();
+    throw new NotFoundError();
   };
   return {
     GET: { right: 'view', run: (request) => bindingRow(request.names[0]!, find(request)) },

@@ -1,6 +1,6 @@
 import { writeJson } from '@trunkline/proto';
 import type { Inputs } from '../../admin/input.js';
-import { Selection } from '../../admin/query/result-set.js';
+import { ResultSet } from '../../admin/query/result-set.js';
 import type { Core } from '../../core/core.js';
 import { NamePattern } from '../broker/definitions/name-pattern.js';
 import { AmqpError } from '../codec/reply.js';
@@ -31,7 +31,7 @@ interface ListingTerms {
 export async function listing(core: Core, rows: Iterable<ManagementRow>, fields: object): Promise<string> {
   const { columns, sort = '', sort_reverse: reverse, page, page_size: size, name, use_regex } = fields as ListingTerms;
   const pattern = use_regex && name !== '' ? new NamePattern(name) : undefined;
-  const selection = new Selection(sort === '' ? 0 : reverse ? -1 : 1);
+  const selection = new ResultSet(sort === '' ? 0 : reverse ? -1 : 1);
   let all = 0;
   await core.background.each(rows[Symbol.iterator](), (row) => {
     all++;

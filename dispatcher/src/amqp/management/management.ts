@@ -1,9 +1,9 @@
 import { shown, TrunklineError, writeJson } from '@trunkline/proto';
-import type { Doorkeeper } from '../../access/authenticator.js';
-import { type Caller, demand } from '../../admin/index.js';
+import type { Authenticator } from '../../access/authenticator.js';
+import { authorize, type Caller } from '../../admin/index.js';
 import { type Fields, type Inputs, readInputs } from '../../admin/input.js';
 import type { Core } from '../../core/core.js';
-import type { RemoteAnswer, RemoteApi, RemoteLogin, RemoteQuestion } from '../../http/management-api.js';
+import type { ApiRequest, ApiResponse, RemoteApi, RemoteLogin } from '../../http/management-api.js';
 import type { Configuration } from '../../table/service.js';
 import type { Broker } from '../broker/broker.js';
 import { type BrokerUser, placeOf } from '../broker/names.js';
@@ -16,7 +16,7 @@ import { routes } from './routes.js';
 
 /** What the remote API is about. */
 export interface ManagementSubject {
-  readonly doorkeeper: Doorkeeper;
+  readonly authenticator: Authenticator;
   readonly core: Core;
   readonly configuration: Configuration;
   readonly tokens: readonly string[];
@@ -53,7 +53,7 @@ export type RouteOperations = Readonly<Record<string, ManagementOperation>>;
 export type ManagementResult = string | object | 201 | 204;
 
 /** A thing that is not there, as tools expect to hear it. */
-export class NothingThere extends Error {}
+export class NotFoundError extends Error {}
 
 /** The remote API of RabbitMQ, as far as its tools need it. */
 export class ManagementApi implements RemoteApi {
@@ -67,7 +67,7 @@ export class ManagementApi implements RemoteApi {
     return logInTool(this.subject, user, password, peer);
   }
 
-  async answer(question: RemoteQuestion): Promise<RemoteAnswer> {
+  async answer(question: ApiRequest): Promise<ApiResponse> {
     try {
       return await this.run(question);
     } catch (error) {
@@ -75,15 +75,15 @@ export class ManagementApi implements RemoteApi {
     }
   }
 
-  private async run({ method, path, query, body, caller, login }: RemoteQuestion): Promise<RemoteAnswer> {
+  private async run({ method, path, query, body, caller, login }: ApiRequest): Promise<ApiResponse> {
     const { broker, operator, subject } = this;
     // RabbitMQ overlooks a slash at the end
     const parts = (path.at(-1) === '' ? path.slice(0, -1) : path).map(decoded);
     const route = routes.find(({ parts: wanted }) => fits(wanted, parts));
     const operation = route?.methods[method === 'HEAD' ? 'GET' : method];
-    if (route === undefined) throw new NothingThere();
+    if (route === undefined) throw new NotFoundError();
     if (operation === undefined) return failure(405, 'method_not_allowed', `${method} is not supported here`);
-    const user = new KnownUser(login.name, login.principal, subject.doorkeeper);
+    const user = new KnownUser(login.name, login.principal, subject.authenticator);
     const names = parts.filter((_, index) => route.parts[index] === '*');
     const action = `${method} ${route.parts.join('/')}`;
     const note = (result: string) => {
@@ -92,7 +92,7 @@ export class ManagementApi implements RemoteApi {
       if (operation.right !== 'view') subject.core.audit.note(who, action, names.join(' '), result);
     };
     try {
-      demand(caller, operation.right, subject.tokens);
+      authorize(caller, operation.right, subject.tokens);
       const isText = route.parts[0] === 'definitions';
       const given = { ...Object.fromEntries(query), ...(isText || body === '' ? {} : objectOf(body)) };
       const inputs = operation.inputs ?? {};
@@ -111,12 +111,12 @@ export class ManagementApi implements RemoteApi {
 
 /** Undefined: it is not let in. */
 export async function logInTool(
-  { doorkeeper, core }: ManagementSubject,
+  { authenticator, core }: ManagementSubject,
   user: string,
   password: string,
   peer: string,
 ): Promise<RemoteLogin | undefined> {
-  const found = await logIn(doorkeeper, core.log, { mechanism: 'PLAIN', user, password, peer });
+  const found = await logIn(authenticator, core.log, { mechanism: 'PLAIN', user, password, peer });
   return found && { name: user, principal: found.principal };
 }
 
@@ -130,7 +130,7 @@ function enterAs(
   vhost: string,
 ): { readonly host: VirtualHost; readonly user: BrokerUser } {
   const host = vhosts.get(vhost);
-  if (host === undefined) throw new NothingThere();
+  if (host === undefined) throw new NotFoundError();
   const allows = user.rightsIn(vhost);
   if (allows !== undefined) return { host, user: { name: user.name, connection: undefined, allows } };
   throw new AmqpError('ACCESS_REFUSED', `access to vhost '${vhost}' refused for user '${user.name}'`);
@@ -170,8 +170,8 @@ function looseFields(inputs: Inputs, given: Fields): Fields {
   return fields;
 }
 
-function refusal(error: unknown): RemoteAnswer {
-  if (error instanceof NothingThere) return failure(404, 'Object Not Found', 'Not Found');
+function refusal(error: unknown): ApiResponse {
+  if (error instanceof NotFoundError) return failure(404, 'Object Not Found', 'Not Found');
   if (error instanceof AmqpError) {
     const reason = `${error.code} ${error.message}`;
     return error.reply === 'ACCESS_REFUSED'
@@ -184,7 +184,7 @@ function refusal(error: unknown): RemoteAnswer {
   return isRight ? failure(401, 'not_authorised', message) : failure(400, 'bad_request', message);
 }
 
-export function failure(status: number, error: string, reason: string): RemoteAnswer {
+export function failure(status: number, error: string, reason: string): ApiResponse {
   return { status, body: writeJson({ error, reason })! };
 }
 
@@ -197,5 +197,5 @@ export function checkName(
 ): void {
   host.checkRight(user, right, kind, name);
   if (kind === 'queue' ? !host.queues.has(name) : !host.exchanges.has(name))
-    throw new NothingThere(placeOf(kind, name, host.name));
+    throw new NotFoundError(placeOf(kind, name, host.name));
 }

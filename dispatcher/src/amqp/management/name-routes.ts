@@ -3,7 +3,7 @@ import { plainPolicy, policyOf } from '../broker/definitions/import.js';
 import { tableOf } from '../broker/format/plain-table.js';
 import { AmqpError } from '../codec/reply.js';
 import type { FieldTable } from '../codec/table.js';
-import { checkName, type ManagementRequest, NothingThere, type RouteOperations } from './management.js';
+import { checkName, type ManagementRequest, NotFoundError, type RouteOperations } from './management.js';
 import { getInputs, getMessages, publish, publishInputs } from './messages.js';
 import { consumerRow, consumersOf, exchangeRow, policyRow, queueRow, vhostRow } from './rows.js';
 import { list, mapped } from './server-routes.js';
@@ -36,7 +36,7 @@ export const exchangeIn = (name: string): string => (name === 'amq.default' ? ''
 /** What is in one virtual host, or in all. */
 export function* hostsOf({ broker, names }: ManagementRequest) {
   const host = names[0] === undefined ? undefined : broker.vhosts.get(names[0]);
-  if (names[0] !== undefined && host === undefined) throw new NothingThere();
+  if (names[0] !== undefined && host === undefined) throw new NotFoundError();
   if (host === undefined) yield* broker.vhosts.values();
   else yield host;
 }
@@ -52,7 +52,7 @@ const queues = list(function* (request) {
 /** The queue that the path names. @throws NothingThere */
 function queueIn({ broker, names }: ManagementRequest) {
   const queue = broker.vhosts.get(names[0]!)?.queues.get(names[1]!);
-  if (queue === undefined) throw new NothingThere();
+  if (queue === undefined) throw new NotFoundError();
   return queue;
 }
 
@@ -64,7 +64,7 @@ function policiesOf(byOperator: boolean): readonly [all: RouteOperations, one: R
   });
   const find = ({ broker, names }: ManagementRequest) => {
     const policy = broker.vhosts.get(names[0]!)?.policies.find(names[1]!, byOperator);
-    if (policy === undefined) throw new NothingThere();
+    if (policy === undefined) throw new NotFoundError();
     return { vhost: names[0], name: names[1], ...plainPolicy(policy) };
   };
   const inputs = {
@@ -91,7 +91,7 @@ function policiesOf(byOperator: boolean): readonly [all: RouteOperations, one: R
       DELETE: {
         right: 'queues',
         run: async ({ enter, names, broker }) => {
-          if (!enter(names[0]!).host.deletePolicy(names[1]!, byOperator)) throw new NothingThere();
+          if (!enter(names[0]!).host.deletePolicy(names[1]!, byOperator)) throw new NotFoundError();
           await broker.stored();
           return 204;
         },
@@ -125,7 +125,7 @@ export const nameRoutes: Readonly<Record<string, RouteOperations>> = {
     DELETE: {
       right: 'queues',
       run: async ({ operator, names }) => {
-        if (!(await operator.deleteVhost(names[0]!))) throw new NothingThere();
+        if (!(await operator.deleteVhost(names[0]!))) throw new NotFoundError();
         return 204;
       },
     },
@@ -138,7 +138,7 @@ export const nameRoutes: Readonly<Record<string, RouteOperations>> = {
       run: ({ broker, names }) => {
         const host = broker.vhosts.get(names[0]!);
         const exchange = host?.exchanges.get(exchangeIn(names[1]!));
-        if (host === undefined || exchange === undefined) throw new NothingThere();
+        if (host === undefined || exchange === undefined) throw new NotFoundError();
         return { ...exchangeRow(host, exchange), incoming: [], outgoing: [] };
       },
     },

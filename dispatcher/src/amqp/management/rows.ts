@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { Broker } from '../broker/broker.js';
-import type { OpenChannel } from '../broker/channel.js';
-import type { OpenConnection } from '../broker/connection.js';
+import type { BrokerChannelImpl } from '../broker/channel.js';
+import type { BrokerConnectionImpl } from '../broker/connection.js';
 import { plainPolicy } from '../broker/definitions/import.js';
 import type { Policy } from '../broker/definitions/policies.js';
 import { plainTable } from '../broker/format/plain-table.js';
@@ -88,7 +88,7 @@ const ends = (address: string): readonly [host: string, port: number] => {
   return [host, Number(port)];
 };
 
-export function connectionRow(connection: OpenConnection): ManagementRow {
+export function connectionRow(connection: BrokerConnectionImpl): ManagementRow {
   const { name, host, terms, channels, since, blockedReason } = connection;
   const { details, peer, user } = terms;
   const [peerHost, peerPort] = ends(peer);
@@ -103,12 +103,19 @@ export function connectionRow(connection: OpenConnection): ManagementRow {
   };
 }
 
-const connectionDetails = ({ name, terms }: OpenConnection) => {
+const connectionDetails = ({ name, terms }: BrokerConnectionImpl) => {
   const [host, port] = ends(terms.peer);
   return { name, peer_host: host, peer_port: port };
 };
 
-export function channelRow({ connection, port, consumers, prefetch, limit, unacked }: OpenChannel): ManagementRow {
+export function channelRow({
+  connection,
+  port,
+  consumers,
+  prefetch,
+  limit,
+  unacked,
+}: BrokerChannelImpl): ManagementRow {
   const { number = 0, mode } = port;
   return {
     ...{ name: `${connection.name} (${number})`, number, user: connection.user.name, vhost: connection.host.name },
@@ -118,7 +125,7 @@ export function channelRow({ connection, port, consumers, prefetch, limit, unack
   };
 }
 
-export function consumerRow(channel: OpenChannel, consumer: QueueConsumer): ManagementRow {
+export function consumerRow(channel: BrokerChannelImpl, consumer: QueueConsumer): ManagementRow {
   const { queue, tag, exclusive, terms } = consumer;
   const { connection, port } = channel;
   const { number = 0 } = port;
@@ -135,7 +142,7 @@ export function consumerRow(channel: OpenChannel, consumer: QueueConsumer): Mana
 }
 
 /** Every consumer with its channel. */
-export function* consumersOf({ connections }: Broker): Generator<readonly [OpenChannel, QueueConsumer]> {
+export function* consumersOf({ connections }: Broker): Generator<readonly [BrokerChannelImpl, QueueConsumer]> {
   for (const { channels } of connections) {
     for (const channel of channels) for (const consumer of channel.consumers) yield [channel, consumer];
   }

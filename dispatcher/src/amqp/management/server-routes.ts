@@ -5,7 +5,7 @@ import { exchangeTypes } from '../broker/routing/exchange.js';
 import { MODEL } from '../connection/handshake.js';
 import { listing, listingInputs } from './listing.js';
 import type { ManagementOperation, ManagementRequest, RouteOperations } from './management.js';
-import { NothingThere } from './management.js';
+import { NotFoundError } from './management.js';
 import { channelRow, connectionRow, consumerRow, consumersOf, type ManagementRow, NODE, vhostRow } from './rows.js';
 
 /** A list that is answered in pages, or whole. */
@@ -80,7 +80,7 @@ function* permissionRows(request: ManagementRequest): Generator<ManagementRow> {
 
 function findConnection({ connections }: Broker, name: string) {
   for (const connection of connections) if (connection.name === name) return connection;
-  throw new NothingThere();
+  throw new NotFoundError();
 }
 
 /** What is about the whole broker, its users and its clients. */

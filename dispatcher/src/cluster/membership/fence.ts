@@ -25,14 +25,14 @@ export class Fence {
   }
 
   /** The process is at work. Called often. Returns whether it had stood still for long. */
-  look(now: number): boolean {
-    const stood = this.stoodStill(now);
+  tick(now: number): boolean {
+    const stood = this.wasPaused(now);
     if (stood) this.wokeAt = now;
     this.lookedAt = now;
     return stood;
   }
 
-  private stoodStill(now: number): boolean {
+  private wasPaused(now: number): boolean {
     return now - this.lookedAt > this.cluster.lease * (1 - EARLY);
   }
 
@@ -61,11 +61,11 @@ export class Fence {
   }
 
   /** It looks at the clock each time: a process that stood still must not go on as if nothing was. */
-  isUp(now: number): boolean {
+  isFenced(now: number): boolean {
     const { alone, grace } = this.cluster;
     const isOver = this.isOver(now);
     if (alone === 'stop') return isOver || this.doubtedAt !== undefined || this.isCut(now);
     // leases may be out of reach, which stops nothing; but while this process stood still the others went on
-    return isOver && (this.stoodStill(now) || now - this.wokeAt < grace);
+    return isOver && (this.wasPaused(now) || now - this.wokeAt < grace);
   }
 }

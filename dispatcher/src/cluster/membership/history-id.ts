@@ -7,7 +7,7 @@ const PROPOSED = '?';
  * The name of the history that all nodes share. The first node of an empty cluster chooses it, and everybody who comes later
  * takes it over. Of several that begin together the one counts whose lease was written first.
  */
-export class CommonHistory {
+export class HistoryId {
   onRenamed: () => void = () => {};
   private isFixed = false;
 
@@ -37,12 +37,12 @@ export class CommonHistory {
   }
 
   /** This node has joined. */
-  fix(): void {
+  commit(): void {
     this.isFixed = true;
   }
 
   /** It joins again: meanwhile no node may have been left, and the next one has begun another history. */
-  doubt(): void {
+  invalidate(): void {
     this.isFixed = false;
   }
 }

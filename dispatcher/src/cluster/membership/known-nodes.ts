@@ -85,7 +85,7 @@ export class KnownNodes {
   }
 
   /** Gives up those whose lease is over. @param own incarnation of this node, which does not judge itself */
-  look(own: string): void {
+  tick(own: string): void {
     const now = this.now();
     for (const known of this.nodes.values()) {
       const { lease, receivedAt } = known;

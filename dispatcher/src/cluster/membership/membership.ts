@@ -2,7 +2,7 @@ import { type Log, type SessionContext, Timer, type TimerOwner, TrunklineError }
 import type { ClusterOptions, Lease, MemberEvents } from '../ports.js';
 import { Fence } from './fence.js';
 import { FormerNodes } from './former-nodes.js';
-import { CommonHistory } from './history-id.js';
+import { HistoryId } from './history-id.js';
 import { KnownNodes } from './known-nodes.js';
 import { OwnLease, type SelfDescription } from './own-lease.js';
 import { type Candidate, isSameMember, OwnerTable } from './owner-table.js';
@@ -46,7 +46,7 @@ export class Membership implements MemberEvents, TimerOwner {
   state: MembershipState = 'joining';
   /** Counts changes of members, on all nodes alike. */
   term = 0;
-  readonly history: CommonHistory;
+  readonly history: HistoryId;
   readonly nodes: KnownNodes;
   readonly former = new FormerNodes();
   private readonly own: OwnLease;
@@ -75,7 +75,7 @@ export class Membership implements MemberEvents, TimerOwner {
     const now = () => this.now();
     this.nodes = new KnownNodes(cluster, now);
     this.fence = new Fence(cluster, now());
-    this.history = new CommonHistory(hexText(options.context.random.bytes(8)));
+    this.history = new HistoryId(hexText(options.context.random.bytes(8)));
     const progress = () => ({ acted: this.acted, term: this.term, history: this.history.text });
     this.own = new OwnLease(cluster, this.fence, now, options.describe, progress);
     this.past = new PastOwners(
@@ -113,7 +113,7 @@ export class Membership implements MemberEvents, TimerOwner {
 
   /** Whether this node may have upstream subscriptions at providers, for what it owns. */
   get mayOwn(): boolean {
-    return (this.state === 'member' || this.state === 'leaving') && !this.fence.isUp(this.now());
+    return (this.state === 'member' || this.state === 'leaving') && !this.fence.isFenced(this.now());
   }
 
   /** Whether it cannot renew its lease, whatever it does then. */
@@ -211,7 +211,7 @@ export class Membership implements MemberEvents, TimerOwner {
     if (lease !== undefined && lease.incarnation === this.own.incarnation) {
       if (this.state !== 'joining') return;
       this.move('member');
-      this.history.fix();
+      this.history.commit();
       this.own.joined();
       return;
     }
@@ -230,7 +230,7 @@ export class Membership implements MemberEvents, TimerOwner {
   /** Everything is let go before the node asks for another lease: nobody waits for what it had. */
   private beginAgain(): void {
     this.own.end();
-    this.history.doubt();
+    this.history.invalidate();
     this.history.learn([...this.nodes.all()].filter(({ lease }) => lease.node !== this.options.cluster.node));
     if (this.state === 'member') this.move('joining');
   }
@@ -288,8 +288,8 @@ export class Membership implements MemberEvents, TimerOwner {
     const { cluster, context, log } = this.options;
     const now = this.now();
     // what the others said meanwhile is still to be read
-    if (this.fence.look(now)) this.nodes.restartWaits();
-    const isFenced = this.state === 'member' && this.fence.isUp(now);
+    if (this.fence.tick(now)) this.nodes.restartWaits();
+    const isFenced = this.state === 'member' && this.fence.isFenced(now);
     if (isFenced !== this.wasFenced) {
       this.wasFenced = isFenced;
       if (isFenced) log.warn({ node: cluster.node }, 'the lease cannot be renewed: this node owns nothing');
@@ -297,9 +297,9 @@ export class Membership implements MemberEvents, TimerOwner {
       this.ownersChanged();
     }
     this.join();
-    this.own.look(!this.past.waiting);
+    this.own.tick(!this.past.waiting);
     if (now >= this.leavesUntil) this.leftNow();
-    if (this.connected && this.complete) this.nodes.look(this.own.incarnation);
+    if (this.connected && this.complete) this.nodes.tick(this.own.incarnation);
     context.timers.start(this.timer, Math.max(1, cluster.grace / LOOKS));
   }
 

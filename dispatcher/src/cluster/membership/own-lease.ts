@@ -78,7 +78,7 @@ export class OwnLease {
   }
 
   /** A while has passed. @param isSettled everybody has acted on what changed before */
-  look(isSettled: boolean): void {
+  tick(isSettled: boolean): void {
     if (this.incarnation === '') return;
     if (this.share > 0 && this.share < WHOLE_SHARE && isSettled && this.now() >= this.nextStep) {
       this.share = Math.min(WHOLE_SHARE, this.share * 2);

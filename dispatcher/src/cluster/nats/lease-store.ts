@@ -2,7 +2,7 @@ import type { ConsumerConfig, JetStreamClient, JetStreamManager, StreamConfig, S
 import type { Msg, NatsConnection as NatsClient, Subscription } from '@nats-io/transport-node';
 import type { Log } from '@trunkline/proto';
 import { readLease, writeLease } from '../membership/lease-codec.js';
-import type { Lease, MemberEvents, Members } from '../ports.js';
+import type { Lease, LeaseStore, MemberEvents } from '../ports.js';
 import { BucketReading, placeIn } from './bucket-watch.js';
 import type { NatsConnection } from './connection.js';
 
@@ -29,7 +29,7 @@ const NOTHING = new Uint8Array(0);
  * Leases in a key-value bucket of JetStream, one key a node: `nats kv ls trunkline_<cluster>`. Its revisions put the changes of all nodes
  * into one order, and every write names the revision that it replaces.
  */
-export class NatsMembers implements Members {
+export class NatsLeaseStore implements LeaseStore {
   private events: MemberEvents | undefined = undefined;
   private client: NatsClient | undefined = undefined;
   private writer: JetStreamClient | undefined = undefined;

@@ -12,7 +12,7 @@ import {
   TrunklineError,
 } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
-import type { NodeWay } from '../ports.js';
+import type { NodeRoute } from '../ports.js';
 import { type QueuedRun, SendQueue } from './send-queue.js';
 
 /** Without a session it is looked so often for a way to the node, ms. */
@@ -30,7 +30,7 @@ export interface NodeDialling {
   readonly transport: Transport;
   /** Name of this node. */
   readonly self: string;
-  wayTo(node: string): NodeWay | undefined;
+  routeTo(node: string): NodeRoute | undefined;
 }
 
 export interface NodeSessionEvents {
@@ -56,7 +56,7 @@ export class NodeSession implements TimerOwner {
   session: Session | undefined = undefined;
   isAway = false;
   private connection: Connection | undefined = undefined;
-  private way: NodeWay | undefined = undefined;
+  private way: NodeRoute | undefined = undefined;
   private readonly context: SessionContext;
   private readonly waiting = new SendQueue();
   private readonly timer = new Timer(this);
@@ -86,7 +86,7 @@ export class NodeSession implements TimerOwner {
 
   /** Whether a session is there or may be expected. A node that is back is waited for as at first. */
   expect(): boolean {
-    if (this.isAway && this.dialling.wayTo(this.node) !== undefined) {
+    if (this.isAway && this.dialling.routeTo(this.node) !== undefined) {
       this.isAway = false;
       this.began = this.context.clock.now();
     }
@@ -96,7 +96,7 @@ export class NodeSession implements TimerOwner {
   onTimer(): void {
     const { clock, timers } = this.context;
     timers.start(this.timer, LOOK);
-    const way = this.dialling.wayTo(this.node);
+    const way = this.dialling.routeTo(this.node);
     if (way?.address !== this.way?.address || way?.token !== this.way?.token) {
       this.hangUp('CLOSED');
       if (way !== undefined) this.dial(way);
@@ -105,7 +105,7 @@ export class NodeSession implements TimerOwner {
     if (this.session === undefined && clock.now() - this.began >= patience) this.becomeAway(awayError(this.node));
   }
 
-  private dial(way: NodeWay): void {
+  private dial(way: NodeRoute): void {
     const { context, events } = this;
     const { transport } = this.dialling;
     const connection = new Connection({

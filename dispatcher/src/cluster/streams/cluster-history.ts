@@ -88,13 +88,13 @@ export class ClusterHistory implements OneHistory {
   /** Its streams belong to no history any more, and subscribers learn of another epoch only in another session. */
   private endOutdated(): void {
     const outdated = [...this.registry.allStreams()].filter(
-      (stream) => stream.service.places !== undefined && (stream.sequence > 0 || stream.status !== 'pending'),
+      (stream) => stream.service.placement !== undefined && (stream.sequence > 0 || stream.status !== 'pending'),
     );
     const peers = new Set(
       outdated.flatMap((stream) => [...stream.allLanes()].flatMap(({ members }) => members.map(({ peer }) => peer))),
     );
     for (const { session } of peers) session.close('SESSION_LOST', 'the cluster has begun anew', true);
-    this.core.massEvents.hurry(() => false);
+    this.core.massEvents.runUntil(() => false);
     for (const stream of outdated) stream.close();
   }
 }

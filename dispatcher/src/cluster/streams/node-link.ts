@@ -2,9 +2,9 @@ import { Connection, type SessionContext, silentLog, type Transport } from '@tru
 import type { Core } from '../../core/core.js';
 import type { ProviderMessages } from '../../protocol/provider-messages.js';
 import type { ProviderSessions } from '../../protocol/provider-sessions.js';
-import type { RelayWays } from '../../protocol/relay/relay.js';
+import type { RelayRouting } from '../../protocol/relay/relay.js';
 import { Provider } from '../../providers/provider.js';
-import type { Lease, NodeWay } from '../ports.js';
+import type { Lease, NodeRoute } from '../ports.js';
 import { NodeRelay } from './node-relay.js';
 
 /** What the links to all other nodes have in common. */
@@ -12,7 +12,7 @@ export interface NodeLinking {
   readonly core: Core;
   readonly messages: ProviderMessages;
   readonly sessions: ProviderSessions;
-  readonly ways: RelayWays;
+  readonly ways: RelayRouting;
   readonly transport: Transport;
   /** Name of this node. */
   readonly self: string;
@@ -50,7 +50,7 @@ export class NodeLink {
   }
 
   /** Undefined without a session. */
-  get way(): NodeWay | undefined {
+  get way(): NodeRoute | undefined {
     return this.provider.up ? { address: this.connection.address, token: this.lease.key } : undefined;
   }
 
@@ -69,7 +69,7 @@ export class NodeLink {
   }
 
   /** Called now and then. A member is dialled again whatever it has said, and at its best address as soon as that works. */
-  look(): void {
+  tick(): void {
     const { lease, context, linking, way } = this;
     const [best = ''] = lease.addresses;
     const isDetour = way !== undefined && way.address !== best;

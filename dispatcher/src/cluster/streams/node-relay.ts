@@ -29,7 +29,7 @@ export class NodeRelay extends Relay {
   /** A subscriber takes no sequence below one that it has had, so the owner has to know of it. */
   tellFurthest(upstream: Upstream): void {
     const stream = upstream.stream as Stream;
-    const sequence = stream.service.places?.history.furthest(stream) ?? 0;
+    const sequence = stream.service.placement?.history.furthest(stream) ?? 0;
     if (sequence <= stream.sequence || !this.requests.has(upstream.generation)) return;
     this.peer?.session.send({ type: Type.POSITION, code: stream.code, line: upstream.generation, sequence });
   }

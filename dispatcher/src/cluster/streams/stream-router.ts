@@ -1,19 +1,19 @@
 import { type Flushable, Timer, type TimerOwner } from '@trunkline/proto';
-import { type Doorkeeper, NODE_TOKEN } from '../../access/authenticator.js';
+import { type Authenticator, NODE_TOKEN } from '../../access/authenticator.js';
 import type { Core } from '../../core/core.js';
 import type { ProviderMessages } from '../../protocol/provider-messages.js';
 import type { ProviderSessions } from '../../protocol/provider-sessions.js';
-import type { RelayWays } from '../../protocol/relay/relay.js';
+import type { RelayRouting } from '../../protocol/relay/relay.js';
 import type { Provider } from '../../providers/provider.js';
 import type { Upstream } from '../../providers/upstream.js';
-import { followOwner, isAnswered, missOwner, type StreamPlaces } from '../../streams/placement.js';
+import { followOwner, isAnswered, missOwner, type Placement } from '../../streams/placement.js';
 import type { Registry } from '../../streams/registry.js';
 import { Stream } from '../../streams/stream.js';
 import type { KnownNode } from '../membership/known-nodes.js';
 import { hexText, Membership } from '../membership/membership.js';
 import { hashOf, WHOLE_SHARE } from '../membership/owner-table.js';
 import { ServedCodes } from '../membership/served-codes.js';
-import type { ClusterOptions, Lease, NodeState, NodeWay } from '../ports.js';
+import type { ClusterOptions, Lease, NodeRoute, NodeState } from '../ports.js';
 import { ClusterHistory } from './cluster-history.js';
 import { NodeLink } from './node-link.js';
 import { PendingCancels } from './pending-cancels.js';
@@ -25,7 +25,7 @@ const LOOK = 1000;
 const NOBODY: readonly Provider[] = [];
 
 /** The other nodes of the cluster: each stream is asked for where its owner is. */
-export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
+export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flushable {
   readonly membership: Membership;
   readonly history: ClusterHistory;
   private readonly links = new Map<string, NodeLink>();
@@ -45,7 +45,7 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
     private readonly messages: ProviderMessages,
     private readonly sessions: ProviderSessions,
     private readonly cluster: ClusterOptions,
-    doorkeeper: Doorkeeper,
+    authenticator: Authenticator,
   ) {
     const { context, log } = core;
     this.served = new ServedCodes(log, () => core.now(), cluster.lease);
@@ -66,8 +66,8 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
       onReleased: () => this.released(),
     });
     this.history = new ClusterHistory(core, registry, this.membership);
-    doorkeeper.nodeKey = key;
-    registry.places = this;
+    authenticator.nodeKey = key;
+    registry.placement = this;
     registry.offers.onChange = () => context.flusher.add(this);
   }
 
@@ -126,7 +126,7 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
     return this.membership.ownerOf(code, params) === this.cluster.node && this.membership.mayOwn;
   }
 
-  elsewhere(stream: Stream): readonly Provider[] | undefined {
+  remoteProviders(stream: Stream): readonly Provider[] | undefined {
     const { code, params } = stream;
     const owner = this.membership.ownerOf(code, params);
     if (owner === this.cluster.node) {
@@ -142,7 +142,7 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
   }
 
   follow(stream: Stream): void {
-    if (stream.service.places === undefined) return;
+    if (stream.service.placement === undefined) return;
     if (!this.isHere(stream.code, stream.params)) this.history.giveUp(stream);
     const wasAnswered = isAnswered(stream);
     followOwner(stream, this);
@@ -156,7 +156,7 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
     massEvents.each(this.registry.allStreams(), (stream) => this.follow(stream));
     massEvents.after(() => this.cancels.wait(this.sessions.providers, () => this.membership.letGo(change)));
     // nobody waits for a node without a lease, however many streams it has
-    if (!this.membership.mayOwn) massEvents.hurry(() => false);
+    if (!this.membership.mayOwn) massEvents.runUntil(() => false);
   }
 
   /** From now on nobody answers for the stream. */
@@ -184,7 +184,7 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
   onTimer(timer: Timer): void {
     if (timer === this.look) {
       this.core.context.timers.start(this.look, LOOK);
-      if (!this.core.stopping) for (const link of this.links.values()) link.look();
+      if (!this.core.stopping) for (const link of this.links.values()) link.tick();
       this.flush();
       return;
     }
@@ -210,7 +210,7 @@ export class Nodes implements StreamPlaces, RelayWays, TimerOwner, Flushable {
   // ---- node links ----
 
   /** How a further session reaches another node; undefined while this one has none with it. */
-  wayTo(node: string): NodeWay | undefined {
+  routeTo(node: string): NodeRoute | undefined {
     return this.links.get(node)?.way;
   }
 

@@ -23,7 +23,7 @@ import { RelayRequest } from './relay-request.js';
 const TERMS: payload.Terms = { filter: '', returnHandler: 'broadcast', group: '', rate: 0, overflow: '' };
 
 /** What a relay needs to know of the ways between dispatchers. */
-export interface RelayWays {
+export interface RelayRouting {
   /** The other dispatcher said who answers there. */
   received(relay: Relay, routes: payload.Routes): void;
   refusalOf(relay: Relay, code: number): Ending | undefined;
@@ -49,7 +49,7 @@ export class Relay implements RelayPort {
   constructor(
     protected readonly core: Core,
     protected readonly messages: ProviderMessages,
-    private readonly ways: RelayWays,
+    private readonly ways: RelayRouting,
     /** How the table names it. */
     readonly name: string,
     readonly label: string,

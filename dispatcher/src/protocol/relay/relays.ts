@@ -6,14 +6,14 @@ import type { Ending } from '../../providers/upstream.js';
 import { placeOf } from '../../table/relay-name.js';
 import type { ServiceDefinition } from '../../table/service.js';
 import type { ProviderMessages } from '../provider-messages.js';
-import { Relay, type RelayWays } from './relay.js';
+import { Relay, type RelayRouting } from './relay.js';
 import { type CodeRoute, findRoutes, ID_BYTES, isLoop, type KnownRoutes, MAX_ROUTES } from './relay-routes.js';
 
 /**
  * The other dispatchers that this one asks, and those that ask it. All of them tell each other through whom codes come, so a
  * loop is found by each dispatcher in it as soon as it is closed (PROTOCOL.md §22).
  */
-export class Relays implements RelayWays {
+export class Relays implements RelayRouting {
   private ownId = '';
   private readonly known = new Map<string, KnownRoutes>();
   /** Codes that would lead back here, by relay. */

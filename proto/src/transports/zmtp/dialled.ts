@@ -9,7 +9,7 @@ import type { Dialled } from '../socket-transport.js';
 import type { FrameReader } from './frames.js';
 import { REFUSES } from './handshake.js';
 import { type PeerOwner, ZmtpPeer } from './peer.js';
-import { ReadRoom } from './read-room.js';
+import { ReadBuffer } from './read-buffer.js';
 
 const keepAliveMs = 60_000;
 
@@ -89,7 +89,7 @@ export class ZmtpDialledLink extends SocketLink implements PeerOwner {
 
   private connect(where: NetConnectOpts): void {
     const { connectTimeoutMs, handshakeTimeoutMs } = this.settings;
-    const room = new ReadRoom();
+    const room = new ReadBuffer();
     let reader: FrameReader | undefined;
     const onread = {
       buffer: () => room.next(reader),

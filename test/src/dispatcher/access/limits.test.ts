@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { networkOf, SAVED_SECONDS, Visitors } from '../../../../dispatcher/dist/access/rate-limits.js';
+import { BURST_SECONDS, ClientQuotas, networkOf } from '../../../../dispatcher/dist/access/rate-limits.js';
 import { configure, DispatcherWorld, noHandlers, nothing, type RawPeer } from '../../support/dispatcher-world.js';
 
 const services = [{ code: 100 }];
@@ -30,17 +30,17 @@ test('whoever has an address of IPv6 has its network; one of IPv4 stands for its
 });
 
 test('who was away for long is forgotten, and who has a session is not', () => {
-  const visitors = new Visitors();
+  const visitors = new ClientQuotas();
   visitors.find('address', 'stays', 0).users++;
   for (let index = 0; index < 1000; index++) visitors.find('address', `10.0.0.${index}`, 1000 + index);
   assert.equal(visitors.size, 1001);
-  visitors.find('name', 'new', 3000 + SAVED_SECONDS * 1000);
+  visitors.find('name', 'new', 3000 + BURST_SECONDS * 1000);
   assert.equal(visitors.size, 2);
 });
 
 test('one address begins so many sessions a second, and what it saved up; others are let in meanwhile', async () => {
   const made = await DispatcherWorld.start(services, { limits: { sessionsPerSecond: 2 } });
-  assert.equal((await enter(made, '10.0.0.1', 30)).length, 2 * SAVED_SECONDS);
+  assert.equal((await enter(made, '10.0.0.1', 30)).length, 2 * BURST_SECONDS);
   assert.equal((await enter(made, '10.0.0.2', 1)).length, 1);
   const { limits, audit } = made.dispatcher.core;
   assert.equal(limits.reached.sessions, 10);

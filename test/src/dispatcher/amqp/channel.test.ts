@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { MethodArguments } from '../../../../dispatcher/dist/amqp/codec/methods.js';
-import { FrameCutter } from '../../../../dispatcher/dist/amqp/connection/frames.js';
+import { FrameDecoder } from '../../../../dispatcher/dist/amqp/connection/frames.js';
 import { below, seededRandom } from '../../fuzz/random.js';
 import { until } from '../../support/wait.js';
 import { method, publish, type RawClient } from './raw-client.js';
@@ -69,7 +69,7 @@ test('a message is handed on with its last byte, wherever the stream is cut', as
   const bytes = publish(1, 'q', 'a body', 4);
   for (let cut = 1; cut < bytes.length; cut++) {
     // as the connection does with what it reads
-    const cutter = new FrameCutter(connection!, 4096);
+    const cutter = new FrameDecoder(connection!, 4096);
     for (const part of [bytes.subarray(0, cut), bytes.subarray(cut)]) {
       cutter.read(part);
       connection!.channels.handOn();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AmqpError } from '../../../../dispatcher/dist/amqp/codec/reply.js';
-import { FrameCutter, type FrameSink } from '../../../../dispatcher/dist/amqp/connection/frames.js';
+import { FrameDecoder, type FrameSink } from '../../../../dispatcher/dist/amqp/connection/frames.js';
 import { below, mutate, randomBytes, seededRandom } from '../../fuzz/random.js';
 import { frame } from './raw-client.js';
 
@@ -45,14 +45,14 @@ const sent = [
 test('frames are the same however the stream of bytes is cut', () => {
   const stream = Buffer.concat(sent);
   const whole = new Frames();
-  new FrameCutter(whole, 4096).read(stream);
+  new FrameDecoder(whole, 4096).read(stream);
   assert.equal(whole.got.length, sent.length);
   for (const parts of [true, false]) {
     for (let first = 0; first <= stream.length; first++) {
       for (let second = first; second <= stream.length; second += 3) {
         const frames = new Frames();
         frames.parts = parts;
-        const cutter = new FrameCutter(frames, 4096);
+        const cutter = new FrameDecoder(frames, 4096);
         for (const chunk of [stream.subarray(0, first), stream.subarray(first, second), stream.subarray(second)]) {
           cutter.read(chunk);
         }
@@ -61,7 +61,7 @@ test('frames are the same however the stream of bytes is cut', () => {
     }
     const bytewise = new Frames();
     bytewise.parts = parts;
-    const cutter = new FrameCutter(bytewise, 4096);
+    const cutter = new FrameDecoder(bytewise, 4096);
     for (const byte of stream) cutter.read(Uint8Array.of(byte));
     assert.deepEqual(bytewise.got, whole.got);
   }
@@ -71,7 +71,7 @@ test('a body whose frame ends wrongly is never whole, wherever it is cut', () =>
   const wrong = frame(3, 1, Buffer.from('body')).fill(0, 11);
   for (let cut = 1; cut < wrong.length; cut++) {
     const frames = new Frames();
-    const cutter = new FrameCutter(frames, 4096);
+    const cutter = new FrameDecoder(frames, 4096);
     cutter.read(wrong.subarray(0, cut));
     assert.throws(() => cutter.read(wrong.subarray(cut)), /FRAME_ERROR/);
     assert.deepEqual(frames.got, [], `cut at ${cut}`);
@@ -79,12 +79,12 @@ test('a body whose frame ends wrongly is never whole, wherever it is cut', () =>
 });
 
 test('a frame may have 8 bytes more than was agreed on, and not one beyond', () => {
-  const read = (size: number) => new FrameCutter(new Frames(), 4096).read(frame(3, 1, Buffer.alloc(size)));
+  const read = (size: number) => new FrameDecoder(new Frames(), 4096).read(frame(3, 1, Buffer.alloc(size)));
   read(4096);
   assert.throws(() => read(4097), /FRAME_ERROR/);
   // its head alone is enough
   const head = frame(3, 1, Buffer.alloc(4097)).subarray(0, 7);
-  assert.throws(() => new FrameCutter(new Frames(), 4096).read(head), /FRAME_ERROR/);
+  assert.throws(() => new FrameDecoder(new Frames(), 4096).read(head), /FRAME_ERROR/);
 });
 
 test('malformed streams end in FRAME_ERROR or in whole frames, wherever they are cut', () => {
@@ -94,7 +94,7 @@ test('malformed streams end in FRAME_ERROR or in whole frames, wherever they are
     const outcomes = [1, 2].map(() => {
       const frames = new Frames();
       frames.parts = false;
-      const cutter = new FrameCutter(frames, 64);
+      const cutter = new FrameDecoder(frames, 64);
       let error = '';
       try {
         for (let at = 0; at < stream.length; ) {

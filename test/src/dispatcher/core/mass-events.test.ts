@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { MassEvents } from '../../../../dispatcher/dist/core/mass-events.js';
+import type { BulkTaskQueue } from '../../../../dispatcher/dist/core/bulk-task-queue.js';
 import { configure, DispatcherWorld, noHandlers, nothing, type RawPeer } from '../../support/dispatcher-world.js';
 
 /** What each stream costs, ms: ten fit into a turn. */
@@ -20,7 +20,7 @@ async function busyDispatcher(more: object = {}) {
   await subscribeToAll(dispatching, subscriber, provider);
   const { massEvents } = dispatching.dispatcher.core;
   const each = massEvents.each.bind(massEvents);
-  const slow: MassEvents['each'] = (items, run) =>
+  const slow: BulkTaskQueue['each'] = (items, run) =>
     each(items, (item) => {
       dispatching.world.time += COST;
       run(item);

@@ -10,7 +10,7 @@ export const UNLIMITED = 65_535;
 const MAX_SIZE = 2 ** 31;
 
 /** The channel of a consumer. */
-export interface ConsumingChannel {
+export interface PrefetchLimiter {
   /** How many messages more the channel takes in all. */
   readonly room: number;
   /** The socket takes nothing: the consumer is asked again when it does. */
@@ -39,7 +39,7 @@ export class QueueConsumer implements BrokerConsumer {
 
   constructor(
     readonly queue: AmqpQueue,
-    readonly channel: ConsumingChannel,
+    readonly channel: PrefetchLimiter,
     readonly terms: QueueConsumerTerms,
     readonly port: ConsumerPort,
   ) {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { type FrameOwner, FrameReader } from '../../../../../proto/dist/transports/zmtp/frames.js';
-import { ReadRoom } from '../../../../../proto/dist/transports/zmtp/read-room.js';
+import { ReadBuffer } from '../../../../../proto/dist/transports/zmtp/read-buffer.js';
 import { frame } from './raw.js';
 
 /** What a read finds there, in thousandths of the room it has. */
@@ -13,7 +13,7 @@ const reads = fc.array(fc.oneof(fc.integer({ min: 0, max: 1000 }), fc.constantFr
 test('what was read stays as it was, however much is read behind it', () => {
   fc.assert(
     fc.property(reads, (parts) => {
-      const room = new ReadRoom();
+      const room = new ReadBuffer();
       const taken = parts.map((part, index) => {
         const place = room.next();
         assert.ok(place.length >= 16 * 1024 && place.length <= 512 * 1024);
@@ -31,7 +31,7 @@ test('what was read stays as it was, however much is read behind it', () => {
 });
 
 test('a read that finds little keeps no more memory than it found; reads that fill their room get more, up to a bound', () => {
-  const room = new ReadRoom();
+  const room = new ReadBuffer();
   for (const bytes of [1, 100, 16 * 1024]) {
     room.next().fill(7, 0, bytes);
     assert.equal(room.take(bytes).buffer.byteLength, bytes);
@@ -46,7 +46,12 @@ test('a read that finds little keeps no more memory than it found; reads that fi
 });
 
 /** Reads a stream as a dialled link does: what a read finds is a part of the room it has, in thousandths. */
-function readAll(stream: Buffer, parts: readonly number[], reader: FrameReader, room: ReadRoom): Set<ArrayBufferLike> {
+function readAll(
+  stream: Buffer,
+  parts: readonly number[],
+  reader: FrameReader,
+  room: ReadBuffer,
+): Set<ArrayBufferLike> {
   const slabs = new Set<ArrayBufferLike>();
   for (let at = 0, turn = 0; at < stream.length; turn++) {
     const place = room.next(reader);
@@ -85,7 +90,7 @@ test('messages come as they were sent and stay so, however their reads fall', ()
       const owner = new Kept();
       const sent = sizes.map((size, index) => Buffer.alloc(size, index + 1));
       const stream = Buffer.concat(sent.map((body) => frame(0, body)));
-      readAll(stream, parts, new FrameReader(owner, 1_000_000), new ReadRoom());
+      readAll(stream, parts, new FrameReader(owner, 1_000_000), new ReadBuffer());
       assert.equal(owner.messages.length, sent.length);
       for (const [index, message] of owner.messages.entries()) assert.ok(sent[index]!.equals(message), `${index}`);
     }),
@@ -95,7 +100,7 @@ test('messages come as they were sent and stay so, however their reads fall', ()
 
 test('at full speed every message is a view of the memory that it was read to, and that is all of one size', () => {
   const owner = new Kept();
-  const room = new ReadRoom();
+  const room = new ReadBuffer();
   const reader = new FrameReader(owner, 1_000_000);
   const bytes = (count: number) => Buffer.concat(Array.from({ length: count }, () => frame(0, Buffer.alloc(200_000))));
   readAll(bytes(20), [1000], reader, room);

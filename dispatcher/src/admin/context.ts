@@ -1,5 +1,5 @@
 import type { SessionHost } from '@trunkline/proto';
-import type { OtherNodes } from '../cluster/node-services.js';
+import type { NodeServices } from '../cluster/node-services.js';
 import type { NodeState } from '../cluster/ports.js';
 import type { Core } from '../core/core.js';
 import type { Peer } from '../peers/peer.js';
@@ -23,7 +23,7 @@ export interface OperatedCluster {
 }
 
 /** What an operator may look at and do: the dispatcher, as every door for operators sees it. */
-export interface Operated {
+export interface AdminContext {
   readonly core: Core;
   readonly registry: Registry;
   readonly host: SessionHost;
@@ -35,7 +35,7 @@ export interface Operated {
   readonly broker: OperatedBroker | undefined;
   /** The cluster, if the dispatcher is in one. */
   readonly cluster: OperatedCluster | undefined;
-  readonly otherNodes: OtherNodes | undefined;
+  readonly nodeServices: NodeServices | undefined;
   readonly homes: QueueHomes;
   /** The other node that has the queue with this code, if there is such a queue. */
   homeOf(code: number): string | undefined;

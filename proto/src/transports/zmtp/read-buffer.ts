@@ -21,7 +21,7 @@ interface ReadProgress {
  * Where a socket reads to: many batches with one call of the system, and each of them in one piece, in whichever of
  * several reads it comes. Left to itself, Node reads 64 KiB at a time, and a longer batch has to be put together.
  */
-export class ReadRoom {
+export class ReadBuffer {
   private size = MIN_SLAB;
   private slab = Buffer.alloc(0);
   private used = 0;

@@ -1,5 +1,5 @@
 /** Numbers what a subscriber is sent on a line, so that a loss is told exactly (PROTOCOL.md §18.4). */
-export class Tally {
+export class DeliveryCounter {
   /** Number of the last response. */
   count: number;
   /**

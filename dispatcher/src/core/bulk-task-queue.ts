@@ -10,7 +10,7 @@ interface MassEvent {
  * happens at once as far as `LONGEST_TURN` allows, and the rest goes on in later turns (`Turns`). The events keep their
  * order; requests, responses and timers come in between, so each of them has to cope with what is half done.
  */
-export class MassEvents implements Resumable, Flushable {
+export class BulkTaskQueue implements Resumable, Flushable {
   private readonly waiting = new Fifo<MassEvent>();
   private working = false;
   /** When the time of the running step is over, ms: all events of a step share it. 0 before the first one. */
@@ -59,7 +59,7 @@ export class MassEvents implements Resumable, Flushable {
    * Goes on at once until `enough`, however long that takes. For what must not be half done: what is gone must not count
    * against a bound, and a stop leaves nothing behind.
    */
-  hurry(enough: () => boolean): void {
+  runUntil(enough: () => boolean): void {
     if (this.behind && this.work(enough)) this.context.turns.remove(this);
   }
 
