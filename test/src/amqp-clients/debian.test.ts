@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { type ClientRun, startAmqp, startClient } from '../support/amqp-daemon.js';
 import { until } from '../support/wait.js';
-import { type ClientRun, startAmqp, startClient } from './daemon.js';
 
 const PYTHON = '/usr/bin/python3';
 

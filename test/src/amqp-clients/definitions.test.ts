@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import amqplib from 'amqplib';
-import { logOf } from '../support/daemon.js';
+import { startAmqp } from '../support/amqp-daemon.js';
+import { logOf } from '../support/cli-daemon.js';
 import { until } from '../support/wait.js';
-import { startAmqp } from './daemon.js';
 
 test('what the configuration defines is there before the first client comes', async (context) => {
   const definitions = {

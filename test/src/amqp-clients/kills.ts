@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
 import amqplib from 'amqplib';
-import { freePort, World } from '../process/fixtures/world.js';
 import { SeededRandom } from '../support/memory-link.js';
+import { freePort, ProcessSystem } from '../support/process-system.js';
 import { until } from '../support/wait.js';
 import { AmqpClientBook } from './amqp-book.js';
 import { BINDINGS, LoadConsumer, LoadPublisher } from './load.js';
@@ -79,7 +79,7 @@ class Declarer {
 export async function killOverAmqp(rounds: number): Promise<string> {
   const address = `127.0.0.1:${await freePort()}`;
   const url = `amqp://${address}`;
-  await using world = await World.start({ services: [], dataDirectory: 'data', amqp: { address } });
+  await using world = await ProcessSystem.start({ services: [], dataDirectory: 'data', amqp: { address } });
   const random = new SeededRandom(rounds);
   const book = new AmqpClientBook();
   const declarer = new Declarer(url);

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import amqplib, { type ConsumeMessage } from 'amqplib';
 import { Connection } from 'rabbitmq-client';
+import { startAmqp } from '../support/amqp-daemon.js';
 import { until } from '../support/wait.js';
-import { startAmqp } from './daemon.js';
 
 test("amqplib does what RabbitMQ's first tutorial does", async (context) => {
   const { url } = await startAmqp(context);

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import amqplib from 'amqplib';
 import { root } from '../docs/repository.js';
-import { logOf } from '../support/daemon.js';
-import { startAmqp, startClient } from './daemon.js';
+import { startAmqp, startClient } from '../support/amqp-daemon.js';
+import { logOf } from '../support/cli-daemon.js';
 
 /** Debian's package `rabbitmq-server` has it; the run of the tests takes it out if that is not installed. */
 const unpacked = join(root, 'node_modules', '.cache', 'rabbitmqadmin');

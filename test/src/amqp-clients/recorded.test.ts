@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '@trunkline/publisher';
 import amqplib from 'amqplib';
-import { freePort } from '../process/fixtures/world.js';
+import { startAmqp, startClient } from '../support/amqp-daemon.js';
 import { trunkline } from '../support/command.js';
+import { freePort } from '../support/process-system.js';
 import { until } from '../support/wait.js';
-import { startAmqp, startClient } from './daemon.js';
 
 const SERVICE = 1001;
 const PARAMS = { market: 'XETR' };

@@ -2,19 +2,19 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import amqplib from 'amqplib';
-import { Real } from '../issues/real.js';
 import { Browser } from '../support/browser.js';
+import { InProcessDaemon } from '../support/in-process-daemon.js';
 import { ConsolePage } from './console-page.js';
 
 const hostile = '<img src=x onerror="faults.push(1)">';
 
 test('the console shows where messages of AMQP clients go, and who is connected', async (t) => {
-  const real = await Real.start(t, [], { http: '127.0.0.1:0', amqp: { address: '127.0.0.1:0' } });
+  const local = await InProcessDaemon.start(t, [], { http: '127.0.0.1:0', amqp: { address: '127.0.0.1:0' } });
   const browser = await Browser.start(t);
-  const page = await ConsolePage.open(browser, real.dispatcher.httpAddress!, '#/amqp');
+  const page = await ConsolePage.open(browser, local.dispatcher.httpAddress!, '#/amqp');
   await page.shows(/No program has declared anything here yet/);
 
-  const connection = await amqplib.connect(real.dispatcher.amqpAddresses[0]!);
+  const connection = await amqplib.connect(local.dispatcher.amqpAddresses[0]!);
   connection.on('error', () => {});
   const closed = once(connection, 'close');
   const channel = await connection.createChannel();

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { Browser } from '../support/browser.js';
+import { startConsoleDaemon } from '../support/console-daemon.js';
 import { until } from '../support/wait.js';
 import { ConsolePage } from './console-page.js';
-import { startWorld } from './console-world.js';
 
 /**
  * The SDK of a page for which time passes as fast as answers come: a live view is asked for again at once, and each round of
@@ -69,7 +69,7 @@ const LOOK = 100;
 
 /** An operator has the console open for so long, and goes from view to view: the page holds as much as at the beginning. */
 export async function assertSteadyPage(t: TestContext, seconds: number): Promise<void> {
-  const { origin } = await startWorld(t);
+  const { origin } = await startConsoleDaemon(t);
   const page = await ConsolePage.open(await Browser.start(t), origin, '', { '/trunkline.js': lapse });
   await until(async () => (await page.run('typeof after')) === 'function', 'the page is connected');
   const now = async () => (await page.run('seconds')) as number;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Real } from '../issues/real.js';
 import { Browser } from '../support/browser.js';
+import { InProcessDaemon } from '../support/in-process-daemon.js';
 import { until } from '../support/wait.js';
 import { ConsolePage } from './console-page.js';
 
@@ -42,9 +42,9 @@ export const connect = async () => ({
 });`;
 
 test('a list of 100,000 rows costs what is in sight, and an update what changed', async (t) => {
-  const real = await Real.start(t, [], { http: '127.0.0.1:0' });
+  const local = await InProcessDaemon.start(t, [], { http: '127.0.0.1:0' });
   const browser = await Browser.start(t);
-  const page = await ConsolePage.open(browser, real.dispatcher.httpAddress!, '#/streams', { '/trunkline.js': sdk });
+  const page = await ConsolePage.open(browser, local.dispatcher.httpAddress!, '#/streams', { '/trunkline.js': sdk });
   await page.size(1280, 800);
   await page.shows(/Streams 100,000/);
   const rows = async () => Number(await page.run(`document.querySelectorAll('tbody tr').length`));

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { connect as connectProvider } from '@trunkline/publisher';
-import { quiet, Real } from '../issues/real.js';
 import { Browser } from '../support/browser.js';
+import { services, startConsoleDaemon } from '../support/console-daemon.js';
+import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { until } from '../support/wait.js';
 import { ConsolePage } from './console-page.js';
-import { services, startWorld } from './console-world.js';
 
 test('the console', async (t) => {
-  const { real, open, group, provider, origin } = await startWorld(t);
+  const { local, open, group, provider, origin } = await startConsoleDaemon(t);
   const browser = await Browser.start(t);
   const page = await ConsolePage.open(browser, origin);
 
@@ -91,7 +91,7 @@ test('the console', async (t) => {
   });
 
   await t.test('a queue is looked at, its messages removed, redelivered and purged, its group paused', async () => {
-    const queue = real.dispatcher.queues.find(4001)!;
+    const queue = local.dispatcher.queues.find(4001)!;
     await provider.publish(4001, 'last');
     await group.close();
     for (let n = 0; n < 5; n++) await provider.publish(4001, { left: n });
@@ -126,7 +126,7 @@ test('the console', async (t) => {
     await page.go('#/configuration');
     await page.press('What would a reload change?');
     await page.shows(/Nothing: the file says what is in force|needs a restart/);
-    real.write({ ...more, services: [...services, { code: 1500, name: 'added later' }] });
+    local.write({ ...more, services: [...services, { code: 1500, name: 'added later' }] });
     await page.press('What would a reload change?');
     await page.shows(/added later/);
     await page.confirm('Reload');
@@ -143,7 +143,7 @@ test('the console', async (t) => {
       await provider.close();
       await page.shows(/sources stale/);
       await page.shows(/streams of quotes \(1001\) are stale, provider \w+: feed/);
-      const again = await connectProvider(real.address, { ...quiet, name: 'feed' });
+      const again = await connectProvider(local.address, { ...quiet, name: 'feed' });
       t.after(() => again.close());
       again.provide(1001, () => () => {});
       await until(async () => !/stale, provider/.test(await page.text()), 'it is gone');
@@ -152,10 +152,10 @@ test('the console', async (t) => {
 
   await t.test('when the dispatcher is away the page says so, and comes back by itself', async () => {
     const port = Number(new URL(origin).port);
-    await real.daemon.stop();
+    await local.daemon.stop();
     await page.shows(/The dispatcher is away since/);
-    real.write({ listen: ['tcp://127.0.0.1:0'], http: `127.0.0.1:${port}`, services });
-    await real.run();
+    local.write({ listen: ['tcp://127.0.0.1:0'], http: `127.0.0.1:${port}`, services });
+    await local.run();
     await page.shows(/^Nobody subscribes|^\d+ subscriber/);
   });
 
@@ -168,8 +168,8 @@ test('with access configured the page asks for a token, and shows no more than i
     roles: { viewer: { subscribe: 'all', admin: ['view'] } },
     tokens: [{ name: 'dashboard', role: 'viewer', sha256 }],
   };
-  const real = await Real.start(t, services, { http: '127.0.0.1:0', access });
-  const origin = real.dispatcher.httpAddress!;
+  const local = await InProcessDaemon.start(t, services, { http: '127.0.0.1:0', access });
+  const origin = local.dispatcher.httpAddress!;
   const browser = await Browser.start(t);
   const page = await ConsolePage.open(browser, origin);
   await page.shows(/Token/);

@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect as connectProvider, type Subscription } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
-import { quiet, Real } from '../issues/real.js';
 import { Browser, type BrowserPage } from '../support/browser.js';
 import { repository, runScript } from '../support/command.js';
+import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { until } from '../support/wait.js';
 import { startDetour, startSite } from './site.js';
 
@@ -41,7 +41,7 @@ const hide = `{
 
 async function world(t: TestContext) {
   const [browser, site, elsewhere] = await Promise.all([Browser.start(t), startSite(t), startSite(t)]);
-  const real = await Real.start(
+  const local = await InProcessDaemon.start(
     t,
     [{ code: 1001, keep: { ring: 100 }, linger: '20s' }, { code: 1002 }, { code: '2001-2005' }],
     {
@@ -50,8 +50,8 @@ async function world(t: TestContext) {
       session: { heartbeat: `${HEARTBEAT}ms` },
     },
   );
-  const ws = real.dispatcher.addresses[1]!;
-  const provider = await connectProvider(real.address, quiet);
+  const ws = local.dispatcher.addresses[1]!;
+  const provider = await connectProvider(local.address, quiet);
   t.after(() => provider.close());
   const upstream: Subscription[] = [];
   provider.provide(1001, (subscription) => void upstream.push(subscription));
@@ -63,12 +63,12 @@ async function world(t: TestContext) {
       await until(async () => (await page.run('got.at(-1)')) === sent, `${sent} is in the page`);
     }
   };
-  const pageSession = () => [...real.dispatcher.host.all()].find(({ peer }) => peer.name === 'browser');
-  return { browser, site, elsewhere, real, ws, upstream, reaches, pageSession };
+  const pageSession = () => [...local.dispatcher.host.all()].find(({ peer }) => peer.name === 'browser');
+  return { browser, site, elsewhere, local, ws, upstream, reaches, pageSession };
 }
 
 test('web pages', async (t) => {
-  const { browser, site, elsewhere, real, ws, upstream, reaches, pageSession } = await world(t);
+  const { browser, site, elsewhere, local, ws, upstream, reaches, pageSession } = await world(t);
   const [first, second] = await Promise.all([browser.open(site), browser.open(site)]);
 
   await t.test('two pages share one upstream subscription', async () => {
@@ -84,7 +84,7 @@ test('web pages', async (t) => {
       globalThis.provider = await connectProvider('${ws}', { token: async () => 'fetched' });
       provider.provide(1002, ({ params }) => ({ hello: params.name }));
     })()`);
-    const client = await connect(real.address, quiet);
+    const client = await connect(local.address, quiet);
     const answer = await client.request(1002, { params: { name: 'Ada' } });
     assert.deepEqual(answer.json(), { hello: 'Ada' });
     await client.close();
@@ -129,13 +129,13 @@ test('web pages', async (t) => {
     const outcome = await foreign.run(`import('/trunkline.js').then(({ connect }) =>
       connect('${ws}', { timeoutMs: 300 }).then(() => 'let in', (error) => error.code))`);
     assert.equal(outcome, 'TIMEOUT');
-    assert.ok(real.logged.some(({ reason }) => reason === `pages of ${elsewhere} may not come in`));
+    assert.ok(local.logged.some(({ reason }) => reason === `pages of ${elsewhere} may not come in`));
   });
 
   await t.test('a page of the HTTP port watches the demo by the WebSocket of the same port', async () => {
     // the provider of the demo refuses what it does not know
-    runScript(t, [join(repository, 'examples', 'demo', 'metrics-provider.mjs'), real.address]);
-    const example = await browser.open(`${real.dispatcher.httpAddress}/example/`);
+    runScript(t, [join(repository, 'examples', 'demo', 'metrics-provider.mjs'), local.address]);
+    const example = await browser.open(`${local.dispatcher.httpAddress}/example/`);
     const rows = () => example.run(`document.getElementById('rows').textContent`);
     const all = [/processor all ?busy/, /memory ?total/, /load ?load1/, /network lo/];
     const shown = async () => {

@@ -4,8 +4,8 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
+import { startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { RunningCommand, repository, trunkline } from '../support/command.js';
-import { startDaemon, temporaryFolder } from '../support/daemon.js';
 
 /** A shell in a folder with `trunkline` in its PATH and with the files that it may complete. */
 async function shellWith(context: TestContext, shell: string) {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '@trunkline/publisher';
+import { startDaemon } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
-import { startDaemon } from '../support/daemon.js';
 import { until } from '../support/wait.js';
 
 const services = [

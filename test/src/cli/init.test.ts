@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { logOf, temporaryFolder } from '../support/cli-daemon.js';
 import { repository, runScript, trunkline } from '../support/command.js';
-import { logOf, temporaryFolder } from '../support/daemon.js';
 
 /** A folder in which `trunkline` is installed, and nothing else. */
 function projectFolder(context: TestContext): string {

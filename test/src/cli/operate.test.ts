@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
+import { logOf, startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
-import { logOf, startDaemon, temporaryFolder } from '../support/daemon.js';
 
 const services = [
   { code: 1001, name: 'prices' },

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '@trunkline/publisher';
+import { startDaemon } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
-import { startDaemon } from '../support/daemon.js';
 
 const services = [
   { code: 1001, keep: { ring: 10 } },

@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { type DaemonProcess, startDaemon } from '../support/cli-daemon.js';
 import { isAlive, type RunningCommand, trunkline } from '../support/command.js';
-import { type DaemonProcess, startDaemon } from '../support/daemon.js';
 import { until } from '../support/wait.js';
 
 const configuration = {

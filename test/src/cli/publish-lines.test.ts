@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { type DaemonProcess, startDaemon } from '../support/cli-daemon.js';
 import { type RunOptions, trunkline } from '../support/command.js';
-import { type DaemonProcess, startDaemon } from '../support/daemon.js';
 import { until } from '../support/wait.js';
 
 const services = [

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { startDaemon } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
-import { startDaemon } from '../support/daemon.js';
 
 const services = [
   // a group may come when another one is done already

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { publicKeyOf } from '@trunkline/proto/keys';
 import { curveKeyPair } from '@trunkline/proto/zmq';
+import { startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
-import { startDaemon, temporaryFolder } from '../support/daemon.js';
 import { writeKeys } from '../support/keys.js';
 
 test('keygen prints a pair, or writes one that only its owner reads, over nothing that is there', async (context) => {

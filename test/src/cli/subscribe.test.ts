@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { test } from 'node:test';
 import { connect } from '@trunkline/publisher';
-import { Real } from '../issues/real.js';
+import { startDaemon } from '../support/cli-daemon.js';
 import { RunningCommand, trunkline } from '../support/command.js';
-import { startDaemon } from '../support/daemon.js';
+import { InProcessDaemon } from '../support/in-process-daemon.js';
 
 const silent = { debug() {}, info() {}, warn() {}, error() {} };
 
@@ -97,11 +97,11 @@ test('refusals, timeouts and a signal have their exit codes', async (context) =>
 });
 
 test('a dispatcher that takes too long is not said to be missing', async (context) => {
-  const real = await Real.start(context, [{ code: 1 }]);
-  const ask = context.mock.method(real.dispatcher.admin, 'ask', () => new Promise(() => {}));
+  const local = await InProcessDaemon.start(context, [{ code: 1 }]);
+  const ask = context.mock.method(local.dispatcher.admin, 'ask', () => new Promise(() => {}));
   // again with more time, where it has not come as far as to ask
   for (let seconds = 1; ; seconds *= 2) {
-    const late = trunkline(context, ['streams', '--timeout', `${seconds}s`, '--dispatcher', real.address]);
+    const late = trunkline(context, ['streams', '--timeout', `${seconds}s`, '--dispatcher', local.address]);
     assert.equal(await late.exited, 4);
     if (ask.mock.callCount() === 0) continue;
     assert.match(late.err, /TIMEOUT: the dispatcher at \S+ has not answered within \d+ ms; --timeout/);

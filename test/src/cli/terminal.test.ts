@@ -7,9 +7,9 @@ import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { fit, wrap } from '../../../cli/dist/top/cells.js';
 import { keysOf } from '../../../cli/dist/top/keys.js';
-import { folder } from '../issues/real.js';
+import { startDaemon } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
-import { startDaemon } from '../support/daemon.js';
+import { folder } from '../support/in-process-daemon.js';
 import { TerminalSession } from '../support/tmux.js';
 import { until } from '../support/wait.js';
 

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
-import { startDaemon, temporaryFolder } from '../support/daemon.js';
 
 const commands =
   'init dispatcher check sub request provide publish consume queues peek purge remove redeliver pause resume declare delete ' +

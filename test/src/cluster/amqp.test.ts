@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import amqplib from 'amqplib';
+import { LIMIT, ProcessCluster } from '../support/process-cluster.js';
 import { until } from '../support/wait.js';
-import { ClusterWorld, LIMIT } from './nodes-world.js';
 
 test('AMQP clients at nodes that are not the home', async (t) => {
   const more = { amqp: { address: '127.0.0.1:0' }, http: '127.0.0.1:0', dataDirectory: 'data' };
-  await using world = await ClusterWorld.start({ cluster: { home: 'a' }, more });
+  await using world = await ProcessCluster.start({ cluster: { home: 'a' }, more });
   const logged = (node: string, message: string) => world.node(node).logs(message)[0]!;
   const connect = async (node: string) => {
     const connection = await amqplib.connect((logged(node, 'AMQP port open').amqp as string[])[0]!);

@@ -1,15 +1,15 @@
 // The long forms of nodes.test.ts: all nodes one after the other, and several NATS servers.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { watch } from '../process/fixtures/watch.js';
-import { freePort } from '../process/fixtures/world.js';
 import { NatsServer } from '../support/nats-server.js';
-import { ClusterWorld, flowing } from './nodes-world.js';
+import { flowing, ProcessCluster } from '../support/process-cluster.js';
+import { freePort } from '../support/process-system.js';
+import { watch } from '../support/watch.js';
 
 const REQUESTS = 300;
 
 test('all nodes are restarted one after the other, three times, under subscribers that know all of them', async () => {
-  await using world = await ClusterWorld.start();
+  await using world = await ProcessCluster.start();
   const addresses = ['a', 'b', 'c'].map((name) => world.node(name).address);
   const client = await world.node('a').client({}, addresses);
   const seen = Array.from({ length: REQUESTS }, (_, id) => watch(client.subscribe(1, { params: { id } })));
@@ -41,7 +41,7 @@ test('one of three NATS servers is killed: its nodes go to another one, and noth
   );
   try {
     const nats = servers.map(({ url }) => url);
-    await using world = await ClusterWorld.start({ cluster: { nats }, nats: servers[2]! });
+    await using world = await ProcessCluster.start({ cluster: { nats }, nats: servers[2]! });
     const seen = await world.subscribe('a', REQUESTS);
     const before = await world.asked(REQUESTS);
     for (const index of [0, 1]) {

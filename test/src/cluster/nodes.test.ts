@@ -1,14 +1,14 @@
 // Several dispatchers as one, each in a process of its own: the provider counts who asks it for what.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cable } from '../process/fixtures/cable.js';
+import { FaultyProxy } from '../support/faulty-proxy.js';
+import { flowing, LIMIT, ProcessCluster, staleOf } from '../support/process-cluster.js';
 import { until } from '../support/wait.js';
-import { ClusterWorld, flowing, LIMIT, staleOf } from './nodes-world.js';
 
 const REQUESTS = 30;
 
 test('three nodes ask for each request once; one is killed, and the others ask for what was its own', async () => {
-  await using world = await ClusterWorld.start();
+  await using world = await ProcessCluster.start();
   const [a, , c] = [
     await world.subscribe('a', REQUESTS),
     await world.subscribe('b', REQUESTS),
@@ -34,7 +34,7 @@ test('three nodes ask for each request once; one is killed, and the others ask f
 });
 
 test('a node is restarted, and subscribers of another one are told nothing', async () => {
-  await using world = await ClusterWorld.start({ nodes: ['a', 'b'] });
+  await using world = await ProcessCluster.start({ nodes: ['a', 'b'] });
   const seen = await world.subscribe('a', REQUESTS);
   const { dispatcher } = world.node('b');
   dispatcher.signal('SIGTERM');
@@ -50,7 +50,7 @@ test('a node is restarted, and subscribers of another one are told nothing', asy
 });
 
 test('a frozen node is replaced when its lease is over, and asks for nothing when it goes on', async () => {
-  await using world = await ClusterWorld.start({ nodes: ['a', 'b'] });
+  await using world = await ProcessCluster.start({ nodes: ['a', 'b'] });
   const seen = await world.subscribe('a', REQUESTS);
   await world.asked(REQUESTS);
   world.node('b').dispatcher.signal('SIGSTOP');
@@ -64,7 +64,7 @@ test('a frozen node is replaced when its lease is over, and asks for nothing whe
 });
 
 test('the only NATS server is away for a moment: nothing is asked for again', async () => {
-  await using world = await ClusterWorld.start({ nodes: ['a', 'b'] });
+  await using world = await ProcessCluster.start({ nodes: ['a', 'b'] });
   const seen = await world.subscribe('a', REQUESTS);
   const before = await world.asked(REQUESTS);
   await world.nats.kill();
@@ -75,7 +75,7 @@ test('the only NATS server is away for a moment: nothing is asked for again', as
 });
 
 test('NATS is away for longer than a lease, and owners keep what they have', async () => {
-  await using world = await ClusterWorld.start({ nodes: ['a', 'b'] });
+  await using world = await ProcessCluster.start({ nodes: ['a', 'b'] });
   const seen = [await world.subscribe('a', REQUESTS), await world.subscribe('b', REQUESTS)];
   const before = await world.asked(REQUESTS);
   await world.nats.kill();
@@ -92,8 +92,8 @@ test('NATS is away for longer than a lease, and owners keep what they have', asy
 });
 
 test('with alone "stop" a node without NATS gives up what it owns before others take it', async () => {
-  await using world = await ClusterWorld.start({ nodes: ['a'], cluster: { alone: 'stop' } });
-  await using cable = await Cable.start(world.nats.url);
+  await using world = await ProcessCluster.start({ nodes: ['a'], cluster: { alone: 'stop' } });
+  await using cable = await FaultyProxy.start(world.nats.url);
   await world.add('b', { nats: [cable.address.replace('tcp:', 'nats:')] });
   await world.settled();
   const seen = [await world.subscribe('a', REQUESTS), await world.subscribe('b', REQUESTS)];
@@ -110,7 +110,7 @@ test('with alone "stop" a node without NATS gives up what it owns before others 
 });
 
 test('nodes that reach each other need NATS for nothing but changes', async () => {
-  await using world = await ClusterWorld.start({ nodes: ['a', 'b'], direct: true });
+  await using world = await ProcessCluster.start({ nodes: ['a', 'b'], direct: true });
   const seen = [await world.subscribe('a', REQUESTS), await world.subscribe('b', REQUESTS)].flat();
   const before = await world.asked(REQUESTS);
   const [, b] = await world.view('a');

@@ -6,8 +6,8 @@ import type { Overview } from '@trunkline/dispatcher';
 import { ConsolePage } from '../browser/console-page.js';
 import { Browser } from '../support/browser.js';
 import { trunkline } from '../support/command.js';
+import { LIMIT, ProcessCluster } from '../support/process-cluster.js';
 import { until } from '../support/wait.js';
-import { ClusterWorld, LIMIT } from './nodes-world.js';
 
 type Row = Record<string, string | number>;
 interface Page {
@@ -20,7 +20,7 @@ interface Page {
 
 test('operators of a cluster', async (t) => {
   const more = { http: '127.0.0.1:0', services: [{ code: 41, kind: 'queue' as const, storage: 'memory' as const }] };
-  await using world = await ClusterWorld.start({ cluster: { home: 'c' }, more });
+  await using world = await ProcessCluster.start({ cluster: { home: 'c' }, more });
   const [a, b, c] = [world.node('a'), world.node('b'), world.node('c')];
   for (const name of ['a', 'b', 'c']) await world.subscribe(name, 12);
   const http = a.logs('HTTP port open')[0]!.http as string;

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { ProviderProcess, World } from '../process/fixtures/world.js';
 import { NatsServer } from '../support/nats-server.js';
+import type { NodeRow } from '../support/process-cluster.js';
+import { ProcessSystem, ProviderProcess } from '../support/process-system.js';
 import { until } from '../support/wait.js';
 import { Hosts } from './hosts.js';
-import type { NodeRow } from './nodes-world.js';
 import { Witness } from './witness.js';
 
 const NODES = ['a', 'b', 'c'];
@@ -98,7 +98,7 @@ class PartedCluster implements AsyncDisposable {
   private readonly hosts = new Hosts([...NODES, ...SERVERS, 'source']);
   private readonly provider = new ProviderProcess({ execPath: this.hosts.program('source', process.execPath) });
   private readonly servers: NatsServer[] = [];
-  private readonly nodes = new Map<string, World>();
+  private readonly nodes = new Map<string, ProcessSystem>();
   private readonly witnesses = new Map<string, Witness>();
 
   async start(): Promise<void> {
@@ -126,7 +126,7 @@ class PartedCluster implements AsyncDisposable {
     const session = { heartbeat: '500ms', patience: '1h' };
     // a file reaches into every namespace
     const listen = [`ipc://${join(this.hosts.folder, `${node}.socket`)}`, address];
-    const world = await World.start(
+    const world = await ProcessSystem.start(
       { listen, cluster, session, services: [{ code: 1, providers: [source], keep: 'last' }] },
       { running: false },
     );

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import type { QueueMessage } from '@trunkline/subscriber';
-import { Cable } from '../process/fixtures/cable.js';
-import { watch } from '../process/fixtures/watch.js';
 import { nameNoFeatures } from '../released/no-features.js';
+import { FaultyProxy } from '../support/faulty-proxy.js';
+import { flowing, LIMIT, ProcessCluster, staleOf } from '../support/process-cluster.js';
 import { until } from '../support/wait.js';
-import { ClusterWorld, flowing, LIMIT, staleOf } from './nodes-world.js';
+import { watch } from '../support/watch.js';
 
 const numbers = (count: number, first = 1) => Array.from({ length: count }, (_, index) => first + index);
 const bodies = (count: number, first = 1) => numbers(count, first).map((body) => ({ body }));
@@ -33,7 +33,7 @@ test('queues of other nodes keep their promises', async (t) => {
     tokens: [{ name: 'some', role: 'some', sha256: createHash('sha256').update('some').digest('hex') }],
     anonymous: 'all',
   } as never;
-  await using world = await ClusterWorld.start({
+  await using world = await ProcessCluster.start({
     cluster: { home: 'a' },
     more: { services, dataDirectory: 'data', access },
   });
@@ -81,7 +81,7 @@ test('queues of other nodes keep their promises', async (t) => {
   });
 
   await t.test('of what a lost worker held only the message counts that it had begun with', async () => {
-    await using cable = await Cable.start(c.address);
+    await using cable = await FaultyProxy.start(c.address);
     await publisher.publishMany(43, bodies(20));
     const stuck = (await c.client({ onWaiting() {} }, cable.address)).consume(
       43,
@@ -130,7 +130,7 @@ test('queues of other nodes keep their promises', async (t) => {
 });
 
 const twoNodes = (more: object = {}) =>
-  ClusterWorld.start({
+  ProcessCluster.start({
     nodes: ['a', 'b'],
     direct: true,
     cluster: { home: 'a' },
@@ -199,7 +199,7 @@ test('a node that stops lets its consumers finish what they have from another on
 
 test('a live service is recorded once, whichever nodes own it and subscribe', async () => {
   const services = [queue(41), { code: 2, record: { queue: 41, params: ['kept'] } }];
-  await using world = await ClusterWorld.start({ cluster: { home: 'a' }, more: { services, dataDirectory: 'data' } });
+  await using world = await ProcessCluster.start({ cluster: { home: 'a' }, more: { services, dataDirectory: 'data' } });
   const provider = await world.node('b').provider({ 2: {} });
   await (await world.node('c').client()).subscribe(2, { params: 'asked' }, () => {}).accepted();
   await until(async () => (await provider.counts()).active === 2, 'both are asked for');

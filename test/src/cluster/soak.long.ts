@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { QueueBook } from '../process/queues/book.js';
 import { consumer, Publisher } from '../process/queues/load.js';
+import { LIMIT, ProcessCluster } from '../support/process-cluster.js';
 import { until } from '../support/wait.js';
-import { ClusterWorld, LIMIT } from './nodes-world.js';
 import { Witness } from './witness.js';
 
 const MINUTES = Number(process.env.SOAK_MINUTES ?? 4);
@@ -14,7 +14,7 @@ const QUEUE = 41;
 
 test(`${MINUTES} minutes with a kill in each: nothing is doubled or lost, and the node that stays does not grow`, async (t) => {
   const more = { services: [{ code: QUEUE, kind: 'queue' as const }], dataDirectory: 'data' };
-  await using world = await ClusterWorld.start({
+  await using world = await ProcessCluster.start({
     direct: true,
     every: 250,
     cluster: { home: 'b' },

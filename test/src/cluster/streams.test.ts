@@ -1,9 +1,9 @@
 // What subscribers and providers of live services may ask for holds across nodes.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { watch } from '../process/fixtures/watch.js';
+import { flowing, LIMIT, ProcessCluster } from '../support/process-cluster.js';
 import { until } from '../support/wait.js';
-import { ClusterWorld, flowing, LIMIT } from './nodes-world.js';
+import { watch } from '../support/watch.js';
 
 const NODES = ['a', 'b', 'c'];
 
@@ -13,7 +13,7 @@ test('options of services hold at nodes that are not the owner', async (t) => {
     { code: 3, overflow: ['dropOldest' as const, 'block' as const] },
     { code: 4, upstream: 'each' as const },
   ];
-  await using world = await ClusterWorld.start({ direct: true, more: { services } });
+  await using world = await ProcessCluster.start({ direct: true, more: { services } });
   const provider = await world.node('a').provider({ 2: {}, 3: {} });
   const clients = await Promise.all([...NODES, 'c'].map((name) => world.node(name).client()));
   const others = await world.subscribe('b', 30);
@@ -80,7 +80,7 @@ test('options of services hold at nodes that are not the owner', async (t) => {
 });
 
 test('clients spread over the nodes and leave a lost one at once; a provider at all nodes is asked by one', async () => {
-  await using world = await ClusterWorld.start({ more: { services: [{ code: 2 }] } });
+  await using world = await ProcessCluster.start({ more: { services: [{ code: 2 }] } });
   const [a, addresses] = [world.node('a'), world.addresses('a')];
   const spread = await Promise.all(Array.from({ length: 60 }, () => a.client({ shuffle: true }, addresses)));
   assert.equal(new Set(spread.map(({ connection }) => connection.address)).size, 3);

@@ -4,9 +4,9 @@ import { spawn } from 'node:child_process';
 import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { freePort } from '../process/fixtures/world.js';
+import { temporaryFolder } from '../support/cli-daemon.js';
 import { RunningCommand, repository } from '../support/command.js';
-import { temporaryFolder } from '../support/daemon.js';
+import { freePort } from '../support/process-system.js';
 import { copyRepository, gitAddressOf } from '../support/repository-copy.js';
 
 type Step = { readonly command: string } | { readonly file: string; readonly program: string };

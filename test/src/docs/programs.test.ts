@@ -6,7 +6,7 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { withoutWaiting } from '../support/command.js';
-import { startDaemon } from '../support/local-daemon.js';
+import { startLocalDaemon } from '../support/local-daemon.js';
 import { until } from '../support/wait.js';
 import { read, root } from './repository.js';
 
@@ -48,7 +48,7 @@ function run(t: TestContext, file: string): { child: ChildProcess; output: () =>
 
 test('every TypeScript snippet of docs/programs.md compiles and runs against a dispatcher', async (t) => {
   const { services } = JSON.parse(read('config/demo.json')) as { services: { kind?: string }[] };
-  const { daemon } = await startDaemon(t, {
+  const { daemon } = await startLocalDaemon(t, {
     listen: ['tcp://127.0.0.1:*'],
     services: services.filter(({ kind }) => kind !== 'queue'),
     log: { level: 'error' },

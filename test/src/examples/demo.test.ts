@@ -5,8 +5,8 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect } from '@trunkline/subscriber';
+import { startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { repository, runScript, trunkline } from '../support/command.js';
-import { startDaemon, temporaryFolder } from '../support/daemon.js';
 import { until } from '../support/wait.js';
 
 const silent = { debug() {}, info() {}, warn() {}, error() {} };

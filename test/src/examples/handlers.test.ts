@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect as connectProvider, type Provider } from '@trunkline/publisher';
 import { type Client, connect, type Message } from '@trunkline/subscriber';
+import { logOf, startDaemon } from '../support/cli-daemon.js';
 import { repository } from '../support/command.js';
-import { logOf, startDaemon } from '../support/daemon.js';
 import { until } from '../support/wait.js';
 
 const silent = { debug() {}, info() {}, warn() {}, error() {} };

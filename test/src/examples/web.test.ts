@@ -6,7 +6,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { type Client, connect } from '@trunkline/subscriber';
 import { build } from 'esbuild';
-import { folder, quiet, Real } from '../issues/real.js';
+import { folder, InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { until } from '../support/wait.js';
 
 const source = fileURLToPath(new URL('../../../examples/web/use-service.js', import.meta.url));
@@ -23,9 +23,9 @@ const react = `
   }`;
 
 test('the hook for React gives the last value, asks once for equal params and lets go of old ones', async (t) => {
-  const real = await Real.start(t, [{ code: 1001 }]);
-  const provider = await connectProvider(real.address, quiet);
-  const client = await connect(real.address, quiet);
+  const local = await InProcessDaemon.start(t, [{ code: 1001 }]);
+  const provider = await connectProvider(local.address, quiet);
+  const client = await connect(local.address, quiet);
   t.after(() => Promise.all([client.close(), provider.close()]));
   const asked: string[] = [];
   provider.provide(1001, (subscription) => {

@@ -7,7 +7,7 @@ import { EMPTY_TABLE, type FieldTable } from '../../../dispatcher/dist/amqp/code
 import { AmqpConnection } from '../../../dispatcher/dist/amqp/connection/connection.js';
 import type { AmqpSettings } from '../../../dispatcher/dist/amqp/connection/connection-settings.js';
 import { FrameReader, frame, HEADER, method, publish } from '../support/amqp-frames.js';
-import { BrokerWorld } from '../support/broker-world.js';
+import { MemoryAmqpBroker } from '../support/memory-amqp-broker.js';
 import { below, mutate, pick, randomBytes } from './random.js';
 
 const INTERNAL_ERROR = 541;
@@ -104,7 +104,7 @@ function anything(random: () => number, channel: number): Uint8Array {
  * client, and others are served as before.
  */
 export async function fuzzAmqp(random: () => number, rounds: number): Promise<void> {
-  const world = await BrokerWorld.start();
+  const world = await MemoryAmqpBroker.start();
   const faults: unknown[] = [];
   const guest = { name: 'guest', expires: undefined, rightsIn: () => () => true, review: () => true };
   const settings: AmqpSettings = {

@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
+import { logOf, startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { RunningCommand, repository } from '../support/command.js';
-import { logOf, startDaemon, temporaryFolder } from '../support/daemon.js';
 import { until } from '../support/wait.js';
 
 const monitoring = join(repository, 'docs', 'monitoring');

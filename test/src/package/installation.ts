@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
+import { logOf, temporaryFolder } from '../support/cli-daemon.js';
 import { RunningCommand, repository, runScript } from '../support/command.js';
-import { logOf, temporaryFolder } from '../support/daemon.js';
 
 /** Runs a program to its end; fails unless it exits with 0. Returns its standard output. */
 export async function run(context: TestContext, folder: string, program: string, ...args: string[]): Promise<string> {

@@ -5,14 +5,14 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { watch } from './fixtures/watch.js';
-import { flows, freePort, World } from './fixtures/world.js';
+import { flows, freePort, ProcessSystem } from '../support/process-system.js';
+import { watch } from '../support/watch.js';
 
 test('a second dispatcher on the same ipc path goes with a clear word, the first goes on (F39)', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'trunkline-ipc-'));
   const path = join(folder, 'd.sock');
   try {
-    await using world = await World.start({ listen: [`ipc://${path}`], services: [{ code: 1 }] });
+    await using world = await ProcessSystem.start({ listen: [`ipc://${path}`], services: [{ code: 1 }] });
     await world.provider({ 1: { every: 5 } });
     const seen = watch((await world.client()).subscribe(1));
     await flows(seen);
@@ -43,7 +43,7 @@ test('a TCP port in use: exit 1, with the address', async () => {
   await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve));
   const address = `tcp://127.0.0.1:${port}`;
   try {
-    await using world = await World.start({ listen: [address], services: [{ code: 1 }] }, { running: false });
+    await using world = await ProcessSystem.start({ listen: [address], services: [{ code: 1 }] }, { running: false });
     const daemon = world.spawnDispatcher();
     assert.equal((await daemon.ended()).code, 1);
     assert.match(daemon.stderr, new RegExp(`cannot listen at "${address}"`));
@@ -53,11 +53,11 @@ test('a TCP port in use: exit 1, with the address', async () => {
 });
 
 test('one of two addresses in use: nothing listens at the other', async () => {
-  await using first = await World.start({ services: [{ code: 1 }] });
+  await using first = await ProcessSystem.start({ services: [{ code: 1 }] });
   const free = `tcp://127.0.0.1:${await freePort()}`;
-  await using second = await World.start({ listen: [free, first.address], services: [] }, { running: false });
+  await using second = await ProcessSystem.start({ listen: [free, first.address], services: [] }, { running: false });
   const daemon = second.spawnDispatcher();
   assert.equal((await daemon.ended()).code, 1);
-  await using third = await World.start({ listen: [free], services: [] });
+  await using third = await ProcessSystem.start({ listen: [free], services: [] });
   assert.equal((await third.status()).streams, 0);
 });

@@ -1,14 +1,14 @@
 // Routing ids are bytes that the dispatcher's socket chose: as text, 300 of them would collapse to half as many.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ProcessSystem } from '../support/process-system.js';
 import { until } from '../support/wait.js';
-import { watch } from './fixtures/watch.js';
-import { World } from './fixtures/world.js';
+import { watch } from '../support/watch.js';
 
 const COUNT = 300;
 
 test('300 subscribers without a name each get what they asked for, and nothing else', async () => {
-  await using world = await World.start({ session: { heartbeat: '5s' }, services: [{ code: '1-2' }] });
+  await using world = await ProcessSystem.start({ session: { heartbeat: '5s' }, services: [{ code: '1-2' }] });
   await world.provider({ 1: { final: 'answer' }, 2: { every: 200 } });
   const limits = { heartbeat: 5000 };
   const clients = await Promise.all(Array.from({ length: COUNT }, () => world.client({ name: '', limits })));

@@ -1,17 +1,17 @@
 // Connections that break in mid-sentence, or go dead without a word, while both ends live (F34).
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FaultyProxy } from '../support/faulty-proxy.js';
+import { flows, ProcessSystem } from '../support/process-system.js';
 import { until } from '../support/wait.js';
-import { Cable } from './fixtures/cable.js';
-import { watch } from './fixtures/watch.js';
-import { flows, World } from './fixtures/world.js';
+import { watch } from '../support/watch.js';
 
 const CUTS = 10;
 
 test('a subscriber whose connection is cut again and again misses nothing that the ring holds', async () => {
-  await using world = await World.start({ services: [{ code: 1, keep: { ring: 100_000 }, linger: '1m' }] });
+  await using world = await ProcessSystem.start({ services: [{ code: 1, keep: { ring: 100_000 }, linger: '1m' }] });
   const provider = await world.provider({ 1: { every: 1 } });
-  await using cable = await Cable.start(world.address);
+  await using cable = await FaultyProxy.start(world.address);
   const client = await world.client({}, cable.address);
   const subscription = client.subscribe(1);
   const seen = watch(subscription);
@@ -29,8 +29,8 @@ test('a subscriber whose connection is cut again and again misses nothing that t
 });
 
 test('a provider whose connection is cut again and again has each subscription once', async () => {
-  await using world = await World.start({ services: [{ code: 1 }] });
-  await using cable = await Cable.start(world.address);
+  await using world = await ProcessSystem.start({ services: [{ code: 1 }] });
+  await using cable = await FaultyProxy.start(world.address);
   const provider = await world.provider({ 1: { every: 2 } }, { connect: cable.address });
   const client = await world.client();
   const seen = [watch(client.subscribe(1, { params: 1 })), watch(client.subscribe(1, { params: 2 }))];
@@ -53,12 +53,12 @@ test('a provider whose connection is cut again and again has each subscription o
 });
 
 test('a subscriber whose connection goes dead without a word is back over a new one, and the old one leaves nothing', async () => {
-  await using world = await World.start({
+  await using world = await ProcessSystem.start({
     session: { heartbeat: '200ms', patience: '1s' },
     services: [{ code: 1, keep: { ring: 100_000 }, linger: '1m' }],
   });
   const provider = await world.provider({ 1: { every: 2 } }, { limits: { heartbeat: 200 } });
-  await using cable = await Cable.start(world.address);
+  await using cable = await FaultyProxy.start(world.address);
   const client = await world.client({ limits: { heartbeat: 200 }, attemptMs: 300 }, cable.address);
   const seen = watch(client.subscribe(1));
   await flows(seen);
@@ -77,11 +77,11 @@ test('a subscriber whose connection goes dead without a word is back over a new 
 });
 
 test('a provider whose connection goes dead without a word is stale, and live when it is back', async () => {
-  await using world = await World.start({
+  await using world = await ProcessSystem.start({
     session: { heartbeat: '200ms' },
     services: [{ code: 1, probeAfter: '1m' }],
   });
-  await using cable = await Cable.start(world.address);
+  await using cable = await FaultyProxy.start(world.address);
   const provider = await world.provider({ 1: { every: 5 } }, { connect: cable.address, limits: { heartbeat: 200 } });
   const seen = watch((await world.client()).subscribe(1));
   await flows(seen);

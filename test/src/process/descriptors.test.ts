@@ -4,14 +4,17 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { test } from 'node:test';
+import { flows, ProcessSystem } from '../support/process-system.js';
 import { until } from '../support/wait.js';
-import { watch } from './fixtures/watch.js';
-import { flows, World } from './fixtures/world.js';
+import { watch } from '../support/watch.js';
 
 const LIMIT = 512;
 
 test('more connections than the process may have: running streams go on, and later ones are taken again', async () => {
-  await using world = await World.start({ session: { heartbeat: '2s' }, services: [{ code: 1 }] }, { running: false });
+  await using world = await ProcessSystem.start(
+    { session: { heartbeat: '2s' }, services: [{ code: 1 }] },
+    { running: false },
+  );
   const execPath = `${world.folder}/limited`;
   writeFileSync(execPath, `#!/bin/sh\nulimit -n ${LIMIT}\nexec ${process.execPath} "$@"\n`, { mode: 0o755 });
   await world.startDispatcher({ execPath });

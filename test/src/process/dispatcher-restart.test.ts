@@ -1,15 +1,15 @@
 // The dispatcher is killed and comes back at the same address: everything goes on by itself (rule 11).
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { flows, ProcessSystem } from '../support/process-system.js';
 import { until } from '../support/wait.js';
-import { type Seen, watch } from './fixtures/watch.js';
-import { flows, World } from './fixtures/world.js';
+import { type Seen, watch } from '../support/watch.js';
 
 const ROUNDS = 5;
 const AGAIN = 3;
 
 test('subscriptions come back, none twice, and meanwhile nobody believes to be subscribed (F5)', async () => {
-  await using world = await World.start({ services: [{ code: '1-3' }] });
+  await using world = await ProcessSystem.start({ services: [{ code: '1-3' }] });
   const provider = await world.provider({ 1: { every: 10 }, 2: { every: 10 }, 3: { every: 10 } });
   const client = await world.client();
   const subscriptions = [1, 2, 3].map((code) => client.subscribe(code));
@@ -42,7 +42,7 @@ test('subscriptions come back, none twice, and meanwhile nobody believes to be s
 });
 
 test('an application that subscribes in each connected event gets every message once for each handle (F6)', async () => {
-  await using world = await World.start({ services: [{ code: 1 }] });
+  await using world = await ProcessSystem.start({ services: [{ code: 1 }] });
   const provider = await world.provider({ 1: { every: 10 } });
   const client = await world.client();
   const handles: { unsubscribe(): Promise<void>; seen: Seen }[] = [];
@@ -77,7 +77,7 @@ test('an application that subscribes in each connected event gets every message 
 });
 
 test('a request that was refused is not asked again after a restart (F15)', async () => {
-  await using world = await World.start({ services: [{ code: 1 }] });
+  await using world = await ProcessSystem.start({ services: [{ code: 1 }] });
   await world.provider({ 1: { every: 10 } });
   const client = await world.client();
   const refused = client.subscribe(99);

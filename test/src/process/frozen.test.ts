@@ -1,15 +1,15 @@
 // A dispatcher or a subscriber that stands still for longer than its peers wait, and then goes on as if nothing were.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { flows, ProcessSystem } from '../support/process-system.js';
+import type { SubscriberReport } from '../support/processes/subscriber-process.js';
 import { until } from '../support/wait.js';
-import type { SubscriberReport } from './fixtures/subscriber-process.js';
-import { watch } from './fixtures/watch.js';
-import { flows, World } from './fixtures/world.js';
+import { watch } from '../support/watch.js';
 
 const limits = { heartbeat: 200 };
 
 test('a dispatcher that stood still has everything once when it goes on', async () => {
-  await using world = await World.start({ session: { heartbeat: '200ms' }, services: [{ code: '1-2' }] });
+  await using world = await ProcessSystem.start({ session: { heartbeat: '200ms' }, services: [{ code: '1-2' }] });
   const provider = await world.provider({ 1: { every: 5 }, 2: { every: 5 } }, { limits });
   const client = await world.client({ limits });
   const seen = [watch(client.subscribe(1)), watch(client.subscribe(2)), watch(client.subscribe(1))];
@@ -36,7 +36,7 @@ test('a dispatcher that stood still has everything once when it goes on', async 
 });
 
 test('a subscriber that stood still until it was given up goes on after what it had, from the ring', async () => {
-  await using world = await World.start({
+  await using world = await ProcessSystem.start({
     session: { heartbeat: '200ms', patience: '1s' },
     services: [{ code: 1, keep: { ring: 100_000 } }],
   });

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
+import { temporaryFolder } from '../support/cli-daemon.js';
 import { repository } from '../support/command.js';
-import { temporaryFolder } from '../support/daemon.js';
 import { until } from '../support/wait.js';
 
 /** More sessions than a pipe has room for their lines. */

@@ -1,12 +1,12 @@
 // F3: everybody who waits for one request gets its answer.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { flows, ProcessSystem } from '../support/process-system.js';
 import { until } from '../support/wait.js';
-import { watch } from './fixtures/watch.js';
-import { flows, World } from './fixtures/world.js';
+import { watch } from '../support/watch.js';
 
 test('those who ask while the provider thinks are all accepted by its one answer (F3)', async () => {
-  await using world = await World.start({ services: [{ code: 1 }] });
+  await using world = await ProcessSystem.start({ services: [{ code: 1 }] });
   const provider = await world.provider({ 1: { answerAfter: 300, every: 20 } });
   const [one, two] = [await world.client(), await world.client()];
   const first = watch(one.subscribe(1));
@@ -20,7 +20,7 @@ test('those who ask while the provider thinks are all accepted by its one answer
 });
 
 test('those who ask while the provider thinks are all refused, and nothing is left (F3)', async () => {
-  await using world = await World.start({ services: [{ code: 1 }] });
+  await using world = await ProcessSystem.start({ services: [{ code: 1 }] });
   const provider = await world.provider({ 1: { answerAfter: 300, refuse: 'REFUSED' } });
   const [one, two] = [await world.client(), await world.client()];
   const first = watch(one.subscribe(1));

@@ -1,14 +1,14 @@
 // A provider that hangs instead of dying: its connection stands, it just says nothing.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { flows, ProcessSystem } from '../support/process-system.js';
 import { until } from '../support/wait.js';
-import { watch } from './fixtures/watch.js';
-import { flows, World } from './fixtures/world.js';
+import { watch } from '../support/watch.js';
 
 const silence = { probeAfter: '200ms', probeMisses: 2 };
 
 test('a provider that hangs for a while is stale, and goes on where it was', async () => {
-  await using world = await World.start({ session: { heartbeat: '1m' }, services: [{ code: 1, ...silence }] });
+  await using world = await ProcessSystem.start({ session: { heartbeat: '1m' }, services: [{ code: 1, ...silence }] });
   const provider = await world.provider({ 1: { every: 20 } }, { limits: { heartbeat: 60_000 } });
   const seen = watch((await world.client()).subscribe(1));
   await flows(seen);
@@ -24,7 +24,7 @@ test('a provider that hangs for a while is stale, and goes on where it was', asy
 });
 
 test('a provider that hangs until its session is lost begins a new one', async () => {
-  await using world = await World.start({
+  await using world = await ProcessSystem.start({
     session: { heartbeat: '200ms', patience: '1s' },
     services: [{ code: 1, ...silence }],
   });
@@ -44,7 +44,7 @@ test('a provider that hangs until its session is lost begins a new one', async (
 });
 
 test('another provider takes over from one that hangs (failover)', async () => {
-  await using world = await World.start({ session: { heartbeat: '1m' }, services: [{ code: 1, ...silence }] });
+  await using world = await ProcessSystem.start({ session: { heartbeat: '1m' }, services: [{ code: 1, ...silence }] });
   const limits = { heartbeat: 60_000 };
   const first = await world.provider({ 1: { every: 20 } }, { limits, name: 'first' });
   const seen = watch((await world.client()).subscribe(1));

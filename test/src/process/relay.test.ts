@@ -1,14 +1,14 @@
 // A dispatcher at the edge that relays from a central one, each in a process of its own (docs/relay.md).
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { flows, ProcessSystem } from '../support/process-system.js';
 import { until } from '../support/wait.js';
-import { watch } from './fixtures/watch.js';
-import { flows, World } from './fixtures/world.js';
+import { watch } from '../support/watch.js';
 
 test('the central dispatcher is killed and comes back: the edge asks it again, once, and its subscribers go on', async () => {
-  await using centre = await World.start({ services: [{ code: 1, keep: { ring: 1000 } }] });
+  await using centre = await ProcessSystem.start({ services: [{ code: 1, keep: { ring: 1000 } }] });
   const providers = [{ address: centre.address, kind: 'dispatcher' as const }];
-  await using edge = await World.start({ services: [{ code: 1, providers, keep: { ring: 1000 } }] });
+  await using edge = await ProcessSystem.start({ services: [{ code: 1, providers, keep: { ring: 1000 } }] });
   const provider = await centre.provider({ 1: { every: 10 } });
   const seen = [watch((await edge.client()).subscribe(1)), watch((await edge.client()).subscribe(1))];
   for (const each of seen) await flows(each);
@@ -28,9 +28,9 @@ test('the central dispatcher is killed and comes back: the edge asks it again, o
 });
 
 test('the edge is killed and comes back: the source is not asked again while the central dispatcher lingers', async () => {
-  await using centre = await World.start({ services: [{ code: 1, keep: 'last', linger: '1m' }] });
+  await using centre = await ProcessSystem.start({ services: [{ code: 1, keep: 'last', linger: '1m' }] });
   const providers = [{ address: centre.address, kind: 'dispatcher' as const }];
-  await using edge = await World.start({ services: [{ code: 1, providers, keep: 'last' }] });
+  await using edge = await ProcessSystem.start({ services: [{ code: 1, providers, keep: 'last' }] });
   const provider = await centre.provider({ 1: { every: 10 } });
   const seen = watch((await edge.client()).subscribe(1));
   await flows(seen);

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { flows, freePort, ProcessSystem, type ProviderProcess } from '../support/process-system.js';
 import { until } from '../support/wait.js';
-import { type Seen, watch } from './fixtures/watch.js';
-import { flows, freePort, type ProviderProcess, World } from './fixtures/world.js';
+import { type Seen, watch } from '../support/watch.js';
 
 const ten = Array.from({ length: 10 }, (_, index) => ({ code: index + 1, name: `service ${index + 1}` }));
 
 async function running() {
-  const world = await World.start({ services: ten });
+  const world = await ProcessSystem.start({ services: ten });
   const provider = await world.provider({ 1: { every: 5 }, 2: { every: 5 } });
   const client = await world.client();
   const states: string[] = [];
@@ -45,7 +45,7 @@ test('a file that did not change, or only in its layout, is no change (F90, F92)
   await undisturbed(provider, seen, states);
 });
 
-const bad: Record<string, { break(file: string, world: World): void; says: RegExp }> = {
+const bad: Record<string, { break(file: string, world: ProcessSystem): void; says: RegExp }> = {
   'a missing file': { break: (file) => rmSync(file), says: /no such file/ },
   'bad JSON': { break: (file) => writeFileSync(file, '{ "listen": [,'), says: /JSON|expected|value/i },
   'a wrong entry 7 of 10': {
@@ -106,7 +106,7 @@ test('a changed address moves the streams of its service and no other (F90)', as
     { code: 1, providers: [address] },
     { code: 2, providers: [other!] },
   ];
-  await using world = await World.start({ services: services(one!) });
+  await using world = await ProcessSystem.start({ services: services(one!) });
   const [first, second, third] = [
     await world.provider({ 1: { every: 5 } }, { bind: one! }),
     await world.provider({ 1: { every: 5 } }, { bind: two! }),

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { flows, freePort, ProcessSystem } from '../support/process-system.js';
 import { until } from '../support/wait.js';
-import { watch } from './fixtures/watch.js';
-import { flows, freePort, World } from './fixtures/world.js';
+import { watch } from '../support/watch.js';
 
 const ended = { code: 0, signal: null };
 
 test('SIGTERM: peers are told, nothing was dropped, exit 0', async () => {
-  await using world = await World.start({ services: [{ code: 1 }] });
+  await using world = await ProcessSystem.start({ services: [{ code: 1 }] });
   const provider = await world.provider({ 1: { every: 5 } });
   const client = await world.client();
   const reasons: (string | undefined)[] = [];
@@ -30,8 +30,8 @@ test('SIGTERM: peers are told, nothing was dropped, exit 0', async () => {
 });
 
 /** A dispatcher with bytes for a subscriber that takes none. */
-async function stuck(drain: string): Promise<World> {
-  const world = await World.start({ drain, session: { heartbeat: '1m' }, services: [{ code: 1 }] });
+async function stuck(drain: string): Promise<ProcessSystem> {
+  const world = await ProcessSystem.start({ drain, session: { heartbeat: '1m' }, services: [{ code: 1 }] });
   const provider = await world.provider({ 1: {} });
   const frozen = world.child('./subscriber-process.js');
   await frozen.call('open', world.address, { name: 'frozen', limits: { receiveWindow: 16_384, heartbeat: 60_000 } });
@@ -73,7 +73,7 @@ for (const signals of [
 test('SIGTERM while a static provider is away, while one comes back, and during a reload', async () => {
   const bind = `tcp://127.0.0.1:${await freePort()}`;
   const absent = `tcp://127.0.0.1:${await freePort()}`;
-  await using world = await World.start({ services: [{ code: 1, providers: [absent, bind] }, { code: 2 }] });
+  await using world = await ProcessSystem.start({ services: [{ code: 1, providers: [absent, bind] }, { code: 2 }] });
   const client = await world.client();
   const seen = watch(client.subscribe(1));
   const services = { 1: { every: 10 } };
@@ -101,7 +101,7 @@ test('SIGTERM while a static provider is away, while one comes back, and during 
 });
 
 test('SIGTERM while many clients reconnect and ask for much', async () => {
-  await using world = await World.start({ services: [{ code: 1 }] });
+  await using world = await ProcessSystem.start({ services: [{ code: 1 }] });
   const provider = await world.provider({ 1: {} });
   const clients = await Promise.all(Array.from({ length: 20 }, () => world.client()));
   const all = clients.flatMap((client, c) =>
@@ -121,7 +121,7 @@ test('SIGTERM while many clients reconnect and ask for much', async () => {
 
 /** A dispatcher that is still loading a module; it goes on when the file is there. */
 async function loading() {
-  const world = await World.start({ services: [] }, { running: false });
+  const world = await ProcessSystem.start({ services: [] }, { running: false });
   const gate = `${world.folder}/gate`;
   writeFileSync(
     `${world.folder}/slow.mjs`,

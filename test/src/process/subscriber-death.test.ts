@@ -1,9 +1,9 @@
 // F10: however a subscriber goes, nothing of it is left anywhere (rule 12), and nobody waits for a heartbeat to see it.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ProcessSystem } from '../support/process-system.js';
+import type { Child } from '../support/processes/child.js';
 import { until } from '../support/wait.js';
-import type { Child } from './fixtures/child.js';
-import { World } from './fixtures/world.js';
 
 const COUNT = 50;
 
@@ -26,7 +26,7 @@ const ways: Record<string, (subscriber: Child) => Promise<unknown>> = {
 };
 
 test('nothing is left of a subscriber, whichever way it went (F10)', async (context) => {
-  await using world = await World.start({
+  await using world = await ProcessSystem.start({
     // neither a heartbeat nor a response can be what tells
     session: { heartbeat: '10m' },
     services: [{ code: 1, limits: { maxStreams: COUNT } }],

@@ -1,14 +1,17 @@
 // A bound provider with more than one dispatcher, one after the other or at a time, and subscribers that know two.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { flows, freePort, ProcessSystem } from '../support/process-system.js';
 import { until } from '../support/wait.js';
-import { watch } from './fixtures/watch.js';
-import { flows, freePort, World } from './fixtures/world.js';
+import { watch } from '../support/watch.js';
 
 test('a dispatcher that was killed and restarted dials its static provider again, which serves nothing twice', async () => {
   const bind = `tcp://127.0.0.1:${await freePort()}`;
   // neither end can wait for a heartbeat to see that the other one is gone
-  await using world = await World.start({ session: { heartbeat: '10m' }, services: [{ code: 1, providers: [bind] }] });
+  await using world = await ProcessSystem.start({
+    session: { heartbeat: '10m' },
+    services: [{ code: 1, providers: [bind] }],
+  });
   const limits = { heartbeat: 600_000 };
   const provider = await world.provider({ 1: { every: 10 } }, { bind, limits });
   const client = await world.client({ limits });
@@ -28,8 +31,8 @@ test('a dispatcher that was killed and restarted dials its static provider again
 test('two dispatchers share a bound provider; the end of one is nothing to the subscribers of the other', async () => {
   const bind = `tcp://127.0.0.1:${await freePort()}`;
   const services = [{ code: 1, providers: [bind] }];
-  await using one = await World.start({ services });
-  await using two = await World.start({ services });
+  await using one = await ProcessSystem.start({ services });
+  await using two = await ProcessSystem.start({ services });
   const provider = await one.provider({ 1: { every: 10 } }, { bind });
   const [first, second] = [watch((await one.client()).subscribe(1)), watch((await two.client()).subscribe(1))];
   await Promise.all([flows(first), flows(second)]);
@@ -46,8 +49,8 @@ test('two dispatchers share a bound provider; the end of one is nothing to the s
 test('a subscriber that knows two dispatchers goes to the one that is there', async () => {
   const bind = `tcp://127.0.0.1:${await freePort()}`;
   const services = [{ code: 1, providers: [bind] }];
-  await using one = await World.start({ services });
-  await using two = await World.start({ services });
+  await using one = await ProcessSystem.start({ services });
+  await using two = await ProcessSystem.start({ services });
   await one.provider({ 1: { every: 10 } }, { bind });
   const client = await two.client({ attemptMs: 200 }, [one.address, two.address]);
   const seen = watch(client.subscribe(1));

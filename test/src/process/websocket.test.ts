@@ -5,15 +5,15 @@ import { test } from 'node:test';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { WebSocket } from 'ws';
-import { quiet, Real } from '../issues/real.js';
 import { trunkline } from '../support/command.js';
+import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { until } from '../support/wait.js';
 
 const listen = ['tcp://127.0.0.1:0', 'ws://127.0.0.1:0'];
 
 test('programs at tcp and ws share one upstream subscription, and the command line dials both', async (t) => {
-  const real = await Real.start(t, [{ code: 1001, keep: 'last' }], { listen });
-  const [tcp, ws] = real.dispatcher.addresses as [string, string];
+  const local = await InProcessDaemon.start(t, [{ code: 1001, keep: 'last' }], { listen });
+  const [tcp, ws] = local.dispatcher.addresses as [string, string];
   assert.match(ws, /^ws:\/\/127\.0\.0\.1:\d+\/trunkline$/);
   const provider = await connectProvider(ws, quiet);
   let starts = 0;
@@ -37,9 +37,9 @@ test('programs at tcp and ws share one upstream subscription, and the command li
 });
 
 test('a session over ws that breaks comes back, and goes on where it was', async (t) => {
-  const real = await Real.start(t, [{ code: 1001, keep: { ring: 100 }, linger: '10s' }], { listen });
-  const ws = real.dispatcher.addresses[1]!;
-  const provider = await connectProvider(real.address, quiet);
+  const local = await InProcessDaemon.start(t, [{ code: 1001, keep: { ring: 100 }, linger: '10s' }], { listen });
+  const ws = local.dispatcher.addresses[1]!;
+  const provider = await connectProvider(local.address, quiet);
   let respond = (_value: number): void => {};
   provider.provide(1001, (subscription) => {
     respond = (value) => void subscription.respond(value);
@@ -56,7 +56,7 @@ test('a session over ws that breaks comes back, and goes on where it was', async
   const states: string[] = [];
   client.on('state', (state) => states.push(state));
   // the dispatcher gives the session up: the client hears of it by the end of its connection
-  const [session] = [...real.dispatcher.host.all()].filter(({ link }) => link.label.startsWith('ws:'));
+  const [session] = [...local.dispatcher.host.all()].filter(({ link }) => link.label.startsWith('ws:'));
   session!.lost('given up');
   respond(2);
   await until(() => got.length === 2, 'the second is here');
@@ -68,8 +68,8 @@ test('a session over ws that breaks comes back, and goes on where it was', async
 
 test('what a proxy passes on is nobody local: it gets in only where somebody asks who it is', async (t) => {
   const http = '127.0.0.1:0';
-  const real = await Real.start(t, [], { listen, http });
-  const doors = () => [real.dispatcher.addresses[1]!, `${real.dispatcher.httpAddress}/trunkline`];
+  const local = await InProcessDaemon.start(t, [], { listen, http });
+  const doors = () => [local.dispatcher.addresses[1]!, `${local.dispatcher.httpAddress}/trunkline`];
   const opens = async (address: string, headers: Record<string, string> = { 'x-forwarded-for': '203.0.113.7' }) => {
     const socket = new WebSocket(address, 'trunkline.1', { headers });
     const [outcome] = await Promise.race([once(socket, 'open').then(() => ['open']), once(socket, 'error')]);
@@ -83,19 +83,19 @@ test('what a proxy passes on is nobody local: it gets in only where somebody ask
     assert.match(await opens(`${door}/other`), /40[34]/);
     assert.equal(await opens(door, { origin: new URL(door).origin.replace('ws:', 'http:') }), 'open');
   }
-  real.write({ listen, http, services: [], tokens: ['secret'] });
-  await real.daemon.reread();
+  local.write({ listen, http, services: [], tokens: ['secret'] });
+  await local.daemon.reread();
   for (const door of doors()) assert.equal(await opens(door), 'open');
 });
 
 test('whoever uses no WebSocket does not load its library', async (t) => {
-  const real = await Real.start(t, [{ code: 1001 }]);
+  const local = await InProcessDaemon.start(t, [{ code: 1001 }]);
   const script = `
     import { connect } from '@trunkline/subscriber';
 import { WebSocket } from 'ws';
     import { bind } from '@trunkline/publisher';
     await (await bind('tcp://127.0.0.1:0')).close();
-    await (await connect('${real.address}')).close();
+    await (await connect('${local.address}')).close();
     console.log(process.moduleLoadList.filter((name) => /\\\\b(http|https|tls)$/.test(name)).join());`;
   const child = spawn(process.execPath, ['--input-type=module', '-e', script], {
     stdio: ['ignore', 'pipe', 'inherit'],

@@ -13,12 +13,12 @@ import {
   TrunklineError,
   Type,
 } from '@trunkline/proto';
-import { MemoryNetwork, MemoryWorld } from '../support/memory-link.js';
+import { MemoryNetwork, MemoryRuntime } from '../support/memory-link.js';
 
 const [A, B, C] = ['tcp://127.0.0.1:1', 'tcp://127.0.0.1:2', 'tcp://127.0.0.1:3'] as const;
 
 class ConnectionWorld {
-  readonly world = new MemoryWorld();
+  readonly world = new MemoryRuntime();
   readonly network = new MemoryNetwork(this.world);
   readonly told: string[] = [];
   readonly sessions: Session[] = [];

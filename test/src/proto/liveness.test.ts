@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HEADER_BYTES, payload, Type, writeHeader } from '@trunkline/proto';
-import { MemoryWorld } from '../support/memory-link.js';
+import { MemoryRuntime } from '../support/memory-link.js';
 import { Pair } from './session-ends.js';
 
 const LONG = 8_000_000;
 
 test('a long batch is announced, as not every transport shows its parts', async () => {
-  const pair = await new Pair(new MemoryWorld(), { heartbeat: 1000 }).open({ credit: 2 * LONG });
+  const pair = await new Pair(new MemoryRuntime(), { heartbeat: 1000 }).open({ credit: 2 * LONG });
   const message = new Uint8Array(LONG);
   writeHeader(message, 0, LONG, { type: Type.RESPONSE, code: 1 });
   const short = new Uint8Array(HEADER_BYTES);
@@ -25,7 +25,7 @@ test('a long batch is announced, as not every transport shows its parts', async 
 });
 
 test('a peer that announced a long batch may be silent until it is there, but not for ever', async () => {
-  const pair = await new Pair(new MemoryWorld(), { livenessFactor: 3 }).open({ heartbeatMs: 2000 });
+  const pair = await new Pair(new MemoryRuntime(), { livenessFactor: 3 }).open({ heartbeatMs: 2000 });
   pair.peer.send({ type: Type.HEARTBEAT }, payload.heartbeat.encode({ batches: 0, nextBytes: LONG }));
   await pair.world.advance(30_000);
   assert.equal(pair.session.state, 'open');
@@ -34,7 +34,7 @@ test('a peer that announced a long batch may be silent until it is there, but no
 });
 
 test('a peer that was busy and is heard is measured anew', async () => {
-  const pair = await new Pair(new MemoryWorld(), { livenessFactor: 3, patience: 60_000 }).open({ heartbeatMs: 1000 });
+  const pair = await new Pair(new MemoryRuntime(), { livenessFactor: 3, patience: 60_000 }).open({ heartbeatMs: 1000 });
   await pair.world.advance(10_000);
   assert.equal(pair.session.busy, true);
   pair.beat(0);

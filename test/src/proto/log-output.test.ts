@@ -4,7 +4,7 @@ import { closeSync, constants, openSync, readSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { LogOutput } from '@trunkline/proto/connect';
-import { temporaryFolder } from '../support/daemon.js';
+import { temporaryFolder } from '../support/cli-daemon.js';
 import { until } from '../support/wait.js';
 
 test('lines that nobody reads are dropped and counted, and told once there is room', async (t) => {

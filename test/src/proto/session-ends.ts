@@ -14,7 +14,7 @@ import {
   Type,
   typeName,
 } from '@trunkline/proto';
-import { type MemoryLink, MemoryWorld, memoryPair } from '../support/memory-link.js';
+import { type MemoryLink, MemoryRuntime, memoryPair } from '../support/memory-link.js';
 
 /** An end of a link that does only what a test says, and notes the batches it gets. */
 export class Scripted {
@@ -63,7 +63,7 @@ export class Pair {
   on: Partial<SessionEvents> = {};
 
   constructor(
-    readonly world = new MemoryWorld(),
+    readonly world = new MemoryRuntime(),
     limits: Partial<SessionLimits> = {},
     more: Partial<SessionContext> = {},
   ) {

@@ -12,11 +12,11 @@ import {
   TrunklineError,
   Type,
 } from '@trunkline/proto';
-import { MemoryLink, MemoryWorld } from '../support/memory-link.js';
+import { MemoryLink, MemoryRuntime } from '../support/memory-link.js';
 import { Scripted } from './session-ends.js';
 
 class HostWorld {
-  readonly world = new MemoryWorld();
+  readonly world = new MemoryRuntime();
   readonly open: Session[] = [];
   readonly closed: string[] = [];
   on: Partial<SessionEvents> = {};

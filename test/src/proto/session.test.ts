@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { payload, singleMessage, Type } from '@trunkline/proto';
-import { MemoryWorld } from '../support/memory-link.js';
+import { MemoryRuntime } from '../support/memory-link.js';
 import { batchOf, Pair, response } from './session-ends.js';
 
 const bye = (code: string, retryable = false) => payload.bye.encode({ code, message: 'why', retryable });
 
 test('HELLO is repeated with the same nonce, after waits that double with jitter, until WELCOME (M-19)', async () => {
-  const pair = new Pair(new MemoryWorld(), { helloAfter: 100, helloCap: 1000 });
+  const pair = new Pair(new MemoryRuntime(), { helloAfter: 100, helloCap: 1000 });
   const { world, peer } = pair;
   const times: number[] = [];
   const nonces = new Set<string>();
@@ -80,7 +80,7 @@ test('a HEARTBEAT with the count of what came keeps the session, another one res
 });
 
 test('what is sent is counted by the heartbeats, which come however busy the session is (M-27)', async () => {
-  const pair = await new Pair(new MemoryWorld(), { heartbeat: 100 }).open({ heartbeatMs: 100_000 });
+  const pair = await new Pair(new MemoryRuntime(), { heartbeat: 100 }).open({ heartbeatMs: 100_000 });
   const beats: number[] = [];
   for (let step = 0; step < 10; step++) {
     pair.session.send({ type: Type.REQUEST, code: 1 });
@@ -166,7 +166,7 @@ test('a fast stream is granted credit in large steps, and what it then left soon
 });
 
 test('what is consumed is granted again in steps, and a closed session grants nothing (M-38)', async () => {
-  const pair = await new Pair(new MemoryWorld(), { receiveWindow: 4000 }).open();
+  const pair = await new Pair(new MemoryRuntime(), { receiveWindow: 4000 }).open();
   const { session, peer, world } = pair;
   session.consume(999);
   await world.settle();
@@ -185,7 +185,9 @@ test('what is consumed is granted again in steps, and a closed session grants no
 });
 
 test('a peer that is silent for its own heartbeats times the factor is lost, not earlier (M-28)', async () => {
-  const pair = await new Pair(new MemoryWorld(), { livenessFactor: 3, heartbeat: 100_000 }).open({ heartbeatMs: 100 });
+  const pair = await new Pair(new MemoryRuntime(), { livenessFactor: 3, heartbeat: 100_000 }).open({
+    heartbeatMs: 100,
+  });
   await pair.world.advance(299);
   pair.peer.link.send(response('sign of life'));
   await pair.world.advance(299);
@@ -196,12 +198,12 @@ test('a peer that is silent for its own heartbeats times the factor is lost, not
 });
 
 test('a heartbeat of 1 ms or of 2^32-1 ms in WELCOME neither spins nor overflows', async () => {
-  const none = await new Pair(new MemoryWorld(), { heartbeat: 100_000 }).open({ heartbeatMs: 1 });
+  const none = await new Pair(new MemoryRuntime(), { heartbeat: 100_000 }).open({ heartbeatMs: 1 });
   await none.world.advance(29);
   assert.equal(none.session.state, 'open');
   await none.world.advance(2);
   assert.equal(none.session.state, 'closed');
-  const most = await new Pair(new MemoryWorld(), { heartbeat: 2 ** 30 }).open({ heartbeatMs: 2 ** 32 - 1 });
+  const most = await new Pair(new MemoryRuntime(), { heartbeat: 2 ** 30 }).open({ heartbeatMs: 2 ** 32 - 1 });
   await most.world.advance(10_000_000);
   assert.equal(most.session.state, 'open');
 });
@@ -263,7 +265,7 @@ test('a session that is closed by what hears of a message reads no further in it
 
 test('a fault while a message is handled ends this session alone, and is reported', async () => {
   const faults: unknown[] = [];
-  const pair = await new Pair(new MemoryWorld(), {}, { onFault: (error) => faults.push(error) }).open();
+  const pair = await new Pair(new MemoryRuntime(), {}, { onFault: (error) => faults.push(error) }).open();
   pair.on.onControl = () => {
     throw new Error('a bug');
   };

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { type DataMessage, type ErrorCode, payload, type Role, TrunklineError, Type } from '@trunkline/proto';
 import { Provider, type Reply } from '@trunkline/publisher/core';
 import fc from 'fast-check';
-import { MemoryNetwork, MemoryWorld } from '../support/memory-link.js';
+import { MemoryNetwork, MemoryRuntime } from '../support/memory-link.js';
 import { ADDRESS, bench, dial, read, ScriptedDispatcher } from './scripted-dispatcher.js';
 
 const code = (expected: ErrorCode) => (error: unknown) => error instanceof TrunklineError && error.code === expected;
@@ -153,7 +153,7 @@ test('a dispatcher that is not heard any more is a session that ends; the provid
 });
 
 test('close resolves in every state, any number of times (F27), and leaves no timer (F28)', async () => {
-  const world = new MemoryWorld();
+  const world = new MemoryRuntime();
   const network = new MemoryNetwork(world);
   const made = () => {
     const provider = new Provider();
@@ -254,7 +254,7 @@ test('a connection is shared with another role, which keeps it (rule 13)', async
 });
 
 test('a bound provider serves every dispatcher that dials it', async () => {
-  const world = new MemoryWorld();
+  const world = new MemoryRuntime();
   const network = new MemoryNetwork(world);
   const provider = new Provider();
   const states = watch(provider);

@@ -13,7 +13,7 @@ import {
   typeName,
 } from '@trunkline/proto';
 import { Provider } from '@trunkline/publisher/core';
-import { MemoryNetwork, MemoryWorld } from '../support/memory-link.js';
+import { MemoryNetwork, MemoryRuntime } from '../support/memory-link.js';
 
 export const ADDRESS = 'memory://dispatcher';
 const utf8 = new TextEncoder();
@@ -35,7 +35,7 @@ export class ScriptedDispatcher {
   consuming = true;
   private unconsumed = 0;
 
-  constructor(world: MemoryWorld, limits: Partial<SessionLimits> = {}) {
+  constructor(world: MemoryRuntime, limits: Partial<SessionLimits> = {}) {
     this.host = new SessionHost({
       context: world.context(limits, 'dispatcher'),
       maxSessions: 10,
@@ -105,20 +105,20 @@ export function read<T>(kind: payload.Codec<T>, message: DataMessage | undefined
 }
 
 export interface Bench {
-  readonly world: MemoryWorld;
+  readonly world: MemoryRuntime;
   readonly network: MemoryNetwork;
   readonly dispatcher: ScriptedDispatcher;
   readonly connection: Connection;
   readonly provider: Provider;
 }
 
-export function dial(world: MemoryWorld, network: MemoryNetwork, limits: Partial<SessionLimits> = {}): Connection {
+export function dial(world: MemoryRuntime, network: MemoryNetwork, limits: Partial<SessionLimits> = {}): Connection {
   return new Connection({ context: world.context(limits), transport: network, addresses: [ADDRESS], log: silentLog });
 }
 
 /** A provider that dialled in to a scripted dispatcher. */
 export async function bench(limits: Partial<SessionLimits> = {}): Promise<Bench> {
-  const world = new MemoryWorld();
+  const world = new MemoryRuntime();
   const network = new MemoryNetwork(world);
   const dispatcher = new ScriptedDispatcher(world, limits);
   await network.listen(ADDRESS, dispatcher.host);

@@ -4,14 +4,14 @@ import { Dispatcher, parseConfiguration } from '@trunkline/dispatcher';
 import { Connection, silentLog } from '@trunkline/proto';
 import { Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
-import { MemoryNetwork, MemoryWorld } from '../support/memory-link.js';
+import { MemoryNetwork, MemoryRuntime } from '../support/memory-link.js';
 
 const FRONT = 'tcp://127.0.0.1:7400';
 const BACK = 'tcp://127.0.0.1:7500';
 
 /** A real dispatcher between real SDKs, in memory. Code 1: whoever offers it; code 2: a static address. */
 async function bench() {
-  const world = new MemoryWorld();
+  const world = new MemoryRuntime();
   const network = new MemoryNetwork(world);
   const file = {
     listen: [FRONT],

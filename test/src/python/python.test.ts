@@ -9,7 +9,7 @@ import { Daemon } from '@trunkline/dispatcher';
 import { connect, type Provider } from '@trunkline/publisher';
 import { pino } from 'pino';
 import { root } from '../docs/repository.js';
-import { startDaemon } from '../support/local-daemon.js';
+import { startLocalDaemon } from '../support/local-daemon.js';
 import { until } from '../support/wait.js';
 
 const PYTHON = '/usr/bin/python3';
@@ -90,7 +90,7 @@ test('the golden fixtures hold in Python', async (t) => {
 
 test('a subscriber in Python gets ten responses and leaves nothing behind', async (t) => {
   await needPackages(t);
-  const { daemon } = await startDaemon(t, configuration);
+  const { daemon } = await startLocalDaemon(t, configuration);
   const address = daemon.dispatcher.addresses[0]!;
   const { provider, params } = await provide(t, address, 1001, (number) => ({ number }));
   const run = python(
@@ -116,7 +116,7 @@ test('a subscriber in Python gets ten responses and leaves nothing behind', asyn
 
 test('a filter of the Python subscriber is used, and one that does not compile is refused with its code', async (t) => {
   await needPackages(t);
-  const { daemon } = await startDaemon(t, configuration);
+  const { daemon } = await startLocalDaemon(t, configuration);
   const address = daemon.dispatcher.addresses[0]!;
   await provide(t, address, 1001, (number) => ({ number }));
   const common = ['--address', address, '--code', '1001', '--count', '3', '--filter'];
@@ -133,7 +133,7 @@ test('a filter of the Python subscriber is used, and one that does not compile i
 
 test('credit from Python keeps more than a window flowing', async (t) => {
   await needPackages(t);
-  const { daemon } = await startDaemon(t, configuration);
+  const { daemon } = await startLocalDaemon(t, configuration);
   const address = daemon.dispatcher.addresses[0]!;
   const text = 'x'.repeat(1024 * 1024);
   await provide(t, address, 1002, (number) => text + number);
@@ -148,7 +148,7 @@ test('credit from Python keeps more than a window flowing', async (t) => {
 
 test('a subscriber in Python comes back by itself after the dispatcher was restarted', async (t) => {
   await needPackages(t);
-  const { daemon, file } = await startDaemon(t, configuration);
+  const { daemon, file } = await startLocalDaemon(t, configuration);
   const address = daemon.dispatcher.addresses[0]!;
   await writeFile(file, JSON.stringify({ ...configuration, listen: [address] }));
   await provide(t, address, 1001, (number) => ({ number }));

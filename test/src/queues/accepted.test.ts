@@ -1,30 +1,30 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QueueMessage } from '@trunkline/subscriber/core';
-import { events, QUEUE, queueParts, settled, stored, texts } from './bench.js';
+import { events, QUEUE, settled, startQueueSystem, stored, texts } from '../support/memory-queue-system.js';
 
 test('a consumer is accepted when a restart would find its group, and misses nothing from then on', async () => {
-  const parts = await queueParts();
-  const provider = parts.provider();
-  await settled(parts, provider.publish(QUEUE, 'before'));
-  const { disk } = parts.made;
+  const system = await startQueueSystem();
+  const provider = system.provider();
+  await settled(system, provider.publish(QUEUE, 'before'));
+  const { disk } = system.made;
   disk.behaviour.flush = [500, 500];
   const got: QueueMessage[] = [];
-  const client = parts.client();
+  const client = system.client();
   const consumption = client.consume(QUEUE, { group: 'g', start: 'latest', ack: 'manual' }, (message) => {
     got.push(message);
   });
-  await parts.advance(300);
+  await system.advance(300);
   assert.equal(consumption.state, 'pending', 'not stored yet');
-  await parts.advance(300);
+  await system.advance(300);
   assert.equal(consumption.state, 'active');
-  parts.kill(client.connection);
+  system.kill(client.connection);
   disk.behaviour.flush = [0, 2];
-  await parts.made.restart();
-  await parts.advance(3000);
-  await settled(parts, provider.publish(QUEUE, 'while away'));
-  parts.client().consume(QUEUE, { group: 'g', start: 'latest', ack: 'manual' }, (message) => void got.push(message));
-  await stored(parts);
+  await system.made.restart();
+  await system.advance(3000);
+  await settled(system, provider.publish(QUEUE, 'while away'));
+  system.client().consume(QUEUE, { group: 'g', start: 'latest', ack: 'manual' }, (message) => void got.push(message));
+  await stored(system);
   assert.deepEqual(
     texts(got).map((text) => text.split(':')[0]),
     ['while away'],
@@ -32,18 +32,18 @@ test('a consumer is accepted when a restart would find its group, and misses not
 });
 
 test('what is dropped before a consumer is accepted comes as a gap afterwards', async () => {
-  const parts = await queueParts({ maxMessages: 2, full: 'dropOldest' });
-  const provider = parts.provider();
-  await settled(parts, provider.publishMany(QUEUE, [{ body: 'a' }, { body: 'b' }]));
-  parts.made.disk.behaviour.flush = [500, 500];
+  const system = await startQueueSystem({ maxMessages: 2, full: 'dropOldest' });
+  const provider = system.provider();
+  await settled(system, provider.publishMany(QUEUE, [{ body: 'a' }, { body: 'b' }]));
+  system.made.disk.behaviour.flush = [500, 500];
   const more = provider.publishMany(QUEUE, [{ body: 'c' }, { body: 'd' }, { body: 'e' }]);
-  await parts.settle();
+  await system.settle();
   const got: QueueMessage[] = [];
-  const consumption = parts.client().consume(QUEUE, { group: 'g' }, (message) => void got.push(message));
+  const consumption = system.client().consume(QUEUE, { group: 'g' }, (message) => void got.push(message));
   const seen = events(consumption);
-  await parts.advance(700);
+  await system.advance(700);
   assert.equal(consumption.state, 'pending', 'its group is not stored yet');
-  await parts.advance(2000);
+  await system.advance(2000);
   await more;
   assert.deepEqual(texts(got), ['d', 'e']);
   assert.deepEqual(seen, ['active', 'gap 3 retention']);

@@ -1,23 +1,23 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QueueMessage } from '@trunkline/subscriber/core';
-import { DEAD, events, QUEUE, queueParts, settled, stored, texts } from './bench.js';
+import { DEAD, events, QUEUE, settled, startQueueSystem, stored, texts } from '../support/memory-queue-system.js';
 
 const bodies = (count: number) => Array.from({ length: count }, (_, index) => ({ body: `m${index + 1}` }));
 
 test('two consumers of a group share, another group gets all, a group of its own begins with the latest', async () => {
-  const parts = await queueParts();
-  const provider = parts.provider();
+  const system = await startQueueSystem();
+  const provider = system.provider();
   const got: Record<string, QueueMessage[]> = { one: [], two: [], all: [], live: [] };
   const note = (name: string) => (message: QueueMessage) => void got[name]!.push(message);
-  await settled(parts, provider.publishMany(QUEUE, bodies(20)));
-  parts.client().consume(QUEUE, { group: 'g', window: 4 }, note('one'));
-  parts.client().consume(QUEUE, { group: 'g', window: 4 }, note('two'));
-  parts.client().consume(QUEUE, { group: 'h' }, note('all'));
-  parts.client().consume(QUEUE, {}, note('live'));
-  await stored(parts);
-  await settled(parts, provider.publishMany(QUEUE, bodies(20)));
-  await stored(parts);
+  await settled(system, provider.publishMany(QUEUE, bodies(20)));
+  system.client().consume(QUEUE, { group: 'g', window: 4 }, note('one'));
+  system.client().consume(QUEUE, { group: 'g', window: 4 }, note('two'));
+  system.client().consume(QUEUE, { group: 'h' }, note('all'));
+  system.client().consume(QUEUE, {}, note('live'));
+  await stored(system);
+  await settled(system, provider.publishMany(QUEUE, bodies(20)));
+  await stored(system);
   assert.equal(got.one!.length + got.two!.length, 40);
   assert.ok(got.one!.length > 8 && got.two!.length > 8);
   assert.equal(got.all!.length, 40);
@@ -28,79 +28,79 @@ test('two consumers of a group share, another group gets all, a group of its own
 });
 
 test('the handler’s return acknowledges, its throw rejects, and the loop does likewise', async () => {
-  const parts = await queueParts();
-  const provider = parts.provider();
-  const client = parts.client();
+  const system = await startQueueSystem();
+  const provider = system.provider();
+  const client = system.client();
   const seen: QueueMessage[] = [];
   const consumption = client.consume(QUEUE, { group: 'g' }, async (message) => {
     seen.push(message);
     if (message.text() === 'm2' && !message.redelivered) throw new Error('not yet');
   });
   const told = events(consumption);
-  await settled(parts, provider.publishMany(QUEUE, bodies(3)));
-  await stored(parts);
+  await settled(system, provider.publishMany(QUEUE, bodies(3)));
+  await stored(system);
   assert.deepEqual(texts(seen), ['m1', 'm2', 'm3', 'm2:2']);
   assert.deepEqual(told, ['active', 'error HANDLER_FAILED']);
-  assert.equal(parts.made.dispatcher.queues.find(QUEUE)!.depth, 0);
+  assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 0);
   await consumption.close();
 
   const loop = client.consume(QUEUE, { group: 'g' });
-  await settled(parts, provider.publishMany(QUEUE, bodies(3)));
+  await settled(system, provider.publishMany(QUEUE, bodies(3)));
   const taken: string[] = [];
   for await (const message of loop) {
     taken.push(message.text());
     if (taken.length === 2) break;
   }
-  await stored(parts);
+  await stored(system);
   assert.deepEqual(taken, ['m1', 'm2']);
-  assert.equal(parts.made.dispatcher.queues.find(QUEUE)!.depth, 2);
+  assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 2);
 });
 
 test('ack, nack and extend of messages; what is late or double fails alone (F77)', async () => {
-  const parts = await queueParts({ ackTimeout: '2s' });
-  const provider = parts.provider();
-  const client = parts.client();
+  const system = await startQueueSystem({ ackTimeout: '2s' });
+  const provider = system.provider();
+  const client = system.client();
   const seen: QueueMessage[] = [];
   const consumption = client.consume(QUEUE, { group: 'g', ack: 'manual' }, (message) => void seen.push(message));
-  await settled(parts, provider.publishMany(QUEUE, bodies(5)));
-  await stored(parts);
+  await settled(system, provider.publishMany(QUEUE, bodies(5)));
+  await stored(system);
   const [one, two, three, four, five] = seen.splice(0);
-  await settled(parts, one!.ack());
+  await settled(system, one!.ack());
   await assert.rejects(one!.ack(), { code: 'NOT_HELD' });
   await assert.rejects(one!.nack(), { code: 'NOT_HELD' });
-  await settled(parts, two!.nack({ delayMs: 500, reason: 'busy' }));
+  await settled(system, two!.nack({ delayMs: 500, reason: 'busy' }));
   for (const delayMs of [1e12, -1, 1.5]) await assert.rejects(three!.nack({ delayMs }), { code: 'OPTION_INVALID' });
-  await parts.advance(1500);
+  await system.advance(1500);
   assert.deepEqual(texts(seen.splice(0)), ['m2:2']);
-  await settled(parts, three!.extend());
-  await settled(parts, four!.extend({ timeMs: 60_000 }));
-  await parts.advance(600);
+  await settled(system, three!.extend());
+  await settled(system, four!.extend({ timeMs: 60_000 }));
+  await system.advance(600);
   assert.deepEqual(texts(seen.splice(0)), ['m5:2']);
   await assert.rejects(
-    settled(parts, five!.ack()).then(() => settled(parts, five!.ack())),
+    settled(system, five!.ack()).then(() => settled(system, five!.ack())),
     { code: 'NOT_HELD' },
   );
-  await parts.advance(1500);
+  await system.advance(1500);
   assert.deepEqual(texts(seen.splice(0)).sort(), ['m2:3', 'm3:2']);
-  await settled(parts, four!.ack());
+  await settled(system, four!.ack());
   assert.equal(consumption.state, 'active');
 });
 
 test('a killed consumer’s messages go to the others at once, marked (F74, F75)', async () => {
-  const parts = await queueParts();
-  const provider = parts.provider();
-  const first = parts.client();
+  const system = await startQueueSystem();
+  const provider = system.provider();
+  const first = system.client();
   const unacked: QueueMessage[] = [];
   first.consume(QUEUE, { group: 'g', window: 10, ack: 'manual' }, (message) => void unacked.push(message));
-  await settled(parts, provider.publishMany(QUEUE, bodies(12)));
-  await stored(parts);
+  await settled(system, provider.publishMany(QUEUE, bodies(12)));
+  await stored(system);
   assert.equal(unacked.length, 10);
   const got: QueueMessage[] = [];
-  parts.client().consume(QUEUE, { group: 'g' }, (message) => void got.push(message));
-  await stored(parts);
+  system.client().consume(QUEUE, { group: 'g' }, (message) => void got.push(message));
+  await stored(system);
   assert.deepEqual(texts(got), ['m11', 'm12']);
-  parts.kill(first.connection);
-  await stored(parts);
+  system.kill(first.connection);
+  await stored(system);
   assert.deepEqual(
     texts(got).slice(2),
     Array.from({ length: 10 }, (_, index) => `m${index + 1}:2`),
@@ -108,9 +108,9 @@ test('a killed consumer’s messages go to the others at once, marked (F74, F75)
 });
 
 test('consumers go on after sessions and dispatchers that end; nothing that was acknowledged comes again', async () => {
-  const parts = await queueParts();
-  const provider = parts.provider();
-  const client = parts.client();
+  const system = await startQueueSystem();
+  const provider = system.provider();
+  const client = system.client();
   const acked = new Set<string>();
   /** The answer was lost with the session. */
   const perhaps = new Set<string>();
@@ -124,13 +124,13 @@ test('consumers go on after sessions and dispatchers that end; nothing that was 
     );
   });
   const told = events(consumption);
-  await settled(parts, provider.publishMany(QUEUE, bodies(30)));
+  await settled(system, provider.publishMany(QUEUE, bodies(30)));
   for (let round = 0; round < 4; round++) {
-    await parts.advance(round);
-    await parts.made.restart();
-    await parts.advance(3000);
+    await system.advance(round);
+    await system.made.restart();
+    await system.advance(3000);
   }
-  await stored(parts);
+  await stored(system);
   assert.equal(new Set([...acked, ...perhaps]).size, 30);
   assert.deepEqual(twice, []);
   assert.ok(told.includes('disconnected'));
@@ -138,32 +138,32 @@ test('consumers go on after sessions and dispatchers that end; nothing that was 
 });
 
 test('a private consumer goes on behind what it has done', async () => {
-  const parts = await queueParts();
-  const provider = parts.provider();
+  const system = await startQueueSystem();
+  const provider = system.provider();
   const got: QueueMessage[] = [];
-  parts.client().consume(QUEUE, { start: 'earliest' }, (message) => void got.push(message));
-  await settled(parts, provider.publishMany(QUEUE, bodies(3)));
-  await stored(parts);
-  await parts.made.restart();
-  await parts.advance(3000);
-  await settled(parts, provider.publishMany(QUEUE, bodies(2)));
-  await stored(parts);
+  system.client().consume(QUEUE, { start: 'earliest' }, (message) => void got.push(message));
+  await settled(system, provider.publishMany(QUEUE, bodies(3)));
+  await stored(system);
+  await system.made.restart();
+  await system.advance(3000);
+  await settled(system, provider.publishMany(QUEUE, bodies(2)));
+  await stored(system);
   assert.deepEqual(texts(got), ['m1', 'm2', 'm3', 'm1', 'm2']);
 });
 
 test('a message that is rejected too often is brought to the dead letter queue', async () => {
-  const parts = await queueParts({ maxDeliveries: 2, deadLetter: DEAD });
-  const provider = parts.provider();
-  const client = parts.client();
+  const system = await startQueueSystem({ maxDeliveries: 2, deadLetter: DEAD });
+  const provider = system.provider();
+  const client = system.client();
   const consumption = client.consume(QUEUE, { group: 'g' }, () => {
     throw new Error('bad message');
   });
   events(consumption);
   const dead: QueueMessage[] = [];
   client.consume(DEAD, { group: 'd' }, (message) => void dead.push(message));
-  await settled(parts, provider.publish(QUEUE, 'x', { key: 'k', attrs: { n: 1 } }));
-  await stored(parts);
-  await stored(parts);
+  await settled(system, provider.publish(QUEUE, 'x', { key: 'k', attrs: { n: 1 } }));
+  await stored(system);
+  await stored(system);
   assert.deepEqual(texts(dead), ['x']);
   assert.deepEqual(
     { ...dead[0]!.attrs },
@@ -180,15 +180,15 @@ test('a message that is rejected too often is brought to the dead letter queue',
 });
 
 test('refusals of consumers: filters, groups, unknown codes; the queue may go', async () => {
-  const parts = await queueParts();
-  const client = parts.client();
+  const system = await startQueueSystem();
+  const client = system.client();
   const filtered = client.consume(QUEUE, { group: 'g', filter: 'attrs.n > 1' }, () => {});
   events(filtered);
   const broken = client.consume(QUEUE, { group: 'h', filter: 'attrs.n >' }, () => {});
   const other = client.consume(QUEUE, { group: 'g', filter: 'attrs.n > 2' }, () => {});
   const unknown = client.consume(98, {}, () => {});
   const told = [broken, other, unknown].map(events);
-  await stored(parts);
+  await stored(system);
   await filtered.accepted;
   await assert.rejects(broken.accepted, { code: 'FILTER_INVALID' });
   await assert.rejects(other.accepted, { code: 'FILTER_INVALID' });
@@ -204,15 +204,15 @@ test('refusals of consumers: filters, groups, unknown codes; the queue may go', 
 });
 
 test('queues are seen and administered through the SDK', async () => {
-  const parts = await queueParts();
-  const client = parts.client();
-  const provider = parts.provider();
-  const ask = async (params: object) => (await settled(parts, client.request(0, { params }))).json() as never;
+  const system = await startQueueSystem();
+  const client = system.client();
+  const provider = system.provider();
+  const ask = async (params: object) => (await settled(system, client.request(0, { params }))).json() as never;
   const options = { storage: 'disk', maxMessages: 100, ackTimeout: '1m' };
   await ask({ do: 'declareQueue', code: 77, name: 'seven', options });
-  await settled(parts, provider.publishMany(77, [{ body: { n: 1 }, key: 'k' }, { body: 'b' }, { body: 'c' }]));
-  await parts.made.restart();
-  await parts.advance(3000);
+  await settled(system, provider.publishMany(77, [{ body: { n: 1 }, key: 'k' }, { body: 'b' }, { body: 'c' }]));
+  await system.made.restart();
+  await system.advance(3000);
   const { items } = (await ask({ show: 'queues' })) as { items: Record<string, unknown>[] };
   const seven = items.find(({ code }) => code === 77)!;
   assert.deepEqual([seven.name, seven.messages, seven.declaredBy, seven.storage], ['seven', 3, 'admin', 'disk']);
@@ -227,10 +227,10 @@ test('queues are seen and administered through the SDK', async () => {
   assert.deepEqual(await ask({ do: 'remove', code: 77, sequence: 2 }), { removed: true });
   const unacked: QueueMessage[] = [];
   client.consume(77, { group: 'g', ack: 'manual' }, (message) => void unacked.push(message));
-  await stored(parts);
+  await stored(system);
   assert.deepEqual(texts(unacked), ['{"n":1}', 'c']);
   assert.deepEqual(await ask({ do: 'redeliver', code: 77, group: 'g' }), { redelivered: 2 });
-  await stored(parts);
+  await stored(system);
   assert.deepEqual(texts(unacked).slice(2), ['{"n":1}:2', 'c:2']);
   assert.deepEqual(await ask({ do: 'purge', code: 77 }), { purged: 2 });
   assert.deepEqual(await ask({ do: 'deleteGroup', code: 77, group: 'g' }), { deleted: true });
@@ -250,33 +250,33 @@ test('queues are seen and administered through the SDK', async () => {
 });
 
 test('a loop that asks for several messages at once acknowledges all of them with its next step', async () => {
-  const parts = await queueParts();
-  const provider = parts.provider();
-  const loop = parts.client().consume(QUEUE, { group: 'g' })[Symbol.asyncIterator]();
+  const system = await startQueueSystem();
+  const provider = system.provider();
+  const loop = system.client().consume(QUEUE, { group: 'g' })[Symbol.asyncIterator]();
   const both = Promise.all([loop.next(), loop.next()]);
-  await stored(parts);
-  await settled(parts, provider.publishMany(QUEUE, bodies(3)));
-  await stored(parts);
+  await stored(system);
+  await settled(system, provider.publishMany(QUEUE, bodies(3)));
+  await stored(system);
   const taken = (await both).map(({ value }) => value!.text());
   assert.deepEqual(taken, ['m1', 'm2']);
-  const queue = parts.made.dispatcher.queues.find(QUEUE)!;
+  const queue = system.made.dispatcher.queues.find(QUEUE)!;
   assert.equal(queue.depth, 3);
   assert.equal((await loop.next()).value!.text(), 'm3');
-  await stored(parts);
+  await stored(system);
   assert.equal(queue.depth, 1);
   await loop.return!();
-  await stored(parts);
+  await stored(system);
   assert.equal(queue.depth, 1);
   assert.equal(queue.groups.get('g')!.inFlightCount, 0);
 });
 
 test('peek shows exact integers, and how a body begins that is too long for an answer', async () => {
-  const parts = await queueParts();
-  const provider = parts.provider();
-  const client = parts.client();
+  const system = await startQueueSystem();
+  const provider = system.provider();
+  const client = system.client();
   const exact = '{"n":9007199254740993}';
   await settled(
-    parts,
+    system,
     provider.publishMany(QUEUE, [
       { body: exact, json: true },
       { body: new Uint8Array(3_000_000).fill(7) },
@@ -284,15 +284,15 @@ test('peek shows exact integers, and how a body begins that is too long for an a
       { body: { n: 1 } },
     ]),
   );
-  const first = await settled(parts, client.queues.peek(QUEUE, { limit: 10 }));
+  const first = await settled(system, client.queues.peek(QUEUE, { limit: 10 }));
   assert.deepEqual(
     first.map(({ body }) => body),
     [{ n: 9007199254740993n }],
     'an answer has an end',
   );
-  const [long] = await settled(parts, client.queues.peek(QUEUE, { after: 1 }));
+  const [long] = await settled(system, client.queues.peek(QUEUE, { after: 1 }));
   assert.deepEqual([long!.size, long!.hex], [3_000_000, '07'.repeat(1024)]);
-  const rest = await settled(parts, client.queues.peek(QUEUE, { after: 2 }));
+  const rest = await settled(system, client.queues.peek(QUEUE, { after: 2 }));
   assert.deepEqual(
     rest.map(({ body, hex }) => body ?? hex),
     ['ff', { n: 1 }],
@@ -300,21 +300,21 @@ test('peek shows exact integers, and how a body begins that is too long for an a
 });
 
 test('no handler is called after close, from within a handler neither; the rest goes to the others', async () => {
-  const parts = await queueParts({ retain: '1h' });
-  const provider = parts.provider();
-  await settled(parts, provider.publishMany(QUEUE, bodies(6)));
+  const system = await startQueueSystem({ retain: '1h' });
+  const provider = system.provider();
+  await settled(system, provider.publishMany(QUEUE, bodies(6)));
   for (const concurrency of [1, 10]) {
     const calls: string[] = [];
-    const consumption = parts.client().consume(QUEUE, { group: `g${concurrency}`, concurrency }, async (message) => {
+    const consumption = system.client().consume(QUEUE, { group: `g${concurrency}`, concurrency }, async (message) => {
       calls.push(message.text());
       if (calls.length === 3) await consumption.close();
     });
-    await stored(parts);
+    await stored(system);
     assert.deepEqual(calls, ['m1', 'm2', 'm3']);
     assert.equal(consumption.buffered, 0);
     const rest: QueueMessage[] = [];
-    const other = parts.client().consume(QUEUE, { group: `g${concurrency}` }, (message) => void rest.push(message));
-    await stored(parts);
+    const other = system.client().consume(QUEUE, { group: `g${concurrency}` }, (message) => void rest.push(message));
+    await stored(system);
     const last = texts(rest).slice(-3);
     assert.deepEqual(
       last.map((text) => text.split(':')[0]),
@@ -325,9 +325,9 @@ test('no handler is called after close, from within a handler neither; the rest 
 });
 
 test('an acknowledgement that nobody waits for ends no process when its session ends, or it is too late', async () => {
-  const parts = await queueParts();
-  const provider = parts.provider();
-  const client = parts.client();
+  const system = await startQueueSystem();
+  const provider = system.provider();
+  const client = system.client();
   const got: QueueMessage[] = [];
   client.consume(QUEUE, { group: 'g', ack: 'manual' }, (message) => {
     got.push(message);
@@ -338,16 +338,16 @@ test('an acknowledgement that nobody waits for ends no process when its session 
     else message.ack();
     message.ack();
   });
-  await stored(parts);
-  parts.made.disk.behaviour.flush = [50, 50];
+  await stored(system);
+  system.made.disk.behaviour.flush = [50, 50];
   provider.publishMany(QUEUE, bodies(3)).catch(() => {});
-  await parts.advance(60);
+  await system.advance(60);
   assert.ok(got.length >= 3);
-  parts.made.network.cut(parts.made.configuration.listen[0]!.address);
-  await parts.settle();
+  system.made.network.cut(system.made.configuration.listen[0]!.address);
+  await system.settle();
   got[0]!.ack();
-  parts.made.network.restore(parts.made.configuration.listen[0]!.address);
-  await parts.advance(5000);
-  await stored(parts);
+  system.made.network.restore(system.made.configuration.listen[0]!.address);
+  await system.advance(5000);
+  await stored(system);
   assert.ok(texts(got).includes('m3:2'));
 });

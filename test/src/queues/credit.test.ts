@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { QUEUE, queueParts, settled, stored } from './bench.js';
+import { QUEUE, settled, startQueueSystem, stored } from '../support/memory-queue-system.js';
 
 test('a handler that asks a service over the same client gets its answer, however much of the queue waits', async () => {
-  const parts = await queueParts({}, [{ code: 1 }]);
-  const provider = parts.provider();
+  const system = await startQueueSystem({}, [{ code: 1 }]);
+  const provider = system.provider();
   provider.provide(1, ({ params }) => ({ asked: params }));
-  const client = parts.client();
+  const client = system.client();
   const body = 'x'.repeat(64 * 1024);
   // half as much again as the credit of a session
   await settled(
-    parts,
+    system,
     provider.publishMany(
       QUEUE,
       Array.from({ length: 96 }, () => ({ body })),
@@ -22,7 +22,7 @@ test('a handler that asks a service over the same client gets its answer, howeve
     answers.push((answer.json() as { asked: number }).asked);
   });
   consumption.on('error', ({ code }) => answers.push(code));
-  for (let round = 0; round < 40; round++) await stored(parts);
+  for (let round = 0; round < 40; round++) await stored(system);
   assert.deepEqual(
     answers,
     Array.from({ length: 96 }, (_, index) => index + 1),

@@ -3,13 +3,13 @@ import { test } from 'node:test';
 import { OFFSET, payload, readU53, Type } from '@trunkline/proto';
 import { MAX_UNCONFIRMED, PublishManyError, type Subscription } from '@trunkline/publisher/core';
 import { type Bench, bench } from '../publisher/scripted-dispatcher.js';
-import { QUEUE, queueParts, settled } from './bench.js';
+import { QUEUE, settled, startQueueSystem } from '../support/memory-queue-system.js';
 
 const bodies = (count: number) => Array.from({ length: count }, () => ({ body: 'x' }));
 
 test('publishMany never fails by its own length; publishes that find no room wait for drained', async () => {
-  const parts = await queueParts();
-  const provider = parts.provider();
+  const system = await startQueueSystem();
+  const provider = system.provider();
   const many = MAX_UNCONFIRMED + 5000;
   const batch = provider.publishMany(QUEUE, bodies(many));
   assert.equal(provider.unconfirmed, MAX_UNCONFIRMED);
@@ -17,20 +17,20 @@ test('publishMany never fails by its own length; publishes that find no room wai
   const order: string[] = [];
   const drained = provider.drained().then(() => order.push('drained'));
   batch.then(() => order.push('stored'));
-  for (let round = 0; round < 100 && order.length < 2; round++) await parts.advance(3);
+  for (let round = 0; round < 100 && order.length < 2; round++) await system.advance(3);
   await drained;
   const sequences = await batch;
   assert.deepEqual([sequences.length, sequences[0], sequences.at(-1)], [many, 1, many]);
   assert.deepEqual(order, ['drained', 'stored']);
   await provider.drained();
-  assert.equal(await settled(parts, provider.publish(QUEUE, 'last')), many + 1);
+  assert.equal(await settled(system, provider.publish(QUEUE, 'last')), many + 1);
 });
 
 test('messages of a publishMany that wait for room go in order, time out, can be aborted and end with the provider', async () => {
-  const parts = await queueParts();
-  const provider = parts.provider();
-  await parts.settle();
-  parts.made.disk.behaviour.flush = [60_000, 60_000];
+  const system = await startQueueSystem();
+  const provider = system.provider();
+  await system.settle();
+  system.made.disk.behaviour.flush = [60_000, 60_000];
   const first = provider.publishMany(QUEUE, bodies(MAX_UNCONFIRMED - 1)).catch((error) => error);
   const late = provider.publishMany(QUEUE, bodies(3), { timeoutMs: 100 }).catch((error) => error);
   const abort = new AbortController();
@@ -38,9 +38,9 @@ test('messages of a publishMany that wait for room go in order, time out, can be
   const closed = provider.publishMany(QUEUE, bodies(2)).catch((error) => error);
   const waiting = provider.drained().catch((error) => error);
   assert.equal(provider.unconfirmed, MAX_UNCONFIRMED);
-  await parts.advance(200);
+  await system.advance(200);
   abort.abort();
-  await parts.settle();
+  await system.settle();
   await provider.close();
   for (const [error, code] of [
     [await first, 'DISCONNECTED'],

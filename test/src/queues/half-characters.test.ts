@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { payload, type TrunklineError, Type } from '@trunkline/proto';
 import { nodeContext, openConnection } from '@trunkline/proto/connect';
 import type { Subscription } from '@trunkline/publisher/core';
-import { DispatcherWorld, type RawPeer } from '../support/dispatcher-world.js';
-import { QUEUE, queueParts, settled } from './bench.js';
+import { MemoryDispatcher, type RawPeer } from '../support/memory-dispatcher.js';
+import { QUEUE, settled, startQueueSystem } from '../support/memory-queue-system.js';
 
 const LIVE = 1;
 /** Cut by length, inside of its last character. */
@@ -21,8 +21,8 @@ function withHalf(bytes: Uint8Array): Uint8Array {
 }
 
 test('what cannot be encoded is refused by the call that it is given to', async () => {
-  const parts = await queueParts({}, [{ code: LIVE }]);
-  const client = parts.client();
+  const system = await startQueueSystem({}, [{ code: LIVE }]);
+  const client = system.client();
   for (const option of ['filter', 'group', 'return']) {
     assert.throws(() => client.subscribe(LIVE, { [option]: HALF }), invalid, option);
   }
@@ -31,7 +31,7 @@ test('what cannot be encoded is refused by the call that it is given to', async 
   assert.throws(() => client.consume(QUEUE, { group: '' }), invalid, 'an empty group is none');
   await assert.rejects(client.queues.declare(9, {}, HALF), { code: 'PARAMS_INVALID' });
   await assert.rejects(client.queues.deleteGroup(QUEUE, HALF), { code: 'PARAMS_INVALID' });
-  const provider = parts.provider();
+  const provider = system.provider();
   for (const field of ['key', 'tag', 'contentType']) {
     await assert.rejects(provider.publish(QUEUE, 'x', { [field]: HALF }), { code: 'META_INVALID' });
   }
@@ -40,9 +40,9 @@ test('what cannot be encoded is refused by the call that it is given to', async 
 });
 
 test('a rejection and a refusal say what can be said', async () => {
-  const parts = await queueParts({}, [{ code: LIVE }]);
-  const provider = parts.provider();
-  const client = parts.client();
+  const system = await startQueueSystem({}, [{ code: LIVE }]);
+  const provider = system.provider();
+  const client = system.client();
   const errors: string[] = [];
   const given = (act: (subscription: Subscription) => unknown) => (subscription: Subscription) => {
     try {
@@ -59,18 +59,18 @@ test('a rejection and a refusal say what can be said', async () => {
   provider.on('error', () => {});
   provider.provide(LIVE, (subscription) => given(acts[subscription.params as number]!)(subscription));
   for (const params of [0, 1]) {
-    await assert.rejects(settled(parts, client.request(LIVE, { params })), { code: 'HANDLER_FAILED' });
+    await assert.rejects(settled(system, client.request(LIVE, { params })), { code: 'HANDLER_FAILED' });
   }
   assert.deepEqual(errors, ['OPTION_INVALID', 'OPTION_INVALID']);
 });
 
-async function refusedOf(made: DispatcherWorld, peer: RawPeer): Promise<unknown[]> {
+async function refusedOf(made: MemoryDispatcher, peer: RawPeer): Promise<unknown[]> {
   await made.settle();
   return peer.take('REFUSED').map(({ fields }) => [fields.request, fields.code]);
 }
 
 test('a request that cannot be decoded is refused, whatever it is for', async () => {
-  const made = await DispatcherWorld.start([{ code: LIVE }, { code: QUEUE, kind: 'queue', storage: 'memory' }]);
+  const made = await MemoryDispatcher.start([{ code: LIVE }, { code: QUEUE, kind: 'queue', storage: 'memory' }]);
   const peer = await made.peer();
   for (const code of [0, LIVE, QUEUE]) {
     peer.session.send({ type: Type.REQUEST, code }, withHalf(payload.request.encode({ request: 7, group: MARK })));
@@ -79,7 +79,7 @@ test('a request that cannot be decoded is refused, whatever it is for', async ()
 });
 
 test('a text for people that was cut by an older peer is no reason to leave anybody without an answer', async () => {
-  const made = await DispatcherWorld.start([{ code: LIVE }]);
+  const made = await MemoryDispatcher.start([{ code: LIVE }]);
   const provider = await made.provider(LIVE);
   const peer = await made.peer();
   peer.request(LIVE, 1);

@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QueueMessage } from '@trunkline/subscriber/core';
 import { decodeGroup, encodeGroup } from '../../../dispatcher/dist/queues/groups/group-record.js';
-import { QUEUE, queueParts, settled, stored, texts } from './bench.js';
+import { QUEUE, settled, startQueueSystem, stored, texts } from '../support/memory-queue-system.js';
 
 test('a paused group gets nothing new and settles what it has, others go on, and a restart changes nothing', async () => {
-  const parts = await queueParts();
-  const provider = parts.provider();
-  const client = parts.client();
+  const system = await startQueueSystem();
+  const provider = system.provider();
+  const client = system.client();
   const publish = (...bodies: string[]) =>
     settled(
-      parts,
+      system,
       provider.publishMany(
         QUEUE,
         bodies.map((body) => ({ body })),
@@ -20,15 +20,15 @@ test('a paused group gets nothing new and settles what it has, others go on, and
   const all: QueueMessage[] = [];
   client.consume(QUEUE, { group: 'g', ack: 'manual' }, (message) => void held.push(message));
   client.consume(QUEUE, { group: 'other' }, (message) => void all.push(message));
-  await stored(parts);
+  await stored(system);
   await publish('1', '2', '3');
-  await stored(parts);
-  assert.equal(await settled(parts, client.queues.pauseGroup(QUEUE, 'g')), true);
-  assert.equal(await settled(parts, client.queues.pauseGroup(QUEUE, 'g')), false);
+  await stored(system);
+  assert.equal(await settled(system, client.queues.pauseGroup(QUEUE, 'g')), true);
+  assert.equal(await settled(system, client.queues.pauseGroup(QUEUE, 'g')), false);
   await publish('4');
-  await settled(parts, held[0]!.ack());
+  await settled(system, held[0]!.ack());
   held[1]!.nack();
-  await stored(parts);
+  await stored(system);
   assert.deepEqual(
     [texts(held), texts(all)],
     [
@@ -37,35 +37,35 @@ test('a paused group gets nothing new and settles what it has, others go on, and
     ],
   );
   const shown = async () => {
-    const [queue] = await settled(parts, client.queues.list());
+    const [queue] = await settled(system, client.queues.list());
     return queue!.groups.find(({ name }) => name === 'g')!;
   };
   assert.deepEqual([(await shown()).paused, (await shown()).waiting], [true, 2]);
 
   held.splice(0);
-  await parts.made.restart();
-  await parts.advance(3000);
+  await system.made.restart();
+  await system.advance(3000);
   await publish('5');
   assert.equal((await shown()).paused, true);
   assert.deepEqual([texts(held), texts(all).at(-1)], [[], '5']);
-  assert.equal(await settled(parts, client.queues.resumeGroup(QUEUE, 'g')), true);
-  await stored(parts);
+  assert.equal(await settled(system, client.queues.resumeGroup(QUEUE, 'g')), true);
+  await stored(system);
   assert.deepEqual(held.map((message) => message.text()).sort(), ['2', '3', '4', '5']);
   assert.equal((await shown()).paused, false);
 });
 
 test('an operator is told of a paused group for which messages wait, and how to resume it', async () => {
-  const parts = await queueParts();
-  const client = parts.client();
+  const system = await startQueueSystem();
+  const client = system.client();
   client.consume(QUEUE, { group: 'g' }, () => {});
-  await stored(parts);
-  await settled(parts, client.queues.pauseGroup(QUEUE, 'g'));
+  await stored(system);
+  await settled(system, client.queues.pauseGroup(QUEUE, 'g'));
   const overview = async () =>
-    (await settled(parts, client.request(0, { params: { show: 'overview' } }))).json() as {
+    (await settled(system, client.request(0, { params: { show: 'overview' } }))).json() as {
       items: { text: string; command: string }[];
     };
   assert.deepEqual((await overview()).items, []);
-  await settled(parts, parts.provider().publish(QUEUE, 'x'));
+  await settled(system, system.provider().publish(QUEUE, 'x'));
   const [item] = (await overview()).items;
   assert.match(item!.text, /the group g is paused, 1 message waits/);
   assert.equal(item!.command, `trunkline resume ${QUEUE} --group g`);

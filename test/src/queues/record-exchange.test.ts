@@ -5,19 +5,19 @@ import { Broker } from '../../../dispatcher/dist/amqp/broker/broker.js';
 import { OPERATOR } from '../../../dispatcher/dist/amqp/broker/names.js';
 import { BrokerOperator } from '../../../dispatcher/dist/amqp/broker/operator.js';
 import { EMPTY_TABLE } from '../../../dispatcher/dist/amqp/codec/table.js';
-import { queueParts, stored } from './bench.js';
+import { startQueueSystem, stored } from '../support/memory-queue-system.js';
 
 test('the stream of a live service fills queues behind an exchange, by the key of each message', async () => {
   const record = { exchange: 'quotes', params: [{ symbol: 'ACME' }] };
-  const parts = await queueParts({}, [{ code: 1, record }]);
+  const system = await startQueueSystem({}, [{ code: 1, record }]);
   const running: Request[] = [];
-  parts.provider().provide(1, (request) => {
+  system.provider().provide(1, (request) => {
     running.push(request);
   });
-  await stored(parts);
+  await stored(system);
   assert.equal(running.length, 0, 'what nobody can record yet is not asked for');
 
-  const { dispatcher } = parts.made;
+  const { dispatcher } = system.made;
   const { queues, core } = dispatcher;
   const { random } = core.context;
   const codes = { from: 900, to: 999 };
@@ -30,17 +30,17 @@ test('the stream of a live service fills queues behind an exchange, by the key o
   const binding = { source: 'quotes', destination: 'stocks', routingKey: 'stock.*', arguments: EMPTY_TABLE };
   host.bind('queue', binding, OPERATOR);
   dispatcher.useBroker(broker, new BrokerOperator(broker, '0'));
-  await stored(parts);
+  await stored(system);
 
   running[0]!.respond({ price: 5 }, { key: 'stock.ACME', tag: 'trade' });
   running[0]!.respond({ price: 6 }, { key: 'bond.ACME' });
-  await stored(parts);
+  await stored(system);
   assert.equal(queue.messageCount, 1);
   const got: string[] = [];
-  parts.client().consume(queue.levels[0]!.code, { group: 'native' }, (message) => {
+  system.client().consume(queue.levels[0]!.code, { group: 'native' }, (message) => {
     got.push(`${message.tag} ${message.key} ${JSON.stringify(message.json())} ${message.attrs.originCode}`);
   });
-  await stored(parts);
+  await stored(system);
   assert.deepEqual(got, ['trade stock.ACME {"price":5} 1']);
   assert.equal(core.counters.unrecorded, 0);
   broker.close();

@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { QUEUE, queueParts, settled, stored } from './bench.js';
+import { QUEUE, settled, startQueueSystem, stored } from '../support/memory-queue-system.js';
 
 test('a queue that drops its oldest keeps its bound of bytes after a restart, too, when borders of chunks are not known', async () => {
   const maxBytes = 300 * 1024;
-  const parts = await queueParts({ full: 'dropOldest', maxBytes: '300KiB' });
-  const provider = parts.provider();
+  const system = await startQueueSystem({ full: 'dropOldest', maxBytes: '300KiB' });
+  const provider = system.provider();
   const bodies = (count: number) => Array.from({ length: count }, () => ({ body: 'x'.repeat(60) }));
-  const queue = () => parts.made.dispatcher.queues.find(QUEUE)!;
-  await settled(parts, provider.publishMany(QUEUE, bodies(2500)));
-  await stored(parts);
-  await parts.made.restart();
-  await parts.advance(3000);
+  const queue = () => system.made.dispatcher.queues.find(QUEUE)!;
+  await settled(system, provider.publishMany(QUEUE, bodies(2500)));
+  await stored(system);
+  await system.made.restart();
+  await system.advance(3000);
   assert.ok(queue().depth > 2000);
   for (let round = 0; round < 10; round++) {
-    await settled(parts, provider.publishMany(QUEUE, bodies(500)));
-    await stored(parts);
+    await settled(system, provider.publishMany(QUEUE, bodies(500)));
+    await stored(system);
     assert.ok(queue().bytes <= maxBytes, `${queue().bytes} bytes`);
     assert.ok(queue().depth > 1000, `${queue().depth} messages`);
   }

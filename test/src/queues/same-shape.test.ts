@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Consumption, Subscription } from '@trunkline/subscriber/core';
-import { QUEUE, queueParts, stored } from './bench.js';
+import { QUEUE, startQueueSystem, stored } from '../support/memory-queue-system.js';
 
 const LIVE = 1001;
 
@@ -16,18 +16,18 @@ function watch(reading: Reading): string[] {
 }
 
 test('subscriptions and consumptions are accepted, read in a loop and closed in the same way', async () => {
-  const parts = await queueParts({}, [{ code: LIVE }]);
-  const provider = parts.provider();
+  const system = await startQueueSystem({}, [{ code: LIVE }]);
+  const provider = system.provider();
   provider.provide(LIVE, (subscription) => void subscription.respond('live'));
-  await parts.settle();
-  const client = parts.client();
+  await system.settle();
+  const client = system.client();
   const readings: Reading[] = [client.subscribe(LIVE), client.consume(QUEUE, { group: 'g' })];
   const told = readings.map(watch);
   const accepted = Promise.all(readings.map((reading) => reading.accepted(AbortSignal.timeout(60_000))));
-  await stored(parts);
+  await stored(system);
   await accepted;
   void provider.publish(QUEUE, 'stored');
-  await stored(parts);
+  await stored(system);
   const texts: string[] = [];
   for (const reading of readings) {
     const loop = reading[Symbol.asyncIterator]();
@@ -45,8 +45,8 @@ test('subscriptions and consumptions are accepted, read in a loop and closed in 
 });
 
 test('what is given up or refused before it is accepted rejects in the same way', async () => {
-  const parts = await queueParts({}, [{ code: LIVE }]);
-  const client = parts.client();
+  const system = await startQueueSystem({}, [{ code: LIVE }]);
+  const client = system.client();
   const giveUp = new AbortController();
   const waiting = [client.subscribe(LIVE), client.consume(QUEUE, { group: 'g' })].map((reading) =>
     assert.rejects(reading.accepted(giveUp.signal), { code: 'ABORTED' }),
@@ -57,13 +57,13 @@ test('what is given up or refused before it is accepted rejects in the same way'
   subscription.on('error', () => {});
   const refused = [subscription, client.consume(99)];
   const rejected = refused.map((reading) => assert.rejects(reading.accepted(), { code: 'UNKNOWN_SERVICE' }));
-  await stored(parts);
+  await stored(system);
   await Promise.all(rejected);
 });
 
 test('`accepted` of a consumption is awaited as the property that it was first', async () => {
-  const parts = await queueParts();
-  const consumption = parts.client().consume(QUEUE, { group: 'g' });
+  const system = await startQueueSystem();
+  const consumption = system.client().consume(QUEUE, { group: 'g' });
   const { accepted } = consumption;
   assert.ok(accepted instanceof Promise);
   const order: string[] = [];
@@ -72,7 +72,7 @@ test('`accepted` of a consumption is awaited as the property that it was first',
     accepted.then(() => order.push('then')),
     accepted.catch(() => {}).finally(() => order.push('finally')),
   ]);
-  await stored(parts);
+  await stored(system);
   await all;
   assert.deepEqual(order.sort(), ['finally', 'then']);
 });

@@ -12,8 +12,8 @@ import {
 } from '@trunkline/proto';
 import { Provider } from '@trunkline/publisher/core';
 import { Client, type QueueMessage } from '@trunkline/subscriber/core';
-import { DispatcherWorld, type RawPeer } from '../support/dispatcher-world.js';
-import { QUEUE, queueParts, settled, stored } from './bench.js';
+import { MemoryDispatcher, type RawPeer } from '../support/memory-dispatcher.js';
+import { QUEUE, settled, startQueueSystem, stored } from '../support/memory-queue-system.js';
 
 interface Raw {
   readonly number: number;
@@ -48,7 +48,7 @@ function read<T>(peer: RawPeer, type: string, codec: Payload.Codec<T>): T[] {
 }
 
 async function world(options: object = {}) {
-  const made = await DispatcherWorld.start([{ code: QUEUE, kind: 'queue', storage: 'memory', ...options }]);
+  const made = await MemoryDispatcher.start([{ code: QUEUE, kind: 'queue', storage: 'memory', ...options }]);
   return { made, peer: await made.peer() };
 }
 
@@ -164,32 +164,32 @@ test('acknowledgements that are wrong as such are answered as failed, to their s
 });
 
 test('answers of thousands of ranges reach a process that takes only short messages', async () => {
-  const parts = await queueParts({ maxMessage: 100 });
-  const connection = parts.dial({ maxMessage: 16 * 1024 });
+  const system = await startQueueSystem({ maxMessage: 100 });
+  const connection = system.dial({ maxMessage: 16 * 1024 });
   const client = new Client(connection);
   const provider = new Provider();
   provider.attach(connection);
-  await parts.settle();
+  await system.settle();
   const outcomes = Promise.allSettled(
     Array.from({ length: 4000 }, (_, index) => provider.publish(QUEUE, 'x'.repeat(index % 2 === 0 ? 1 : 100))),
   );
-  const codes = (await settled(parts, outcomes)).map((each) =>
+  const codes = (await settled(system, outcomes)).map((each) =>
     each.status === 'fulfilled' ? 'stored' : (each.reason as { code: string }).code,
   );
   assert.deepEqual([...new Set(codes)], ['stored', 'MESSAGE_TOO_LARGE']);
   const unacked: QueueMessage[] = [];
   client.consume(QUEUE, { group: 'g', ack: 'manual', window: 4000 }, (message) => void unacked.push(message));
-  await stored(parts);
+  await stored(system);
   assert.equal(unacked.length, 2000);
   const even = unacked.filter(({ sequence }) => sequence % 2 === 0);
-  await settled(parts, Promise.all(even.map((message) => message.ack())));
-  assert.equal(parts.made.dispatcher.queues.find(QUEUE)!.groups.get('g')!.inFlightCount, 1000);
+  await settled(system, Promise.all(even.map((message) => message.ack())));
+  assert.equal(system.made.dispatcher.queues.find(QUEUE)!.groups.get('g')!.inFlightCount, 1000);
   await assert.rejects(unacked[0]!.nack({ reason: 'x'.repeat(1001) }), { code: 'OPTION_INVALID' });
   const long = client.consume(QUEUE, { group: 'x'.repeat(70 * 1024 * 1024) }, () => {});
   let ended = '';
   long.on('end', ({ code }) => {
     ended = code;
   });
-  await stored(parts);
+  await stored(system);
   assert.equal(ended, 'MESSAGE_TOO_LARGE');
 });

@@ -12,7 +12,7 @@ import type { Version } from './versions.js';
 
 const [PRICES, ORDERS, DEAD] = [1001, 4001, 4002];
 
-export interface Parts {
+export interface MemorySystem {
   /** The dispatcher before its restart, and after it. */
   readonly dispatchers: readonly [before: Version, after: Version];
   readonly provider: Version;
@@ -110,7 +110,10 @@ async function refusals(client: Client): Promise<unknown[]> {
 }
 
 /** Everything that programs do, with a restart of the dispatcher in between. */
-export async function converse(t: TestContext, { dispatchers, provider: ofProvider, clients }: Parts): Promise<void> {
+export async function converse(
+  t: TestContext,
+  { dispatchers, provider: ofProvider, clients }: MemorySystem,
+): Promise<void> {
   const stage = new Stage(t);
   await stage.run(dispatchers[0]);
   const provider = await stage.join(ofProvider, ofProvider.publish);

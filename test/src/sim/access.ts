@@ -1,7 +1,7 @@
 import type { AccessDefinition, CredentialTools } from '../../../dispatcher/dist/access/access.js';
 import { allCodes, joinedCodes } from '../../../dispatcher/dist/access/role.js';
+import { Dice, type SimulatedRuntime } from '../support/simulated-runtime.js';
 import { FILTERS, type FilterCase, TOKEN } from './scenario.js';
-import { Dice, type World } from './world.js';
 
 /** When the virtual clock began: 1.1.2026. */
 export const DATE = 1_767_225_600_000;
@@ -32,7 +32,7 @@ export class SimAccess {
 
   constructor(
     seed: number,
-    private readonly world: World,
+    private readonly world: SimulatedRuntime,
     private readonly isCalm: () => boolean,
   ) {
     this.enabled = seed % EVERY === 1;

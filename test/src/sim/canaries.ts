@@ -22,11 +22,11 @@ import { ProviderSession } from '../../../publisher-sdk/dist/provider-session.js
 import { Delivery } from '../../../subscriber-sdk/dist/subscriptions/delivery.js';
 import { SubscriptionEntry } from '../../../subscriber-sdk/dist/subscriptions/subscription-entry.js';
 import { SubscriptionTable } from '../../../subscriber-sdk/dist/subscriptions/subscription-table.js';
+import { Violation } from '../support/simulated-runtime.js';
 import { amqpCanaries } from './amqp/canaries.js';
 import { patch } from './patch.js';
 import { queueCanaries } from './queues/canaries.js';
 import { simulate, simulateAmqp, simulateQueues } from './simulation.js';
-import { Violation } from './world.js';
 
 /** A rule, broken in the real classes. A checker that does not find it is none. */
 export interface Canary {

@@ -2,12 +2,12 @@ import { Dispatcher } from '@trunkline/dispatcher';
 import { Connection, silentLog } from '@trunkline/proto';
 import { Provider } from '@trunkline/publisher/core';
 import { Client, type Subscription } from '@trunkline/subscriber/core';
-import { configure } from '../support/dispatcher-world.js';
+import { configure } from '../support/memory-dispatcher.js';
+import { SimProcess, SimulatedRuntime, Violation } from '../support/simulated-runtime.js';
 import { noHandlers } from './dispatcher-part.js';
 import { MemberLog } from './member-log.js';
 import { Network } from './network.js';
 import { limits } from './scenario.js';
-import { SimProcess, Violation, World } from './world.js';
 
 const NODES = ['a', 'b', 'c'];
 const SOURCE = 'tcp://127.0.0.1:7300';
@@ -105,7 +105,7 @@ export interface ClusterTerms {
 
 /** Three dispatchers as one, a provider at an address that all of them dial, and what breaks between them. */
 export class ClusterSimulation {
-  readonly world: World;
+  readonly world: SimulatedRuntime;
   readonly log: MemberLog;
   readonly network: Network;
   readonly nodes = new Map<string, Node>();
@@ -121,7 +121,7 @@ export class ClusterSimulation {
     readonly seed: number,
     private readonly terms: ClusterTerms = {},
   ) {
-    this.world = new World(seed);
+    this.world = new SimulatedRuntime(seed);
     const { dice } = this.world;
     const times = { delay: dice.pick([1, 5]), jitter: dice.pick([1, 20]), redial: dice.pick([20, 200]) };
     this.network = new Network(this.world, times, { sent() {}, delivered() {}, damaged() {} });

@@ -1,10 +1,10 @@
 import { type Configuration, Dispatcher, type Handlers, type StopReport } from '@trunkline/dispatcher';
 import type { Store } from '@trunkline/dispatcher/stores';
 import type { Log } from '@trunkline/proto';
+import { SimProcess, type SimulatedRuntime, Violation } from '../support/simulated-runtime.js';
 import { DATE, simCredentials } from './access.js';
 import type { Network } from './network.js';
 import { DISPATCHER, limits, type Scenario } from './scenario.js';
-import { SimProcess, Violation, type World } from './world.js';
 
 export const noHandlers: Handlers = { send: new Map(), return: new Map(), probe: new Map(), application: new Map() };
 
@@ -24,7 +24,7 @@ export class SimDispatcher {
   tolerant = false;
 
   constructor(
-    private readonly world: World,
+    private readonly world: SimulatedRuntime,
     private readonly network: Network,
     private readonly scenario: Scenario,
     private readonly onStart: () => void,

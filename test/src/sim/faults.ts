@@ -1,9 +1,9 @@
 import { payload, singleMessage, Type } from '@trunkline/proto';
+import { type Dice, SimProcess, type SimulatedRuntime } from '../support/simulated-runtime.js';
 import type { SimDispatcher } from './dispatcher-part.js';
 import type { Network } from './network.js';
 import type { ProviderPart } from './provider-part.js';
 import { ADDRESS, changed, DISPATCHER, type Fault, rerouted, type Scenario, STRANGER } from './scenario.js';
-import { type Dice, SimProcess, type World } from './world.js';
 
 /** A process other than the dispatcher. */
 export interface FaultyMember {
@@ -19,7 +19,7 @@ export interface FaultyMember {
 }
 
 export interface Faulty<Member extends FaultyMember = FaultyMember> {
-  readonly world: World;
+  readonly world: SimulatedRuntime;
   readonly network: Network;
   readonly scenario: Scenario;
   readonly members: readonly Member[];

@@ -1,5 +1,5 @@
 import type { Lease, LeaseStore, MemberEvents } from '../../../dispatcher/dist/cluster/ports.js';
-import type { SimProcess, World } from './world.js';
+import type { SimProcess, SimulatedRuntime } from '../support/simulated-runtime.js';
 
 /** After so long without an answer a write has failed, ms. */
 const WRITE_TIMEOUT = 300;
@@ -18,7 +18,7 @@ export class MemberLog {
   private readonly readers = new Map<string, SimMembers>();
 
   constructor(
-    readonly world: World,
+    readonly world: SimulatedRuntime,
     /** Longest time on the way, ms. */
     private readonly delay: number,
   ) {}

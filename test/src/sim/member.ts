@@ -1,9 +1,9 @@
 import { Connection, type Listener, silentLog, TrunklineError } from '@trunkline/proto';
+import { SimProcess, Violation } from '../support/simulated-runtime.js';
 import type { Network } from './network.js';
 import { ProviderPart, type ProviderWorld } from './provider-part.js';
 import { ADDRESS, limits, NOWHERE, type ProcessPlan } from './scenario.js';
 import { SubscriberPart, type SubscriberWorld } from './subscriber-part.js';
-import { SimProcess, Violation } from './world.js';
 
 /** A process other than the dispatcher: subscriber, provider or both, through all its lives. */
 export class SimMember {

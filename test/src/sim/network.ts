@@ -9,7 +9,7 @@ import {
   TrunklineError,
   Type,
 } from '@trunkline/proto';
-import type { Dice, SimProcess, World } from './world.js';
+import type { Dice, SimProcess, SimulatedRuntime } from '../support/simulated-runtime.js';
 
 /** Hears of everything on the wires. */
 export interface Tap {
@@ -181,7 +181,7 @@ export class Network {
   private readonly dice: Dice;
 
   constructor(
-    readonly world: World,
+    readonly world: SimulatedRuntime,
     private readonly times: NetworkTimes,
     readonly tap: Tap,
   ) {

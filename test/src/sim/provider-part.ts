@@ -1,8 +1,8 @@
 import type { Session } from '@trunkline/proto';
 import { TrunklineError } from '@trunkline/proto';
 import { type Handler, type Provided, Provider, type Subscription } from '@trunkline/publisher/core';
+import type { Dice, SimProcess, SimulatedRuntime } from '../support/simulated-runtime.js';
 import { type Body, FINAL_CODES, keyOf, REFUSED_PARAMS } from './scenario.js';
-import type { Dice, SimProcess, World } from './world.js';
 
 /** One call of a handler, from the request to its end. */
 export class Run {
@@ -37,7 +37,7 @@ export interface RunListener {
 }
 
 export interface ProviderWorld extends RunListener {
-  readonly world: World;
+  readonly world: SimulatedRuntime;
   readonly runs: Set<Run>;
   nextRun(): number;
   /** No more ends, slow answers and withdrawals. */

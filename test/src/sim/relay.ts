@@ -2,12 +2,12 @@ import { Dispatcher } from '@trunkline/dispatcher';
 import { Connection, silentLog } from '@trunkline/proto';
 import { Provider } from '@trunkline/publisher/core';
 import { Client, type Subscription } from '@trunkline/subscriber/core';
-import { configure } from '../support/dispatcher-world.js';
-import { relayTo } from '../support/relay-world.js';
+import { configure } from '../support/memory-dispatcher.js';
+import { relayTo } from '../support/memory-relays.js';
+import { SimProcess, SimulatedRuntime, Violation } from '../support/simulated-runtime.js';
 import { noHandlers } from './dispatcher-part.js';
 import { Network } from './network.js';
 import { limits } from './scenario.js';
-import { SimProcess, Violation, World } from './world.js';
 
 const EDGE = 'tcp://127.0.0.1:7401';
 const CENTRE = 'tcp://127.0.0.1:7402';
@@ -51,7 +51,7 @@ class Watched {
 
 /** A provider, a central dispatcher, one at the edge that relays from it, and subscribers there; and what breaks. */
 export class RelaySimulation {
-  readonly world: World;
+  readonly world: SimulatedRuntime;
   private readonly network: Network;
   private readonly watched: Watched[] = [];
   private centre: { process: SimProcess; dispatcher: Dispatcher };
@@ -62,7 +62,7 @@ export class RelaySimulation {
   private silent = false;
 
   constructor(readonly seed: number) {
-    this.world = new World(seed);
+    this.world = new SimulatedRuntime(seed);
     const { dice } = this.world;
     const times = { delay: dice.pick([1, 10]), jitter: dice.pick([1, 40]), redial: dice.pick([20, 200]) };
     this.network = new Network(this.world, times, { sent() {}, delivered() {}, damaged() {} });

@@ -1,7 +1,7 @@
 import type { Configuration, Keep, Overflow, ServiceDefinition } from '@trunkline/dispatcher';
 import type { SessionLimits } from '@trunkline/proto';
+import { Dice } from '../support/simulated-runtime.js';
 import type { NetworkTimes } from './network.js';
-import { Dice } from './world.js';
 
 export const DISPATCHER = 'dispatcher';
 export const ADDRESS = 'sim://dispatcher';

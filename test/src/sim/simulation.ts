@@ -2,6 +2,7 @@ import { Dispatcher, type StopReport } from '@trunkline/dispatcher';
 import type { TrunklineError } from '@trunkline/proto';
 import type { EndEvent, GapEvent, SnapshotEvent, StatusEvent } from '@trunkline/subscriber/core';
 import { BulkTaskQueue } from '../../../dispatcher/dist/core/bulk-task-queue.js';
+import { type SimProcess, SimulatedRuntime, Violation } from '../support/simulated-runtime.js';
 import { SimAccess } from './access.js';
 import { AmqpSimulation } from './amqp/simulation.js';
 import { type Checker, makeCheckers, messagesOf, type Watched, WireBook } from './checkers/index.js';
@@ -16,7 +17,6 @@ import type { ProviderWorld, Run } from './provider-part.js';
 import { QueueSimulation } from './queues/simulation.js';
 import { type Body, DISPATCHER, makeScenario, type Scenario, STRANGER } from './scenario.js';
 import type { SubscriberWorld } from './subscriber-part.js';
-import { type SimProcess, Violation, World } from './world.js';
 
 /** Longest that everything may take to be well again after the last fault, ms of virtual time. */
 const CONVERGE_WITHIN = 30_000;
@@ -39,7 +39,7 @@ export interface Outcome {
 
 /** One run of the whole system with one seed: faults, then peace, then nothing. */
 export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faulty<SimMember>, Tap {
-  readonly world: World;
+  readonly world: SimulatedRuntime;
   readonly scenario: Scenario;
   readonly access: SimAccess;
   readonly network: Network;
@@ -61,7 +61,7 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
   private steps = 0;
 
   constructor(readonly seed: number) {
-    this.world = new World(seed);
+    this.world = new SimulatedRuntime(seed);
     this.ledgers = new Ledgers(this.world.clock);
     this.access = new SimAccess(seed, this.world, () => this.calm);
     this.scenario = withAccess(makeScenario(seed), this.access);
@@ -419,6 +419,6 @@ export async function simulateAmqp(seed: number, print?: (line: string) => void)
   return outcomeOf(simulation.world, simulation.book.delivered);
 }
 
-function outcomeOf({ seed, events, now, fingerprint, failure }: World, messages: number): Outcome {
+function outcomeOf({ seed, events, now, fingerprint, failure }: SimulatedRuntime, messages: number): Outcome {
   return { seed, failure, events, time: now, fingerprint, messages };
 }

@@ -1,13 +1,13 @@
 import type { Connection, TrunklineError } from '@trunkline/proto';
 import { Client, type Message, type SubscribeOptions } from '@trunkline/subscriber/core';
+import type { Dice, SimProcess, SimulatedRuntime } from '../support/simulated-runtime.js';
 import type { SimAccess } from './access.js';
 import { Handle, type HandleListener, type HandleOptions, type Place, Segment } from './handle.js';
 import { type Ledgers, textOf } from './ledger.js';
 import { type Body, FILTERS, PARAMS, REFUSED_PARAMS } from './scenario.js';
-import type { Dice, SimProcess, World } from './world.js';
 
 export interface SubscriberWorld extends Required<HandleListener> {
-  readonly world: World;
+  readonly world: SimulatedRuntime;
   readonly access: SimAccess;
   readonly ledgers: Ledgers;
   readonly codes: readonly number[];

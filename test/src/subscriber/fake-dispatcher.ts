@@ -17,7 +17,7 @@ import {
   Type,
 } from '@trunkline/proto';
 import { Client, type ClientOptions } from '@trunkline/subscriber/core';
-import { MemoryNetwork, MemoryWorld } from '../support/memory-link.js';
+import { MemoryNetwork, MemoryRuntime } from '../support/memory-link.js';
 
 export const ADDRESS = 'memory://dispatcher';
 export const EPOCH = Uint8Array.of(1, 1, 1);
@@ -53,7 +53,7 @@ export class FakeDispatcher implements SessionEvents, LinkEvents {
   private host: SessionHost;
 
   constructor(
-    readonly world: MemoryWorld,
+    readonly world: MemoryRuntime,
     private readonly limits: Partial<SessionLimits> = {},
     private readonly authenticate?: () => TrunklineError | undefined,
   ) {
@@ -166,7 +166,7 @@ export class FakeDispatcher implements SessionEvents, LinkEvents {
 }
 
 export interface Setup {
-  readonly world: MemoryWorld;
+  readonly world: MemoryRuntime;
   readonly network: MemoryNetwork;
   readonly dispatcher: FakeDispatcher;
   readonly connection: Connection;
@@ -189,7 +189,7 @@ export interface SetupOptions {
 }
 
 export async function setUp(options: SetupOptions = {}): Promise<Setup> {
-  const world = new MemoryWorld();
+  const world = new MemoryRuntime();
   const network = new MemoryNetwork(world);
   const dispatcher = new FakeDispatcher(world, options.dispatcherLimits, options.authenticate);
   if (options.accepting !== false) dispatcher.onRequest = (asked) => dispatcher.accept(asked);

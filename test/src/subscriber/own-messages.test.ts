@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Subscription } from '@trunkline/publisher/core';
 import type { Message } from '@trunkline/subscriber/core';
-import { Parts } from '../issues/support.js';
+import { MemorySystem } from '../support/memory-system.js';
 
 const CODE = 1;
 
 test('what one subscription writes into a message no equal one reads, and its credit comes back', async () => {
-  const parts = await Parts.start([{ code: CODE }]);
-  const client = parts.client();
+  const system = await MemorySystem.start([{ code: CODE }]);
+  const client = system.client();
   let source: Subscription | undefined;
-  parts.provider().provide(CODE, (subscription) => {
+  system.provider().provide(CODE, (subscription) => {
     source = subscription;
   });
   const seen: unknown[][] = [[], []];
@@ -22,22 +22,22 @@ test('what one subscription writes into a message no equal one reads, and its cr
       await undefined;
     });
   }
-  await parts.settle();
+  await system.settle();
   // More than the window of a session: what is not given back would stop the stream.
   const body = new Uint8Array(100_000).fill(1, 0, 1);
   for (let count = 0; count < 100; count++) {
     assert.equal(source!.respond(body, { attrs: { unit: 'USD' } }), true);
-    await parts.settle();
+    await system.settle();
   }
   for (const list of seen) assert.deepEqual(list, new Array(100).fill(['USD', 1, 0]));
 });
 
 test('two who wait for one request get a message each', async () => {
-  const parts = await Parts.start([{ code: CODE }]);
-  const client = parts.client();
-  parts.provider().provide(CODE, () => Uint8Array.of(1, 2, 3));
+  const system = await MemorySystem.start([{ code: CODE }]);
+  const client = system.client();
+  system.provider().provide(CODE, () => Uint8Array.of(1, 2, 3));
   const answers = Promise.all([client.request(CODE), client.request(CODE)]);
-  await parts.settle();
+  await system.settle();
   const [first, second] = (await answers) as [Message, Message];
   first.body.reverse();
   assert.deepEqual([...second.body], [1, 2, 3]);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Subscription as Asked } from '@trunkline/publisher/core';
 import type { Client, SubscribeOptions, Subscription } from '@trunkline/subscriber/core';
-import { Parts } from '../issues/support.js';
+import { MemorySystem } from '../support/memory-system.js';
 
 const KIB = 1024;
 /** With a KiB each, several times the client's window and the outbox. */
@@ -29,18 +29,18 @@ class Stage {
   private readonly asked = new Map<number, Asked>();
 
   private constructor(
-    readonly parts: Parts,
+    readonly system: MemorySystem,
     readonly client: Client,
   ) {}
 
   static async start(): Promise<Stage> {
-    const parts = await Parts.start(SERVICES, { session: { outbox: '64KiB', receiveWindow: '1MiB' } });
-    const stage = new Stage(parts, parts.client({ receiveWindow: 64 * KIB }));
-    const provider = parts.provider();
+    const system = await MemorySystem.start(SERVICES, { session: { outbox: '64KiB', receiveWindow: '1MiB' } });
+    const stage = new Stage(system, system.client({ receiveWindow: 64 * KIB }));
+    const provider = system.provider();
     for (const { code } of SERVICES) provider.provide(code, (asked) => void stage.asked.set(code, asked));
     // somebody who keeps the streams
-    for (const { code } of SERVICES) parts.client().subscribe(code, {}, () => {});
-    await parts.advance(1000);
+    for (const { code } of SERVICES) system.client().subscribe(code, {}, () => {});
+    await system.advance(1000);
     await stage.set(100, 'old');
     return stage;
   }
@@ -50,7 +50,7 @@ class Stage {
     for (const key of range(KEYS - count + 1, KEYS)) {
       const body = `${key} ${word}`.padEnd(KIB);
       assert.ok(this.asked.get(code)!.respond(body, { key: `${key}` }), 'the provider has credit');
-      await this.parts.advance(5);
+      await this.system.advance(5);
     }
   }
 
@@ -69,7 +69,7 @@ class Stage {
 
   /** Nothing is held for readers, and no subscriber is called slow any more. */
   checkDone(): void {
-    const { dispatcher } = this.parts.made;
+    const { dispatcher } = this.system.made;
     for (const stream of dispatcher.registry.allStreams()) assert.equal(stream.history?.heldBytes ?? 0, 0);
     for (const { waiting, slow } of dispatcher.peers.values()) {
       assert.deepEqual([waiting, [...(slow?.entries() ?? [])].length], [false, 0]);
@@ -80,18 +80,18 @@ class Stage {
 for (const overflow of ['dropOldest', 'latest', 'disconnect', 'block'] as const) {
   test(`${overflow}: who becomes slow in the middle of its snapshot gets the rest later, and holds up nobody (F24)`, async () => {
     const stage = await Stage.start();
-    const { parts } = stage;
+    const { system } = stage;
     const slow = stage.read(100, true, { overflow });
     const other = stage.read(101, false);
-    await parts.advance(1000);
-    assert.equal([...parts.made.dispatcher.peers.values()].filter((peer) => peer.slow?.waiting).length, 1);
+    await system.advance(1000);
+    assert.equal([...system.made.dispatcher.peers.values()].filter((peer) => peer.slow?.waiting).length, 1);
     await stage.set(101, 'live');
     assert.deepEqual(other.got, ['0 kept', ...values('live')]);
     // what the reader has still to get is replaced meanwhile
     await stage.set(100, 'new', SOME);
     assert.equal(slow.got.length, 1);
     slow.open();
-    await parts.advance(5000);
+    await system.advance(5000);
     const news = values('new').slice(-SOME);
     assert.deepEqual(slow.got, [...values('old'), `${KEYS} kept`, ...news]);
     stage.checkDone();
@@ -100,35 +100,35 @@ for (const overflow of ['dropOldest', 'latest', 'disconnect', 'block'] as const)
 
 test('of equal subscriptions one that is stuck in its snapshot takes the rest of it along', async () => {
   const stage = await Stage.start();
-  const { parts } = stage;
+  const { system } = stage;
   const slow = stage.read(100, true);
   const quick = stage.read(100, false);
-  await parts.advance(1000);
+  await system.advance(1000);
   assert.deepEqual(quick.got, [...values('old'), `${KEYS} kept`]);
   await stage.set(100, 'new', SOME);
   const late = stage.read(100, false);
-  await parts.advance(1000);
+  await system.advance(1000);
   const news = values('new').slice(-SOME);
   assert.deepEqual(quick.got, [...values('old'), `${KEYS} kept`, ...news]);
   assert.deepEqual(late.got, [...values('old').slice(0, -SOME), ...news, `${KEYS} kept`]);
   slow.open();
-  await parts.advance(5000);
+  await system.advance(5000);
   assert.deepEqual(slow.got, [...values('old'), `${KEYS} kept`, ...news]);
   stage.checkDone();
 });
 
 test('who ends while it is slow and has a snapshot to read leaves nothing behind', async () => {
   const stage = await Stage.start();
-  const { parts } = stage;
+  const { system } = stage;
   const one = stage.read(100, true);
   const equal = stage.read(100, true);
-  await parts.advance(1000);
+  await system.advance(1000);
   await stage.set(100, 'new');
   await one.subscription.close();
-  await parts.advance(1000);
-  const [stream] = parts.made.dispatcher.registry.allStreams();
+  await system.advance(1000);
+  const [stream] = system.made.dispatcher.registry.allStreams();
   assert.ok(stream!.history!.heldBytes > 0, 'for the other one');
   await equal.subscription.close();
-  await parts.advance(1000);
+  await system.advance(1000);
   stage.checkDone();
 });

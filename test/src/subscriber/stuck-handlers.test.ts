@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Subscription as Asked } from '@trunkline/publisher/core';
 import type { Client, Message, SlowEvent, Subscription } from '@trunkline/subscriber/core';
-import { Parts } from '../issues/support.js';
-import { nothing } from '../support/dispatcher-world.js';
+import { nothing } from '../support/memory-dispatcher.js';
+import { MemorySystem } from '../support/memory-system.js';
 
 const KIB = 1024;
 /** Codes 100 to 119 are live services, 4001 is a queue. */
@@ -21,23 +21,23 @@ class Feed {
   sent = 0;
 
   private constructor(
-    readonly parts: Parts,
+    readonly system: MemorySystem,
     readonly client: Client,
   ) {}
 
   static async start(latency = 0): Promise<Feed> {
-    const parts = await Parts.start(SERVICES, { session: { outbox: '64KiB', receiveWindow: '1MiB' } });
-    const client = parts.client({ receiveWindow: 64 * KIB });
-    const feed = new Feed(parts, client);
-    parts.made.world.latency = latency;
+    const system = await MemorySystem.start(SERVICES, { session: { outbox: '64KiB', receiveWindow: '1MiB' } });
+    const client = system.client({ receiveWindow: 64 * KIB });
+    const feed = new Feed(system, client);
+    system.made.world.latency = latency;
     client.on('slow', (slow) => feed.slow.push(slow));
     for (const code of CODES) {
-      parts.provider().provide(code, (subscription) => {
+      system.provider().provide(code, (subscription) => {
         feed.asked.add(subscription);
         return () => feed.asked.delete(subscription);
       });
     }
-    await parts.advance(1000);
+    await system.advance(1000);
     return feed;
   }
 
@@ -45,7 +45,7 @@ class Feed {
     for (let round = 0; round < rounds; round++) {
       const body = `${++this.sent}`.padEnd(KIB, '.');
       for (const subscription of this.asked) assert.ok(subscription.respond(body), 'the provider has credit');
-      await this.parts.advance(5);
+      await this.system.advance(5);
     }
   }
 
@@ -53,15 +53,15 @@ class Feed {
   async quick(code: number, params?: unknown): Promise<number[]> {
     const seen: number[] = [];
     this.client.subscribe(code, { params }, (message) => void seen.push(numberOf(message)));
-    await this.parts.advance(100);
+    await this.system.advance(100);
     return seen;
   }
 
   /** What `trunkline sessions` says of slow requests. */
   async shown(): Promise<{ code: number; params?: string; heldBytes: number; waitingBytes: number }[]> {
-    const client = this.parts.client();
+    const client = this.system.client();
     const answer = client.request(0, { params: { show: 'sessions' } });
-    await this.parts.advance(1000);
+    await this.system.advance(1000);
     const { items } = (await answer).json() as { items: { slow: [] }[] };
     await client.close();
     return items.flatMap(({ slow }) => slow);
@@ -97,7 +97,7 @@ for (const latency of [0, 40]) {
       const subscription = begin(feed.client, 100);
       const seen = await feed.quick(101);
       await feed.run(600);
-      await feed.parts.advance(1000);
+      await feed.system.advance(1000);
       assert.deepEqual(seen, range(1, 600));
       assert.deepEqual(
         feed.slow.map((slow) => slow.subscription),
@@ -120,14 +120,14 @@ test('several that are stuck hold up nobody else, and share a bound in the dispa
   await feed.run(400);
   assert.deepEqual(seen, range(1, 400));
   assert.equal(new Set(feed.slow.map(({ subscription }) => subscription)).size, subscriptions.length);
-  const waiting = [...feed.parts.made.dispatcher.peers.values()].reduce((sum, peer) => sum + peer.waitingBytes, 0);
+  const waiting = [...feed.system.made.dispatcher.peers.values()].reduce((sum, peer) => sum + peer.waitingBytes, 0);
   assert.ok(waiting <= 64 * KIB, `${waiting} bytes wait`);
   for (const subscription of subscriptions) await subscription.close();
   await feed.run(100);
   assert.deepEqual(seen, range(1, 500));
   await feed.client.close();
-  await feed.parts.advance(60_000);
-  assert.deepEqual(feed.parts.made.leftovers(), nothing);
+  await feed.system.advance(60_000);
+  assert.deepEqual(feed.system.made.leftovers(), nothing);
 });
 
 test('one that goes on gets what waited, in order, and is told exactly what was dropped', async () => {
@@ -150,7 +150,7 @@ test('one that goes on gets what waited, in order, and is told exactly what was 
   assert.deepEqual(got, [1]);
   open();
   await feed.run(200);
-  await feed.parts.advance(1000);
+  await feed.system.advance(1000);
   assert.deepEqual([got, seen], [range(1, 700), range(1, 700)]);
   assert.deepEqual(await feed.shown(), [], 'it is slow no more');
   await feed.run(100);
@@ -179,26 +179,26 @@ test('of equal subscriptions one that is stuck leaves the others, and goes on wh
   assert.deepEqual([first, second, late], [range(1, 400), range(1, 400), range(301, 400)]);
   open();
   await feed.run(100);
-  await feed.parts.advance(1000);
+  await feed.system.advance(1000);
   assert.deepEqual([got, first, second], [range(1, 500), range(1, 500), range(1, 500)]);
   assert.equal(accepted.length, 1, 'another line is no news');
 });
 
 test('queue consumers and live subscriptions of a client do not hold each other up', async () => {
   const feed = await Feed.start();
-  const { parts, client } = feed;
+  const { system, client } = feed;
   const taken: number[] = [];
   const consumption = client.consume(4001, { group: 'stuck' }, forever);
   client.consume(4001, { group: 'quick' }, (message) => void taken.push(message.sequence));
   client.subscribe(100, {}, forever);
   const seen = await feed.quick(101);
-  const publisher = parts.provider();
-  await parts.advance(100);
+  const publisher = system.provider();
+  await system.advance(100);
   for (let round = 0; round < 200; round++) {
     void publisher.publish(4001, 'x'.repeat(2 * KIB));
     await feed.run(1);
   }
-  await parts.advance(1000);
+  await system.advance(1000);
   assert.deepEqual([taken, seen], [range(1, 200), range(1, 200)]);
   assert.ok(feed.slow.some(({ subscription }) => subscription === consumption));
   assert.deepEqual((await feed.shown()).map(({ code }) => code).sort(), [100, 4001]);
@@ -235,7 +235,7 @@ test('latest keeps the newest of each key for one that is stuck; block keeps all
     await feed.quick(101);
     await feed.run(400);
     open();
-    await feed.parts.advance(5000);
+    await feed.system.advance(5000);
     if (overflow === 'block') assert.deepEqual(got, range(1, 400));
     if (overflow === 'latest') assert.ok(got.at(-1) === 400 && got.length < 100, `${got.length} came`);
     assert.equal(states.includes('disconnected'), overflow === 'disconnect');

@@ -5,7 +5,7 @@ import { openConnection } from '@trunkline/proto/connect';
 import { bind } from '@trunkline/publisher';
 import { Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
-import { Parts } from '../issues/support.js';
+import { MemorySystem } from '../support/memory-system.js';
 
 function logTo(lines: string[]): Log {
   return {
@@ -15,16 +15,16 @@ function logTo(lines: string[]): Log {
 }
 
 test('an option that nobody knows brings one warning for its name, with the nearest one that is known', async () => {
-  const parts = await Parts.start([{ code: 1 }]);
+  const system = await MemorySystem.start([{ code: 1 }]);
   const lines: string[] = [];
   const log = logTo(lines);
-  const client = new Client(parts.dial(), { log });
+  const client = new Client(system.dial(), { log });
   const misspelt = { fitler: 'key == "a"', params: 1 };
   for (let index = 0; index < 3; index++) client.subscribe(1, misspelt).on('waiting', () => {});
   client.consume(1, { windwo: 7 } as object).on('end', () => {});
   void client.request(1, { timeout: 5 } as object).catch(() => {});
   const provider = new Provider({ log });
-  provider.attach(parts.dial());
+  provider.attach(system.dial());
   for (let index = 0; index < 3; index++) {
     void provider.publish(1, 'a', { kye: 'a', somethingElse: 1 } as object).catch(() => {});
   }

@@ -3,11 +3,11 @@ import { test } from 'node:test';
 import { Connection, type SessionLimits, silentLog } from '@trunkline/proto';
 import { Provider, type Subscription as Request } from '@trunkline/publisher/core';
 import { Client, type Subscription } from '@trunkline/subscriber/core';
-import { ADDRESS, DispatcherWorld, nothing } from '../support/dispatcher-world.js';
+import { ADDRESS, MemoryDispatcher, nothing } from '../support/memory-dispatcher.js';
 
 /** A real dispatcher between real SDKs, in memory. */
 async function bench(service: object, more: object = {}) {
-  const dispatcher = await DispatcherWorld.start([{ code: 1, providers: 'dynamic', ...service }], more);
+  const dispatcher = await MemoryDispatcher.start([{ code: 1, providers: 'dynamic', ...service }], more);
   const dial = (limits: Partial<SessionLimits> = {}) => {
     const context = dispatcher.world.context(limits);
     return new Connection({ context, transport: dispatcher.network, addresses: [ADDRESS], log: silentLog });

@@ -6,7 +6,10 @@ import { Daemon } from '@trunkline/dispatcher';
 import { pino } from 'pino';
 
 /** A daemon on a configuration file of its own; stopped, and its folder removed, at the end of the test. */
-export async function startDaemon(t: TestContext, configuration: object): Promise<{ daemon: Daemon; file: string }> {
+export async function startLocalDaemon(
+  t: TestContext,
+  configuration: object,
+): Promise<{ daemon: Daemon; file: string }> {
   const folder = await mkdtemp(join(tmpdir(), 'trunkline-'));
   const file = join(folder, 'trunkline.json');
   await writeFile(file, JSON.stringify(configuration));

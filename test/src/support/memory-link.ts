@@ -35,7 +35,7 @@ export class SeededRandom implements Random {
  * A world without sockets and without time of its own: a virtual clock, and a queue of what is under way. Nothing is
  * delivered inside of a call that sends it.
  */
-export class MemoryWorld {
+export class MemoryRuntime {
   /** Where those come from that connect now. */
   remoteAddress: string | undefined = undefined;
   time = 1000;
@@ -116,7 +116,7 @@ export class MemoryLink implements Link {
   readonly remoteAddress: string | undefined;
 
   constructor(
-    private readonly world: MemoryWorld,
+    private readonly world: MemoryRuntime,
     readonly label: string,
     readonly events: LinkEvents,
     private readonly accepted = false,
@@ -181,7 +181,7 @@ export class MemoryLink implements Link {
 }
 
 /** Two joined links, for sessions that are made by hand. */
-export function memoryPair(world: MemoryWorld, left: LinkEvents, right: LinkEvents): [MemoryLink, MemoryLink] {
+export function memoryPair(world: MemoryRuntime, left: LinkEvents, right: LinkEvents): [MemoryLink, MemoryLink] {
   const pair: [MemoryLink, MemoryLink] = [new MemoryLink(world, 'left', left), new MemoryLink(world, 'right', right)];
   pair[0].peer = pair[1];
   pair[1].peer = pair[0];
@@ -198,7 +198,7 @@ export class MemoryNetwork implements Transport {
   private readonly listeners = new Map<string, LinkEvents>();
   private dialled: Dialled[] = [];
 
-  constructor(private readonly world: MemoryWorld) {}
+  constructor(private readonly world: MemoryRuntime) {}
 
   async listen(address: string, events: LinkEvents): Promise<Listener> {
     if (this.listeners.has(address)) throw new TrunklineError('ADDRESS_IN_USE', address);

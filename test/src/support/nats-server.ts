@@ -2,8 +2,8 @@ import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { freePort } from '../process/fixtures/world.js';
 import { RunningCommand } from './command.js';
+import { freePort } from './process-system.js';
 
 /** Debian has the server where only root looks. */
 export const SERVER_PATH = `${process.env.PATH}${delimiter}/usr/sbin`;

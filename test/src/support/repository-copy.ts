@@ -2,8 +2,8 @@ import { execFileSync } from 'node:child_process';
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
+import { temporaryFolder } from './cli-daemon.js';
 import { repository } from './command.js';
-import { temporaryFolder } from './daemon.js';
 
 /** The files of this repository as they are now, committed or not, in a folder of their own. */
 export function copyRepository(context: TestContext): string {

@@ -6,7 +6,7 @@ import { type TestContext, test } from 'node:test';
 import type { TrunklineError } from '@trunkline/proto';
 import { connect as connectPublisher } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
-import { folder, quiet, Real } from '../../issues/real.js';
+import { folder, InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
 import { until } from '../../support/wait.js';
 
 const services = [
@@ -26,14 +26,20 @@ const access = { roles, tokens: [token('viewer'), token('feed'), token('owner')]
 
 const code = (wanted: string) => (error: TrunklineError) => error.code === wanted;
 
-async function enter(t: TestContext, real: Real, shown?: string) {
-  const client = await connect(real.address, { ...quiet, ...(shown === undefined ? {} : { token: shown }) });
+async function enter(t: TestContext, local: InProcessDaemon, shown?: string) {
+  const client = await connect(local.address, { ...quiet, ...(shown === undefined ? {} : { token: shown }) });
   t.after(() => client.close());
   return client;
 }
 
-async function provide(t: TestContext, real: Real, shown: string, codes: readonly number[], body: object = {}) {
-  const publisher = await connectPublisher(real.address, { ...quiet, token: shown });
+async function provide(
+  t: TestContext,
+  local: InProcessDaemon,
+  shown: string,
+  codes: readonly number[],
+  body: object = {},
+) {
+  const publisher = await connectPublisher(local.address, { ...quiet, token: shown });
   t.after(() => publisher.close());
   for (const each of codes)
     publisher.provide(each, ({ params }) => (params === 'stay' ? undefined : { code: each, ...body }));
@@ -41,11 +47,11 @@ async function provide(t: TestContext, real: Real, shown: string, codes: readonl
 }
 
 test('each role may do what stands in it, and a forbidden code looks like one that nobody has', async (t) => {
-  const real = await Real.start(t, services, { access });
-  await assert.rejects(connect(real.address, { ...quiet, token: 'other' }), code('UNAUTHENTICATED'));
-  await assert.rejects(connect(real.address, quiet), code('UNAUTHENTICATED'));
-  const owner = await provide(t, real, 'owner', [1001, 1002]);
-  const viewer = await enter(t, real, 'viewer');
+  const local = await InProcessDaemon.start(t, services, { access });
+  await assert.rejects(connect(local.address, { ...quiet, token: 'other' }), code('UNAUTHENTICATED'));
+  await assert.rejects(connect(local.address, quiet), code('UNAUTHENTICATED'));
+  const owner = await provide(t, local, 'owner', [1001, 1002]);
+  const viewer = await enter(t, local, 'viewer');
   assert.deepEqual((await viewer.request(1001)).json(), { code: 1001 });
   const errors = [1002, 9999, 4002].map((each) => viewer.request(each).catch((error: TrunklineError) => error));
   const texts = (await Promise.all(errors)).map(
@@ -56,7 +62,7 @@ test('each role may do what stands in it, and a forbidden code looks like one th
     [1002, 9999, 4002].map((each) => `FORBIDDEN the role "viewer" may not use ${each}`),
   );
   await assert.rejects(owner.publish(9999, 'x'), code('UNKNOWN_SERVICE'));
-  const feed = await provide(t, real, 'feed', []);
+  const feed = await provide(t, local, 'feed', []);
   await feed.publish(4001, 'allowed');
   await assert.rejects(feed.publish(4002, 'x'), code('FORBIDDEN'));
   await assert.rejects(feed.publish(9999, 'x'), code('FORBIDDEN'));
@@ -64,7 +70,7 @@ test('each role may do what stands in it, and a forbidden code looks like one th
   await viewer.consume(4001, { group: 'g' }, (message) => void got.push(message.text())).accepted();
   await until(() => got.length === 1, 'a message comes');
   await assert.rejects(viewer.consume(4002, { group: 'g' }, () => undefined).accepted(), code('FORBIDDEN'));
-  const { audit } = real.dispatcher.core;
+  const { audit } = local.dispatcher.core;
   assert.equal(audit.results.get('UNAUTHENTICATED'), 2);
   assert.ok(
     audit
@@ -75,18 +81,18 @@ test('each role may do what stands in it, and a forbidden code looks like one th
 });
 
 test('a provider is asked for the codes of its role only, and is told', async (t) => {
-  const real = await Real.start(t, services, { access });
-  const publisher = await connectPublisher(real.address, { ...quiet, token: 'feed' });
+  const local = await InProcessDaemon.start(t, services, { access });
+  const publisher = await connectPublisher(local.address, { ...quiet, token: 'feed' });
   t.after(() => publisher.close());
   const told: string[] = [];
   publisher.on('waiting', ({ code: reason, message }) => told.push(`${reason} ${message}`));
   publisher.provide(1001, () => 'mine');
   publisher.provide(1002, () => 'not mine');
-  const owner = await enter(t, real, 'owner');
+  const owner = await enter(t, local, 'owner');
   assert.equal((await owner.request(1001)).text(), 'mine');
   await until(() => told.length > 0, 'the provider is told');
   assert.deepEqual(told, ['FORBIDDEN provided and not asked for: the role "feed" may not use 1002']);
-  assert.equal(real.dispatcher.registry.offers.of(1002).length, 0);
+  assert.equal(local.dispatcher.registry.offers.of(1002).length, 0);
 });
 
 test('the filter of a role holds whatever a subscriber asks for, and the upstream subscription stays shared', async (t) => {
@@ -94,8 +100,8 @@ test('the filter of a role holds whatever a subscriber asks for, and the upstrea
     roles: { ...roles, viewer: { subscribe: [1001], filter: 'key == "eu" // ours' } },
     tokens: access.tokens,
   };
-  const real = await Real.start(t, services, { access: limited });
-  const publisher = await connectPublisher(real.address, { ...quiet, token: 'owner' });
+  const local = await InProcessDaemon.start(t, services, { access: limited });
+  const publisher = await connectPublisher(local.address, { ...quiet, token: 'owner' });
   t.after(() => publisher.close());
   let asked = 0;
   publisher.provide(1001, (stream) => {
@@ -105,8 +111,8 @@ test('the filter of a role holds whatever a subscriber asks for, and the upstrea
     }, 5);
     stream.signal.addEventListener('abort', () => clearInterval(timer));
   });
-  const viewer = await enter(t, real, 'viewer');
-  const owner = await enter(t, real, 'owner');
+  const viewer = await enter(t, local, 'viewer');
+  const owner = await enter(t, local, 'owner');
   const seen = { viewer: new Set<string>(), filtered: new Set<string>(), owner: new Set<string>() };
   const gather = (set: Set<string>) => (message: { text(): string }) => void set.add(message.text());
   viewer.subscribe(1001, {}, gather(seen.viewer));
@@ -129,7 +135,7 @@ test('a signed token is let in with the role that it names, and any other is not
   const keysFile = join(folder(t), 'keys.pem');
   writeFileSync(keysFile, `\uFEFF${publicKey.export({ type: 'spki', format: 'pem' })}`.replaceAll('\n', '\r\n'));
   const jwt = { algorithms: ['EdDSA'], keysFile, issuer: 'here', audience: 'trunkline' };
-  const real = await Real.start(t, services, { access: { ...access, jwt } });
+  const local = await InProcessDaemon.start(t, services, { access: { ...access, jwt } });
   const soon = (ms: number) => (Date.now() + ms) / 1000;
   const good = { sub: 'ada', role: 'viewer', iss: 'here', aud: 'trunkline' };
   const signed = (claims: object, key: KeyObject = privateKey, header: object = { alg: 'EdDSA' }) => {
@@ -150,28 +156,28 @@ test('a signed token is let in with the role that it names, and any other is not
     `${signed({}).split('.').slice(0, 2).join('.')}.`,
   ];
   for (const each of wrong) {
-    await assert.rejects(connect(real.address, { ...quiet, token: each }), code('UNAUTHENTICATED'), each);
+    await assert.rejects(connect(local.address, { ...quiet, token: each }), code('UNAUTHENTICATED'), each);
   }
-  await provide(t, real, 'owner', [1001]);
-  const viewer = await enter(t, real, signed({ exp: soon(3600_000) }));
+  await provide(t, local, 'owner', [1001]);
+  const viewer = await enter(t, local, signed({ exp: soon(3600_000) }));
   assert.equal((await viewer.request(1001)).text(), '{"code":1001}');
-  const [session] = [...real.dispatcher.peers.values()].filter(({ principal }) => principal.name === 'ada');
+  const [session] = [...local.dispatcher.peers.values()].filter(({ principal }) => principal.name === 'ada');
   assert.equal(session?.principal.role.name, 'viewer');
 });
 
 test('a reload ends what is not allowed any more, for those whom it concerns', async (t) => {
   const file = join(folder(t), 'new', 'audit.jsonl');
-  const real = await Real.start(t, services, { access: { ...access, audit: { file } } });
-  const listen = [real.address];
-  await provide(t, real, 'owner', [1001, 1002], { kept: true });
-  const first = await enter(t, real, 'viewer');
-  const second = await enter(t, real, 'owner');
+  const local = await InProcessDaemon.start(t, services, { access: { ...access, audit: { file } } });
+  const listen = [local.address];
+  await provide(t, local, 'owner', [1001, 1002], { kept: true });
+  const first = await enter(t, local, 'viewer');
+  const second = await enter(t, local, 'owner');
   const subscriptions = [first, second].map((client) => client.subscribe(1001, { params: 'stay' }, () => undefined));
   await Promise.all(subscriptions.map((each) => each.accepted()));
   const ended = new Promise((resolve) => subscriptions[0]!.on('end', ({ code: reason }) => resolve(reason)));
   const changed = { ...roles, viewer: { subscribe: [1002] } };
-  real.write({ listen, services, access: { ...access, roles: changed, audit: { file } } });
-  const { diff } = await real.daemon.reread();
+  local.write({ listen, services, access: { ...access, roles: changed, audit: { file } } });
+  const { diff } = await local.daemon.reread();
   assert.deepEqual(diff.live, ['access']);
   assert.equal(await ended, 'FORBIDDEN');
   assert.equal(subscriptions[1]!.state, 'live');
@@ -180,8 +186,8 @@ test('a reload ends what is not allowed any more, for those whom it concerns', a
   const gone = new Promise((resolve) =>
     first.on('state', (state, reason) => state === 'closed' && resolve(reason?.code)),
   );
-  real.write({ listen, services, access: { roles: changed, tokens: [token('owner')], audit: { file } } });
-  await real.daemon.reread();
+  local.write({ listen, services, access: { roles: changed, tokens: [token('owner')], audit: { file } } });
+  await local.daemon.reread();
   assert.equal(await gone, 'UNAUTHENTICATED');
   await until(
     () => readFileSync(file, 'utf8').includes('"action":"subscribe","target":"1001","result":"FORBIDDEN"'),

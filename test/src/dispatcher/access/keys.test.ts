@@ -5,7 +5,7 @@ import { type Link, payload, singleMessage, type TrunklineError, Type } from '@t
 import { curveKeyBytes, hasKey, proveKey } from '@trunkline/proto/keys';
 import { curveKeyPair } from '@trunkline/proto/zmq';
 import { connect } from '@trunkline/subscriber';
-import { folder, quiet, Real } from '../../issues/real.js';
+import { folder, InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
 import { type Pair, writeKeys } from '../../support/keys.js';
 
 const [server, known, listed, other] = [curveKeyPair(), curveKeyPair(), curveKeyPair(), curveKeyPair()];
@@ -41,18 +41,18 @@ test('a key has a name and a role; an unknown one has neither, and a token goes 
   };
   const { curve } = writeKeys(folder(t), { own: server, allowed: [known.publicKey, listed.publicKey] });
   const services = [{ code: '1-2' }];
-  const real = await Real.start(t, services, { access, curve });
+  const local = await InProcessDaemon.start(t, services, { access, curve });
   const enter = async (pair: Pair, token?: string) => {
     const keys = { ...pair, serverKey: server.publicKey };
-    const client = await connect(real.address, { ...quiet, curve: keys, ...(token === undefined ? {} : { token }) });
+    const client = await connect(local.address, { ...quiet, curve: keys, ...(token === undefined ? {} : { token }) });
     t.after(() => client.close());
     return client;
   };
   const whoIs = () =>
-    [...real.dispatcher.peers.values()].map(({ principal: { name, role } }) => `${name}: ${role.name}`);
+    [...local.dispatcher.peers.values()].map(({ principal: { name, role } }) => `${name}: ${role.name}`);
   const code = (wanted: string) => (error: TrunklineError) => error.code === wanted;
 
-  const warned = real.logged.filter(({ path }) => path === '$.access.keys[1].key').map(({ msg }) => msg);
+  const warned = local.logged.filter(({ path }) => path === '$.access.keys[1].key').map(({ msg }) => msg);
   assert.deepEqual(warned, ['nobody comes in with this key: it is not in "curve.allowedKeysFile"']);
   const client = await enter(known);
   assert.deepEqual(whoIs(), ['plant 7: viewer']);
@@ -62,7 +62,7 @@ test('a key has a name and a role; an unknown one has neither, and a token goes 
   assert.deepEqual(whoIs(), ['plant 7: viewer', 'ada: owner']);
 
   // a wrong proof, and a right one where others could have listened
-  const { dispatcher } = real;
+  const { dispatcher } = local;
   const hello = { nonce, instance: nonce, heartbeatMs: 1000, key: bytes(known) };
   const answer = (proof: Uint8Array, encrypted: boolean) => {
     const sent: Uint8Array[] = [];
@@ -74,13 +74,13 @@ test('a key has a name and a role; an unknown one has neither, and a token goes 
   assert.equal(answer(proveKey(known.secretKey, server.publicKey, nonce)!, false), 'UNAUTHENTICATED');
 
   // a reload gives the key another role; without an entry its sessions have to show something else
-  const listen = [real.address];
+  const listen = [local.address];
   const keys = [{ ...access.keys[0]!, role: 'owner' }];
-  real.write({ listen, services, curve, access: { ...access, keys } });
-  await real.daemon.reread();
+  local.write({ listen, services, curve, access: { ...access, keys } });
+  await local.daemon.reread();
   assert.deepEqual(whoIs(), ['plant 7: owner', 'ada: owner']);
   const gone = new Promise((resolve) => client.on('state', (state, why) => state === 'closed' && resolve(why?.code)));
-  real.write({ listen, services, curve, access: { ...access, keys: [] } });
-  await real.daemon.reread();
+  local.write({ listen, services, curve, access: { ...access, keys: [] } });
+  await local.daemon.reread();
   assert.equal(await gone, 'UNAUTHENTICATED');
 });

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { BURST_SECONDS, ClientQuotas, networkOf } from '../../../../dispatcher/dist/access/rate-limits.js';
-import { configure, DispatcherWorld, noHandlers, nothing, type RawPeer } from '../../support/dispatcher-world.js';
+import { configure, MemoryDispatcher, noHandlers, nothing, type RawPeer } from '../../support/memory-dispatcher.js';
 
 const services = [{ code: 100 }];
 
 /** Peers that connect from one address after the other; returns those that got in. */
-async function enter(made: DispatcherWorld, from: string, count: number, token = ''): Promise<RawPeer[]> {
+async function enter(made: MemoryDispatcher, from: string, count: number, token = ''): Promise<RawPeer[]> {
   const peers: RawPeer[] = [];
   for (let index = 0; index < count; index++) {
     made.world.remoteAddress = from;
@@ -39,7 +39,7 @@ test('who was away for long is forgotten, and who has a session is not', () => {
 });
 
 test('one address begins so many sessions a second, and what it saved up; others are let in meanwhile', async () => {
-  const made = await DispatcherWorld.start(services, { limits: { sessionsPerSecond: 2 } });
+  const made = await MemoryDispatcher.start(services, { limits: { sessionsPerSecond: 2 } });
   assert.equal((await enter(made, '10.0.0.1', 30)).length, 2 * BURST_SECONDS);
   assert.equal((await enter(made, '10.0.0.2', 1)).length, 1);
   const { limits, audit } = made.dispatcher.core;
@@ -60,7 +60,7 @@ test('one name may do so much from wherever it comes, and a reload changes how m
       sha256: createHash('sha256').update(name).digest('hex'),
     })),
   };
-  const made = await DispatcherWorld.start(services, { access, limits: { requestsPerSecond: 1 } });
+  const made = await MemoryDispatcher.start(services, { access, limits: { requestsPerSecond: 1 } });
   const [first] = await enter(made, '10.0.0.1', 1, 'ada');
   const [second] = await enter(made, '10.0.0.2', 1, 'ada');
   const [other] = await enter(made, '10.0.0.3', 1, 'bob');
@@ -82,7 +82,7 @@ test('one name may do so much from wherever it comes, and a reload changes how m
 });
 
 test('one session has so many different filters; equal ones count once, and those that are given up no more', async () => {
-  const made = await DispatcherWorld.start([{ code: '100-199' }], { session: { maxFilters: 2 } });
+  const made = await MemoryDispatcher.start([{ code: '100-199' }], { session: { maxFilters: 2 } });
   const peer = await made.peer();
   const ask = async (request: number, filter: string, code = 100) => {
     peer.request(code, request, { filter });
@@ -105,7 +105,7 @@ test('one session has so many different filters; equal ones count once, and thos
 });
 
 test('sessions beyond the bound of all of them are counted and told, too', async () => {
-  const made = await DispatcherWorld.start(services, { session: { maxSessions: 2 } });
+  const made = await MemoryDispatcher.start(services, { session: { maxSessions: 2 } });
   assert.equal((await enter(made, '10.0.0.1', 5)).length, 2);
   const { limits, audit } = made.dispatcher.core;
   assert.ok(limits.reached.sessions >= 3);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AccessRole, allCodes, joinedCodes } from '../../../../dispatcher/dist/access/role.js';
 import { Expiry } from '../../../../dispatcher/dist/peers/expiry.js';
-import { DispatcherWorld } from '../../support/dispatcher-world.js';
+import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
 
 test('ranges are joined, and a role agrees with a look at each of them', () => {
   let seed = 7;
@@ -32,7 +32,7 @@ test('ranges are joined, and a role agrees with a look at each of them', () => {
 });
 
 test('a session ends when its token does, and its peer may come back', async () => {
-  const made = await DispatcherWorld.start([{ code: 100 }]);
+  const made = await MemoryDispatcher.start([{ code: 100 }]);
   const peer = await made.peer();
   const [state] = made.dispatcher.peers.values();
   state!.expiry = new Expiry(state!.session, made.dispatcher.core, 5000);

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BACKGROUND_TURN } from '../../../../dispatcher/dist/core/background.js';
-import { DispatcherWorld, type RawPeer } from '../../support/dispatcher-world.js';
+import { MemoryDispatcher, type RawPeer } from '../../support/memory-dispatcher.js';
 import { type Answer, ask, type Row } from './operator.js';
 
 const CODE = 100;
 
 /** A dispatcher with so many streams, each with params of its own. */
-async function withStreams(count: number): Promise<{ made: DispatcherWorld; peer: RawPeer }> {
-  const made = await DispatcherWorld.start([{ code: CODE, name: 'things' }]);
+async function withStreams(count: number): Promise<{ made: MemoryDispatcher; peer: RawPeer }> {
+  const made = await MemoryDispatcher.start([{ code: CODE, name: 'things' }]);
   const peer = await made.peer();
   for (let id = 1; id <= count; id++) peer.request(CODE, id, { params: { id } });
   await made.settle();
@@ -18,7 +18,7 @@ async function withStreams(count: number): Promise<{ made: DispatcherWorld; peer
 const idOf = ({ params }: Row): number => (JSON.parse(params) as { id: number }).id;
 
 /** Reads all pages; `between` runs after each. */
-async function readPages(made: DispatcherWorld, question: object, between: () => Promise<void>): Promise<number[]> {
+async function readPages(made: MemoryDispatcher, question: object, between: () => Promise<void>): Promise<number[]> {
   const ids: number[] = [];
   for (let after: string | number | undefined = 0; after !== undefined; ) {
     const page: Answer = await ask(made, { show: 'streams', limit: 10, ...question, after });
@@ -119,7 +119,7 @@ test('the pages of a list are forgotten a minute after the last one was read', a
 });
 
 test('a page with long params ends before its limit, and the next one goes on', async () => {
-  const made = await DispatcherWorld.start([{ code: CODE }]);
+  const made = await MemoryDispatcher.start([{ code: CODE }]);
   const peer = await made.peer();
   for (let id = 1; id <= 120; id++) peer.request(CODE, id, { params: { id, text: 'x'.repeat(60_000) } });
   await made.settle();

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DispatcherWorld, nothing, type RawPeer } from '../../support/dispatcher-world.js';
+import { MemoryDispatcher, nothing, type RawPeer } from '../../support/memory-dispatcher.js';
 import { ask } from './operator.js';
 
 const CODE = 100;
 
 /** A dispatcher that counts how often somebody looks at its sessions. */
-async function counted(): Promise<{ made: DispatcherWorld; looks: () => number }> {
-  const made = await DispatcherWorld.start([{ code: CODE }]);
+async function counted(): Promise<{ made: MemoryDispatcher; looks: () => number }> {
+  const made = await MemoryDispatcher.start([{ code: CODE }]);
   let looks = 0;
   const { peers } = made.dispatcher;
   const values = peers.values.bind(peers);

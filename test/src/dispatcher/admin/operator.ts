@@ -1,5 +1,5 @@
 import type { Caller } from '../../../../dispatcher/dist/admin/caller.js';
-import type { DispatcherWorld, RawPeer } from '../../support/dispatcher-world.js';
+import type { MemoryDispatcher, RawPeer } from '../../support/memory-dispatcher.js';
 
 /** A row of any list: what the tests look at. */
 export interface Row {
@@ -17,12 +17,12 @@ export interface Answer {
 const caller: Caller = { door: 'session', name: 'operator', authenticated: true, local: true };
 
 /** What an operator is told, whatever door it uses. */
-export async function ask<T = Answer>({ dispatcher }: DispatcherWorld, params: object): Promise<T> {
+export async function ask<T = Answer>({ dispatcher }: MemoryDispatcher, params: object): Promise<T> {
   return JSON.parse(await dispatcher.admin.ask(caller, params)) as T;
 }
 
 /** Lets a provider accept everything that it was asked for. */
-export async function acceptAll(made: DispatcherWorld, provider: RawPeer): Promise<void> {
+export async function acceptAll(made: MemoryDispatcher, provider: RawPeer): Promise<void> {
   for (;;) {
     await made.settle();
     const requests = provider.take('REQUEST');

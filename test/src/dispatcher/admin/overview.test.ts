@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { DispatcherWorld, type RawPeer } from '../../support/dispatcher-world.js';
-import { HttpPort } from '../http/port.js';
+import { MemoryDispatcher, type RawPeer } from '../../support/memory-dispatcher.js';
+import { MemoryHttpDispatcher } from '../../support/memory-http-dispatcher.js';
 import { type Answer, acceptAll, ask, type Row } from './operator.js';
 
 const CODE = 100;
@@ -20,11 +20,11 @@ interface Overview {
   readonly items: readonly Row[];
   readonly total: number;
 }
-const overview = (made: DispatcherWorld) => ask<Overview>(made, { show: 'overview' });
+const overview = (made: MemoryDispatcher) => ask<Overview>(made, { show: 'overview' });
 const kinds = ({ items }: Overview) => items.map(({ kind }) => kind);
 
 test('one sentence says who shares what, and the source that is lost is named with everybody whom it hits', async () => {
-  const made = await DispatcherWorld.start([{ code: CODE, name: 'quotes', probeAfter: '0s' }]);
+  const made = await MemoryDispatcher.start([{ code: CODE, name: 'quotes', probeAfter: '0s' }]);
   assert.equal((await overview(made)).sentence, 'Nobody subscribes; no gap for 0 s');
   const provider = await made.provider(CODE);
   const peers = [await made.peer(), await made.peer(), await made.peer()];
@@ -49,7 +49,7 @@ test('one sentence says who shares what, and the source that is lost is named wi
 
 test('what is worst comes first: sources, then subscribers, then queues', async () => {
   const queue = { code: 200, name: 'jobs', kind: 'queue', storage: 'memory' };
-  const made = await DispatcherWorld.start(
+  const made = await MemoryDispatcher.start(
     [{ code: CODE, name: 'x'.repeat(100), probeAfter: '0s' }, { code: 101 }, queue],
     {
       session: { outbox: '1KiB' },
@@ -113,7 +113,7 @@ test('overview, lists, status and metrics say the same after whatever happens', 
       { code: '100-102', name: 'some', probeAfter: '1s', probeMisses: 1 },
       { code: 103, name: 'one' },
     ];
-    const port = await HttpPort.open(context, services);
+    const port = await MemoryHttpDispatcher.open(context, services);
     const { made } = port;
     const peers: (RawPeer | undefined)[] = [];
     const providers: (RawPeer | undefined)[] = [];
@@ -137,7 +137,7 @@ test('overview, lists, status and metrics say the same after whatever happens', 
   await fc.assert(fc.asyncProperty(fc.array(step, { maxLength: 30 }), check), { numRuns: 60 });
 });
 
-async function agree(port: HttpPort): Promise<void> {
+async function agree(port: MemoryHttpDispatcher): Promise<void> {
   const { made } = port;
   const told = await overview(made);
   const status = await ask<Readonly<Record<string, number>>>(made, { show: 'status' });

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { configure, DispatcherWorld, noHandlers, nothing } from '../../support/dispatcher-world.js';
+import { configure, MemoryDispatcher, noHandlers, nothing } from '../../support/memory-dispatcher.js';
 import { type Answer, acceptAll, ask, type Row } from './operator.js';
 
 const CODE = 100;
-const first = async (made: DispatcherWorld, params: object): Promise<Row> => (await ask(made, params)).items[0]!;
+const first = async (made: MemoryDispatcher, params: object): Promise<Row> => (await ask(made, params)).items[0]!;
 
 test('a stale stream says since when and why, and its service for how long', async () => {
-  const made = await DispatcherWorld.start([{ code: CODE, probeAfter: '1s', probeMisses: 2 }]);
+  const made = await MemoryDispatcher.start([{ code: CODE, probeAfter: '1s', probeMisses: 2 }]);
   const provider = await made.provider(CODE);
   const peer = await made.peer();
   peer.request(CODE, 1);
@@ -31,7 +31,7 @@ test('a stale stream says since when and why, and its service for how long', asy
 });
 
 test('a stream that nobody answers says so', async () => {
-  const made = await DispatcherWorld.start([{ code: CODE }]);
+  const made = await MemoryDispatcher.start([{ code: CODE }]);
   const peer = await made.peer();
   peer.request(CODE, 1);
   await made.settle();
@@ -41,7 +41,7 @@ test('a stream that nobody answers says so', async () => {
 });
 
 test('who shares a stream is told with lanes and filters, and what a session subscribes to', async () => {
-  const made = await DispatcherWorld.start([{ code: CODE }]);
+  const made = await MemoryDispatcher.start([{ code: CODE }]);
   const [one, two, three] = [await made.peer(), await made.peer(), await made.peer()];
   const params = { symbol: 'ACME' };
   one.request(CODE, 1, { params });
@@ -73,7 +73,7 @@ test('who shares a stream is told with lanes and filters, and what a session sub
 });
 
 test('what a slow subscriber loses is counted while it takes nothing, by session, subscription and service', async () => {
-  const made = await DispatcherWorld.start([{ code: CODE, name: 'fast' }], { session: { outbox: '1KiB' } });
+  const made = await MemoryDispatcher.start([{ code: CODE, name: 'fast' }], { session: { outbox: '1KiB' } });
   const provider = await made.provider(CODE);
   const slow = await made.peer({ receiveWindow: 1000 });
   slow.consuming = false;
@@ -93,7 +93,7 @@ test('what a slow subscriber loses is counted while it takes nothing, by session
 });
 
 test('the counters of a service stay when its streams and subscribers are gone', async () => {
-  const made = await DispatcherWorld.start([{ code: CODE }]);
+  const made = await MemoryDispatcher.start([{ code: CODE }]);
   const provider = await made.provider(CODE);
   const [one, two] = [await made.peer(), await made.peer()];
   one.request(CODE, 1);
@@ -115,7 +115,7 @@ test('the counters of a service stay when its streams and subscribers are gone',
 });
 
 test('how many streams and upstream subscriptions are in each state is right after whatever happens', async () => {
-  const made = await DispatcherWorld.start([{ code: '100-199', probeAfter: '1s', probeMisses: 1 }]);
+  const made = await MemoryDispatcher.start([{ code: '100-199', probeAfter: '1s', probeMisses: 1 }]);
   const { registry } = made.dispatcher;
   const check = () => {
     for (const { totals, definition } of registry.allServices()) {
@@ -151,7 +151,7 @@ test('how many streams and upstream subscriptions are in each state is right aft
 });
 
 test('sharing names the member that keeps requests apart, and what it costs', async () => {
-  const made = await DispatcherWorld.start([{ code: CODE, name: 'quotes' }]);
+  const made = await MemoryDispatcher.start([{ code: CODE, name: 'quotes' }]);
   const peer = await made.peer();
   for (let id = 1; id <= 60; id++) {
     const userId = id === 60 ? 9_007_199_254_740_993n : id === 59 ? 9_007_199_254_740_992n : id;

@@ -3,15 +3,15 @@ import { type TestContext, test } from 'node:test';
 import type { MethodArguments } from '../../../../dispatcher/dist/amqp/codec/methods.js';
 import { FrameDecoder } from '../../../../dispatcher/dist/amqp/connection/frames.js';
 import { below, seededRandom } from '../../fuzz/random.js';
+import { AmqpTestServer } from '../../support/amqp-test-server.js';
 import { until } from '../../support/wait.js';
 import { method, publish, type RawClient } from './raw-client.js';
-import { TestServer } from './test-server.js';
 
 const QUEUE = { queue: 'q', passive: false, durable: false, exclusive: false, autoDelete: false, noWait: false };
 const CONSUME = { queue: 'q', noLocal: false, noAck: false, exclusive: false, noWait: false, arguments: new Map() };
 
-async function withQueue(context: TestContext): Promise<{ server: TestServer; client: RawClient }> {
-  const server = await TestServer.open(context);
+async function withQueue(context: TestContext): Promise<{ server: AmqpTestServer; client: RawClient }> {
+  const server = await AmqpTestServer.open(context);
   const client = await server.client(context, ['consumer_cancel_notify']);
   client.send(method(1, 'queue.declare', { ...QUEUE, arguments: new Map() }));
   assert.equal((await client.expect('queue.declare-ok')).queue, 'q');

@@ -3,14 +3,14 @@ import { test } from 'node:test';
 import type { MethodArguments } from '../../../../dispatcher/dist/amqp/codec/methods.js';
 import { encodeTable } from '../../../../dispatcher/dist/amqp/codec/table.js';
 import type { AmqpSettings } from '../../../../dispatcher/dist/amqp/connection/connection-settings.js';
+import { AmqpTestServer } from '../../support/amqp-test-server.js';
 import { until } from '../../support/wait.js';
 import { frame, HEADER, method, publish, RawClient, text } from './raw-client.js';
-import { TestServer } from './test-server.js';
 
 const TUNE = { channelMax: 2047, frameMax: 131_072, heartbeat: 0 };
 
 test('a client that speaks something else is told what is spoken here', async (context) => {
-  const server = await TestServer.open(context);
+  const server = await AmqpTestServer.open(context);
   for (const header of ['AMQP\0\x01\0\0', 'GET / HTTP/1.1\r\n\r\n']) {
     const client = await RawClient.connect(server.port);
     client.send(Buffer.from(header));
@@ -20,7 +20,7 @@ test('a client that speaks something else is told what is spoken here', async (c
 });
 
 test('clients of AMQP 0-9 and 0-8 come in', async (context) => {
-  const server = await TestServer.open(context);
+  const server = await AmqpTestServer.open(context);
   for (const version of [
     [1, 1, 0, 9],
     [1, 1, 8, 0],
@@ -33,7 +33,7 @@ test('clients of AMQP 0-9 and 0-8 come in', async (context) => {
 });
 
 test('the server says what clients look for', async (context) => {
-  const server = await TestServer.open(context);
+  const server = await AmqpTestServer.open(context);
   const client = await RawClient.connect(server.port);
   client.send(HEADER);
   const { serverProperties, mechanisms } = await client.expect('connection.start');
@@ -45,7 +45,7 @@ test('the server says what clients look for', async (context) => {
 });
 
 test('AMQPLAIN is a table without its length', async (context) => {
-  const server = await TestServer.open(context);
+  const server = await AmqpTestServer.open(context);
   const client = await RawClient.connect(server.port);
   client.send(HEADER);
   await client.expect('connection.start');
@@ -68,7 +68,7 @@ test('AMQPLAIN is a table without its length', async (context) => {
 });
 
 test('a wrong password is 403 for those who understand it, and the end of the socket for others', async (context) => {
-  const server = await TestServer.open(context);
+  const server = await AmqpTestServer.open(context);
   const told = await RawClient.connect(server.port);
   await told.login('guest', 'wrong', ['authentication_failure_close']);
   const { replyCode, replyText } = await told.expect('connection.close');
@@ -83,7 +83,7 @@ test('a wrong password is 403 for those who understand it, and the end of the so
 });
 
 test('what a client may not choose in tune-ok is refused with 530', async (context) => {
-  const server = await TestServer.open(context);
+  const server = await AmqpTestServer.open(context);
   const wrong: [Partial<MethodArguments<'connection.tune-ok'>>, RegExp][] = [
     [{ channelMax: 0 }, /channel_max = 0 \(no limit\) is higher than the maximum allowed value \(2047\)/],
     [{ channelMax: 2048 }, /channel_max = 2048 is higher/],
@@ -103,7 +103,7 @@ test('what a client may not choose in tune-ok is refused with 530', async (conte
 });
 
 test('a virtual host that does not exist is refused with 530', async (context) => {
-  const server = await TestServer.open(context);
+  const server = await AmqpTestServer.open(context);
   const client = await RawClient.connect(server.port);
   await client.login('guest', 'guest');
   await client.expect('connection.tune');
@@ -113,7 +113,7 @@ test('a virtual host that does not exist is refused with 530', async (context) =
 });
 
 test('what breaks the protocol ends the connection with its number', async (context) => {
-  const server = await TestServer.open(context);
+  const server = await AmqpTestServer.open(context);
   const declare = { queue: 'q', passive: true, durable: false, exclusive: false, autoDelete: false, noWait: false };
   const wrong: [string, number, Uint8Array][] = [
     ['a frame that is too long', 501, frame(3, 1, Buffer.alloc(131_073))],
@@ -140,7 +140,7 @@ test('what breaks the protocol ends the connection with its number', async (cont
 });
 
 test('a connection that ends in any way ends at the broker', async (context) => {
-  const server = await TestServer.open(context);
+  const server = await AmqpTestServer.open(context);
   const polite = await server.client(context);
   polite.send(method(0, 'connection.close', { replyCode: 200, replyText: 'bye', classId: 0, methodId: 0 }));
   await polite.expect('connection.close-ok');
@@ -155,7 +155,7 @@ test('a connection that ends in any way ends at the broker', async (context) => 
 });
 
 test('clients are told that the store takes nothing, once they publish and if they want to know', async (context) => {
-  const server = await TestServer.open(context);
+  const server = await AmqpTestServer.open(context);
   const [publisher, deaf] = [await server.client(context, ['connection.blocked']), await server.client(context)];
   const idle = await server.client(context, ['connection.blocked']);
   server.broker.blockedReason = 'the disk is full';
@@ -172,7 +172,7 @@ test('clients are told that the store takes nothing, once they publish and if th
 });
 
 test('nothing is read while the queues are behind', async (context) => {
-  const server = await TestServer.open(context);
+  const server = await AmqpTestServer.open(context);
   const client = await server.client(context);
   server.broker.congested = true;
   client.send(publish(1, 'q', 'text'));
@@ -188,7 +188,7 @@ test('a secret that expires is renewed, and one that does not needs no other', a
     password === 'wrong'
       ? undefined
       : { name: user, expires: Date.now() + 60_000, rightsIn: () => () => true, review: () => true };
-  const [expiring, lasting] = [await TestServer.open(context, {}, { logIn }), await TestServer.open(context)];
+  const [expiring, lasting] = [await AmqpTestServer.open(context, {}, { logIn }), await AmqpTestServer.open(context)];
   for (const server of [expiring, lasting]) {
     const client = await server.client(context);
     client.send(method(0, 'connection.update-secret', { newSecret: 'another', reason: 'time' }));
@@ -200,7 +200,7 @@ test('a secret that expires is renewed, and one that does not needs no other', a
 });
 
 test('silent clients are sent heartbeats, and are gone after two that they owe', async (context) => {
-  const server = await TestServer.open(context);
+  const server = await AmqpTestServer.open(context);
   const client = await RawClient.connect(server.port);
   await client.login('guest', 'guest');
   await client.expect('connection.tune');
@@ -214,7 +214,7 @@ test('silent clients are sent heartbeats, and are gone after two that they owe',
 });
 
 test('the end of the server is told to every client', async (context) => {
-  const server = await TestServer.open(context);
+  const server = await AmqpTestServer.open(context);
   const client = await server.client(context);
   const closed = server.listener.close();
   assert.equal((await client.expect('connection.close')).replyCode, 320);

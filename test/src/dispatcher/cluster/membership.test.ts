@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { silentLog } from '@trunkline/proto';
 import { Membership } from '../../../../dispatcher/dist/cluster/membership/membership.js';
 import { MemberLog } from '../../sim/member-log.js';
-import { SimProcess, World } from '../../sim/world.js';
+import { SimulatedRuntime, SimProcess } from '../../support/simulated-runtime.js';
 
 const LEASE = 6000;
 const GRACE = 1000;
@@ -20,7 +20,7 @@ class Holder {
   private pausedAt = 0;
 
   constructor(
-    private readonly world: World,
+    private readonly world: SimulatedRuntime,
     log: MemberLog,
     readonly name: string,
     alone: 'keep' | 'stop',
@@ -74,7 +74,7 @@ class Holder {
 
 /** Plays moves such as `start a b`, `wait 500`, `cut a`. Returns who holds something in the end, and how much is held. */
 async function play(moves: string, alone: 'keep' | 'stop', seed: number): Promise<string> {
-  const world = new World(seed);
+  const world = new SimulatedRuntime(seed);
   const log = new MemberLog(world, 30);
   const holders = new Map<string, Holder>();
   world.afterStep = () => {

@@ -11,7 +11,7 @@ import {
   readConfiguration,
 } from '@trunkline/dispatcher';
 import { curveKeyPair } from '@trunkline/proto/zmq';
-import { temporaryFolder } from '../../support/daemon.js';
+import { temporaryFolder } from '../../support/cli-daemon.js';
 import { writeKeys } from '../../support/keys.js';
 import { expectLines, linesOf, minimal, parse } from './helpers.js';
 

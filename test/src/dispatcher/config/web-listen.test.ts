@@ -3,7 +3,7 @@ import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { checkFiles, diffConfigurations, formatChecks, readConfiguration } from '@trunkline/dispatcher';
-import { temporaryFolder } from '../../support/daemon.js';
+import { temporaryFolder } from '../../support/cli-daemon.js';
 import { expectLines, linesOf, minimal, parse } from './helpers.js';
 
 const fixtures = new URL('../../../fixtures/tls/', import.meta.url);

@@ -6,10 +6,10 @@ import {
   Background,
   LONGEST_SLICE,
 } from '../../../../dispatcher/dist/core/background.js';
-import { MemoryWorld } from '../../support/memory-link.js';
+import { MemoryRuntime } from '../../support/memory-link.js';
 
 /** Work of `count` items that take `ms` each. Returns the turns of the event loop that it had so far, with their lengths. */
-function start(world: MemoryWorld, background: Background, count: number, ms: number): Promise<void> {
+function start(world: MemoryRuntime, background: Background, count: number, ms: number): Promise<void> {
   return background.each(Array.from({ length: count }).values(), () => {
     world.time += ms;
     return undefined;
@@ -17,7 +17,7 @@ function start(world: MemoryWorld, background: Background, count: number, ms: nu
 }
 
 test('however much there is to do in the background, all of it shares one short turn', async () => {
-  const world = new MemoryWorld();
+  const world = new MemoryRuntime();
   const context = world.context();
   const background = new Background(context);
   const lengths: number[] = [];
@@ -37,7 +37,7 @@ test('however much there is to do in the background, all of it shares one short 
 });
 
 test('short work in the background does not wait for long work before it', async () => {
-  const world = new MemoryWorld();
+  const world = new MemoryRuntime();
   const background = new Background(world.context());
   const done: string[] = [];
   const long = start(world, background, 1000, 0.1).then(() => done.push('long'));
@@ -48,7 +48,7 @@ test('short work in the background does not wait for long work before it', async
 });
 
 test('a fault in the background reaches whoever asked for the work, and nobody else', async () => {
-  const world = new MemoryWorld();
+  const world = new MemoryRuntime();
   const background = new Background(world.context());
   const other = start(world, background, 100, 0.1);
   const failing = background.each([1, 2, 3].values(), (each) => {
@@ -61,7 +61,7 @@ test('a fault in the background reaches whoever asked for the work, and nobody e
 });
 
 test('what arrives is handled between the slices of a turn', async () => {
-  const world = new MemoryWorld();
+  const world = new MemoryRuntime();
   const slices: number[] = [];
   const afterInput = (run: () => void) =>
     world.later(() => {
@@ -78,7 +78,7 @@ test('what arrives is handled between the slices of a turn', async () => {
 
 test('work in the background has its share where everything else takes long turns, and no more', async () => {
   for (const others of [2, 5, 20, 40, 1000]) {
-    const world = new MemoryWorld();
+    const world = new MemoryRuntime();
     const slices: number[] = [];
     const afterInput = (run: () => void) =>
       world.later(() => {

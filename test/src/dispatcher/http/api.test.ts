@@ -5,14 +5,14 @@ import { type TestContext, test } from 'node:test';
 import { silentLog } from '@trunkline/proto';
 import { actions, views } from '../../../../dispatcher/dist/admin/index.js';
 import { HttpServer } from '../../../../dispatcher/dist/http/index.js';
+import { MemoryHttpDispatcher } from '../../support/memory-http-dispatcher.js';
 import { until } from '../../support/wait.js';
 import { ask } from '../admin/operator.js';
-import { HttpPort } from './port.js';
 
 const CODE = 100;
 
 test('every view says over HTTP what it says through the other doors', async (context) => {
-  const port = await HttpPort.open(context, [{ code: CODE, name: '<b>"things"</b>' }]);
+  const port = await MemoryHttpDispatcher.open(context, [{ code: CODE, name: '<b>"things"</b>' }]);
   const { made } = port;
   const [peer] = [await made.peer(), await made.peer()];
   for (let id = 1; id <= 30; id++) peer.request(CODE, id, { params: { id, text: 'é\n"<script>' } });
@@ -42,7 +42,7 @@ test('every view says over HTTP what it says through the other doors', async (co
 });
 
 test('what cannot be answered is refused with what is wrong', async (context) => {
-  const port = await HttpPort.open(context, [{ code: CODE }]);
+  const port = await MemoryHttpDispatcher.open(context, [{ code: CODE }]);
   const cases: [string, number, RegExp][] = [
     ['/api/streams?sotr=code', 400, /streams takes sort, where, find, rates, limit, after, every, node, not sotr/],
     ['/api/streams?limit=5&limit=6', 400, /limit is given twice/],
@@ -69,7 +69,7 @@ test('what cannot be answered is refused with what is wrong', async (context) =>
 });
 
 test('the port is ready while the dispatcher is, and alive until its end', async (context) => {
-  const port = await HttpPort.open(context, [{ code: CODE }], { drain: '1s' });
+  const port = await MemoryHttpDispatcher.open(context, [{ code: CODE }], { drain: '1s' });
   assert.equal((await port.ask('/readyz')).text, 'ready\n');
   const stopping = port.made.dispatcher.stop();
   assert.deepEqual([(await port.ask('/readyz')).status, (await port.ask('/healthz')).status], [503, 200]);
@@ -79,7 +79,7 @@ test('the port is ready while the dispatcher is, and alive until its end', async
 });
 
 test('a live view is a line of JSON for each answer, until the client leaves', async (context) => {
-  const port = await HttpPort.open(context, [{ code: CODE }]);
+  const port = await MemoryHttpDispatcher.open(context, [{ code: CODE }]);
   const socket = connect(port.port, '127.0.0.1');
   context.after(() => socket.destroy());
   let text = '';
@@ -100,7 +100,7 @@ test('a live view is a line of JSON for each answer, until the client leaves', a
 });
 
 test('the document for programs has every view and every action, with what they take', async (context) => {
-  const port = await HttpPort.open(context, [{ code: CODE }]);
+  const port = await MemoryHttpDispatcher.open(context, [{ code: CODE }]);
   interface Document {
     openapi: string;
     paths: Record<string, { get?: { parameters: { name: string }[] }; post?: never }>;
@@ -116,7 +116,7 @@ test('the document for programs has every view and every action, with what they 
 });
 
 /** A client that sends what it is given, and reads only if it is told to. */
-function slowClient(context: TestContext, port: HttpPort, text: string): Socket {
+function slowClient(context: TestContext, port: MemoryHttpDispatcher, text: string): Socket {
   const socket = connect(port.port, '127.0.0.1').on('error', () => {});
   context.after(() => socket.destroy());
   socket.pause().write(text.replace('HOST', `localhost:${port.port}`));
@@ -125,7 +125,7 @@ function slowClient(context: TestContext, port: HttpPort, text: string): Socket 
 
 test('clients that take no answer hold a bounded part of the memory, and not for long', async (context) => {
   const limits = { unsentBytes: 8 * 1024 * 1024, takeMs: 2000 };
-  const port = await HttpPort.open(context, [{ code: CODE }], {}, {}, limits);
+  const port = await MemoryHttpDispatcher.open(context, [{ code: CODE }], {}, {}, limits);
   const peer = await port.made.peer();
   for (let id = 1; id <= 80; id++) peer.request(CODE, id, { params: { id, text: 'x'.repeat(60_000) } });
   await port.made.settle();
@@ -138,7 +138,7 @@ test('clients that take no answer hold a bounded part of the memory, and not for
 });
 
 test('a request that does not come to its end is given up', async (context) => {
-  const port = await HttpPort.open(context, [{ code: CODE }], {}, {}, { requestMs: 300 });
+  const port = await MemoryHttpDispatcher.open(context, [{ code: CODE }], {}, {}, { requestMs: 300 });
   const json = 'Content-Type: application/json\r\nContent-Length: 100\r\n\r\n{';
   for (const text of [
     '',
@@ -153,7 +153,7 @@ test('a request that does not come to its end is given up', async (context) => {
 });
 
 test('connections that only wait for a next request make room for others', async (context) => {
-  const port = await HttpPort.open(context, [{ code: CODE }], {}, {}, { connections: 5 });
+  const port = await MemoryHttpDispatcher.open(context, [{ code: CODE }], {}, {}, { connections: 5 });
   for (let count = 0; count < 5; count++) {
     const socket = slowClient(context, port, 'GET /healthz HTTP/1.1\r\nHost: HOST\r\n\r\n');
     await once(socket.resume(), 'data');
@@ -167,7 +167,7 @@ test('connections that only wait for a next request make room for others', async
 });
 
 test('a port that is taken is named, or another one is used where the configuration says so', async (context) => {
-  const port = await HttpPort.open(context, [{ code: CODE }]);
+  const port = await MemoryHttpDispatcher.open(context, [{ code: CODE }]);
   const other = createServer().listen(0, '127.0.0.1');
   await once(other, 'listening');
   context.after(() => other.close());
@@ -185,7 +185,7 @@ test('a port that is taken is named, or another one is used where the configurat
 });
 
 test('an address that asks too often is told to wait, and health is answered all the same', async (t) => {
-  const port = await HttpPort.open(t, [{ code: 1 }], { limits: { requestsPerSecond: 1 } });
+  const port = await MemoryHttpDispatcher.open(t, [{ code: 1 }], { limits: { requestsPerSecond: 1 } });
   const replies = [];
   for (let count = 0; count < 12; count++) replies.push(await port.ask('/api/status'));
   assert.deepEqual(

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { HttpPort } from './port.js';
+import { MemoryHttpDispatcher } from '../../support/memory-http-dispatcher.js';
 
 const services = [{ code: 100 }];
 
 test('a name that only leads here is refused, whatever is asked', async (context) => {
-  const port = await HttpPort.open(
+  const port = await MemoryHttpDispatcher.open(
     context,
     services,
     {},
@@ -28,7 +28,7 @@ test('a name that only leads here is refused, whatever is asked', async (context
 
 test('pages of other origins are refused, own ones and programs are not', async (context) => {
   const origins = ['https://console.example.com'];
-  const port = await HttpPort.open(context, services, {}, { origins });
+  const port = await MemoryHttpDispatcher.open(context, services, {}, { origins });
   const status = async (headers: Record<string, string>, path = '/api/streams') =>
     (await port.ask(path, { headers })).status;
   assert.equal(await status({}), 200);
@@ -53,7 +53,7 @@ test('pages of other origins are refused, own ones and programs are not', async 
 });
 
 test('an action needs POST and JSON, and no other site can send one', async (context) => {
-  const port = await HttpPort.open(context, services);
+  const port = await MemoryHttpDispatcher.open(context, services);
   const peer = await port.made.peer();
   const [session] = port.made.dispatcher.peers.keys();
   const body = JSON.stringify({ do: 'kick', session });
@@ -72,7 +72,7 @@ test('an action needs POST and JSON, and no other site can send one', async (con
 });
 
 test('what a proxy passes on is not local, and needs a token', async (context) => {
-  const open = await HttpPort.open(context, services);
+  const open = await MemoryHttpDispatcher.open(context, services);
   const forwarded = [
     { 'x-forwarded-for': '127.0.0.1' },
     { forwarded: 'for=127.0.0.1' },
@@ -87,7 +87,7 @@ test('what a proxy passes on is not local, and needs a token', async (context) =
     assert.equal((await open.do({ do: 'kick', session: 1 }, headers)).status, 401);
     assert.equal((await open.ask('/healthz', { headers })).status, 200);
   }
-  const closed = await HttpPort.open(context, services, { tokens: ['right'] });
+  const closed = await MemoryHttpDispatcher.open(context, services, { tokens: ['right'] });
   const status = async (token: string | undefined, path = '/api/status') =>
     (await closed.ask(path, { headers: { via: 'x', ...(token && { authorization: token }) } })).status;
   assert.deepEqual(
@@ -100,7 +100,7 @@ test('what a proxy passes on is not local, and needs a token', async (context) =
 });
 
 test('every answer says that it is data, and sets no cookie', async (context) => {
-  const port = await HttpPort.open(context, services);
+  const port = await MemoryHttpDispatcher.open(context, services);
   for (const path of ['/', '/api/status', '/metrics', '/healthz', '/nowhere']) {
     const { headers } = await port.ask(path);
     assert.equal(headers['x-content-type-options'], 'nosniff');
@@ -124,7 +124,7 @@ test('roles hold over HTTP, and say who did what', async (context) => {
     ],
     anonymous: 'guest',
   };
-  const port = await HttpPort.open(context, services, { access });
+  const port = await MemoryHttpDispatcher.open(context, services, { access });
   const as = (token: string) => ({ ...(token !== '' && { authorization: `Bearer ${token}` }) });
   const table: [token: string, view: number, metrics: number, kick: number, audit: number][] = [
     ['', 403, 200, 403, 403],

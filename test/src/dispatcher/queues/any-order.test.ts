@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readU32 } from '@trunkline/proto';
 import fc from 'fast-check';
-import { Confirms, type Got, QueueWorld, type TestConsumer } from '../../support/queue-world.js';
+import { Confirms, type Got, MemoryQueueEngine, type TestConsumer } from '../../support/memory-queue-engine.js';
 
 type Settlement = 'ack' | 'nack' | 'reject';
 type Step =
@@ -48,7 +48,7 @@ class Check {
   /** The highest message that anybody got for the first time in this life. */
   private newest = 0;
 
-  constructor(readonly world: QueueWorld) {}
+  constructor(readonly world: MemoryQueueEngine) {}
 
   /** What a start of the dispatcher has to be told, as rules are not stored. */
   begin(): void {
@@ -178,7 +178,7 @@ class Check {
 test('settled in any order, taken one by one, purged and killed: every message is in one place', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 60 }), async (steps) => {
-      const check = new Check(await QueueWorld.start({ ackTimeout: 0, maxBytes: 0 }));
+      const check = new Check(await MemoryQueueEngine.start({ ackTimeout: 0, maxBytes: 0 }));
       check.begin();
       await check.run(steps);
     }),

@@ -5,10 +5,10 @@ import { encodeMessage, Type } from '@trunkline/proto';
 import { decodeGroup, encodeGroup } from '../../../../dispatcher/dist/queues/groups/group-record.js';
 import { MessageStates } from '../../../../dispatcher/dist/queues/groups/message-states.js';
 import { PublishedRanges } from '../../../../dispatcher/dist/queues/publish/published-ranges.js';
-import { Confirms, QueueWorld } from '../../support/queue-world.js';
+import { Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.js';
 
 /** What the disk holds, as the next process would find it. */
-async function contents(world: QueueWorld): Promise<StoreContents> {
+async function contents(world: MemoryQueueEngine): Promise<StoreContents> {
   world.queues.committer.close();
   for (const { queue } of world.queues.all()) queue.stopTimers();
   world.disk.crash();
@@ -16,7 +16,7 @@ async function contents(world: QueueWorld): Promise<StoreContents> {
 }
 
 /** Starts again with what `change` makes of the store's contents. */
-async function reopen(world: QueueWorld, change: (found: StoreContents) => StoreContents): Promise<void> {
+async function reopen(world: MemoryQueueEngine, change: (found: StoreContents) => StoreContents): Promise<void> {
   world.queues.committer.close();
   for (const { queue } of world.queues.all()) queue.stopTimers();
   world.disk.crash();
@@ -27,7 +27,7 @@ async function reopen(world: QueueWorld, change: (found: StoreContents) => Store
 }
 
 /** The queue is told as damaged from its first message on. */
-async function damaged(world: QueueWorld, last: number): Promise<void> {
+async function damaged(world: MemoryQueueEngine, last: number): Promise<void> {
   const damage: Damage = { queue: 1, first: 1, last, message: 'it cannot be read' };
   await reopen(world, (found) => ({
     ...found,
@@ -37,7 +37,7 @@ async function damaged(world: QueueWorld, last: number): Promise<void> {
 }
 
 test('of records in commits that failed together the newest counts', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const { options } = world.queues.entry(4001)!.declaration;
   await Promise.all([world.queues.declare({ code: 77, name: 'seven', options }), world.settle()]);
   world.disk.behaviour.flush = [20, 20];
@@ -59,7 +59,7 @@ test('of records in commits that failed together the newest counts', async () =>
 });
 
 test('a queue that is deleted while its messages are on their way leaves no record behind', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const { options } = world.queues.entry(4001)!.declaration;
   await Promise.all([world.queues.declare({ code: 77, name: 'seven', options }), world.settle()]);
   const { publishBuffer, id } = world.queues.find(77)!;
@@ -82,7 +82,7 @@ test('a queue that is deleted while its messages are on their way leaves no reco
 });
 
 test('what is published in the step in which a damaged queue is purged is stored', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   await world.store('a', 'b', 'c');
   await damaged(world, 3);
   const confirms = new Confirms();
@@ -102,7 +102,7 @@ test('what is published in the step in which a damaged queue is purged is stored
 
 test('a purged queue goes on behind its old end, wherever the next kill falls', async () => {
   for (let ms = 0; ms < 60; ms += 10) {
-    const world = await QueueWorld.start();
+    const world = await MemoryQueueEngine.start();
     await world.store('a', 'b', 'c');
     await damaged(world, 3);
     world.disk.behaviour.flush = [20, 20];
@@ -119,7 +119,7 @@ test('a purged queue goes on behind its old end, wherever the next kill falls', 
 });
 
 test('a queue whose end is not known goes on behind what anybody was told of', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10);
   await world.store('a', 'b', 'c');
   await Promise.all([one.ack(1), world.settle()]);
@@ -135,7 +135,7 @@ test('a queue whose end is not known goes on behind what anybody was told of', a
 });
 
 test('a store that goes on failing is told of once, and that it takes something again', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const said: string[] = [];
   world.say = (text) => void said.push(text);
   world.disk.failCommits(20);
@@ -150,7 +150,7 @@ test('a store that goes on failing is told of once, and that it takes something 
 });
 
 test('what groups and publishers know of messages that are lost with the end of the queue counts for no later ones', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10);
   await world.store('a', 'b', 'c');
   await Promise.all([one.ack(1), world.settle()]);
@@ -193,7 +193,7 @@ test('what groups and publishers know of messages that are lost with the end of 
 });
 
 test('a group that was past the end of its queue gets what is published next', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   world.consume('g', 10);
   await world.store('a', 'b', 'c');
   await reopen(world, (found) => {
@@ -208,7 +208,7 @@ test('a group that was past the end of its queue gets what is published next', a
 });
 
 test('what is in commits on their way counts for the bound of bytes', async () => {
-  const world = await QueueWorld.start({ maxBytes: 3000 });
+  const world = await MemoryQueueEngine.start({ maxBytes: 3000 });
   world.disk.behaviour.flush = [20, 20];
   const confirms = new Confirms();
   for (let number = 1; number <= 6; number++) {
@@ -222,7 +222,7 @@ test('what is in commits on their way counts for the bound of bytes', async () =
 });
 
 test('what an operator took out does not wait for a group', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 1);
   await world.store('a', 'b', 'c', 'd');
   const group = world.queue.groups.get('g')!;
@@ -234,7 +234,7 @@ test('what an operator took out does not wait for a group', async () => {
 });
 
 test('messages that were removed in a store of an earlier format stay removed', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   await world.store('a', 'b', 'c', 'd', 'e', 'f');
   await reopen(world, (found) => {
     const records = new Map(found.records);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { Confirms, type Got, QueueWorld, type TestConsumer } from '../../support/queue-world.js';
+import { Confirms, type Got, MemoryQueueEngine, type TestConsumer } from '../../support/memory-queue-engine.js';
 
 /** What happens in one life of the dispatcher, by number. */
 type Step =
@@ -62,7 +62,7 @@ class Check {
   /** What each sequence is, once somebody got it. */
   private readonly bodies = new Map<number, string>();
 
-  constructor(readonly world: QueueWorld) {}
+  constructor(readonly world: MemoryQueueEngine) {}
 
   async run(steps: readonly Step[]): Promise<void> {
     for (const each of steps) {
@@ -197,7 +197,7 @@ class Check {
 test('whatever happens: confirmed is stored once, acknowledged is done with, everything else comes back', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
-      await new Check(await QueueWorld.start()).run(steps);
+      await new Check(await MemoryQueueEngine.start()).run(steps);
     }),
     { numRuns: 400 },
   );

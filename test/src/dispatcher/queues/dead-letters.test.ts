@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QueueOptions } from '@trunkline/dispatcher';
 import { DataMessage, OFFSET, readU32, readU53 } from '@trunkline/proto';
-import { Confirms, QueueWorld } from '../../support/queue-world.js';
+import { Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.js';
 
 const DEAD = 4002;
 
@@ -13,7 +13,7 @@ interface FoundDeadLetter {
 }
 
 /** What is in the dead letter queue. */
-async function deadLetters(world: QueueWorld): Promise<FoundDeadLetter[]> {
+async function deadLetters(world: MemoryQueueEngine): Promise<FoundDeadLetter[]> {
   const found: FoundDeadLetter[] = [];
   const { second } = world;
   for (let next = second.floor + 1; next <= second.last; ) {
@@ -33,7 +33,7 @@ async function deadLetters(world: QueueWorld): Promise<FoundDeadLetter[]> {
   return found;
 }
 
-const start = (options: Partial<QueueOptions> = {}) => QueueWorld.start({ deadLetter: DEAD, ...options });
+const start = (options: Partial<QueueOptions> = {}) => MemoryQueueEngine.start({ deadLetter: DEAD, ...options });
 
 test('a kill at any moment leaves a dead letter in one place: there, or here', async () => {
   let there = 0;

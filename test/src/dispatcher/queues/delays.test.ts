@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { DueIndex } from '../../../../dispatcher/dist/queues/groups/due-index.js';
-import { Confirms, QueueWorld } from '../../support/queue-world.js';
+import { Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.js';
 
 test('a delay that a consumer asked for survives a restart, and so does the count', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10);
   await world.store('a', 'b', 'c');
   one.nack(1, 2, 5000);
@@ -27,7 +27,7 @@ test('a delay that a consumer asked for survives a restart, and so does the coun
 });
 
 test('a delay is stored without a commit of its own, and forgotten when it is over', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10);
   await world.store('a');
   one.nack(1, 1, 5000);
@@ -42,7 +42,7 @@ test('a delay is stored without a commit of its own, and forgotten when it is ov
 });
 
 test('a delayed message that was delivered just before a kill is marked when it comes again (F75)', async () => {
-  const world = await QueueWorld.start({ ackTimeout: 0 });
+  const world = await MemoryQueueEngine.start({ ackTimeout: 0 });
   const one = world.consume('g', 10);
   world.publish(['early', 'late'], 1, new Confirms(), 'p', { delayMs: 1000 });
   world.publish(['much later'], 3, new Confirms(), 'p', { delayMs: 60_000 });
@@ -63,7 +63,7 @@ test('a delayed message that was delivered just before a kill is marked when it 
 });
 
 test('thousands of delayed messages hold up nobody, and are delayed after a crash, too', async () => {
-  const world = await QueueWorld.start({ maxBytes: 0 });
+  const world = await MemoryQueueEngine.start({ maxBytes: 0 });
   const count = 20_000;
   const confirms = new Confirms();
   for (let number = 1; number <= count; number += 1000) {
@@ -90,7 +90,7 @@ test('thousands of delayed messages hold up nobody, and are delayed after a cras
 });
 
 test('a commit costs what changed in it, however many messages wait', async () => {
-  const world = await QueueWorld.start({ maxBytes: 0 });
+  const world = await MemoryQueueEngine.start({ maxBytes: 0 });
   const { store } = world.queues;
   const commit = store!.commit.bind(store);
   let bytes = 0;
@@ -122,7 +122,7 @@ test('a commit costs what changed in it, however many messages wait', async () =
 });
 
 test('what is purged or removed does not wait any more', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   world.publish(['a', 'b', 'c'], 1, new Confirms(), 'p', { delayMs: 60_000 });
   await world.settle();
   const one = world.consume('g', 10);

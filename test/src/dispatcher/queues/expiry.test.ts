@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type DeadLetter, type Queue, SharedConfirm } from '@trunkline/dispatcher';
 import { readU32 } from '@trunkline/proto';
-import { Confirms, QueueWorld } from '../../support/queue-world.js';
+import { Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.js';
 
 const bodies = (count: number) => Array.from({ length: count }, (_, index) => `m${index + 1}`);
 const RULES = { deal: 'turns', expireHead: true } as const;
 
 async function start(messageTtl: number, storage: 'memory' | 'disk' = 'disk') {
-  const world = await QueueWorld.start({ storage, messageTtl, ackTimeout: 0, maxBytes: 0, deadLetter: 4002 });
+  const world = await MemoryQueueEngine.start({ storage, messageTtl, ackTimeout: 0, maxBytes: 0, deadLetter: 4002 });
   const group = world.queue.groupSet.ensure('amqp', RULES);
   await world.settle();
   return { world, group };
@@ -131,7 +131,7 @@ function route(queue: Queue, targets: () => readonly Queue[]): string[] {
 }
 
 test('dead letters go to no queue or to several, whatever the options say', async () => {
-  const world = await QueueWorld.start({ ackTimeout: 0 });
+  const world = await MemoryQueueEngine.start({ ackTimeout: 0 });
   const { options } = world.queue;
   const third = world.queues.add({ code: 9000, name: 'third', options });
   let targets: Queue[] = [world.second, third];
@@ -150,7 +150,7 @@ test('dead letters go to no queue or to several, whatever the options say', asyn
 
 test('a kill finds a dead letter in its old queue or in the new ones, and never nowhere', async () => {
   for (let wait = 0; wait < 30; wait++) {
-    const world = await QueueWorld.start({ ackTimeout: 0 });
+    const world = await MemoryQueueEngine.start({ ackTimeout: 0 });
     world.disk.behaviour.flush = [3, 8];
     route(world.queue, () => [world.second]);
     const one = world.consume('amqp', 10);

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Confirms, QueueWorld, type TestConsumer } from '../../support/queue-world.js';
+import { Confirms, MemoryQueueEngine, type TestConsumer } from '../../support/memory-queue-engine.js';
 
 const counts = ({ got }: TestConsumer) => got.map(({ sequence, count }) => `${sequence}x${count}`).join(' ');
 const bodies = (count: number) => Array.from({ length: count }, () => 'x');
 
 test('what no handler has begun with goes back uncounted when a consumer leaves', async () => {
-  const world = await QueueWorld.start({ maxDeliveries: 2 });
+  const world = await MemoryQueueEngine.start({ maxDeliveries: 2 });
   await world.store(...bodies(5));
   for (let round = 0; round < 5; round++) {
     const one = world.consume('g', 10, { concurrency: 1 });
@@ -25,7 +25,7 @@ test('what no handler has begun with goes back uncounted when a consumer leaves'
 });
 
 test('a handler that ends its process at once: as many count as it handles at once, and no more', async () => {
-  const world = await QueueWorld.start({ maxDeliveries: 3, deadLetter: 4002 });
+  const world = await MemoryQueueEngine.start({ maxDeliveries: 3, deadLetter: 4002 });
   await world.store(...bodies(6));
   for (let round = 0; round < 3; round++) {
     const one = world.consume('g', 10, { concurrency: 2 });
@@ -39,7 +39,7 @@ test('a handler that ends its process at once: as many count as it handles at on
 });
 
 test('ackTimeout begins with the handler, however long a message was buffered', async () => {
-  const world = await QueueWorld.start({ ackTimeout: 1000, maxDeliveries: 2 });
+  const world = await MemoryQueueEngine.start({ ackTimeout: 1000, maxDeliveries: 2 });
   const slow = world.consume('g', 10, { concurrency: 1 });
   await world.store(...bodies(10));
   for (let sequence = 1; sequence <= 10; sequence++) {
@@ -52,7 +52,7 @@ test('ackTimeout begins with the handler, however long a message was buffered', 
 });
 
 test('a consumer that is late loses what it has buffered to others, and gets one message at a time until it goes on', async () => {
-  const world = await QueueWorld.start({ ackTimeout: 1000 });
+  const world = await MemoryQueueEngine.start({ ackTimeout: 1000 });
   const stuck = world.consume('g', 4, { concurrency: 1 });
   await world.store(...bodies(4));
   stuck.member.progress({ begun: 1, received: 4 });
@@ -78,7 +78,7 @@ test('a consumer that is late loses what it has buffered to others, and gets one
 });
 
 test('a settlement is for the delivery that the consumer had received', async () => {
-  const world = await QueueWorld.start({ ackTimeout: 1000 });
+  const world = await MemoryQueueEngine.start({ ackTimeout: 1000 });
   const one = world.consume('g', 10, { concurrency: 1 });
   await world.store('a', 'b');
   one.member.progress({ begun: 1, received: 2 });
@@ -92,7 +92,7 @@ test('a settlement is for the delivery that the consumer had received', async ()
 });
 
 test('what handlers have begun with counts after a kill, and nothing else', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10, { concurrency: 1 });
   world.publish(bodies(5), 1, new Confirms());
   await world.settle();

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { QueueWorld } from '../../support/queue-world.js';
+import { MemoryQueueEngine } from '../../support/memory-queue-engine.js';
 
 const LARGE = 'x'.repeat(5000);
 
 test('a message that is too large for one consumer goes to another one, and holds up nobody', async () => {
-  const world = await QueueWorld.start({ maxDeliveries: 1 });
+  const world = await MemoryQueueEngine.start({ maxDeliveries: 1 });
   const small = world.consume('g', 10);
   small.maxMessage = 1000;
   const large = world.consume('g', 10);
@@ -24,7 +24,7 @@ test('a message that is too large for one consumer goes to another one, and hold
 
 test('one that no consumer takes becomes a dead letter after a while, and waits where there is no place for it', async () => {
   for (const deadLetter of [4002, 0]) {
-    const world = await QueueWorld.start({ deadLetter });
+    const world = await MemoryQueueEngine.start({ deadLetter });
     const small = world.consume('g', 10);
     small.maxMessage = 1000;
     await world.store(LARGE, 'a');

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AMQP_FORM, type QueueOptions, queueDefaults, SharedConfirm } from '@trunkline/dispatcher';
 import { encodeMessage, OFFSET, Type } from '@trunkline/proto';
-import { Confirms, QueueWorld } from '../../support/queue-world.js';
+import { Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.js';
 
 const DISK: QueueOptions = { ...queueDefaults, ackTimeout: 0, maxBytes: 0 };
 const MEMORY: QueueOptions = { ...DISK, storage: 'memory' };
@@ -13,7 +13,7 @@ function declared(code: number, name: string, options = DISK, vhost = '/') {
 }
 
 test('a queue is found by code and by its name in a virtual host, also after a kill', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const { queues } = world;
   const orders = queues.add(declared(9000, 'orders'));
   const other = queues.add(declared(9001, 'orders', DISK, 'test'));
@@ -36,7 +36,7 @@ test('a queue is found by code and by its name in a virtual host, also after a k
 });
 
 test('queues in memory that AMQP clients declare and delete write nothing', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const sizes = world.recordSizes();
   for (let code = 9000; code < 9100; code++) {
     world.queues.add(declared(code, `reply ${code}`, MEMORY));
@@ -50,7 +50,7 @@ test('queues in memory that AMQP clients declare and delete write nothing', asyn
 });
 
 test('a free code is one that no queue has, and not the one that has just become free', async () => {
-  const { queues } = await QueueWorld.start();
+  const { queues } = await MemoryQueueEngine.start();
   const take = () => {
     const code = queues.freeCode(9000, 9003);
     if (code !== undefined) queues.add(declared(code, String(code), MEMORY));
@@ -64,7 +64,7 @@ test('a free code is one that no queue has, and not the one that has just become
 });
 
 test('records of others are in one commit with the queue, and are handed out once', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const commits: string[][] = [];
   const store = world.queues.store!;
   const { commit } = store;
@@ -89,7 +89,7 @@ test('records of others are in one commit with the queue, and are handed out onc
 });
 
 test('a listener is notified of every queue that comes, goes or gets another name', async () => {
-  const world = await QueueWorld.start({}, {});
+  const world = await MemoryQueueEngine.start({}, {});
   const { queues } = world;
   const notices: string[] = [];
   const note = (what: string) => (entry: { declaration: { code: number; amqp?: { name: string } | undefined } }) =>
@@ -112,7 +112,7 @@ test('a listener is notified of every queue that comes, goes or gets another nam
 });
 
 test('messages without a publisher are stored each time, in runs, and keep their form', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const bodies = ['a', 'b', 'c'].map((body) =>
     encodeMessage({ type: Type.PUBLISH, code: 4001, flags: AMQP_FORM }, body),
   );

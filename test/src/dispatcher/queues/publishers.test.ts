@@ -1,13 +1,13 @@
 // What a queue remembers of its publishers: each message is stored once, and a commit costs what changed.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Confirms, QueueWorld } from '../../support/queue-world.js';
+import { Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.js';
 
 const PUBLISHERS = ['a', 'b', 'c'];
 const REMEMBERED = 1024;
 
 /** Each publisher has a message in every round, so that none of its messages continues the one before. */
-async function publish(world: QueueWorld, from: number, rounds: number): Promise<Map<string, number>> {
+async function publish(world: MemoryQueueEngine, from: number, rounds: number): Promise<Map<string, number>> {
   const sequences = new Map<string, number>();
   for (let number = from; number < from + rounds; number++) {
     for (const id of PUBLISHERS) {
@@ -21,7 +21,7 @@ async function publish(world: QueueWorld, from: number, rounds: number): Promise
   return sequences;
 }
 
-async function again(world: QueueWorld, id: string, number: number): Promise<Confirms> {
+async function again(world: MemoryQueueEngine, id: string, number: number): Promise<Confirms> {
   const confirms = new Confirms();
   world.publish(['again'], number, confirms, id);
   await world.settle();
@@ -31,7 +31,7 @@ async function again(world: QueueWorld, id: string, number: number): Promise<Con
 const average = (sizes: readonly number[]) => sizes.reduce((sum, size) => sum + size, 0) / sizes.length;
 
 test('what publishers have published before does not make their next message larger on disk (F85)', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const sizes = world.recordSizes();
   await publish(world, 1, 100);
   const early = average(sizes);
@@ -41,7 +41,7 @@ test('what publishers have published before does not make their next message lar
 });
 
 test('of each publisher the last 1024 ranges are remembered, through restarts and failed commits', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const sequences = await publish(world, 1, 700);
   await world.crash();
   for (const [key, sequence] of await publish(world, 701, 300)) sequences.set(key, sequence);
@@ -68,7 +68,7 @@ test('of each publisher the last 1024 ranges are remembered, through restarts an
 });
 
 test('a publisher that is forgotten leaves no record behind', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   await publish(world, 1, 100);
   const confirms = new Confirms();
   for (let count = 0; count < REMEMBERED; count++) world.publish(['x'], 1, confirms, `other ${count}`);

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Store, StoreContents } from '@trunkline/dispatcher/stores';
-import { Confirms, QueueWorld } from '../../support/queue-world.js';
+import { Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.js';
 
 const bodies = (count: number, from = 1) => Array.from({ length: count }, (_, index) => `m${from + index}`);
 const numbers = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, index) => from + index);
 
 test('what is published is confirmed with its sequence once it is stored, and delivered in order', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const consumer = world.consume('g', 100);
   const confirms = new Confirms();
   world.publish(bodies(5), 1, confirms);
@@ -25,7 +25,7 @@ test('what is published is confirmed with its sequence once it is stored, and de
 });
 
 test('a publish that is repeated is stored once, also across a crash', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const confirms = new Confirms();
   world.publish(bodies(3), 1, confirms);
   await world.settle();
@@ -40,7 +40,7 @@ test('a publish that is repeated is stored once, also across a crash', async () 
 });
 
 test('members hold no more than their window, the one with the fewest gets the next', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 4);
   const other = world.consume('g', 4);
   await world.store(...bodies(20));
@@ -53,7 +53,7 @@ test('members hold no more than their window, the one with the fewest gets the n
 });
 
 test('what a member held goes to another one in order, before new messages, marked and counted (F72, F75)', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 5);
   await world.store(...bodies(8));
   assert.deepEqual(one.sequences, numbers(1, 5));
@@ -69,7 +69,7 @@ test('what a member held goes to another one in order, before new messages, mark
 
 test('nack, timeout and lost session follow one rule (F72)', async () => {
   for (const way of ['nack', 'timeout', 'lost'] as const) {
-    const world = await QueueWorld.start({ ackTimeout: 1000 });
+    const world = await MemoryQueueEngine.start({ ackTimeout: 1000 });
     const one = world.consume('g', 5);
     await world.store(...bodies(8));
     one.take();
@@ -94,7 +94,7 @@ test('nack, timeout and lost session follow one rule (F72)', async () => {
 });
 
 test('late, double, foreign and unknown acknowledgements fail alone (F77)', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 3);
   const other = world.consume('g', 3);
   await world.store(...bodies(6));
@@ -110,7 +110,7 @@ test('late, double, foreign and unknown acknowledgements fail alone (F77)', asyn
 });
 
 test('a confirmed acknowledgement survives a crash, and what was in flight comes back counted', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10);
   await world.store(...bodies(10));
   await Promise.all([one.ack(1, 3), one.ack(5), world.settle()]);
@@ -127,7 +127,7 @@ test('a confirmed acknowledgement survives a crash, and what was in flight comes
 });
 
 test('restarts without a consumer do not count as deliveries', async () => {
-  const world = await QueueWorld.start({ maxDeliveries: 3, deadLetter: 4002 });
+  const world = await MemoryQueueEngine.start({ maxDeliveries: 3, deadLetter: 4002 });
   const one = world.consume('g', 10);
   await world.store('a');
   await world.advance(60);
@@ -142,7 +142,7 @@ test('restarts without a consumer do not count as deliveries', async () => {
 });
 
 test('after maxDeliveries a message goes to the dead letter queue with its story', async () => {
-  const world = await QueueWorld.start({ maxDeliveries: 2, deadLetter: 4002 });
+  const world = await MemoryQueueEngine.start({ maxDeliveries: 2, deadLetter: 4002 });
   const one = world.consume('g', 10);
   await world.store('bad', 'good');
   one.nack(1);
@@ -159,7 +159,7 @@ test('after maxDeliveries a message goes to the dead letter queue with its story
 });
 
 test('a nack may ask for a delay, and the time survives neither less nor more', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10);
   await world.store('a', 'b');
   one.nack(1, 1, 5000);
@@ -170,7 +170,7 @@ test('a nack may ask for a delay, and the time survives neither less nor more', 
 });
 
 test('ttl and delay of messages', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const confirms = new Confirms();
   world.publish(['late'], 1, confirms, 'p', { delayMs: 1000 });
   world.publish(['short'], 2, confirms, 'p', { ttlMs: 500 });
@@ -195,7 +195,7 @@ test('ttl and delay of messages', async () => {
 });
 
 test('times are right when the date went back an hour at a restart (F56)', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   world.publish(['short'], 1, new Confirms(), 'p', { ttlMs: 600_000 });
   await world.settle();
   world.date -= 3_600_000;
@@ -212,7 +212,7 @@ test('times are right when the date went back an hour at a restart (F56)', async
 
 test('a date that is set right after the start makes no message older (F56)', async () => {
   for (const hours of [2, -2]) {
-    const world = await QueueWorld.start({ maxAge: 3_600_000 });
+    const world = await MemoryQueueEngine.start({ maxAge: 3_600_000 });
     world.date += hours * 3_600_000;
     world.publish(['short'], 1, new Confirms(), 'p', { ttlMs: 600_000 });
     world.publish(['later'], 2, new Confirms(), 'p', { delayMs: 600_000 });
@@ -231,7 +231,7 @@ test('a date that is set right after the start makes no message older (F56)', as
 });
 
 test('groups have positions of their own; a private one ends with its member', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   await world.store(...bodies(4));
   const one = world.consume('one');
   const two = world.consume('two', 10, { start: { after: 2 } });
@@ -248,7 +248,7 @@ test('groups have positions of their own; a private one ends with its member', a
 });
 
 test('filters are the group’s', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10, { filter: 'x' });
   await world.store('ax', 'b', 'cx');
   assert.deepEqual(one.sequences, [1, 3]);
@@ -268,7 +268,7 @@ test('filters are the group’s', async () => {
 });
 
 test('over its bound a queue refuses, or drops the oldest and tells its groups', async () => {
-  const refusing = await QueueWorld.start({ maxMessages: 3 });
+  const refusing = await MemoryQueueEngine.start({ maxMessages: 3 });
   const confirms = await refusing.store(...bodies(5));
   assert.deepEqual([...confirms.sequences.keys()], [1, 2, 3]);
   assert.deepEqual(
@@ -281,7 +281,7 @@ test('over its bound a queue refuses, or drops the oldest and tells its groups',
   assert.deepEqual([...(await refusing.store('x', 'y')).sequences.values()], [4, 5]);
 
   for (const storage of ['memory', 'disk'] as const) {
-    const ring = await QueueWorld.start({ maxMessages: 3, full: 'dropOldest', storage });
+    const ring = await MemoryQueueEngine.start({ maxMessages: 3, full: 'dropOldest', storage });
     const slow = ring.consume('g', 1);
     await ring.store('m1');
     await ring.store(...bodies(9, 2));
@@ -294,7 +294,7 @@ test('over its bound a queue refuses, or drops the oldest and tells its groups',
 });
 
 test('messages grow too old', async () => {
-  const world = await QueueWorld.start({ maxAge: 10_000 });
+  const world = await MemoryQueueEngine.start({ maxAge: 10_000 });
   await world.store('a', 'b');
   await world.advance(6000);
   await world.store('c');
@@ -306,7 +306,7 @@ test('messages grow too old', async () => {
 });
 
 test('a full store refuses publishes with a code; deliveries and acknowledgements go on, and it resumes by itself', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10);
   await world.store(...bodies(10));
   world.disk.behaviour.capacity = 1;
@@ -323,7 +323,7 @@ test('a full store refuses publishes with a code; deliveries and acknowledgement
 });
 
 test('a store that fails is tried again, and nothing is lost', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10);
   await world.store('a', 'b');
   world.disk.failCommits(1);
@@ -340,7 +340,7 @@ test('a store that fails is tried again, and nothing is lost', async () => {
 });
 
 test('readers that are behind are served from the store; what cannot be read is told and passed over', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   for (let round = 0; round < 10; round++) await world.store(...bodies(10, round * 10));
   await world.crash();
   world.disk.damage(1, 31, 40);
@@ -352,7 +352,7 @@ test('readers that are behind are served from the store; what cannot be read is 
 });
 
 test('messages behind some that cannot be read grow too old all the same (F82)', async () => {
-  const world = await QueueWorld.start({ maxAge: 3_600_000 });
+  const world = await MemoryQueueEngine.start({ maxAge: 3_600_000 });
   const said: string[] = [];
   for (let round = 0; round < 3; round++) {
     await world.store(...bodies(10, round * 10));
@@ -373,7 +373,7 @@ test('messages behind some that cannot be read grow too old all the same (F82)',
 });
 
 test('purge, remove, redeliver, delete', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 2);
   await world.store(...bodies(5));
   assert.ok(world.queue.remove(4));
@@ -407,7 +407,7 @@ test('purge, remove, redeliver, delete', async () => {
 });
 
 test('declared at run time: survives a restart, can be changed and deleted', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const { options } = world.queues.entry(4001)!.declaration;
   await Promise.all([world.queues.declare({ code: 77, name: 'seven', options }), world.settle()]);
   await world.crash();
@@ -420,7 +420,7 @@ test('declared at run time: survives a restart, can be changed and deleted', asy
 });
 
 test('a queue with a damaged part gives what can be read and takes nothing until it is purged; others go on', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   for (let round = 0; round < 3; round++) await world.store(...bodies(5));
   await world.crash();
   world.queues.committer.close();
@@ -450,7 +450,7 @@ test('a queue with a damaged part gives what can be read and takes nothing until
 });
 
 test('of a publisher that is not remembered any more nothing is known', async () => {
-  const world = await QueueWorld.start();
+  const world = await MemoryQueueEngine.start();
   const confirms = new Confirms();
   for (let number = 1; number <= 1100; number++) {
     // two publishers in turn: every message is a range of its own
@@ -475,7 +475,7 @@ test('of a publisher that is not remembered any more nothing is known', async ()
 });
 
 test('with retain, what every group is past stays for groups that come later, until there is no room', async () => {
-  const world = await QueueWorld.start({ retain: 10_000, maxMessages: 6 });
+  const world = await MemoryQueueEngine.start({ retain: 10_000, maxMessages: 6 });
   await world.store('a', 'b', 'c');
   const one = world.consume('g');
   await world.settle();

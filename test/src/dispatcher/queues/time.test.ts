@@ -1,15 +1,15 @@
 // By which time messages expire and become due when the system's date is wrong, is set, or the machine was off or slept.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Confirms, QueueWorld } from '../../support/queue-world.js';
+import { Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.js';
 
 const HOUR = 3_600_000;
 
 /** A message that lives for an hour, and one that is due in an hour. */
-async function start(run = 'first'): Promise<QueueWorld> {
-  const world = new QueueWorld();
+async function start(run = 'first'): Promise<MemoryQueueEngine> {
+  const world = new MemoryQueueEngine();
   world.uptime = { ms: 5000, run };
-  world.declarations = (await QueueWorld.start({ maxAge: 3 * HOUR })).declarations;
+  world.declarations = (await MemoryQueueEngine.start({ maxAge: 3 * HOUR })).declarations;
   await world.open();
   world.publish(['short'], 1, new Confirms(), 'p', { ttlMs: HOUR });
   world.publish(['later'], 2, new Confirms(), 'p', { delayMs: HOUR });
@@ -18,7 +18,7 @@ async function start(run = 'first'): Promise<QueueWorld> {
 }
 
 /** The dispatcher is off for `ms`; the date is off by `wrong`, and the machine was started again if `run` says so. */
-async function restart(world: QueueWorld, ms: number, wrong = 0, run = world.uptime!.run): Promise<string[]> {
+async function restart(world: MemoryQueueEngine, ms: number, wrong = 0, run = world.uptime!.run): Promise<string[]> {
   world.date += ms + wrong;
   world.uptime = run === world.uptime!.run ? { ms: world.uptime!.ms + ms, run } : { ms: 30_000, run };
   await world.crash();

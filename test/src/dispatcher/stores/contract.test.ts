@@ -1,7 +1,7 @@
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { MemoryStore, SqliteStore } from '@trunkline/dispatcher/stores';
-import { temporaryFolder } from '../../support/daemon.js';
+import { temporaryFolder } from '../../support/cli-daemon.js';
 import { SeededRandom } from '../../support/memory-link.js';
 import { SimulatedDisk } from '../../support/simulated-store.js';
 import { contract } from './contract.js';

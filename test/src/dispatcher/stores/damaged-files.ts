@@ -12,7 +12,7 @@ import {
   StoreDamage,
 } from '@trunkline/dispatcher/stores';
 import { TrunklineError } from '@trunkline/proto';
-import { temporaryFolder } from '../../support/daemon.js';
+import { temporaryFolder } from '../../support/cli-daemon.js';
 import { assertChunks, chunk, commit, put, record } from './helpers.js';
 
 export const PAGE = 8192;

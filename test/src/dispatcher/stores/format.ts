@@ -10,7 +10,7 @@ import { nodeContext } from '@trunkline/proto/connect';
 import { ZmtpTransport } from '@trunkline/proto/zmtp';
 import { Provider } from '@trunkline/publisher';
 import { type Client, connect, type QueueMessage } from '@trunkline/subscriber';
-import { startDaemon } from '../../support/local-daemon.js';
+import { startLocalDaemon } from '../../support/local-daemon.js';
 import { until } from '../../support/wait.js';
 
 interface Fixture {
@@ -41,7 +41,7 @@ async function open(t: TestContext, made: Fixture, days = 0): Promise<{ address:
   }
   const address = `ipc://${join(folder, 'socket')}`;
   const queue = (code: number, options: object = {}) => ({ code, kind: 'queue', ...options });
-  await startDaemon(t, {
+  await startLocalDaemon(t, {
     listen: [address],
     dataDirectory,
     drain: '1ms',

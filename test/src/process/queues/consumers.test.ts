@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '../../support/wait.js';
-import { Member, numbers, publisher, publishNumbers, queueWorld } from './members.js';
+import { Member, numbers, publisher, publishNumbers, startQueueProcesses } from './members.js';
 
 const sorted = (bodies: readonly string[]) => [...bodies].sort((one, other) => Number(one) - Number(other));
 
 test('a member of three is killed: everything new goes to the other two at once (F74)', async () => {
-  await using world = await queueWorld();
+  await using world = await startQueueProcesses();
   await using provider = await publisher(world);
   // nobody acknowledges, so how much each one gets does not depend on who is faster
   const [one, two, three] = [
@@ -33,7 +33,7 @@ test('a member of three is killed: everything new goes to the other two at once 
 });
 
 test('a member that is frozen delays at most its window, for as long as a session may be silent (F74)', async () => {
-  await using world = await queueWorld({}, { session: { patience: '2s' } });
+  await using world = await startQueueProcesses({}, { session: { patience: '2s' } });
   await using provider = await publisher(world);
   const frozen = await Member.start(world, { window: 10 });
   const other = await Member.start(world, { window: 10, acks: true });
@@ -49,7 +49,7 @@ test('a member that is frozen delays at most its window, for as long as a sessio
 });
 
 test('a member with unacknowledged messages is killed: another gets all, marked, and nothing that was acked (F75)', async () => {
-  await using world = await queueWorld();
+  await using world = await startQueueProcesses();
   await using provider = await publisher(world);
   const first = await Member.start(world, { window: 10 });
   await publishNumbers(provider, 1, 15);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Client, QueueInfo } from '@trunkline/subscriber';
-import { World } from '../fixtures/world.js';
+import { ProcessSystem } from '../../support/process-system.js';
 import { publisher } from './members.js';
 
 const DISK = 77;
@@ -13,7 +13,7 @@ async function find(client: Client, code: number): Promise<QueueInfo | undefined
 }
 
 test('what was declared, changed, purged and deleted at run time survives kill -9 and SIGTERM', async () => {
-  await using world = await World.start({ services: [{ code: 1 }], dataDirectory: 'data' });
+  await using world = await ProcessSystem.start({ services: [{ code: 1 }], dataDirectory: 'data' });
   await using provider = await publisher(world);
   const client = await world.client();
   const stopAndStart = async () => {

@@ -7,8 +7,8 @@ import { fileURLToPath } from 'node:url';
 import { TrunklineError } from '@trunkline/proto';
 import { connect as publish } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
+import { logOf, temporaryFolder } from '../../support/cli-daemon.js';
 import { RunningCommand } from '../../support/command.js';
-import { logOf, temporaryFolder } from '../../support/daemon.js';
 
 const QUEUE = 4001;
 const binary = fileURLToPath(new URL('../../../../cli/bin/trunkline.js', import.meta.url));

@@ -1,9 +1,9 @@
 // A publisher that never waits, while the dispatcher stands still (F38, F87).
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Flood, Outcomes } from '../../support/processes/publisher-process.js';
 import { until } from '../../support/wait.js';
-import { CODE, queueWorld } from './members.js';
-import type { Flood, Outcomes } from './publisher-process.js';
+import { CODE, startQueueProcesses } from './members.js';
 
 const MEBI = 2 ** 20;
 /** Bytes that a publisher keeps unconfirmed. */
@@ -13,11 +13,11 @@ for (const sessionLost of [false, true]) {
   const what = sessionLost ? 'until the session is lost' : 'for a while';
   test(`a publisher floods a dispatcher that stands still ${what}: bounded memory, and what was taken is stored once (F38, F87)`, async () => {
     const heartbeat = sessionLost ? 200 : 60_000;
-    await using world = await queueWorld(
+    await using world = await startQueueProcesses(
       { maxMessages: 1_000_000, maxBytes: '1GiB' },
       { session: { heartbeat: `${heartbeat}ms` } },
     );
-    const publisher = world.child('../queues/publisher-process.js');
+    const publisher = world.child('./publisher-process.js');
     await publisher.call('open', world.address, heartbeat);
     const rss = await publisher.call<number>('rss');
     world.dispatcher.signal('SIGSTOP');

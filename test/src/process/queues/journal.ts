@@ -1,7 +1,7 @@
 import { appendFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Child } from '../fixtures/child.js';
-import type { World } from '../fixtures/world.js';
+import type { ProcessSystem } from '../../support/process-system.js';
+import type { Child } from '../../support/processes/child.js';
 import type { QueueBook } from './book.js';
 import { CODE } from './members.js';
 
@@ -9,7 +9,7 @@ import { CODE } from './members.js';
 export class Journal {
   readonly file: string;
 
-  constructor(world: World) {
+  constructor(world: ProcessSystem) {
     this.file = join(world.folder, 'journal');
     appendFileSync(this.file, '');
   }
@@ -37,8 +37,13 @@ export class Journal {
   }
 }
 
-export async function startMember(world: World, { file }: Journal, group: string, window: number): Promise<Child> {
-  const child = world.child('../queues/journal-process.js');
+export async function startMember(
+  world: ProcessSystem,
+  { file }: Journal,
+  group: string,
+  window: number,
+): Promise<Child> {
+  const child = world.child('./journal-process.js');
   await child.call('run', world.address, CODE, group, window, file);
   return child;
 }

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ConfigurationInput } from '@trunkline/dispatcher';
 import { SeededRandom } from '../../support/memory-link.js';
+import { ProcessSystem } from '../../support/process-system.js';
 import { until } from '../../support/wait.js';
-import { World } from '../fixtures/world.js';
 import { QueueBook } from './book.js';
 import { consumer, Publisher, publishDelayed, slowWorker } from './load.js';
 
@@ -26,7 +26,7 @@ export interface Kills {
  * handler has seen.
  */
 export async function killUnderLoad(kills: Kills): Promise<string> {
-  await using world = await World.start(KILLED_QUEUES);
+  await using world = await ProcessSystem.start(KILLED_QUEUES);
   return await killIn(world, kills);
 }
 
@@ -40,7 +40,7 @@ export const KILLED_QUEUES: Pick<ConfigurationInput, 'services' | 'dataDirectory
 
 /** The same for whatever has `KILLED_QUEUES`. */
 export async function killIn(
-  world: Pick<World, 'client' | 'publisher' | 'restartDispatcher'>,
+  world: Pick<ProcessSystem, 'client' | 'publisher' | 'restartDispatcher'>,
   { rounds, delayed, due }: Kills,
 ): Promise<string> {
   const random = new SeededRandom(rounds);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { ProcessSystem } from '../../support/process-system.js';
 import { until } from '../../support/wait.js';
-import { World } from '../fixtures/world.js';
 
 const CODE = 4001;
 const MIB = 1024 * 1024;
@@ -47,7 +47,7 @@ function sizeOf(file: string): number {
  * all (F85). The first one reads everything; file, log and memory of the dispatcher stay bounded. Returns the figures.
  */
 export async function readBehind({ total, kept, lag }: Amounts): Promise<string> {
-  await using world = await World.start({
+  await using world = await ProcessSystem.start({
     services: [{ code: CODE, kind: 'queue', maxBytes: kept, full: 'dropOldest', ackTimeout: '0s' }],
     dataDirectory: 'data',
     // default heartbeats: at full speed a short one is missed, and what the reader holds comes again

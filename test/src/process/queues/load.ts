@@ -1,8 +1,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Provider } from '@trunkline/publisher';
 import { type Client, type Consumption, type QueueMessage, TrunklineError } from '@trunkline/subscriber';
+import type { ProcessSystem } from '../../support/process-system.js';
 import { until } from '../../support/wait.js';
-import type { World } from '../fixtures/world.js';
 import type { QueueBook } from './book.js';
 
 /** Publishers wait for consumers that are so many messages behind: the queue has a bound. */
@@ -31,7 +31,7 @@ export class Publisher {
     private readonly load: Load,
   ) {}
 
-  static async start(world: Pick<World, 'publisher'>, book: QueueBook, load: Load): Promise<Publisher> {
+  static async start(world: Pick<ProcessSystem, 'publisher'>, book: QueueBook, load: Load): Promise<Publisher> {
     const publisher = new Publisher(await world.publisher(), book, load);
     for (let index = 0; index < (load.atOnce ?? 200); index++) publisher.one();
     return publisher;
@@ -96,7 +96,7 @@ export function consumer(
 
 /** Stores so many messages that are due in that many ms, spread evenly between the two. */
 export async function publishDelayed(
-  world: Pick<World, 'publisher'>,
+  world: Pick<ProcessSystem, 'publisher'>,
   book: QueueBook,
   { code, count, due: [first, last] }: { code: number; count: number; due: readonly [first: number, last: number] },
 ): Promise<void> {

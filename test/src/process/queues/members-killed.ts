@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import type { Provider } from '@trunkline/publisher';
 import { SeededRandom } from '../../support/memory-link.js';
+import type { Child } from '../../support/processes/child.js';
 import { until } from '../../support/wait.js';
-import type { Child } from '../fixtures/child.js';
 import { QueueBook } from './book.js';
 import { Journal, startMember } from './journal.js';
-import { CODE, publisher, queueWorld } from './members.js';
+import { CODE, publisher, startQueueProcesses } from './members.js';
 
 /** Groups and how many members each has. */
 const GROUPS = { three: 3, two: 2, one: 1 };
@@ -26,7 +26,7 @@ async function publish(provider: Provider, book: QueueBook, round: number): Prom
  * dispatcher is killed too, and in every third it is stopped. Returns the figures.
  */
 export async function killMembers(rounds: number): Promise<string> {
-  await using world = await queueWorld();
+  await using world = await startQueueProcesses();
   await using provider = await publisher(world);
   const random = new SeededRandom(rounds);
   const book = new QueueBook();

@@ -1,8 +1,8 @@
 import { connect, type Provider } from '@trunkline/publisher';
+import { ProcessSystem, quickTransport } from '../../support/process-system.js';
+import type { Child } from '../../support/processes/child.js';
+import type { Got } from '../../support/processes/consumer-process.js';
 import { until } from '../../support/wait.js';
-import type { Child } from '../fixtures/child.js';
-import { quickTransport, World } from '../fixtures/world.js';
-import type { Got } from './consumer-process.js';
 
 export const CODE = 4001;
 
@@ -10,9 +10,12 @@ export const CODE = 4001;
 export class Member {
   constructor(readonly child: Child) {}
 
-  static async start(world: World, options: { group?: string; window?: number; acks?: boolean } = {}): Promise<Member> {
+  static async start(
+    world: ProcessSystem,
+    options: { group?: string; window?: number; acks?: boolean } = {},
+  ): Promise<Member> {
     const { group = 'g', window = 10, acks = false } = options;
-    const child = world.child('../queues/consumer-process.js');
+    const child = world.child('./consumer-process.js');
     await child.call('open', world.address);
     await child.call('consume', CODE, group, window, acks);
     return new Member(child);
@@ -34,11 +37,11 @@ export class Member {
 }
 
 /** A dispatcher with the queue 4001 on disk. */
-export function queueWorld(options: object = {}, more: object = {}): Promise<World> {
-  return World.start({ services: [{ code: CODE, kind: 'queue', ...options }], dataDirectory: 'data', ...more });
+export function startQueueProcesses(options: object = {}, more: object = {}): Promise<ProcessSystem> {
+  return ProcessSystem.start({ services: [{ code: CODE, kind: 'queue', ...options }], dataDirectory: 'data', ...more });
 }
 
-export function publisher({ address }: World): Promise<Provider> {
+export function publisher({ address }: ProcessSystem): Promise<Provider> {
   return connect(address, { limits: { heartbeat: 500 }, transport: quickTransport() });
 }
 

@@ -1,10 +1,10 @@
 // A live stream that is recorded into a queue: a durable group that was away misses nothing that the dispatcher got.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ProcessSystem } from '../../support/process-system.js';
+import type { Got } from '../../support/processes/consumer-process.js';
 import { until } from '../../support/wait.js';
-import { World } from '../fixtures/world.js';
 import { QueueBook } from './book.js';
-import type { Got } from './consumer-process.js';
 import { Journal, startMember } from './journal.js';
 import { CODE, Member } from './members.js';
 
@@ -20,7 +20,7 @@ function numbersOf(got: readonly Got[]): number[] {
 const counted = (count: number) => Array.from({ length: count }, (_, index) => index + 1);
 
 async function recordedWorld() {
-  const world = await World.start({
+  const world = await ProcessSystem.start({
     services: [
       { code: LIVE, record: { queue: CODE, params: [params] } },
       { code: CODE, kind: 'queue', storage: 'disk' },

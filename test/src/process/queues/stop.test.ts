@@ -1,12 +1,12 @@
 // What is out when the dispatcher ends comes again, and nothing else does (F80).
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Member, numbers, publisher, publishNumbers, queueWorld } from './members.js';
+import { Member, numbers, publisher, publishNumbers, startQueueProcesses } from './members.js';
 
 const again = (from: number) => numbers(from, 100).map((body) => [body, 2, true]);
 
 test('kill -9 with 100 messages out: all come again, marked (F80)', async () => {
-  await using world = await queueWorld();
+  await using world = await startQueueProcesses();
   await using provider = await publisher(world);
   const member = await Member.start(world, { window: 100 });
   await publishNumbers(provider, 1, 100);
@@ -24,7 +24,7 @@ test('kill -9 with 100 messages out: all come again, marked (F80)', async () => 
 });
 
 test('SIGTERM with 100 messages out: acknowledgements within the drain time count, the rest comes again (F80)', async () => {
-  await using world = await queueWorld({}, { drain: '2s' });
+  await using world = await startQueueProcesses({}, { drain: '2s' });
   await using provider = await publisher(world);
   const member = await Member.start(world, { window: 100 });
   await publishNumbers(provider, 1, 100);
@@ -44,7 +44,7 @@ test('SIGTERM with 100 messages out: acknowledgements within the drain time coun
 });
 
 test('SIGTERM with 100 messages out that are all acknowledged: the dispatcher does not wait any longer (F80)', async () => {
-  await using world = await queueWorld({}, { drain: '1m' });
+  await using world = await startQueueProcesses({}, { drain: '1m' });
   await using provider = await publisher(world);
   const member = await Member.start(world, { window: 100 });
   await publishNumbers(provider, 1, 100);

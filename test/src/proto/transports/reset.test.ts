@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { openTransport } from '@trunkline/proto/transport';
-import { Cable } from '../../process/fixtures/cable.js';
+import { FaultyProxy } from '../../support/faulty-proxy.js';
 import { until } from '../../support/wait.js';
 
 const BATCHES = 20;
@@ -11,7 +11,7 @@ test('what was read before a connection is reset is handled, also in later steps
   t.after(() => transport.close());
   let received = 0;
   let receivedAtEnd: number | undefined;
-  let cable: Cable | undefined;
+  let cable: FaultyProxy | undefined;
   const listener = await transport.listen('tcp://127.0.0.1:0', {
     onBatch: () => {
       if (received++ === 0) cable?.cut();
@@ -22,7 +22,7 @@ test('what was read before a connection is reset is handled, also in later steps
       receivedAtEnd ??= received;
     },
   });
-  await using made = await Cable.start(listener.address);
+  await using made = await FaultyProxy.start(listener.address);
   cable = made;
   let sent = false;
   const link = transport.dial(made.address, {

@@ -1,5 +1,5 @@
 import type { Method, MethodArguments } from '../../../../dispatcher/dist/amqp/codec/methods.js';
-import { Violation, type World } from '../world.js';
+import { type SimulatedRuntime, Violation } from '../../support/simulated-runtime.js';
 import { MethodReader } from './methods.js';
 import { DEAD, queuesFor } from './scenario.js';
 import type { TcpTap } from './tcp.js';
@@ -90,7 +90,7 @@ export class AmqpBook {
   private returning: { readonly kept: Kept; readonly due: number }[] = [];
 
   constructor(
-    readonly world: World,
+    readonly world: SimulatedRuntime,
     /** The longest time of a flush, ms. */
     private readonly flush: number,
   ) {}

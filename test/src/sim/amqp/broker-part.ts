@@ -5,8 +5,8 @@ import { Broker } from '../../../../dispatcher/dist/amqp/broker/broker.js';
 import { toNative } from '../../../../dispatcher/dist/amqp/broker/format/native-form.js';
 import { AmqpConnection } from '../../../../dispatcher/dist/amqp/connection/connection.js';
 import type { AmqpSettings } from '../../../../dispatcher/dist/amqp/connection/connection-settings.js';
+import { SimProcess, type SimulatedRuntime } from '../../support/simulated-runtime.js';
 import type { SimulatedDisk } from '../../support/simulated-store.js';
-import { SimProcess, type World } from '../world.js';
 import { SimTcp, type TcpTap } from './tcp.js';
 
 const DATE = 1_700_000_000_000;
@@ -21,7 +21,7 @@ export class SimBroker {
   private readonly sockets = new Set<SimTcp>();
 
   constructor(
-    private readonly world: World,
+    private readonly world: SimulatedRuntime,
     private readonly disk: SimulatedDisk,
     private readonly died: () => void,
   ) {}

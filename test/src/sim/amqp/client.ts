@@ -1,14 +1,14 @@
 import type { Method } from '../../../../dispatcher/dist/amqp/codec/methods.js';
 import { EMPTY_TABLE, type FieldTable } from '../../../../dispatcher/dist/amqp/codec/table.js';
 import { HEADER, method, publish } from '../../support/amqp-frames.js';
-import { SimProcess, Violation, type World } from '../world.js';
+import { SimProcess, type SimulatedRuntime, Violation } from '../../support/simulated-runtime.js';
 import { MethodReader } from './methods.js';
 import { DEAD, EVERYTHING, GRAVES, KEYS, ORDERS, PATTERNS, QUEUES, WORK } from './scenario.js';
 import type { SimTcp } from './tcp.js';
 
 /** What a client needs of the simulation. */
 export interface AmqpClientWorld {
-  readonly world: World;
+  readonly world: SimulatedRuntime;
   /** No more publishes, and everything is acknowledged. */
   readonly calm: boolean;
   nextId(): string;

@@ -1,4 +1,4 @@
-import { Dice } from '../world.js';
+import { Dice } from '../../support/simulated-runtime.js';
 
 export const ORDERS = 'orders';
 export const EVERYTHING = 'everything';

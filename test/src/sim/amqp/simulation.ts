@@ -1,5 +1,5 @@
+import { type SimProcess, SimulatedRuntime, Violation } from '../../support/simulated-runtime.js';
 import { SimulatedDisk } from '../../support/simulated-store.js';
-import { type SimProcess, Violation, World } from '../world.js';
 import { AmqpBook } from './book.js';
 import { SimBroker } from './broker-part.js';
 import { type AmqpClientWorld, SimAmqpClient } from './client.js';
@@ -11,7 +11,7 @@ const CONVERGE_WITHIN = 60_000;
 
 /** Clients of AMQP under faults of processes and connections; then peace, then nothing. */
 export class AmqpSimulation implements AmqpClientWorld {
-  readonly world: World;
+  readonly world: SimulatedRuntime;
   readonly scenario: AmqpScenario;
   readonly book: AmqpBook;
   readonly broker: SimBroker;
@@ -20,7 +20,7 @@ export class AmqpSimulation implements AmqpClientWorld {
   private lastId = 0;
 
   constructor(readonly seed: number) {
-    const world = new World(seed);
+    const world = new SimulatedRuntime(seed);
     this.world = world;
     this.scenario = makeAmqpScenario(seed);
     const { flush, clients } = this.scenario;

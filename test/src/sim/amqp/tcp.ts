@@ -1,4 +1,4 @@
-import type { SimProcess, World } from '../world.js';
+import type { SimProcess, SimulatedRuntime } from '../../support/simulated-runtime.js';
 
 /** Sees the bytes of a connection where the broker writes and reads them. */
 export interface TcpTap {
@@ -22,7 +22,7 @@ export class SimTcp {
   private ended = false;
 
   constructor(
-    private readonly world: World,
+    private readonly world: SimulatedRuntime,
     readonly client: SimProcess,
     readonly broker: SimProcess,
     readonly tap: TcpTap,

@@ -3,6 +3,7 @@ import type { EndEvent, GapEvent, SnapshotEvent, StatusEvent } from '@trunkline/
 import type { Peer } from '../../../../dispatcher/dist/peers/peer.js';
 import type { Ending } from '../../../../dispatcher/dist/providers/upstream.js';
 import type { Stream } from '../../../../dispatcher/dist/streams/stream.js';
+import { type SimProcess, type SimulatedRuntime, Violation } from '../../support/simulated-runtime.js';
 import type { SimAccess } from '../access.js';
 import type { Handle, HandleListener, SeenMessage, Segment } from '../handle.js';
 import type { Entry, Ledgers, StreamLedger } from '../ledger.js';
@@ -10,11 +11,10 @@ import type { SimMember } from '../member.js';
 import type { Wire } from '../network.js';
 import type { Run, RunListener } from '../provider-part.js';
 import type { Body, Scenario } from '../scenario.js';
-import { type SimProcess, Violation, type World } from '../world.js';
 
 /** What checkers may look at. */
 export interface Watched {
-  readonly world: World;
+  readonly world: SimulatedRuntime;
   readonly scenario: Scenario;
   readonly access: SimAccess;
   readonly ledgers: Ledgers;

@@ -3,9 +3,9 @@ import type { Session } from '@trunkline/proto';
 import type { Outbox } from '../../../../dispatcher/dist/peers/outbox/outbox.js';
 import type { SlowSubscribers } from '../../../../dispatcher/dist/peers/outbox/slow-subscribers.js';
 import type { Lane } from '../../../../dispatcher/dist/streams/lane.js';
+import type { SimProcess } from '../../support/simulated-runtime.js';
 import type { Wire } from '../network.js';
 import { limits } from '../scenario.js';
-import type { SimProcess } from '../world.js';
 import { Checker, peersOf } from './checker.js';
 
 /** Outboxes stay within their bound, and all credit comes back. */

@@ -4,9 +4,9 @@ import type { QueueMessage } from '@trunkline/subscriber/core';
 import { Consumer } from '../../../../dispatcher/dist/protocol/consumer.js';
 import { type MessagePage, PAGE_MESSAGES } from '../../../../dispatcher/dist/queues/groups/message-page.js';
 import { pageRecord } from '../../../../dispatcher/dist/queues/storage/committer.js';
+import { type SimulatedRuntime, Violation } from '../../support/simulated-runtime.js';
 import type { WireMessage } from '../checkers/index.js';
 import { patch } from '../patch.js';
-import { Violation, type World } from '../world.js';
 import { DEAD, GROUPS, type GroupPlan, RING } from './scenario.js';
 import type { StoreListener } from './watched-store.js';
 
@@ -71,7 +71,7 @@ export class QueueCheckers implements StoreListener {
    */
   private readonly lost = { consumer: new Map<string, number>(), dispatcher: new Map<string, number>() };
 
-  constructor(private readonly world: World) {}
+  constructor(private readonly world: SimulatedRuntime) {}
 
   private check(holds: boolean, checker: string, what: () => string): void {
     if (!holds) this.world.fail(new Violation(checker, '§17', what()));

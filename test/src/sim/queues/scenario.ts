@@ -1,6 +1,6 @@
 import { type QueueOptions, queueDefaults } from '@trunkline/dispatcher';
+import { Dice } from '../../support/simulated-runtime.js';
 import { ADDRESS, type Fault, type Scenario } from '../scenario.js';
-import { Dice } from '../world.js';
 
 export const ORDERS = 5001;
 export const TASKS = 5002;

@@ -1,10 +1,10 @@
+import { type SimProcess, SimulatedRuntime, Violation } from '../../support/simulated-runtime.js';
 import { SimulatedDisk } from '../../support/simulated-store.js';
 import { messagesOf } from '../checkers/index.js';
 import { SimDispatcher } from '../dispatcher-part.js';
 import { FaultMaker, type Faulty } from '../faults.js';
 import { Network, type Tap, type Wire } from '../network.js';
 import { DISPATCHER } from '../scenario.js';
-import { type SimProcess, Violation, World } from '../world.js';
 import { GROUPS, QueueCheckers } from './checkers.js';
 import { type DiskFault, makeQueueScenario, type QueueScenario } from './scenario.js';
 import { QueueUser, type QueueUserWorld } from './user.js';
@@ -14,7 +14,7 @@ const CONVERGE_WITHIN = 60_000;
 
 /** Queues under faults of processes, connections and the disk; then peace, then nothing. */
 export class QueueSimulation implements Tap, QueueUserWorld, Faulty {
-  readonly world: World;
+  readonly world: SimulatedRuntime;
   readonly scenario: QueueScenario;
   readonly network: Network;
   readonly checkers: QueueCheckers;
@@ -25,7 +25,7 @@ export class QueueSimulation implements Tap, QueueUserWorld, Faulty {
   private lastId = 0;
 
   constructor(readonly seed: number) {
-    this.world = new World(seed);
+    this.world = new SimulatedRuntime(seed);
     this.scenario = makeQueueScenario(seed);
     this.network = new Network(this.world, this.scenario.network, this);
     this.checkers = new QueueCheckers(this.world);

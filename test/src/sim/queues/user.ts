@@ -1,14 +1,14 @@
 import { Connection, silentLog, type TrunklineError } from '@trunkline/proto';
 import { Provider } from '@trunkline/publisher/core';
 import { Client, type Consumption, type QueueMessage } from '@trunkline/subscriber/core';
+import { SimProcess, type SimulatedRuntime, Violation } from '../../support/simulated-runtime.js';
 import type { Network } from '../network.js';
 import { ADDRESS, limits } from '../scenario.js';
-import { SimProcess, Violation, type World } from '../world.js';
 import { nameOf, type QueueCheckers } from './checkers.js';
 import { GROUPS, type GroupPlan, keyOf, ORDERS, RING, TASKS } from './scenario.js';
 
 export interface QueueUserWorld {
-  readonly world: World;
+  readonly world: SimulatedRuntime;
   readonly checkers: QueueCheckers;
   /** No more publishes; everything is acknowledged. */
   readonly calm: boolean;

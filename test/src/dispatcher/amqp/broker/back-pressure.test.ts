@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { BrokerWorld } from '../../../support/broker-world.js';
+import { MemoryAmqpBroker } from '../../../support/memory-amqp-broker.js';
 
 test('while the store is full connections are blocked, nothing is confirmed, and it goes on by itself', async () => {
-  const world = await BrokerWorld.start();
+  const world = await MemoryAmqpBroker.start();
   const one = world.connect();
   await one.queue('q', { durable: true });
   await one.fill('q', 'before');
@@ -28,7 +28,7 @@ test('while the store is full connections are blocked, nothing is confirmed, and
 });
 
 test('a connection that publishes faster than the disk stores is read no further for a while', async () => {
-  const world = await BrokerWorld.start();
+  const world = await MemoryAmqpBroker.start();
   const one = world.connect();
   await one.queue('q', { durable: true });
   const body = 'x'.repeat(2 ** 20);
@@ -42,7 +42,7 @@ test('a connection that publishes faster than the disk stores is read no further
 });
 
 test('a channel that closes with messages under way leaves nothing open', async () => {
-  const world = await BrokerWorld.start();
+  const world = await MemoryAmqpBroker.start();
   const one = world.connect();
   await one.queue('q', { durable: true });
   one.send('', 'q', 'sent');

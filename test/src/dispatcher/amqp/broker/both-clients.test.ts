@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { deliveryCopy, type MemberPort, queueDefaults } from '@trunkline/dispatcher';
 import { DataMessage, encodeMessage, type Meta, readU32, Type } from '@trunkline/proto';
-import { BrokerWorld, int, table, text } from '../../../support/broker-world.js';
+import { int, MemoryAmqpBroker, table, text } from '../../../support/memory-amqp-broker.js';
 
 const CODE = 500;
 
 /** A broker with a queue of the configuration that both kinds of clients know. */
 async function start(more = {}) {
-  const world = await BrokerWorld.start();
+  const world = await MemoryAmqpBroker.start();
   const { queues } = world.queues;
   const options = { ...queueDefaults, ...more };
   queues.configure([{ code: CODE, name: 'orders', options, amqp: { vhost: '/', name: 'orders' } }]);

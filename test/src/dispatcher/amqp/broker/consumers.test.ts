@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ack, BrokerWorld, int, nack, type Received, table, text } from '../../../support/broker-world.js';
+import { ack, int, MemoryAmqpBroker, nack, type Received, table, text } from '../../../support/memory-amqp-broker.js';
 
 const bodies = (messages: readonly Received[]) => messages.map(({ body }) => body).join(' ');
 const numbers = (count: number) => Array.from({ length: count }, (_, index) => `${index + 1}`);
 
 async function start(queue = {}) {
-  const world = await BrokerWorld.start();
+  const world = await MemoryAmqpBroker.start();
   const one = world.connect();
   await one.queue('q', queue);
   return { world, one };

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { BrokerWorld, int, type TestChannel, table, text } from '../../../support/broker-world.js';
+import { int, MemoryAmqpBroker, type TestChannel, table, text } from '../../../support/memory-amqp-broker.js';
 
 const flags = { durable: false, exclusive: false, autoDelete: false, arguments: table() };
 const used = { ifUnused: false, ifEmpty: false };
 
-async function start(): Promise<{ world: BrokerWorld; one: TestChannel }> {
-  const world = await BrokerWorld.start();
+async function start(): Promise<{ world: MemoryAmqpBroker; one: TestChannel }> {
+  const world = await MemoryAmqpBroker.start();
   return { world, one: world.connect() };
 }
 
@@ -258,7 +258,7 @@ test('rights: configure, write and read, each by name', async () => {
 
 test('what grows has a bound', async () => {
   const limits = { vhosts: 2, exchanges: 8, queues: 2, bindings: 3 };
-  const world = await BrokerWorld.start({ limits, codes: { from: 900_000, to: 900_002 } });
+  const world = await MemoryAmqpBroker.start({ limits, codes: { from: 900_000, to: 900_002 } });
   const one = world.connect();
   await one.exchange('x', 'fanout');
   await one.exchange('y', 'fanout');

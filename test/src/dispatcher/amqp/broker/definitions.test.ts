@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BrokerOperator } from '../../../../../dispatcher/dist/amqp/broker/operator.js';
-import { BrokerWorld, int, table } from '../../../support/broker-world.js';
+import { int, MemoryAmqpBroker, table } from '../../../support/memory-amqp-broker.js';
 
 /** As RabbitMQ 3.10 exports it. */
 const exported = {
@@ -59,7 +59,7 @@ const exported = {
 };
 
 test('definitions of RabbitMQ are taken, and what cannot be taken is named', async () => {
-  const world = await BrokerWorld.start();
+  const world = await MemoryAmqpBroker.start();
   const operator = new BrokerOperator(world.broker, '1.0.0');
   const report = (await world.done(operator.takeDefinitions(exported, '/'))) as {
     taken: object;
@@ -89,14 +89,14 @@ test('definitions of RabbitMQ are taken, and what cannot be taken is named', asy
 
   // what is exported is taken again, by a broker that has nothing yet
   const again = await world.done(new BrokerOperator(world.broker, '1.0.0').definitions());
-  const other = await BrokerWorld.start();
+  const other = await MemoryAmqpBroker.start();
   const second = await other.done(new BrokerOperator(other.broker, '1.0.0').takeDefinitions(again, '/'));
   assert.deepEqual(second, { taken: { vhosts: 2, exchanges: 1, queues: 2, bindings: 1, policies: 0 }, left: [] });
   assert.equal(await other.done(new BrokerOperator(other.broker, '1.0.0').definitions()), again);
 });
 
 test('a file of one virtual host goes into the one that is asked for, and what is no definition is refused', async () => {
-  const world = await BrokerWorld.start();
+  const world = await MemoryAmqpBroker.start();
   world.broker.addVhost('mine');
   const operator = new BrokerOperator(world.broker, '1.0.0');
   const take = (definitions: unknown) => world.done(operator.takeDefinitions(definitions, 'mine'));
@@ -112,7 +112,7 @@ test('a file of one virtual host goes into the one that is asked for, and what i
 });
 
 test('an operator sees and changes what clients find', async () => {
-  const world = await BrokerWorld.start();
+  const world = await MemoryAmqpBroker.start();
   const operator = new BrokerOperator(world.broker, '1.0.0');
   await world.connect().queue('jobs', { durable: true });
   const flags = { durable: true, autoDelete: false, internal: false, arguments: {} };

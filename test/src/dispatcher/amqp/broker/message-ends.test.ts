@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import type { DeliveredMessages } from '../../../../../dispatcher/dist/amqp/broker/ports.js';
 import { decodeProperties } from '../../../../../dispatcher/dist/amqp/codec/content.js';
 import type { FieldTable, FieldValue } from '../../../../../dispatcher/dist/amqp/codec/table.js';
-import { ack, BrokerWorld, int, nack, type Received, table, text } from '../../../support/broker-world.js';
+import { ack, int, MemoryAmqpBroker, nack, type Received, table, text } from '../../../support/memory-amqp-broker.js';
 
 async function start(args: Readonly<Record<string, FieldValue>>, more = {}) {
-  const world = await BrokerWorld.start();
+  const world = await MemoryAmqpBroker.start();
   const one = world.connect();
   await one.exchange('dlx', 'fanout', { durable: true });
   await one.queue('dead', { durable: true });

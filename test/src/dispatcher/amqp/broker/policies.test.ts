@@ -5,12 +5,12 @@ import { test } from 'node:test';
 import { NamePattern } from '../../../../../dispatcher/dist/amqp/broker/definitions/name-pattern.js';
 import { BrokerOperator } from '../../../../../dispatcher/dist/amqp/broker/operator.js';
 import { root } from '../../../docs/repository.js';
-import { BrokerWorld, int, table } from '../../../support/broker-world.js';
+import { int, MemoryAmqpBroker, table } from '../../../support/memory-amqp-broker.js';
 
 const terms = { vhost: '/', pattern: '^tasks', applyTo: 'all', priority: 0, byOperator: false };
 
 async function start() {
-  const world = await BrokerWorld.start();
+  const world = await MemoryAmqpBroker.start();
   const operator = () => new BrokerOperator(world.broker, '1.0.0');
   const set = (name: string, definition: object, more: Partial<typeof terms> = {}) =>
     world.done(operator().setPolicy({ ...terms, name, definition, ...more }));
@@ -140,7 +140,7 @@ test('a file that RabbitMQ 3.10 has written is taken, and what cannot be taken i
 
 test('definitions that a kill interrupts are there whole after the restart', async () => {
   const text = await readFile(join(root, 'test', 'fixtures', 'rabbitmq-3.10.json'), 'utf8');
-  const world = await BrokerWorld.start();
+  const world = await MemoryAmqpBroker.start();
   let left = 4;
   // the text is read, and a part of it is taken and stored, when the process ends
   const pace = async (items: Iterator<unknown>) => {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { BrokerWorld, int, nack, table, text } from '../../../support/broker-world.js';
+import { int, MemoryAmqpBroker, nack, table, text } from '../../../support/memory-amqp-broker.js';
 import { SeededRandom } from '../../../support/memory-link.js';
 
 const keep = { durable: true };
 
 test('what is durable is back after a kill: names, terms, bindings and messages', async () => {
-  const world = await BrokerWorld.start();
+  const world = await MemoryAmqpBroker.start();
   const one = world.connect();
   const args = table({ 'x-max-length': int(5), 'x-dead-letter-exchange': text('dead') });
   world.broker.addVhost('other');
@@ -45,7 +45,7 @@ test('what is durable is back after a kill: names, terms, bindings and messages'
 });
 
 test('what was delivered and not acknowledged comes again, in its place and redelivered', async () => {
-  const world = await BrokerWorld.start();
+  const world = await MemoryAmqpBroker.start();
   const one = world.connect();
   await one.queue('q', keep);
   await one.fill('q', '1', '2', '3', '4');
@@ -61,7 +61,7 @@ test('what was delivered and not acknowledged comes again, in its place and rede
 });
 
 test('queues on disk live in memory where there is no data directory', async () => {
-  const world = await BrokerWorld.start();
+  const world = await MemoryAmqpBroker.start();
   const { queues } = world.queues;
   Object.assign(queues, { store: undefined });
   const one = world.connect();
@@ -74,7 +74,7 @@ test('after a kill at any moment nothing is half there (F71)', async () => {
   const random = new SeededRandom(16);
   const pick = <T>(from: readonly T[]): T => from[Math.floor(random.next() * from.length)]!;
   const names = ['a', 'b', 'c'];
-  const world = await BrokerWorld.start();
+  const world = await MemoryAmqpBroker.start();
   let bound = 0;
   for (let round = 0; round < 40; round++) {
     const one = world.connect();

@@ -1,0 +1,54 @@
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import { test } from 'node:test';
+import type { TrunklineError } from '@trunkline/proto';
+import { connect } from '@trunkline/subscriber';
+import { rights } from '../../../../dispatcher/dist/access/role.js';
+import { actions, views } from '../../../../dispatcher/dist/admin/index.js';
+import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
+
+test('every role, every view and action, both doors: allowed is what the role says, and each refusal is noted', async (t) => {
+  // a role for each right, one with all and one with none
+  const roles = Object.fromEntries([...rights.map((right) => [right, [right]]), ['all', rights], ['none', []]]);
+  const access = {
+    roles: Object.fromEntries(Object.entries(roles).map(([name, admin]) => [name, { admin }])),
+    tokens: Object.keys(roles).map((name) => ({
+      name,
+      role: name,
+      sha256: createHash('sha256').update(name).digest('hex'),
+    })),
+  };
+  const local = await InProcessDaemon.start(t, [{ code: 1 }], { access, http: '127.0.0.1:0' });
+  const http = local.dispatcher.httpAddress!;
+  const questions = [
+    ...Object.entries(views).map(([name, { right }]) => ({ ask: { show: name }, right })),
+    ...Object.entries(actions).map(([name, { right }]) => ({ ask: { do: name }, right })),
+  ];
+  let refused = 0;
+  for (const [role, allowed] of Object.entries(roles)) {
+    const client = await connect(local.address, { ...quiet, token: role });
+    t.after(() => client.close());
+    const headers = { authorization: `Bearer ${role}`, 'content-type': 'application/json' };
+    for (const { ask, right } of questions) {
+      const wanted = (allowed as readonly string[]).includes(right);
+      const error = await client.request(0, { params: ask }).then(
+        () => undefined,
+        ({ code }: TrunklineError) => code,
+      );
+      assert.equal(error !== 'FORBIDDEN', wanted, `${role} ${JSON.stringify(ask)}: ${error}`);
+      const answer =
+        'show' in ask
+          ? await fetch(`${http}/api/${ask.show}`, { headers })
+          : await fetch(`${http}/api/do`, { method: 'POST', headers, body: JSON.stringify(ask) });
+      assert.equal(answer.status !== 403, wanted, `${role} ${JSON.stringify(ask)}: ${answer.status}`);
+      if (!wanted) refused += 2;
+    }
+    const metrics = await fetch(`${http}/metrics`, { headers });
+    assert.equal(metrics.status, (allowed as readonly string[]).includes('metrics') ? 200 : 403, role);
+  }
+  assert.equal(local.dispatcher.core.audit.results.get('FORBIDDEN'), refused);
+  const stranger = await fetch(`${http}/api/status`, { headers: { authorization: 'Bearer wrong' } });
+  assert.equal(stranger.status, 401);
+  const [newest] = local.dispatcher.core.audit.newest();
+  assert.equal(`${newest?.action} ${newest?.target} ${newest?.result}`, 'enter http UNAUTHENTICATED');
+});

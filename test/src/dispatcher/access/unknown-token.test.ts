@@ -1,0 +1,17 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
+
+const service = (code: number | string, more: object = {}) => ({
+  code,
+  name: `s${code}`,
+  providers: 'dynamic',
+  ...more,
+});
+
+test('credentials that are not among the tokens are refused before anything exists', async () => {
+  const made = await MemoryDispatcher.start([service(100)], { tokens: ['right'] });
+  const peer = await made.peer();
+  assert.equal(peer.closed, 'UNAUTHENTICATED');
+  assert.equal(made.dispatcher.peers.size, 0);
+});

@@ -1,0 +1,55 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { connect as connectProvider } from '@trunkline/publisher';
+import { connect } from '@trunkline/subscriber';
+import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
+
+test('a dry run of a reload says what it would do, and does nothing; then the reload does it', async (t) => {
+  const services = [{ code: 1001 }, { code: 1002 }];
+  const local = await InProcessDaemon.start(t, services);
+  const provider = await connectProvider(local.address, quiet);
+  const client = await connect(local.address, quiet);
+  t.after(() => Promise.all([client.close(), provider.close()]));
+  for (const code of [1001, 1002]) provider.provide(code, () => () => {});
+  const subscriptions = [1001, 1002].map((code) => client.subscribe(code, { params: { code } }, () => {}));
+  for (const each of subscriptions) each.on('error', () => {});
+  await Promise.all(subscriptions.map((each) => each.accepted()));
+  const reload = async (dryRun: boolean) =>
+    (await client.request(0, { params: { do: 'reload', dryRun } })).json() as Record<string, unknown>;
+  assert.equal((await reload(true)).unchanged, true);
+  const listen = ['tcp://127.0.0.1:0'];
+  local.write({ listen, services: [{ code: 1001, linger: '3s' }, { code: 1003 }] });
+  const told = await reload(true);
+  assert.deepEqual([told.added, told.removed, told.ended, told.moved], [['1003'], ['1002'], 1, 0]);
+  assert.deepEqual(told.changed, [{ name: '1001', fields: ['linger'] }]);
+  assert.deepEqual(
+    subscriptions.map(({ state }) => state),
+    ['live', 'live'],
+  );
+  const done = await reload(false);
+  assert.deepEqual({ ...done, ended: 1 }, { ...told, ended: 1 });
+  assert.equal(done.ended, told.ended);
+  local.write('{"services": [');
+  await assert.rejects(reload(true), /CONFIG_INVALID|trunkline.json/);
+  assert.equal(subscriptions[0]!.state, 'live');
+  const log = (await client.request(0, { params: { show: 'audit' } })).json() as { items: { action: string }[] };
+  assert.deepEqual(
+    log.items.map(({ action }) => action),
+    ['reload (dry run)', 'reload', 'reload (dry run)'],
+  );
+});
+
+test('the configuration is shown with its defaults and without its secrets', async (t) => {
+  const secret = 'not-to-be-seen';
+  const local = await InProcessDaemon.start(t, [{ code: 1001 }], { tokens: [secret], token: secret });
+  const client = await connect(local.address, { ...quiet, token: secret });
+  t.after(() => client.close());
+  const text = (await client.request(0, { params: { show: 'configuration' } })).text();
+  assert.equal(text.includes(secret), false, text);
+  const shown = JSON.parse(text) as { tokens: string[]; services: { from: number; probeMisses: number }[] };
+  assert.deepEqual([shown.tokens, shown.services[0]!.from], [['(hidden)'], 1001]);
+  assert.ok(shown.services[0]!.probeMisses > 0);
+  const me = (await client.request(0, { params: { show: 'me' } })).json() as { session: number; rights: string[] };
+  assert.ok(me.session > 0);
+  assert.deepEqual(me.rights, ['view', 'kick', 'reload', 'queues', 'audit', 'metrics']);
+});

@@ -1,0 +1,36 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { connect as connectProvider, type Subscription } from '@trunkline/publisher';
+import { connect } from '@trunkline/subscriber';
+import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
+import { unresponsivePeer } from '../../support/unresponsive-peer.js';
+import { until } from '../../support/wait.js';
+
+test('subscribers that vanished, or never take anything, hold up nobody (F32)', async (t) => {
+  const local = await InProcessDaemon.start(t, [{ code: 100 }]);
+  const provider = await connectProvider(local.address, quiet);
+  let source: Subscription | undefined;
+  provider.provide(100, (subscription) => {
+    source = subscription;
+  });
+  const ghosts = await Promise.all(Array.from({ length: 5 }, () => unresponsivePeer(local.address, 100)));
+  const client = await connect(local.address, quiet);
+  const got: unknown[] = [];
+  await client.subscribe(100, {}, (message) => void got.push(message.json())).accepted();
+  await until(() => local.dispatcher.peers.size === 7 && source !== undefined, 'all are there');
+  // two vanish without a word, three stay and never read again
+  for (const vanished of ghosts.slice(0, 2)) vanished.close();
+  const bytes = 'x'.repeat(1000);
+  for (let item = 0; item < 200; item++) source!.respond([item, bytes]);
+  await until(() => got.length === 200, 'the healthy one has all');
+  await until(() => local.dispatcher.peers.size === 5, 'those that vanished are gone');
+  assert.deepEqual(
+    got,
+    Array.from({ length: 200 }, (_, item) => [item, bytes]),
+  );
+  for (const silent of ghosts) silent.close();
+  source!.respond(['last']);
+  await until(() => got.length === 201, 'and goes on');
+  await until(() => local.dispatcher.peers.size === 2, 'nobody is left behind');
+  await Promise.all([client.close(), provider.close()]);
+});

@@ -1,0 +1,171 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { BulkTaskQueue } from '../../../../dispatcher/dist/core/bulk-task-queue.js';
+import { configure, MemoryDispatcher, noHandlers, nothing, type RawPeer } from '../../support/memory-dispatcher.js';
+
+/** What each stream costs, ms: ten fit into a turn. */
+const COST = 2;
+const STREAMS = 100;
+const MASS = STREAMS * COST;
+const services = [
+  { code: 100, probeAfter: '1h', resendAfter: '1h', resendCap: '1h' },
+  { code: 200, probeAfter: '1h' },
+];
+
+/** A dispatcher with a provider of many streams, whose mass events take their time. */
+async function busyDispatcher(more: object = {}) {
+  const dispatching = await MemoryDispatcher.start([{ ...services[0], ...more }, services[1]!]);
+  const provider = await dispatching.provider(100);
+  const subscriber = await dispatching.peer();
+  await subscribeToAll(dispatching, subscriber, provider);
+  const { massEvents } = dispatching.dispatcher.core;
+  const each = massEvents.each.bind(massEvents);
+  const slow: BulkTaskQueue['each'] = (items, run) =>
+    each(items, (item) => {
+      dispatching.world.time += COST;
+      run(item);
+    });
+  massEvents.each = slow;
+  return { dispatching, provider, subscriber, massEvents };
+}
+
+async function subscribeToAll(dispatching: MemoryDispatcher, subscriber: RawPeer, provider: RawPeer): Promise<void> {
+  for (let index = 1; index <= STREAMS; index++) subscriber.request(100, index, { params: index });
+  await answerAll(dispatching, provider);
+  assert.equal(subscriber.take('ACCEPTED').length, STREAMS);
+}
+
+/** Answers every request; returns how many there were. */
+async function answerAll(dispatching: MemoryDispatcher, provider: RawPeer): Promise<number> {
+  let count = 0;
+  for (;;) {
+    await dispatching.settle();
+    const requests = provider.take('REQUEST');
+    if (requests.length === 0) return count;
+    for (const request of requests) provider.answer(request);
+    count += requests.length;
+  }
+}
+
+test('while a provider with many streams is lost, others are answered', async () => {
+  const { dispatching, provider, subscriber, massEvents } = await busyDispatcher();
+  const other = await dispatching.peer();
+  const began = dispatching.world.time;
+  provider.session.close();
+  await dispatching.settle();
+  assert.ok(dispatching.world.time - began < MASS / 2, 'the rest waits for later turns');
+  assert.ok(massEvents.behind);
+  other.request(7, 1);
+  await dispatching.settle();
+  assert.equal(other.take('REFUSED').length, 1);
+  await dispatching.advance(2 * MASS);
+  assert.deepEqual(
+    subscriber.take('STATUS').map(({ fields }) => fields.state),
+    new Array(STREAMS).fill('stale'),
+  );
+});
+
+test('a provider that comes back, or another one, takes over the streams that are not lost yet', async () => {
+  const { dispatching, provider, subscriber } = await busyDispatcher();
+  provider.session.close();
+  await dispatching.settle();
+  const next = await dispatching.provider(100);
+  await dispatching.advance(2 * MASS);
+  assert.equal(await answerAll(dispatching, next), STREAMS);
+  assert.equal(subscriber.take('STATUS').filter(({ fields }) => fields.state === 'live').length, STREAMS);
+  next.session.close();
+  const last = await dispatching.provider(100);
+  await dispatching.advance(4 * MASS);
+  assert.equal(await answerAll(dispatching, last), STREAMS, 'also when the next one leaves in the middle');
+});
+
+test('a code that is withdrawn and offered again in the middle is asked for anew', async () => {
+  const { dispatching, provider } = await busyDispatcher();
+  provider.withdraw(100);
+  await dispatching.settle();
+  provider.offer(100);
+  await dispatching.advance(4 * MASS);
+  assert.equal(await answerAll(dispatching, provider), STREAMS);
+});
+
+test('requests and cancels in the middle of a loss end as they do otherwise', async () => {
+  const { dispatching, provider, subscriber } = await busyDispatcher();
+  provider.session.close();
+  await dispatching.settle();
+  subscriber.cancel(STREAMS);
+  subscriber.cancel(1);
+  subscriber.request(100, STREAMS + 1, { params: STREAMS - 1 });
+  const next = await dispatching.provider(100);
+  await dispatching.advance(2 * MASS);
+  assert.equal(await answerAll(dispatching, next), STREAMS - 2);
+  for (let index = 2; index <= STREAMS + 1; index++) subscriber.cancel(index);
+  await dispatching.advance(2 * MASS);
+  assert.deepEqual(dispatching.leftovers(), nothing);
+});
+
+test('a session with many subscribers ends in parts, and its streams are there for the next one', async () => {
+  const { dispatching, provider, subscriber, massEvents } = await busyDispatcher({
+    limits: { maxSubscribers: STREAMS, maxStreams: STREAMS },
+  });
+  subscriber.session.close();
+  await dispatching.settle();
+  assert.ok(massEvents.behind);
+  const next = await dispatching.peer();
+  for (let index = 1; index <= STREAMS; index++) next.request(100, index, { params: `other ${index}` });
+  await dispatching.advance(4 * MASS);
+  await answerAll(dispatching, provider);
+  assert.equal(next.take('ACCEPTED').length, STREAMS, 'what is gone does not count against a bound');
+  next.session.close();
+  await dispatching.advance(4 * MASS);
+  assert.deepEqual(dispatching.leftovers(), nothing);
+});
+
+test('a group goes on without the members whose session ended', async () => {
+  const { dispatching, provider, subscriber } = await busyDispatcher({
+    keep: 'last',
+    returnHandlers: ['broadcast', 'group'],
+  });
+  const group = { params: 'shared', returnHandler: 'group', group: 'g' };
+  subscriber.request(100, STREAMS + 1, group);
+  await dispatching.settle();
+  const [shared] = provider.take('REQUEST');
+  provider.respond(shared!, 'kept');
+  await dispatching.settle();
+  subscriber.session.close();
+  await dispatching.settle();
+  const next = await dispatching.peer();
+  next.request(100, 1, group);
+  await dispatching.settle();
+  provider.respond(shared!, 'a');
+  provider.respond(shared!, 'b');
+  await dispatching.settle();
+  assert.deepEqual(
+    next.take('RESPONSE').map(({ body }) => body),
+    ['kept', '', 'a', 'b'],
+  );
+});
+
+test('a reload reaches many streams in parts, and its report is complete in the end', async () => {
+  const { dispatching, subscriber, massEvents } = await busyDispatcher();
+  const report = dispatching.dispatcher.reload(configure([services[1]!]), noHandlers);
+  assert.ok(massEvents.behind);
+  subscriber.request(100, STREAMS + 1, { params: STREAMS });
+  const settled = massEvents.settled();
+  await dispatching.advance(2 * MASS);
+  await settled;
+  assert.equal(report.ended, STREAMS);
+  assert.equal(subscriber.take('END').length, STREAMS);
+  assert.equal(subscriber.take('REFUSED').length, 1);
+});
+
+test('a stop in the middle leaves nothing', async () => {
+  const { dispatching, provider, subscriber } = await busyDispatcher({ linger: '1m' });
+  provider.session.close();
+  subscriber.session.close();
+  await dispatching.settle();
+  const stopped = dispatching.dispatcher.stop();
+  await dispatching.advance(4 * MASS);
+  await stopped;
+  assert.deepEqual(dispatching.leftovers(), nothing);
+  assert.equal(dispatching.world.timers.size, 0);
+});

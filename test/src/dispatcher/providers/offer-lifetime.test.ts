@@ -1,0 +1,24 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Provider } from '@trunkline/publisher/core';
+import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
+
+const service = { code: 100, name: 'test', providers: 'dynamic' };
+
+test('offers end with the session; those of a provider at a static address are none', async () => {
+  const address = 'tcp://127.0.0.1:7501';
+  const made = await MemoryDispatcher.start([{ ...service, providers: [address] }]);
+  const provider = new Provider();
+  provider.provide(100, () => {});
+  await made.network.listen(address, provider.host(made.world.context()));
+  await made.settle();
+  const { offers } = made.dispatcher.registry;
+  assert.equal(offers.of(100).length, 0);
+  const dialled = await made.provider(100);
+  assert.equal(offers.of(100).length, 1);
+  dialled.session.close();
+  made.network.cut(address);
+  await made.settle();
+  assert.equal(offers.of(100).length, 0);
+  await provider.close();
+});

@@ -1,0 +1,131 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Provider } from '../../../../dispatcher/dist/providers/provider.js';
+import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
+
+const CODE = 100;
+const STORM = 3000;
+
+/** A storm at one provider that has answered nothing yet. */
+async function storm(requestWindow: number, requests = STORM) {
+  const service = { code: CODE, requestWindow, resendAfter: '2s', limits: { maxStreams: 10_000 } };
+  const world = await MemoryDispatcher.start([service]);
+  const provider = await world.provider(CODE);
+  const subscriber = await world.peer();
+  for (let request = 1; request <= requests; request++) subscriber.request(CODE, request, { params: { request } });
+  await world.settle();
+  return { world, provider };
+}
+
+test('a provider that answers fast is asked for more at a time, up to requestWindow', async () => {
+  const { world, provider } = await storm(300);
+  const rounds: number[] = [];
+  for (let asked = provider.take('REQUEST'); asked.length > 0; asked = provider.take('REQUEST')) {
+    rounds.push(asked.length);
+    for (const request of asked) provider.answer(request);
+    await world.settle();
+  }
+  assert.deepEqual(rounds.slice(0, 4), [64, 128, 256, 300]);
+  assert.equal(Math.max(...rounds), 300);
+  assert.equal(
+    rounds.reduce((sum, count) => sum + count, 0),
+    STORM,
+  );
+});
+
+test('a provider that takes its time is not given a longer queue, and keeps no long one', async () => {
+  const { world, provider } = await storm(1000);
+  let asked = provider.take('REQUEST');
+  for (let round = 0; round < 2; round++) {
+    for (const request of asked) provider.answer(request);
+    await world.settle();
+    asked = provider.take('REQUEST');
+  }
+  assert.equal(asked.length, 256);
+  const depths: number[] = [];
+  // slow from here on: the whole queue takes more than half of `resendAfter`
+  for (let round = 0; round < 6; round++) {
+    await world.advance(1500);
+    for (const request of asked) provider.answer(request);
+    await world.settle();
+    asked = provider.take('REQUEST');
+    depths.push(asked.length);
+  }
+  assert.deepEqual([depths[0]! < 256, depths.at(-1)], [true, 64]);
+});
+
+/** One more request, of another subscriber: how long does it wait for its turn at the provider, ms? */
+async function turnOf({ world, provider }: Awaited<ReturnType<typeof storm>>, limit: number, name: string) {
+  const other = await world.peer();
+  other.request(CODE, 1, { params: name });
+  for (let waited = 0; waited <= limit; waited += 500) {
+    await world.settle();
+    const asked = provider.take('REQUEST').find(({ raw }) => new TextDecoder().decode(raw).includes(name));
+    if (asked !== undefined) {
+      provider.answer(asked);
+      await world.settle();
+      assert.equal(other.take('ACCEPTED').length, 1);
+      return waited;
+    }
+    await world.advance(500);
+  }
+  return Number.POSITIVE_INFINITY;
+}
+
+test('handlers that never end hold up the other requests of their provider for a moment only', async () => {
+  const stuck = await storm(8192, 64);
+  assert.equal(stuck.provider.take('REQUEST').length, 64);
+  const first = await turnOf(stuck, 60_000, 'one');
+  assert.ok(first > 0 && first <= 8000, `${first} ms`);
+  assert.equal(await turnOf(stuck, 60_000, 'another'), 0);
+});
+
+test('thousands that hang at once hold up the others for less than a minute', async () => {
+  const wait = await turnOf(await storm(8192), 120_000, 'one');
+  assert.ok(wait < 60_000, `${wait} ms`);
+});
+
+test('what hangs gives its place in requestWindow back after resendCap, and is named until it is answered', async () => {
+  const { world, provider } = await storm(2, 3);
+  const asked = provider.take('REQUEST');
+  assert.equal(asked.length, 2);
+  const { dispatcher } = world;
+  const [{ pacer }] = [...dispatcher.peers.values()].flatMap((peer) => peer.provider ?? []) as [Provider];
+  const third = () => provider.take('REQUEST').some(({ line }) => asked.every((each) => each.line !== line));
+  await world.advance(29_000);
+  assert.equal(third(), false);
+  await world.advance(8000);
+  assert.equal(third(), true);
+  assert.deepEqual([pacer.hanging.size, pacer.unanswered, dispatcher.core.counters.hanging], [2, 3, 2]);
+  const operator = await world.peer();
+  operator.request(0, 1, { params: { show: 'providers' } });
+  await world.settle();
+  const [row] = JSON.parse(operator.take('RESPONSE')[0]!.body).items;
+  assert.deepEqual(
+    row.hangingRequests.map(({ code, params }: { code: number; params: string }) => `${code} ${params}`).sort(),
+    [`${CODE} {"request":1}`, `${CODE} {"request":2}`],
+  );
+  provider.answer(asked[0]!);
+  await world.settle();
+  assert.deepEqual([row.hanging, pacer.hanging.size, pacer.unanswered], [2, 1, 2]);
+});
+
+test('a provider that answers one request after the other gets no longer queue, however long they wait', async () => {
+  const { world, provider } = await storm(8192, 500);
+  const queue = provider.take('REQUEST');
+  const known = new Set(queue.map(({ line }) => line));
+  let longest = queue.length;
+  for (let second = 0; second < 200; second++) {
+    await world.advance(1000);
+    provider.answer(queue.shift()!);
+    await world.settle();
+    for (const request of provider.take('REQUEST')) {
+      // sent again while it stands in the queue
+      if (known.has(request.line)) continue;
+      known.add(request.line);
+      queue.push(request);
+    }
+    longest = Math.max(longest, queue.length);
+  }
+  assert.equal(longest, 64);
+});

@@ -1,0 +1,19 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
+
+const service = { code: 100, name: 'test', providers: 'dynamic' };
+
+test('requests that were withdrawn do not pile up behind a provider that answers nothing', async () => {
+  const made = await MemoryDispatcher.start([{ ...service, requestWindow: 1 }]);
+  await made.provider(100);
+  const subscriber = await made.peer();
+  for (let request = 1; request <= 2000; request++) {
+    subscriber.request(100, request, { params: request });
+    if (request > 1) subscriber.cancel(request);
+  }
+  await made.settle();
+  const [provider] = [...made.dispatcher.peers.values()].flatMap((peer) => peer.provider ?? []);
+  assert.ok(provider!.pacer.size < 200, `${provider!.pacer.size} wait`);
+  assert.equal(provider!.upstreams.size, 1);
+});

@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { payload } from '@trunkline/proto';
+import { configure, MemoryDispatcher, noHandlers } from '../../support/memory-dispatcher.js';
+
+const { AFTER } = payload.StartFrom;
+
+test('rule 9: a resume is told what a reload that changed keep has dropped', async () => {
+  for (const keep of ['last', { ring: 20 }, { lastPerKey: 20 }]) {
+    const made = await MemoryDispatcher.start([{ code: 100, keep: { ring: 10 } }]);
+    const provider = await made.provider(100);
+    const peer = await made.peer();
+    peer.request(100, 1);
+    await made.settle();
+    const [request] = provider.take('REQUEST');
+    for (let n = 1; n <= 5; n++) provider.respond(request!, `${n}`);
+    await made.settle();
+    const epoch = peer.take('ACCEPTED')[0]!.fields.epoch as Uint8Array;
+    made.dispatcher.reload(configure([{ code: 100, keep }]), noHandlers);
+    const late = await made.peer();
+    late.request(100, 1, { start: { from: AFTER, sequence: 3, epoch } });
+    await made.settle();
+    const [accepted, gap] = late.take();
+    assert.deepEqual([accepted!.type, accepted!.fields.resumed], ['ACCEPTED', false], JSON.stringify(keep));
+    assert.deepEqual(
+      [gap!.type, gap!.fields],
+      [
+        'GAP',
+        {
+          count: typeof keep === 'object' && 'lastPerKey' in keep ? 0 : 2,
+          first: 4,
+          last: 5,
+          reason: 'history',
+          request: 1,
+        },
+      ],
+      JSON.stringify(keep),
+    );
+  }
+});
+
+test('rule 1: a reload from all to failover leaves one upstream', async () => {
+  const made = await MemoryDispatcher.start([{ code: 100, sendHandler: 'all' }]);
+  const providers = [await made.provider(100), await made.provider(100), await made.provider(100)];
+  const peer = await made.peer();
+  peer.request(100, 1);
+  await made.settle();
+  for (const provider of providers) provider.answer(provider.take('REQUEST')[0]!);
+  await made.settle();
+  made.dispatcher.reload(configure([{ code: 100, sendHandler: 'failover' }]), noHandlers);
+  await made.settle();
+  const cancelled = providers.filter((provider) => provider.take('CANCEL').length > 0).length;
+  assert.equal(cancelled, 2);
+  const [stream] = made.dispatcher.registry.allStreams();
+  assert.deepEqual(
+    stream!.upstreams.map(({ generation }) => generation),
+    [stream!.generation],
+  );
+});

@@ -1,0 +1,93 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { configure, noHandlers } from '../../support/memory-dispatcher.js';
+import { BACK, FRONT, MemorySystem, record } from '../../support/memory-system.js';
+
+const services = [
+  { code: 100, providers: [BACK], probeAfter: '10s', linger: '5s' },
+  { code: 200, probeAfter: '10s', keep: 'last' },
+  { code: '300-399', resendAfter: '4s' },
+];
+
+async function running() {
+  const system = await MemorySystem.start(services);
+  const [bound, dialled] = [await system.bind(BACK), system.provider()];
+  bound.provide(100, () => {});
+  dialled.provide({ from: 200, to: 299 }, (subscription) => void subscription.respond('item'));
+  const clients = Array.from({ length: 100 }, () => system.client());
+  const said = clients.flatMap((client) => [100, 200].map((code) => record(client.subscribe(code))));
+  // one is pending, with a resend under way
+  system.provider().provide(300, () => new Promise(() => {}));
+  clients[0]!.subscribe(300);
+  await system.advance(3000);
+  system.wire.length = 0;
+  return { system, said };
+}
+
+test('a reload without a change sends nothing to anybody, and timers keep their phase (F90)', async () => {
+  const { system, said } = await running();
+  const { world, dispatcher } = system.made;
+  const deadline = world.timers.nextDeadline();
+  const timers = world.timers.size;
+  for (let round = 0; round < 3; round++) {
+    const { diff, ...report } = dispatcher.reload(configure(services), noHandlers);
+    assert.deepEqual([diff.unchanged, report], [true, { removed: [], ended: 0, moved: 0 }]);
+  }
+  await system.settle();
+  assert.deepEqual(system.wire, []);
+  assert.deepEqual([world.timers.nextDeadline(), world.timers.size], [deadline, timers]);
+  // the resend of 300 at 4 to 4.8 s, the probes of 100 and 200 at 10 s
+  await system.advance(2000);
+  assert.equal(system.sent(`from ${FRONT}`, 'REQUEST', 300), 1);
+  for (let second = 5; second <= 9; second++) {
+    dispatcher.reload(configure(services), noHandlers);
+    assert.equal(system.wire.filter(({ type }) => type === 'PROBE').length, 0);
+    if (second < 9) await system.advance(1000);
+  }
+  await system.advance(1500);
+  assert.deepEqual(system.wire.flatMap(({ type, code }) => (type === 'PROBE' ? code : [])).sort(), [100, 200]);
+  assert.deepEqual(
+    said,
+    Array(100)
+      .fill([['live'], ['live', 'item']])
+      .flat(),
+  );
+});
+
+test('a changed address touches only its own subscriptions (F90)', async () => {
+  const { system, said } = await running();
+  const other = 'tcp://127.0.0.1:7501';
+  const fresh = await system.bind(other);
+  let started = 0;
+  fresh.provide(100, () => void started++);
+  const changed = services.map((service) => (service.code === 100 ? { ...service, providers: [other] } : service));
+  const report = system.made.dispatcher.reload(configure(changed), noHandlers);
+  await system.advance(100);
+  assert.deepEqual([report.moved, report.ended, started], [1, 0, 1]);
+  assert.deepEqual([...new Set(system.wire.filter(({ code }) => code !== 0).map(({ code }) => code))], [100]);
+  assert.deepEqual(
+    said,
+    Array(100)
+      .fill([
+        ['live', 'stale', 'live'],
+        ['live', 'item'],
+      ])
+      .flat(),
+  );
+});
+
+test('a changed option applies as at a start, without touching what runs (F90)', async () => {
+  const { system, said } = await running();
+  const changed = services.map((service) => ({ ...service, probeAfter: '1s', linger: '0s' }));
+  system.made.dispatcher.reload(configure(changed), noHandlers);
+  await system.settle();
+  assert.deepEqual(system.wire, []);
+  await system.advance(12_000);
+  assert.ok(system.wire.filter(({ type, code }) => type === 'PROBE' && code === 100).length >= 3);
+  assert.deepEqual(
+    said,
+    Array(100)
+      .fill([['live'], ['live', 'item']])
+      .flat(),
+  );
+});

@@ -1,0 +1,202 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { ReturnHandler } from '@trunkline/dispatcher';
+import { Flag } from '@trunkline/proto';
+import type { Client } from '@trunkline/subscriber/core';
+import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
+import type { MemoryLink } from '../../support/memory-link.js';
+import { CODE, note, serve, TOLD, whileAway } from './gap-helpers.js';
+
+const ALARMS = { filter: 'tag == "alarm"' };
+
+/** Responses that the filter of `ALARMS` lets pass, and others. */
+function say(source: { respond(body: string, meta?: object): boolean }, alarms: number, others: number): void {
+  for (let count = 0; count < alarms; count++) source.respond('!', { tag: 'alarm' });
+  for (let count = 0; count < others; count++) source.respond('fine');
+}
+
+test('who has a filter is told how many responses were for it, whatever the service keeps', async () => {
+  const cases: [unknown, number, number, string[]][] = [
+    ['none', 0, 50, []],
+    ['none', 3, 50, ['gap 3 of 2-54']],
+    ['last', 0, 50, []],
+    ['lastPerKey', 0, 50, []],
+    [{ ring: 10 }, 0, 50, []],
+    [{ ring: 10 }, 3, 50, ['gap 3 of 2-44']],
+    [{ ring: 10 }, 7, 5, ['gap 2 of 2-3', '!', '!', '!', '!', '!']],
+    [{ ring: 100 }, 3, 5, ['!', '!', '!']],
+  ];
+  for (const [keep, alarms, others, expected] of cases) {
+    const { system, source } = await serve({ keep });
+    const client = system.client();
+    const lines = note(client.subscribe(CODE, ALARMS));
+    await system.settle();
+    say(source, 1, 0);
+    await system.settle();
+    assert.deepEqual(lines.splice(0), ['!']);
+    for (let round = 0; round < 2; round++) {
+      await whileAway(system, client, () => say(source, alarms, others));
+      if (round === 0) assert.deepEqual(lines.splice(0), expected, JSON.stringify([keep, alarms, others]));
+      await whileAway(system, client, () => {});
+    }
+    assert.equal(lines.length, expected.length, 'told once');
+  }
+});
+
+test('what was under way when the link broke is counted, too', async () => {
+  const { system, source } = await serve();
+  const [first, second, third] = [system.client(), system.client(), system.client()];
+  const group = { return: 'group', group: 'g' };
+  const [one, two] = [first, second].map((client) => note(client.subscribe(CODE, group)));
+  const [alarms, all] = [ALARMS, {}].map((options) => note(third.subscribe(CODE, options)));
+  await system.settle();
+  system.made.world.latency = 50;
+  say(source, 4, 4);
+  await system.advance(75); // they have left the dispatcher
+  await whileAway(system, first, () => whileAway(system, third, () => say(source, 0, 2)));
+  assert.deepEqual(one, ['gap 4 of 1-10']);
+  assert.equal(two!.length, 6, 'the other one of the group has its own, and all that came later');
+  assert.deepEqual([alarms, all], [['gap 4 of 1-10'], ['gap 10 of 1-10']]);
+});
+
+const REPLACED = [{ filter: 'true' }, { return: 'group', group: 'g' }] as const;
+
+test('what a newer response of its key replaced while there was no credit is no loss', async () => {
+  for (const options of REPLACED) {
+    const { system, source } = await serve();
+    const client = system.client({ receiveWindow: 4096 });
+    const lines = note(client.subscribe(CODE, { ...options, overflow: 'latest' }));
+    await system.settle();
+    const link = client.connection.session!.link as MemoryLink;
+    // it gives no credit back
+    link.pause();
+    for (let count = 0; count < 30; count++) source.respond('x'.repeat(1000), { key: 'a' });
+    await system.settle();
+    link.resume();
+    await system.advance(TOLD);
+    const { conflated } = system.made.dispatcher.core.counters;
+    assert.equal(lines.splice(0).length + conflated, 30);
+    assert.ok(conflated > 15, `${conflated} replaced`);
+    await whileAway(system, client, () => say(source, 2, 0));
+    assert.deepEqual(lines, ['gap 2 of 31-32'], JSON.stringify(options));
+  }
+});
+
+test('an answer that waits among responses has the number of the last one before it (M-112)', async () => {
+  const made = await MemoryDispatcher.start([{ code: CODE }]);
+  const provider = await made.provider(CODE);
+  const peer = await made.peer({ receiveWindow: 4096 });
+  peer.consuming = false;
+  const ask = async (request: number) => {
+    peer.request(CODE, request, { filter: 'true', overflow: 'latest' });
+    await made.settle();
+  };
+  await ask(1);
+  const [asked] = provider.take('REQUEST');
+  provider.answer(asked!);
+  for (const request of [2, 3]) {
+    for (let count = 0; count < 10; count++) {
+      provider.respond(asked!, 'x'.repeat(1000), { key: 'a' });
+      await made.settle();
+    }
+    await ask(request);
+  }
+  peer.resume();
+  await made.settle();
+  await ask(4);
+  let number = 0;
+  const answers: number[] = [];
+  for (const { type, flags, fields } of peer.take()) {
+    if (type === 'RESPONSE' && (flags & Flag.SNAPSHOT) === 0) number++;
+    if (type !== 'ACCEPTED') continue;
+    number ||= Number(fields.count);
+    answers.push(Number(fields.count) - number);
+  }
+  assert.deepEqual(answers, [0, 0, 0, 0]);
+  assert.ok(made.dispatcher.core.counters.conflated > 10);
+});
+
+test('a group of which nobody is there loses each response once', async () => {
+  const { system, source } = await serve();
+  const clients = [system.client(), system.client(), system.client()];
+  const lines = clients.map((client) => note(client.subscribe(CODE, { return: 'group', group: 'g' })));
+  await system.settle();
+  const rest = async (index: number): Promise<void> => {
+    if (index === clients.length) say(source, 0, 30);
+    else await whileAway(system, clients[index] as Client, () => rest(index + 1));
+  };
+  await rest(0);
+  const told = lines.map(([gap]) => Number(/gap (\d+)/.exec(gap ?? '')?.[1]));
+  assert.deepEqual([told.reduce((sum, count) => sum + count, 0), lines.flat().length], [30, 3], `${lines}`);
+});
+
+test('a value that was held back comes after the reconnect, once, whatever the service keeps', async () => {
+  for (const keep of ['none', 'last', 'lastPerKey', { ring: 1 }, { ring: 10 }]) {
+    const { system, source } = await serve({ keep });
+    const client = system.client();
+    const starts = [{}, {}, { start: 'live' as const }];
+    const subscriptions = starts.map((start) => note(client.subscribe(CODE, { return: 'latest', rate: 1, ...start })));
+    await system.settle();
+    for (const text of ['a1', 'a2', 'b1']) source.respond(text[1]!, { key: text[0]! });
+    await system.advance(100);
+    for (const lines of subscriptions) assert.deepEqual(lines, ['a1', 'b1']);
+    await whileAway(system, client, () => {});
+    for (const lines of subscriptions) assert.deepEqual(lines, ['a1', 'b1', 'a2'], JSON.stringify(keep));
+  }
+});
+
+test('the value of a key does not go back when the link breaks right behind a newer one', async () => {
+  const { system, source } = await serve({ keep: { ring: 100 } });
+  const client = system.client();
+  const lines = note(client.subscribe(CODE, { return: 'latest', rate: 10 }));
+  await system.settle();
+  const say = (text: string) => source.respond(text[1]!, { key: text[0]! });
+  say('a1');
+  await system.advance(50);
+  for (const text of ['b1', 'b2', 'a2', 'a3']) say(text);
+  await system.advance(60);
+  assert.deepEqual(lines, ['a1', 'b1', 'a3']);
+  await whileAway(system, client, () => {});
+  assert.deepEqual(lines, ['a1', 'b1', 'a3', 'b2']);
+});
+
+test('a return handler of the configuration is asked what would have come', async () => {
+  const half: ReturnHandler = {
+    open: (lane) => {
+      let turn = 0;
+      return {
+        deliver(buffer, start, end, count) {
+          if (turn++ % 2 === 0) for (const member of lane.members) member.send(buffer, start, end, count);
+        },
+      };
+    },
+  };
+  const { system, source } = await serve({ returnHandlers: ['broadcast', 'half'] }, { half });
+  const client = system.client();
+  const lines = note(client.subscribe(CODE, { return: 'half' }));
+  await system.settle();
+  await whileAway(system, client, async () => {
+    for (let count = 0; count < 6; count++) {
+      source.respond('x');
+      await system.settle();
+    }
+  });
+  assert.deepEqual(lines, ['gap 3 of 1-6']);
+});
+
+test('a session that was lost is forgotten after a minute, and the loss is told without a number', async () => {
+  const { system, source } = await serve();
+  const client = system.client();
+  const lines = note(client.subscribe(CODE, ALARMS));
+  await system.settle();
+  const { core, peerTable } = system.made.dispatcher;
+  const formerPeers = peerTable.former;
+  const { size } = core.lines;
+  await whileAway(system, client, async () => {
+    assert.deepEqual([formerPeers.size, core.lines.size], [1, size]);
+    say(source, 2, 2);
+    await system.advance(61_000);
+    assert.deepEqual([formerPeers.size, core.lines.size], [0, size - 1]);
+  });
+  assert.deepEqual(lines, ['gap 0 of 1-4']);
+});

@@ -1,0 +1,4 @@
+import { test } from 'node:test';
+import { assertFlatHeap } from './heap-growth-scenario.js';
+
+test('20,000 subscriptions with ever new params leave the heap as it was (F13)', () => assertFlatHeap(20_000));

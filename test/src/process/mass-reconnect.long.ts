@@ -1,0 +1,4 @@
+import { test } from 'node:test';
+import { crowd } from './fixtures/mass-reconnect.js';
+
+test('500 subscribers with 5 subscriptions each find back to a dispatcher that was killed (F30)', () => crowd(500));

@@ -1,0 +1,104 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+import { type TestContext, test } from 'node:test';
+import { payload, singleMessage, Type } from '@trunkline/proto';
+import { connect as connectPublisher } from '@trunkline/publisher';
+import { connect as connectSubscriber } from '@trunkline/subscriber';
+import { dealer, frame, greeting } from '../proto/transports/zmtp/raw.js';
+import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
+import { until } from '../support/wait.js';
+
+const UPGRADE = [
+  'GET /trunkline HTTP/1.1',
+  'Host: 127.0.0.1',
+  'Upgrade: websocket',
+  'Connection: Upgrade',
+  'Sec-WebSocket-Version: 13',
+  'Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==',
+  'Sec-WebSocket-Protocol: trunkline.1',
+  '',
+  '',
+].join('\r\n');
+
+/** Connections that begin with this and say nothing more. What they are answered they read, or leave. */
+async function strangers(t: TestContext, port: number, begin: string | Uint8Array, reads = true): Promise<Socket[]> {
+  return Promise.all(
+    Array.from({ length: 20 }, async () => {
+      const socket = connect(port, '127.0.0.1');
+      t.after(() => socket.destroy());
+      socket.on('error', () => {});
+      await once(socket, 'connect');
+      if (begin.length > 0) socket.write(begin);
+      return reads ? socket.resume() : socket;
+    }),
+  );
+}
+
+/** Subscribes like any program, and never reads what it gets. */
+async function deafSubscriber(t: TestContext, address: string) {
+  const raw = await dealer(t, address);
+  const limits = { heartbeatMs: 100, maxMessage: 65_536, credit: 10_000_000 };
+  const names = { nonce: Uint8Array.of(1), instance: Uint8Array.of(2), name: 'deaf' };
+  raw.say(frame(0, singleMessage({ type: Type.HELLO }, payload.hello.encode({ ...names, ...limits }))));
+  raw.say(frame(0, singleMessage({ type: Type.REQUEST, code: 1 }, payload.request.encode({ request: 1 }))));
+  raw.socket.pause();
+  return raw;
+}
+
+test('F46: silent and slow strangers at every port are closed after their time, and a running stream notices nothing', async (t) => {
+  const local = await InProcessDaemon.start(t, [{ code: 1 }], {
+    listen: ['tcp://127.0.0.1:0', 'ws://127.0.0.1:0'],
+    http: '127.0.0.1:0',
+    session: { helloWithin: '1s', patience: '1s' },
+  });
+  const [tcp, ws] = local.dispatcher.addresses.map((address) => Number(new URL(address.replace('tcp:', 'ws:')).port));
+  const http = Number(new URL(local.dispatcher.httpAddress!).port);
+
+  const publisher = await connectPublisher(local.address, quiet);
+  t.after(() => publisher.close());
+  publisher.provide(1, (stream) => {
+    let count = 0;
+    const timer = setInterval(() => stream.respond(`${++count}`), 5);
+    return () => clearInterval(timer);
+  });
+  const client = await connectSubscriber(local.address, quiet);
+  t.after(() => client.close());
+  const got: number[] = [];
+  const disturbed: unknown[] = [];
+  const subscription = client.subscribe(1, {}, (message) => void got.push(Number(message.text())));
+  subscription.on('gap', (gap) => disturbed.push(gap));
+  await until(() => got.length > 0, 'the stream runs');
+  subscription.on('state', (state) => disturbed.push(state));
+
+  const post =
+    'POST /api/do HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\nContent-Length: 20\r\n\r\n{';
+  const all = await Promise.all([
+    strangers(t, tcp!, ''),
+    strangers(t, tcp!, greeting().subarray(0, 20)),
+    strangers(t, tcp!, greeting(), false),
+    strangers(t, ws!, ''),
+    strangers(t, ws!, 'GET /trunkline HTTP/1.1\r\nHo'),
+    strangers(t, ws!, UPGRADE),
+    strangers(t, http, ''),
+    strangers(t, http, 'GET /api/status HTTP/1.1\r\nHost:'),
+    strangers(t, http, post.replace('127.0.0.1', `127.0.0.1:${http}`)),
+    strangers(t, http, UPGRADE.replace('127.0.0.1', `127.0.0.1:${http}`)),
+  ]);
+  const deaf = await deafSubscriber(t, local.address);
+  const silent = await dealer(t, local.address);
+  await until(() => local.dispatcher.peers.size === 3, 'the deaf one is in');
+  const before = got.length;
+  // one that does not read learns of its end when it does
+  for (const socket of all[2]!) socket.once('readable', () => socket.resume());
+  await until(() => silent.closed && all.flat().every((socket) => socket.closed), 'the strangers are gone', 20_000);
+  await until(() => local.dispatcher.peers.size === 2, 'the deaf one is given up', 20_000);
+  deaf.socket.destroy();
+  await until(() => got.length > before + 100, 'the stream goes on');
+  assert.deepEqual(disturbed, []);
+  assert.deepEqual(
+    got,
+    got.map((_, index) => got[0]! + index),
+  );
+  assert.equal(local.dispatcher.core.counters.faults, 0);
+});

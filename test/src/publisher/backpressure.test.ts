@@ -1,0 +1,79 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Subscription } from '@trunkline/publisher/core';
+import type { MemoryLink } from '../support/memory-link.js';
+import { FRONT, MemorySystem } from '../support/memory-system.js';
+
+const item = 'x'.repeat(1000);
+
+/** Offers so many items in a loop; returns how many were taken. */
+function flood(source: Subscription, count: number): number {
+  let taken = 0;
+  for (let index = 0; index < count; index++) if (source.respond(item, { key: `${taken}` })) taken++;
+  return taken;
+}
+
+async function flooded(consume: boolean) {
+  const system = await MemorySystem.start([{ code: 100, overflow: ['block'] }], { session: { outbox: '64KiB' } });
+  system.made.world.tap = () => {};
+  const provider = system.provider();
+  let source: Subscription | undefined;
+  provider.provide(100, (subscription) => {
+    source = subscription;
+  });
+  const client = system.client();
+  const got: string[] = [];
+  let release = () => {};
+  const gate = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  client.subscribe(100, {}, (message) => {
+    got.push(message.key);
+    return consume ? undefined : gate;
+  });
+  await system.settle();
+  return { system, provider, source: source!, got, release };
+}
+
+test('a provider in a loop while the dispatcher stands still is told, holds a bounded amount, and loses nothing taken (F38)', async () => {
+  const { system, source, got } = await flooded(true);
+  const [link] = system.made.network.links(FRONT) as [MemoryLink];
+  const accepted = link.peer!;
+  const before = process.memoryUsage().arrayBuffers;
+  const taken = flood(source, 100_000);
+  const { receiveWindow } = system.made.configuration.session;
+  assert.ok(taken >= 1 && taken * 1000 < receiveWindow + 2000, `${taken} were taken`);
+  assert.ok(process.memoryUsage().arrayBuffers - before < 2 * receiveWindow + 1e6);
+  // every further offer is refused until there is room, which is told
+  let room = false;
+  const drained = source.drained().then(() => {
+    room = true;
+  });
+  assert.equal(source.respond(item), false);
+  assert.equal(room, false);
+  await system.settle();
+  await drained;
+  assert.deepEqual(
+    got,
+    Array.from({ length: taken }, (_, index) => `${index}`),
+  );
+  assert.equal(accepted.closed, false);
+});
+
+test('a subscriber with a slow handler slows the provider; the dispatcher holds a bounded amount (F38)', async () => {
+  const { system, source, got, release } = await flooded(false);
+  let taken = 0;
+  for (let round = 0; round < 50; round++) {
+    for (let index = 0; index < 1000; index++) if (source.respond(item, { key: `${taken}` })) taken++;
+    await system.settle();
+  }
+  const { receiveWindow } = system.made.configuration.session;
+  assert.ok(taken * 1000 < 3 * receiveWindow, `${taken} were taken`);
+  assert.deepEqual(got, ['0']);
+  release();
+  await system.advance(1000);
+  assert.deepEqual(
+    got,
+    Array.from({ length: taken }, (_, index) => `${index}`),
+  );
+});

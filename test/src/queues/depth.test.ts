@@ -1,0 +1,22 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { items, QUEUE, startQueueSystem, stored } from '../support/queue-clients.js';
+
+test('the depth is counted from the store after a restart, and comes to 0 (F98)', async () => {
+  const system = await startQueueSystem();
+  await items(system, system.provider(), 30);
+  for (let round = 0; round < 2; round++) {
+    system.made.disk.damage(1, 5, 5);
+    await system.made.restart();
+    await system.advance(3000);
+  }
+  const queue = () => system.made.dispatcher.queues.find(QUEUE)!;
+  assert.equal(queue().depth, 30);
+  const gaps: number[] = [];
+  const consumption = system.client().consume(QUEUE, { group: 'g' }, () => {});
+  consumption.on('gap', ({ count }) => gaps.push(count));
+  await stored(system);
+  await stored(system);
+  assert.equal(queue().depth, 0);
+  assert.deepEqual([queue().bytes, gaps.length], [0, 1]);
+});

@@ -1,0 +1,68 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { items, member, numbers, QUEUE, settled, startQueueSystem, stored } from '../support/queue-clients.js';
+
+test('what was delivered and not acknowledged comes again after a kill (F80)', async () => {
+  const system = await startQueueSystem();
+  const one = await member(system, { window: 100 });
+  await items(system, system.provider(), 100);
+  await stored(system);
+  assert.equal(one.got.length, 100);
+  const before = one.got.splice(0);
+  for (const message of before.slice(0, 10)) void message.ack();
+  await stored(system);
+  await system.made.restart();
+  await system.advance(5000);
+  assert.deepEqual(numbers(one.got), numbers(before.slice(10)));
+  assert.ok(one.got.every(({ redelivered }) => redelivered));
+});
+
+test('at a stop nothing new is handed out, and acknowledgements within the drain time count (F80)', async () => {
+  const system = await startQueueSystem();
+  const provider = system.provider();
+  const one = await member(system, { window: 50 });
+  await items(system, provider, 100);
+  await stored(system);
+  assert.equal(one.got.length, 50);
+  const stopping = system.made.dispatcher.stop();
+  await system.advance(100);
+  const acked = one.got.slice(0, 40).map((message) => message.ack());
+  await stored(system);
+  await Promise.all(acked);
+  assert.equal(one.got.length, 50);
+  await system.advance(6000);
+  assert.equal((await stopping).unacknowledged, 10);
+  await system.made.restart();
+  await system.advance(5000);
+  assert.deepEqual(numbers(one.got.slice(50)).slice(0, 12), [41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52]);
+});
+
+test('kills during publishes and acknowledgements lose nothing that was confirmed (F81)', async () => {
+  const system = await startQueueSystem();
+  const provider = system.provider();
+  const acked = new Set<string>();
+  const perhaps = new Set<string>();
+  const wrong: string[] = [];
+  system.client().consume(QUEUE, { group: 'g', ack: 'manual', window: 20 }, async (message) => {
+    const text = message.text();
+    if (acked.has(text) || !/^n\d+$/.test(text)) wrong.push(text);
+    await message.ack().then(
+      () => acked.add(text),
+      () => perhaps.add(text),
+    );
+  });
+  const confirmed: Promise<number>[] = [];
+  let number = 0;
+  for (let round = 0; round < 10; round++) {
+    for (let index = 0; index < 40; index++) confirmed.push(provider.publish(QUEUE, `n${++number}`));
+    await system.advance(1 + (round % 4));
+    await system.made.restart();
+    await system.advance(3000);
+  }
+  const sequences = await settled(system, Promise.all(confirmed));
+  await system.advance(3000);
+  assert.equal(new Set(sequences).size, number);
+  assert.deepEqual(wrong, []);
+  assert.equal(new Set([...acked, ...perhaps]).size, number);
+  assert.equal(system.made.dispatcher.queues.find(QUEUE)!.last, number);
+});

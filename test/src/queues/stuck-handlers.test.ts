@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { QueueMessage } from '@trunkline/subscriber';
+import { items, member, numbers, QUEUE, startQueueSystem, stored } from '../support/queue-clients.js';
+
+test('a handler that is stuck costs no session and no other consumer; its message times out and goes to another (F24)', async () => {
+  const system = await startQueueSystem({ ackTimeout: '10s' });
+  const client = system.client();
+  const stuck: QueueMessage[] = [];
+  client.consume(QUEUE, { group: 'g', window: 2 }, (message) => {
+    stuck.push(message);
+    return system.sleep(60_000);
+  });
+  const beside: QueueMessage[] = [];
+  client.consume(QUEUE, { group: 'beside' }, (message) => void beside.push(message));
+  await stored(system);
+  await items(system, system.provider(), 4);
+  await stored(system);
+  assert.deepEqual([numbers(stuck), numbers(beside)], [[1], [1, 2, 3, 4]]);
+  const other = await member(system, { ack: 'auto' });
+  assert.deepEqual(numbers(other.got), [3, 4]);
+  await system.advance(25_000);
+  assert.deepEqual(numbers(other.got), [3, 4, 1, 2]);
+  assert.deepEqual([client.state, system.made.dispatcher.peers.size], ['connected', 3]);
+  assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 0);
+});

@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { connect as connectProvider } from '@trunkline/publisher';
+import { connect } from '@trunkline/subscriber';
+import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
+import { FRONT, MemorySystem } from '../support/memory-system.js';
+import { until } from '../support/wait.js';
+
+test('close resolves in every state, also twice at once, without the clock going on (F27)', async () => {
+  const states: Record<string, (system: MemorySystem) => Promise<void>> = {
+    'never connected': (system) => system.advance(1000),
+    connecting: async () => {},
+    connected: (system) => system.advance(1000),
+    'the dispatcher is gone': async (system) => {
+      await system.advance(1000);
+      system.made.network.cut(FRONT);
+      system.made.network.forget(FRONT);
+      await system.advance(10_000);
+    },
+    'the dispatcher is silent': async (system) => {
+      await system.advance(1000);
+      for (const link of system.made.network.links(FRONT)) link.deaf = true;
+    },
+  };
+  for (const [state, reach] of Object.entries(states)) {
+    const system = await MemorySystem.start([{ code: 100 }]);
+    if (state === 'never connected') system.made.network.forget(FRONT);
+    const client = system.client();
+    const provider = system.provider();
+    client.subscribe(100);
+    const request = client.request(100, { params: 1 }).catch(({ code }) => code);
+    await reach(system);
+    await Promise.all([client.close(), client.close(), provider.close(), provider.close()]);
+    await Promise.all([client.close(), provider.close()]);
+    assert.equal(await request, 'CLOSED', state);
+    assert.deepEqual([client.state, provider.state], ['closed', 'closed'], state);
+  }
+});
+
+test('the same over sockets: the dispatcher is there, gone, or never was (F27)', async (t) => {
+  const local = await InProcessDaemon.start(t, [{ code: 100 }]);
+  const client = await connect(local.address, quiet);
+  const provider = await connectProvider(local.address, quiet);
+  client.subscribe(100);
+  const cut = await connect(local.address, quiet);
+  await local.daemon.stop();
+  await until(() => cut.state === 'disconnected', 'the dispatcher is gone');
+  await Promise.all([client.close(), provider.close(), cut.close(), cut.close()]);
+  const signal = AbortSignal.timeout(50);
+  await assert.rejects(connect('tcp://127.0.0.1:1', { ...quiet, signal }), { code: 'ABORTED' });
+});

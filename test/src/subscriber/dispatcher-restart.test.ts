@@ -1,0 +1,31 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { MemorySystem } from '../support/memory-system.js';
+
+test('after a restart of the dispatcher everything is subscribed again, and meanwhile it is told (F5)', async () => {
+  const system = await MemorySystem.start([{ code: 100 }]);
+  const running = new Set<unknown>();
+  system.provider().provide(100, ({ params }) => {
+    assert.ok(!running.has(params), 'a duplicate');
+    running.add(params);
+    return () => running.delete(params);
+  });
+  const client = system.client();
+  const states: string[] = [];
+  client.on('state', (state) => states.push(state));
+  const subscriptions = [1, 2, 3].map((params) => client.subscribe(100, { params }));
+  await system.settle();
+  for (let round = 0; round < 3; round++) {
+    system.made.network.cut('tcp://127.0.0.1:7400');
+    await system.settle();
+    assert.equal(client.state, 'disconnected');
+    for (const { state } of subscriptions) assert.equal(state, 'disconnected');
+    await system.advance(round * 60_000);
+    await system.made.restart();
+    await system.advance(6000);
+    assert.equal(system.made.dispatcher.registry.streamCount, 3);
+    assert.equal(running.size, 3);
+    for (const { state } of subscriptions) assert.equal(state, 'live');
+  }
+  assert.deepEqual(states, ['connected', ...Array(3).fill(['disconnected', 'connected']).flat()]);
+});

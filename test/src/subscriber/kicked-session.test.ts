@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { TrunklineError } from '@trunkline/proto';
+import { MemorySystem, record } from '../support/memory-system.js';
+
+test('after an operator ended its session the old client says CLOSED, and a new one of the process works (F19)', async () => {
+  const system = await MemorySystem.start([{ code: 100 }]);
+  system.provider().provide(100, (subscription) => void subscription.respond('item'));
+  for (let round = 0; round < 3; round++) {
+    const client = system.client();
+    const said = record(client.subscribe(100));
+    const pending = assert.rejects(client.request(100, { timeoutMs: 60_000 }), { code: 'KICKED' });
+    await system.settle();
+    const { dispatcher } = system.made;
+    for (const peer of [...dispatcher.peers.values()]) if (peer.requests.size > 0) dispatcher.kick(peer.id);
+    await system.advance(60_000);
+    await pending;
+    assert.equal(client.state, 'closed');
+    assert.deepEqual(said, ['live', 'item', 'end KICKED']);
+    const closed = (error: unknown) =>
+      error instanceof TrunklineError && error.code === 'CLOSED' && (error.cause as TrunklineError).code === 'KICKED';
+    assert.throws(() => client.subscribe(100), closed);
+    await assert.rejects(client.request(100), closed);
+    await assert.rejects(client.send(130, 100), closed);
+    await client.close();
+  }
+  assert.equal(system.made.dispatcher.peers.size, 1);
+});

@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { TrunklineError } from '@trunkline/proto';
+import { FRONT, MemorySystem, record } from '../support/memory-system.js';
+
+const requests: Record<string, [code: number, options: object, expected: string]> = {
+  'an unknown code': [999, {}, 'UNKNOWN_SERVICE'],
+  'what the provider refuses': [100, {}, 'FORBIDDEN'],
+  'a bad filter': [100, { filter: 'key ==' }, 'FILTER_INVALID'],
+  'a return handler that is none': [100, { return: 'nonsense' }, 'RETURN_HANDLER_NOT_ALLOWED'],
+};
+
+for (const [what, [code, options, expected]] of Object.entries(requests)) {
+  test(`${what} is refused for good; a reconnect does not ask again (F15)`, async () => {
+    const system = await MemorySystem.start([{ code: 100 }]);
+    system.provider().provide(100, () => {
+      throw new TrunklineError('FORBIDDEN', 'not you');
+    });
+    const client = system.client();
+    const subscription = client.subscribe(code, options);
+    const said = record(subscription);
+    await system.settle();
+    assert.deepEqual(said, [`error ${expected}`, `end ${expected}`]);
+    await system.made.restart();
+    system.wire.length = 0;
+    await system.advance(120_000);
+    assert.equal(client.state, 'connected');
+    assert.equal(system.sent(FRONT, 'REQUEST'), 0);
+    await subscription.unsubscribe();
+    await client.close();
+    await system.settle();
+    assert.equal(said.length, 2);
+  });
+}

@@ -1,0 +1,62 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { configure, noHandlers } from '../support/memory-dispatcher.js';
+import { MemorySystem, record } from '../support/memory-system.js';
+
+async function running() {
+  const system = await MemorySystem.start([{ code: 100 }, { code: 200 }]);
+  const provider = system.provider();
+  const current = new Map<number, { end(options?: object): boolean; respond(body: string): boolean }>();
+  provider.provide({ from: 1, to: 1000 }, (subscription) => {
+    current.set(subscription.code, subscription);
+    subscription.respond('first');
+  });
+  const client = system.client();
+  const given: unknown[] = [];
+  const subscription = client.subscribe(100, {}, (message) => void given.push(message));
+  const said = record(subscription);
+  const beside = record(client.subscribe(200));
+  await system.settle();
+  return { system, provider, current, client, subscription, given, said, beside };
+}
+
+test('a code that leaves the table ends the subscription, once, with a reason; it does not come back by itself (F18)', async () => {
+  const { system, client, subscription, given, said, beside } = await running();
+  const { dispatcher } = system.made;
+  dispatcher.reload(configure([{ code: 200 }]), noHandlers);
+  await system.advance(1000);
+  dispatcher.reload(configure([{ code: 100 }, { code: 200 }]), noHandlers);
+  await system.advance(60_000);
+  assert.deepEqual(said, ['live', 'first', 'end SERVICE_REMOVED']);
+  assert.equal(subscription.state, 'ended');
+  assert.ok(given.every((message) => typeof (message as { text?: unknown }).text === 'function'));
+  assert.deepEqual(beside, ['live', 'first'], 'the other code saw nothing');
+  // the application subscribes again when it wants to
+  const again = record(client.subscribe(100));
+  await system.settle();
+  assert.deepEqual(again, ['live', 'first']);
+  await subscription.unsubscribe();
+});
+
+test('a provider that ends the stream later is one end event with its reason (F18)', async () => {
+  const { system, current, said, beside } = await running();
+  current.get(100)!.end({ code: 'FORBIDDEN', message: 'licence is over' });
+  await system.advance(60_000);
+  assert.deepEqual(
+    [said, beside],
+    [
+      ['live', 'first', 'end FORBIDDEN'],
+      ['live', 'first'],
+    ],
+  );
+});
+
+test('a provider that withdraws the code is not the end: stale, and live again when it is back (F18)', async () => {
+  const { system, provider, said } = await running();
+  await provider.close();
+  await system.advance(60_000);
+  assert.deepEqual(said, ['live', 'first', 'stale']);
+  system.provider().provide(100, (fresh) => void fresh.respond('again'));
+  await system.settle();
+  assert.deepEqual(said, ['live', 'first', 'stale', 'live', 'again']);
+});

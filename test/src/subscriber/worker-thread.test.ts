@@ -1,0 +1,31 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createRequire } from 'node:module';
+import { test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { Worker } from 'node:worker_threads';
+import { connect as connectProvider } from '@trunkline/publisher';
+import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
+import { until } from '../support/wait.js';
+
+test('a worker that is terminated with a client in it: the process lives and the dispatcher lets go (F37)', async (t) => {
+  const local = await InProcessDaemon.start(t, [{ code: 100 }], { session: { heartbeat: '100ms' } });
+  const provider = await connectProvider(local.address, quiet);
+  provider.provide(100, (subscription) => void subscription.respond('item'));
+  const sdk = pathToFileURL(createRequire(import.meta.url).resolve('@trunkline/subscriber')).href;
+  for (let round = 0; round < 2; round++) {
+    const worker = new Worker(
+      `const { parentPort, workerData } = require('node:worker_threads');
+       import(workerData.sdk).then(async ({ connect }) => {
+         const client = await connect(workerData.address, { limits: { heartbeat: 100 } });
+         client.subscribe(100, {}, (message) => parentPort.postMessage(message.text()));
+       });`,
+      { eval: true, workerData: { sdk, address: local.address } },
+    );
+    assert.deepEqual(await once(worker, 'message'), ['item']);
+    await worker.terminate();
+    await until(() => local.dispatcher.peers.size === 1, 'the session is gone');
+    await until(() => provider.subscriptions === 0, 'and what it asked for');
+  }
+  await provider.close();
+});

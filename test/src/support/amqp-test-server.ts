@@ -1,0 +1,56 @@
+import type { TestContext } from 'node:test';
+import { silentLog } from '@trunkline/proto';
+import { nodeContext } from '@trunkline/proto/connect';
+import type { AmqpSettings } from '../../../dispatcher/dist/amqp/connection/connection-settings.js';
+import { AmqpListener } from '../../../dispatcher/dist/amqp/connection/listener.js';
+import type { AmqpDefinition } from '../../../dispatcher/dist/table/service.js';
+import { MemoryBroker } from '../dispatcher/amqp/memory-broker.js';
+import { RawClient } from '../dispatcher/amqp/raw-client.js';
+
+/** Listens for AMQP on a free port, with a broker in memory behind it. Only guest may come in. */
+export class AmqpTestServer {
+  private constructor(
+    readonly broker: MemoryBroker,
+    readonly listener: AmqpListener,
+  ) {}
+
+  static async open(
+    context: TestContext,
+    definition: Partial<AmqpDefinition> = {},
+    settings: Partial<AmqpSettings> = {},
+  ): Promise<AmqpTestServer> {
+    const broker = new MemoryBroker();
+    const listener = await AmqpListener.listen(
+      { address: '127.0.0.1:0', tls: undefined, ifTaken: 'fail', codes: { from: 1, to: 2 }, ...definition },
+      {
+        broker,
+        context: nodeContext({ name: 'test' }),
+        log: silentLog,
+        version: '0.0.0',
+        maxMessage: 1_000_000,
+        date: () => Date.now(),
+        logIn: async ({ user, password, mechanism }) => {
+          if (mechanism !== 'EXTERNAL' && (user !== 'guest' || password !== 'guest')) return undefined;
+          return { name: user, expires: undefined, rightsIn: () => () => true, review: () => true };
+        },
+        ...settings,
+      },
+    );
+    context.after(() => listener.close());
+    return new AmqpTestServer(broker, listener);
+  }
+
+  get port(): number {
+    return Number(/:(\d+)$/.exec(this.listener.addresses[0]!)![1]);
+  }
+
+  get url(): string {
+    return `amqp://127.0.0.1:${this.port}`;
+  }
+
+  async client(context: TestContext, capabilities: readonly string[] = []): Promise<RawClient> {
+    const client = await RawClient.open(this.port, capabilities);
+    context.after(() => client.socket.destroy());
+    return client;
+  }
+}

@@ -1,0 +1,68 @@
+import { request } from 'node:http';
+import type { TestContext } from 'node:test';
+import { silentLog } from '@trunkline/proto';
+import { type HttpLimits, HttpServer, httpLimits } from '../../../dispatcher/dist/http/index.js';
+import type { HttpDefinition } from '../../../dispatcher/dist/table/service.js';
+import { MemoryDispatcher } from './memory-dispatcher.js';
+
+export interface HttpReply {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string | string[] | undefined>>;
+  readonly text: string;
+  readonly json: <T = Record<string, never>>() => T;
+}
+
+export interface Ask {
+  readonly method?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string;
+}
+
+/** A dispatcher in memory with its HTTP port on a real socket. */
+export class MemoryHttpDispatcher {
+  private constructor(
+    readonly made: MemoryDispatcher,
+    readonly server: HttpServer,
+  ) {}
+
+  static async open(
+    context: TestContext,
+    services: object[],
+    more: object = {},
+    http: Partial<HttpDefinition> = {},
+    limits: Partial<HttpLimits> = {},
+  ): Promise<MemoryHttpDispatcher> {
+    const made = await MemoryDispatcher.start(services, more);
+    const definition = { address: '127.0.0.1:0', hosts: [], origins: [], ifTaken: 'fail', ...http } as const;
+    const server = await HttpServer.listen(definition, made.dispatcher, silentLog, { ...httpLimits, ...limits });
+    context.after(() => server.close());
+    return new MemoryHttpDispatcher(made, server);
+  }
+
+  get port(): number {
+    return Number(new URL(this.server.address).port);
+  }
+
+  /** Asks as any program does; every header can be given, `host` too. */
+  ask(path: string, { method = 'GET', headers = {}, body }: Ask = {}): Promise<HttpReply> {
+    return new Promise((resolve, reject) => {
+      const asked = request({ host: '127.0.0.1', port: this.port, path, method, headers, agent: false }, (response) => {
+        let text = '';
+        response.setEncoding('utf8').on('data', (part: string) => {
+          text += part;
+        });
+        response.on('error', reject);
+        response.on('end', () => {
+          const { statusCode: status = 0, headers: given } = response;
+          resolve({ status, headers: given, text, json: () => JSON.parse(text) });
+        });
+      });
+      asked.on('error', reject).end(body);
+    });
+  }
+
+  do(action: object, headers: Readonly<Record<string, string>> = {}): Promise<HttpReply> {
+    const all = { 'content-type': 'application/json', ...headers };
+    return this.ask('/api/do', { method: 'POST', headers: all, body: JSON.stringify(action) });
+  }
+}

@@ -1,0 +1,70 @@
+import { Dispatcher } from '@trunkline/dispatcher';
+import type { Log, SessionLimits } from '@trunkline/proto';
+import { configure, noHandlers, RawPeer } from './memory-dispatcher.js';
+import { MemoryNetwork, MemoryRuntime } from './memory-link.js';
+
+/** An entry of `providers` that is the dispatcher at an address. */
+export const relayTo = (address: string, more: object = {}) => ({ address, kind: 'dispatcher', ...more });
+
+/** Dispatchers that ask each other, in a world without sockets and with a clock of its own. */
+export class MemoryRelays {
+  readonly world = new MemoryRuntime();
+  readonly network = new MemoryNetwork(this.world);
+  readonly dispatchers = new Map<string, Dispatcher>();
+  /** Errors that they logged, by address. */
+  readonly errors = new Map<string, string[]>();
+
+  async start(address: string, services: object[], more: object = {}): Promise<Dispatcher> {
+    const configuration = configure(services, { listen: [address], ...more });
+    const { receiveWindow, maxMessageBytes: maxMessage } = configuration.session;
+    const context = this.world.context({ receiveWindow, maxMessage }, address);
+    const options = { context, transport: this.network, configuration, handlers: noHandlers };
+    const dispatcher = new Dispatcher({ ...options, log: this.logOf(address) });
+    this.dispatchers.set(address, dispatcher);
+    await dispatcher.start();
+    await this.settle();
+    return dispatcher;
+  }
+
+  private logOf(address: string): Log {
+    const errors = this.errors.get(address) ?? [];
+    this.errors.set(address, errors);
+    const ignore = () => {};
+    const error = (fields: object, message: string) => void errors.push(`${message} ${JSON.stringify(fields)}`);
+    return { debug: ignore, info: ignore, warn: ignore, error };
+  }
+
+  /** Applies another table. */
+  async reload(address: string, services: object[], more: object = {}): Promise<void> {
+    this.dispatchers.get(address)!.reload(configure(services, { listen: [address], ...more }), noHandlers);
+    await this.settle();
+  }
+
+  /** The process at the address dies without a word. It must not have dialled anybody. */
+  async kill(address: string): Promise<void> {
+    this.network.cut(address);
+    this.network.forget(address);
+    await this.settle();
+  }
+
+  async peer(address: string, limits: Partial<SessionLimits> = {}, token = ''): Promise<RawPeer> {
+    const peer = new RawPeer(this.world, this.network, address, limits, token);
+    await this.settle();
+    return peer;
+  }
+
+  async provider(address: string, ...codes: number[]): Promise<RawPeer> {
+    const provider = await this.peer(address);
+    provider.offer(...codes);
+    await this.settle();
+    return provider;
+  }
+
+  settle(): Promise<void> {
+    return this.world.settle();
+  }
+
+  advance(ms: number): Promise<void> {
+    return this.world.advance(ms);
+  }
+}
