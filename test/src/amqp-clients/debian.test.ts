@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { type ClientRun, startAmqp, startClient } from '../support/amqp-daemon.js';
+import { findPython, requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
-
-const PYTHON = '/usr/bin/python3';
 
 async function succeed(run: ClientRun): Promise<string> {
   assert.equal(await run.done, 0, run.output);
@@ -13,9 +12,9 @@ async function succeed(run: ClientRun): Promise<string> {
 const tool = (context: TestContext, name: string, args: readonly string[], input?: string): Promise<string> =>
   succeed(startClient(context, name, args, input === undefined ? {} : { input }));
 
-test("pika does what RabbitMQ's tutorials do", async (context) => {
+test("pika does what RabbitMQ's tutorials do", requires('pika'), async (context) => {
   const { url } = await startAmqp(context);
-  const output = await tool(context, PYTHON, ['tutorials.py', url]);
+  const output = await tool(context, findPython('pika')!, ['tutorials.py', url]);
   assert.deepEqual(output.trim().split('\n'), [
     'hello_world',
     'work_queues',
@@ -27,34 +26,47 @@ test("pika does what RabbitMQ's tutorials do", async (context) => {
   ]);
 });
 
-test('kombu works with a simple queue and a topic exchange', async (context) => {
+test('kombu works with a simple queue and a topic exchange', requires('celery'), async (context) => {
   const { url } = await startAmqp(context);
-  assert.match(await tool(context, PYTHON, ['kombu_queue.py', url]), /kombu/);
+  assert.match(await tool(context, findPython('kombu', 'celery')!, ['kombu_queue.py', url]), /kombu/);
 });
 
-test('a Celery worker does its tasks, with retries, a countdown and remote control', async (context) => {
-  const { url } = await startAmqp(context);
-  const env = { AMQP_URL: url };
-  const options = ['--pool', 'solo', '--loglevel', 'info'];
-  const worker = startClient(context, PYTHON, ['-m', 'celery', '-A', 'tasks', 'worker', ...options], { env });
-  await until(() => worker.output.includes('ready.'), 'the worker is ready', 60_000);
-  assert.match(await succeed(startClient(context, PYTHON, ['tasks.py'], { env })), /celery/);
-  worker.child.kill('SIGTERM');
-  assert.equal(await worker.done, 0, worker.output);
-});
+test(
+  'a Celery worker does its tasks, with retries, a countdown and remote control',
+  requires('celery'),
+  async (context) => {
+    const { url } = await startAmqp(context);
+    const env = { AMQP_URL: url };
+    const options = ['--pool', 'solo', '--loglevel', 'info'];
+    const worker = startClient(
+      context,
+      findPython('kombu', 'celery')!,
+      ['-m', 'celery', '-A', 'tasks', 'worker', ...options],
+      { env },
+    );
+    await until(() => worker.output.includes('ready.'), 'the worker is ready', 60_000);
+    assert.match(await succeed(startClient(context, findPython('kombu', 'celery')!, ['tasks.py'], { env })), /celery/);
+    worker.child.kill('SIGTERM');
+    assert.equal(await worker.done, 0, worker.output);
+  },
+);
 
-test('Bunny works with a durable queue, a topic exchange and confirms', async (context) => {
+test('Bunny works with a durable queue, a topic exchange and confirms', requires('bunny'), async (context) => {
   const { url } = await startAmqp(context);
   assert.match(await tool(context, 'ruby', ['bunny.rb', url]), /bunny/);
 });
 
-test('the tools of rabbitmq-c declare, publish, get, consume and delete', async (context) => {
-  const { url } = await startAmqp(context);
-  const at = ['-u', url];
-  assert.match(await tool(context, 'amqp-declare-queue', [...at, '-q', 'tools', '-d']), /tools/);
-  await tool(context, 'amqp-publish', [...at, '-r', 'tools', '-p', '-b', 'one']);
-  await tool(context, 'amqp-publish', [...at, '-r', 'tools', '-l'], 'two\nthree\n');
-  assert.equal(await tool(context, 'amqp-get', [...at, '-q', 'tools']), 'one');
-  assert.equal(await tool(context, 'amqp-consume', [...at, '-q', 'tools', '-c', '2', 'cat']), 'two\nthree\n');
-  assert.match(await tool(context, 'amqp-delete-queue', [...at, '-q', 'tools']), /0/);
-});
+test(
+  'the tools of rabbitmq-c declare, publish, get, consume and delete',
+  requires('amqp-tools', 'coreutils'),
+  async (context) => {
+    const { url } = await startAmqp(context);
+    const at = ['-u', url];
+    assert.match(await tool(context, 'amqp-declare-queue', [...at, '-q', 'tools', '-d']), /tools/);
+    await tool(context, 'amqp-publish', [...at, '-r', 'tools', '-p', '-b', 'one']);
+    await tool(context, 'amqp-publish', [...at, '-r', 'tools', '-l'], 'two\nthree\n');
+    assert.equal(await tool(context, 'amqp-get', [...at, '-q', 'tools']), 'one');
+    assert.equal(await tool(context, 'amqp-consume', [...at, '-q', 'tools', '-c', '2', 'cat']), 'two\nthree\n');
+    assert.match(await tool(context, 'amqp-delete-queue', [...at, '-q', 'tools']), /0/);
+  },
+);

@@ -1,15 +1,13 @@
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import amqplib from 'amqplib';
 import { root } from '../docs/repository.js';
 import { startAmqp, startClient } from '../support/amqp-daemon.js';
 import { logOf } from '../support/cli-daemon.js';
+import { findPython, findRabbitmqadmin, requires } from '../support/requirements.js';
 
-/** Debian's package `rabbitmq-server` has it; the run of the tests takes it out if that is not installed. */
-const unpacked = join(root, 'node_modules', '.cache', 'rabbitmqadmin');
-const program = existsSync(unpacked) ? unpacked : '/usr/bin/rabbitmqadmin';
 const fixture = join(root, 'test', 'fixtures', 'rabbitmq-3.10.json');
 
 async function start(context: TestContext, more: object = {}) {
@@ -17,7 +15,7 @@ async function start(context: TestContext, more: object = {}) {
   const http = String(logOf(daemon.process).find(({ msg }) => msg === 'HTTP port open')!.http);
   const port = new URL(http).port;
   const admin = async (...args: readonly string[]) => {
-    const run = startClient(context, '/usr/bin/python3', [program, '-H', '127.0.0.1', '-P', port, ...args]);
+    const run = startClient(context, findPython()!, [findRabbitmqadmin()!, '-H', '127.0.0.1', '-P', port, ...args]);
     assert.equal(await run.done, 0, `${args.join(' ')}: ${run.output}`);
     return run.output;
   };
@@ -29,104 +27,128 @@ async function start(context: TestContext, more: object = {}) {
 type Row = Readonly<Record<string, unknown>>;
 const basic = { authorization: `Basic ${Buffer.from('guest:guest').toString('base64')}` };
 
-test('rabbitmqadmin declares, lists, publishes, gets, purges and deletes', async (context) => {
-  const { admin, list } = await start(context);
-  await admin('declare', 'vhost', 'name=a/b');
-  await admin('declare', 'exchange', 'name=orders', 'type=topic');
-  await admin('declare', 'queue', 'name=jobs %1', 'durable=true', 'arguments={"x-max-length": 3}');
-  await admin('declare', 'binding', 'source=orders', 'destination=jobs %1', 'routing_key=order.#');
-  await admin('declare', 'policy', 'name=short', 'pattern=^jobs', 'definition={"max-length": 2}', 'priority=1');
-  assert.match(await admin('publish', 'exchange=orders', 'routing_key=order.1', 'payload=one'), /Message published\n/);
-  assert.match(await admin('publish', 'exchange=orders', 'routing_key=other', 'payload=none'), /NOT routed/);
-  await admin('publish', 'routing_key=jobs %1', 'payload=two', 'properties={"headers": {"a": 1}, "delivery_mode": 2}');
-  await admin('publish', 'routing_key=jobs %1', 'payload=three');
+test(
+  'rabbitmqadmin declares, lists, publishes, gets, purges and deletes',
+  requires('rabbitmqadmin', 'python'),
+  async (context) => {
+    const { admin, list } = await start(context);
+    await admin('declare', 'vhost', 'name=a/b');
+    await admin('declare', 'exchange', 'name=orders', 'type=topic');
+    await admin('declare', 'queue', 'name=jobs %1', 'durable=true', 'arguments={"x-max-length": 3}');
+    await admin('declare', 'binding', 'source=orders', 'destination=jobs %1', 'routing_key=order.#');
+    await admin('declare', 'policy', 'name=short', 'pattern=^jobs', 'definition={"max-length": 2}', 'priority=1');
+    assert.match(
+      await admin('publish', 'exchange=orders', 'routing_key=order.1', 'payload=one'),
+      /Message published\n/,
+    );
+    assert.match(await admin('publish', 'exchange=orders', 'routing_key=other', 'payload=none'), /NOT routed/);
+    await admin(
+      'publish',
+      'routing_key=jobs %1',
+      'payload=two',
+      'properties={"headers": {"a": 1}, "delivery_mode": 2}',
+    );
+    await admin('publish', 'routing_key=jobs %1', 'payload=three');
 
-  const got = JSON.parse(await admin('-f', 'raw_json', 'get', 'queue=jobs %1', 'count=5')) as Row[];
-  assert.deepEqual(
-    got.map(({ payload, routing_key: key, exchange }) => [payload, key, exchange]),
-    [
-      ['two', 'jobs %1', ''],
-      ['three', 'jobs %1', ''],
-    ],
-  );
-  assert.deepEqual(got[0]!.properties, { headers: { a: 1 }, delivery_mode: 2 });
-  const [queue] = await list('queues');
-  assert.deepEqual([queue?.name, queue?.messages, queue?.policy, queue?.vhost], ['jobs %1', 2, 'short', '/']);
-  await admin('get', 'queue=jobs %1', 'ackmode=ack_requeue_false');
-  assert.deepEqual(await list('queues', 'name', 'messages'), [{ name: 'jobs %1', messages: 1 }]);
-  assert.match(await admin('list', 'exchanges'), /orders +\| topic/);
-  assert.match(await admin('show', 'overview'), /3\.13/);
-  await admin('purge', 'queue', 'name=jobs %1');
+    const got = JSON.parse(await admin('-f', 'raw_json', 'get', 'queue=jobs %1', 'count=5')) as Row[];
+    assert.deepEqual(
+      got.map(({ payload, routing_key: key, exchange }) => [payload, key, exchange]),
+      [
+        ['two', 'jobs %1', ''],
+        ['three', 'jobs %1', ''],
+      ],
+    );
+    assert.deepEqual(got[0]!.properties, { headers: { a: 1 }, delivery_mode: 2 });
+    const [queue] = await list('queues');
+    assert.deepEqual([queue?.name, queue?.messages, queue?.policy, queue?.vhost], ['jobs %1', 2, 'short', '/']);
+    await admin('get', 'queue=jobs %1', 'ackmode=ack_requeue_false');
+    assert.deepEqual(await list('queues', 'name', 'messages'), [{ name: 'jobs %1', messages: 1 }]);
+    assert.match(await admin('list', 'exchanges'), /orders +\| topic/);
+    assert.match(await admin('show', 'overview'), /3\.13/);
+    await admin('purge', 'queue', 'name=jobs %1');
 
-  const bindings = (await list('bindings')).filter(({ source }) => source === 'orders');
-  assert.equal(bindings.length, 1);
-  const { properties_key: key } = bindings[0]!;
-  const ends = ['source=orders', 'destination_type=queue', 'destination=jobs %1'];
-  await admin('delete', 'binding', ...ends, `properties_key=${String(key)}`);
-  await admin('delete', 'policy', 'name=short');
-  await admin('delete', 'queue', 'name=jobs %1');
-  await admin('delete', 'exchange', 'name=orders');
-  await admin('delete', 'vhost', 'name=a/b');
-  assert.deepEqual(await list('queues'), []);
-  assert.deepEqual(await list('vhosts', 'name'), [{ name: '/' }]);
-});
+    const bindings = (await list('bindings')).filter(({ source }) => source === 'orders');
+    assert.equal(bindings.length, 1);
+    const { properties_key: key } = bindings[0]!;
+    const ends = ['source=orders', 'destination_type=queue', 'destination=jobs %1'];
+    await admin('delete', 'binding', ...ends, `properties_key=${String(key)}`);
+    await admin('delete', 'policy', 'name=short');
+    await admin('delete', 'queue', 'name=jobs %1');
+    await admin('delete', 'exchange', 'name=orders');
+    await admin('delete', 'vhost', 'name=a/b');
+    assert.deepEqual(await list('queues'), []);
+    assert.deepEqual(await list('vhosts', 'name'), [{ name: '/' }]);
+  },
+);
 
-test('rabbitmqadmin imports what RabbitMQ 3.10 exports, and exports it again', async (context) => {
-  const { admin, list, daemon } = await start(context);
-  await admin('import', fixture);
-  assert.deepEqual((await list('queues', 'name')).length, 5);
-  assert.equal((await list('policies')).length, 3);
-  assert.ok(logOf(daemon.process).some(({ definition }) => /"ledger"/.test(String(definition))));
-  const file = join(daemon.folder, 'exported.json');
-  await admin('export', file);
-  const exported = JSON.parse(readFileSync(file, 'utf8')) as Readonly<Record<string, readonly Row[]>>;
-  assert.equal(exported.bindings!.length, 5);
-  await admin('-V', 'staging', 'import', file);
-});
+test(
+  'rabbitmqadmin imports what RabbitMQ 3.10 exports, and exports it again',
+  requires('rabbitmqadmin', 'python'),
+  async (context) => {
+    const { admin, list, daemon } = await start(context);
+    await admin('import', fixture);
+    assert.deepEqual((await list('queues', 'name')).length, 5);
+    assert.equal((await list('policies')).length, 3);
+    assert.ok(logOf(daemon.process).some(({ definition }) => /"ledger"/.test(String(definition))));
+    const file = join(daemon.folder, 'exported.json');
+    await admin('export', file);
+    const exported = JSON.parse(readFileSync(file, 'utf8')) as Readonly<Record<string, readonly Row[]>>;
+    assert.equal(exported.bindings!.length, 5);
+    await admin('-V', 'staging', 'import', file);
+  },
+);
 
-test('rabbitmqadmin lists clients of AMQP, and closes a connection', async (context) => {
-  const { admin, list, url } = await start(context);
-  const connection = await amqplib.connect(url);
-  const closed = new Promise((resolve) => connection.on('close', resolve));
-  connection.on('error', () => {});
-  const channel = await connection.createChannel();
-  const { queue } = await channel.assertQueue('', { exclusive: true });
-  await channel.prefetch(7);
-  await channel.consume(queue, () => {});
-  const [shown] = await list('connections');
-  assert.deepEqual([shown?.user, shown?.channels, shown?.state], ['guest', 1, 'running']);
-  assert.equal((await list('channels'))[0]?.consumer_count, 1);
-  assert.equal((await list('consumers'))[0]?.prefetch_count, 7);
-  await admin('close', 'connection', `name=${String(shown?.name)}`);
-  await closed;
-});
+test(
+  'rabbitmqadmin lists clients of AMQP, and closes a connection',
+  requires('rabbitmqadmin', 'python'),
+  async (context) => {
+    const { admin, list, url } = await start(context);
+    const connection = await amqplib.connect(url);
+    const closed = new Promise((resolve) => connection.on('close', resolve));
+    connection.on('error', () => {});
+    const channel = await connection.createChannel();
+    const { queue } = await channel.assertQueue('', { exclusive: true });
+    await channel.prefetch(7);
+    await channel.consume(queue, () => {});
+    const [shown] = await list('connections');
+    assert.deepEqual([shown?.user, shown?.channels, shown?.state], ['guest', 1, 'running']);
+    assert.equal((await list('channels'))[0]?.consumer_count, 1);
+    assert.equal((await list('consumers'))[0]?.prefetch_count, 7);
+    await admin('close', 'connection', `name=${String(shown?.name)}`);
+    await closed;
+  },
+);
 
-test('a name and a password get the answers of RabbitMQ, everything else gets the views', async (context) => {
-  const { http, admin } = await start(context);
-  for (const name of ['a', 'b', 'c']) await admin('declare', 'queue', `name=${name}`);
-  const ask = async (path: string, init: RequestInit = {}) => {
-    const response = await fetch(`${http}/api/${path}`, init);
-    const text = await response.text();
-    return { status: response.status, body: text === '' ? undefined : (JSON.parse(text) as Row) };
-  };
-  assert.equal(((await ask('queues')).body!.items as Row[]).length, 3);
-  assert.ok(Array.isArray((await ask('queues', { headers: basic })).body));
-  const page = (await ask('queues?page=2&page_size=2&sort=name&columns=name', { headers: basic })).body!;
-  assert.deepEqual([page.items, page.page_count, page.total_count], [[{ name: 'c' }], 2, 3]);
+test(
+  'a name and a password get the answers of RabbitMQ, everything else gets the views',
+  requires('rabbitmqadmin', 'python'),
+  async (context) => {
+    const { http, admin } = await start(context);
+    for (const name of ['a', 'b', 'c']) await admin('declare', 'queue', `name=${name}`);
+    const ask = async (path: string, init: RequestInit = {}) => {
+      const response = await fetch(`${http}/api/${path}`, init);
+      const text = await response.text();
+      return { status: response.status, body: text === '' ? undefined : (JSON.parse(text) as Row) };
+    };
+    assert.equal(((await ask('queues')).body!.items as Row[]).length, 3);
+    assert.ok(Array.isArray((await ask('queues', { headers: basic })).body));
+    const page = (await ask('queues?page=2&page_size=2&sort=name&columns=name', { headers: basic })).body!;
+    assert.deepEqual([page.items, page.page_count, page.total_count], [[{ name: 'c' }], 2, 3]);
 
-  const wrong = { authorization: `Basic ${Buffer.from('guest:wrong').toString('base64')}` };
-  assert.equal((await ask('queues', { headers: wrong })).status, 401);
-  assert.equal((await ask('queues/%2F/none', { headers: basic })).status, 404);
-  assert.equal((await ask('nothing', { headers: basic })).status, 404);
-  const put = (body: string, headers = {}) =>
-    ask('queues/%2F/a', { method: 'PUT', body, headers: { ...basic, ...headers } });
-  const json = { 'content-type': 'application/json' };
-  assert.equal((await put('{}')).status, 415);
-  assert.equal((await put('{}', { ...json, origin: 'http://elsewhere.example' })).status, 403);
-  assert.equal((await put('{}', json)).status, 204);
-  assert.match(String((await put('{"durable": false}', json)).body?.reason), /inequivalent arg 'durable'/);
-  assert.equal((await put('{', json)).status, 400);
-});
+    const wrong = { authorization: `Basic ${Buffer.from('guest:wrong').toString('base64')}` };
+    assert.equal((await ask('queues', { headers: wrong })).status, 401);
+    assert.equal((await ask('queues/%2F/none', { headers: basic })).status, 404);
+    assert.equal((await ask('nothing', { headers: basic })).status, 404);
+    const put = (body: string, headers = {}) =>
+      ask('queues/%2F/a', { method: 'PUT', body, headers: { ...basic, ...headers } });
+    const json = { 'content-type': 'application/json' };
+    assert.equal((await put('{}')).status, 415);
+    assert.equal((await put('{}', { ...json, origin: 'http://elsewhere.example' })).status, 403);
+    assert.equal((await put('{}', json)).status, 204);
+    assert.match(String((await put('{"durable": false}', json)).body?.reason), /inequivalent arg 'durable'/);
+    assert.equal((await put('{', json)).status, 400);
+  },
+);
 
 test('roles hold for the tools of RabbitMQ', async (context) => {
   const sha256 = '2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b'; // of "secret"

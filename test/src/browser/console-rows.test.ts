@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Browser } from '../support/browser.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
+import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { ConsolePage } from './console-page.js';
 
@@ -41,7 +42,7 @@ export const connect = async () => ({
   },
 });`;
 
-test('a list of 100,000 rows costs what is in sight, and an update what changed', async (t) => {
+test('a list of 100,000 rows costs what is in sight, and an update what changed', requires('chromium'), async (t) => {
   const local = await InProcessDaemon.start(t, [], { http: '127.0.0.1:0' });
   const browser = await Browser.start(t);
   const page = await ConsolePage.open(browser, local.dispatcher.httpAddress!, '#/streams', { '/trunkline.js': sdk });

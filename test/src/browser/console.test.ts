@@ -5,10 +5,11 @@ import { connect as connectProvider } from '@trunkline/publisher';
 import { Browser } from '../support/browser.js';
 import { services, startConsoleDaemon } from '../support/console-daemon.js';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
+import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { ConsolePage } from './console-page.js';
 
-test('the console', async (t) => {
+test('the console', requires('chromium', 'axe-core'), async (t) => {
   const { local, open, group, provider, origin } = await startConsoleDaemon(t);
   const browser = await Browser.start(t);
   const page = await ConsolePage.open(browser, origin);
@@ -162,31 +163,35 @@ test('the console', async (t) => {
   await page.checkFaults();
 });
 
-test('with access configured the page asks for a token, and shows no more than its role may do', async (t) => {
-  const sha256 = createHash('sha256').update('secret').digest('hex');
-  const access = {
-    roles: { viewer: { subscribe: 'all', admin: ['view'] } },
-    tokens: [{ name: 'dashboard', role: 'viewer', sha256 }],
-  };
-  const local = await InProcessDaemon.start(t, services, { http: '127.0.0.1:0', access });
-  const origin = local.dispatcher.httpAddress!;
-  const browser = await Browser.start(t);
-  const page = await ConsolePage.open(browser, origin);
-  await page.shows(/Token/);
-  await page.checkAccess('login');
-  await page.type('input[name=token]', 'wrong');
-  await page.press('Enter');
-  await page.shows(/not known, or has expired/);
-  await page.type('input[name=token]', 'secret');
-  await page.press('Enter');
-  await page.shows(/Nobody subscribes/);
-  await page.go('#/queue?code=4001');
-  await page.shows(/Groups/);
-  const text = await page.text();
-  for (const hidden of ['Purge', 'Audit log', 'Configuration']) assert.equal(text.includes(hidden), false, hidden);
-  // a link brings the token, and does not keep it
-  const linked = await ConsolePage.open(browser, origin, '#token=secret');
-  await linked.shows(/Nobody subscribes/);
-  assert.equal(await linked.run('location.hash'), '');
-  await linked.checkFaults();
-});
+test(
+  'with access configured the page asks for a token, and shows no more than its role may do',
+  requires('chromium', 'axe-core'),
+  async (t) => {
+    const sha256 = createHash('sha256').update('secret').digest('hex');
+    const access = {
+      roles: { viewer: { subscribe: 'all', admin: ['view'] } },
+      tokens: [{ name: 'dashboard', role: 'viewer', sha256 }],
+    };
+    const local = await InProcessDaemon.start(t, services, { http: '127.0.0.1:0', access });
+    const origin = local.dispatcher.httpAddress!;
+    const browser = await Browser.start(t);
+    const page = await ConsolePage.open(browser, origin);
+    await page.shows(/Token/);
+    await page.checkAccess('login');
+    await page.type('input[name=token]', 'wrong');
+    await page.press('Enter');
+    await page.shows(/not known, or has expired/);
+    await page.type('input[name=token]', 'secret');
+    await page.press('Enter');
+    await page.shows(/Nobody subscribes/);
+    await page.go('#/queue?code=4001');
+    await page.shows(/Groups/);
+    const text = await page.text();
+    for (const hidden of ['Purge', 'Audit log', 'Configuration']) assert.equal(text.includes(hidden), false, hidden);
+    // a link brings the token, and does not keep it
+    const linked = await ConsolePage.open(browser, origin, '#token=secret');
+    await linked.shows(/Nobody subscribes/);
+    assert.equal(await linked.run('location.hash'), '');
+    await linked.checkFaults();
+  },
+);

@@ -6,6 +6,7 @@ import { connect } from '@trunkline/subscriber';
 import { Browser, type BrowserPage } from '../support/browser.js';
 import { repository, runScript } from '../support/command.js';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
+import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { startDetour, startSite } from './site.js';
 
@@ -67,7 +68,7 @@ async function world(t: TestContext) {
   return { browser, site, elsewhere, local, ws, upstream, reaches, pageSession };
 }
 
-test('web pages', async (t) => {
+test('web pages', requires('chromium'), async (t) => {
   const { browser, site, elsewhere, local, ws, upstream, reaches, pageSession } = await world(t);
   const [first, second] = await Promise.all([browser.open(site), browser.open(site)]);
 

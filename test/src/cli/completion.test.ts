@@ -6,6 +6,7 @@ import { type TestContext, test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { RunningCommand, repository, trunkline } from '../support/command.js';
+import { requires } from '../support/requirements.js';
 
 /** A shell in a folder with `trunkline` in its PATH and with the files that it may complete. */
 async function shellWith(context: TestContext, shell: string) {
@@ -55,29 +56,33 @@ async function completes<T>(ask: () => Promise<T>, expected: T, line: string): P
   assert.deepEqual(answer, expected, line);
 }
 
-test('bash completes commands, options, fixed values, files, and codes of the running dispatcher', async (context) => {
-  const run = await shellWith(context, 'bash');
-  const program = `source ./script
+test(
+  'bash completes commands, options, fixed values, files, and codes of the running dispatcher',
+  requires('bash'),
+  async (context) => {
+    const run = await shellWith(context, 'bash');
+    const program = `source ./script
 COMP_WORDS=($1)
 [[ $1 == *' ' ]] && COMP_WORDS+=('')
 COMP_CWORD=$((\${#COMP_WORDS[@]} - 1))
 _trunkline trunkline
 printf '%s\\n' "\${COMPREPLY[@]}"`;
-  const ask = async (line: string) => (await run(['--norc', '-c', program, 'bash', line])).trim().split('\n');
-  for (const [line, word] of cases) await completes(() => ask(line), [word], line);
-  assert.deepEqual(await ask('trunkline completion '), ['bash', 'zsh', 'fish']);
-  assert.deepEqual(await ask('trunkline dispatcher --config = sh'), ['shop.json']);
-  assert.ok((await ask('trunkline provide 3001 -- ec')).includes('echo'));
-});
+    const ask = async (line: string) => (await run(['--norc', '-c', program, 'bash', line])).trim().split('\n');
+    for (const [line, word] of cases) await completes(() => ask(line), [word], line);
+    assert.deepEqual(await ask('trunkline completion '), ['bash', 'zsh', 'fish']);
+    assert.deepEqual(await ask('trunkline dispatcher --config = sh'), ['shop.json']);
+    assert.ok((await ask('trunkline provide 3001 -- ec')).includes('echo'));
+  },
+);
 
-test('fish completes the same', async (context) => {
+test('fish completes the same', requires('fish'), async (context) => {
   const run = await shellWith(context, 'fish');
   const program = 'source ./script; complete -C $argv[1]';
   const ask = async (line: string) => (await run(['--no-config', '-c', program, line])).trim().split(/\t.*\n?|\n/)[0];
   for (const [line, word] of cases) await completes(() => ask(line), word, line);
 });
 
-test('zsh completes the same', async (context) => {
+test('zsh completes the same', requires('zsh', 'coreutils'), async (context) => {
   const run = await shellWith(context, 'zsh');
   // Completion works in an interactive shell only: this one has a terminal, gets keys, and reports what its line becomes.
   const program = `zmodload zsh/zpty

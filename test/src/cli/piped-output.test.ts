@@ -1,11 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
+import { requires } from '../support/requirements.js';
 import { assertWholeList, piped } from './piped-output-scenario.js';
 
-test('a list of 2,000 streams through a pipe is whole (F101)', (t) => assertWholeList(t, 2000));
+test('a list of 2,000 streams through a pipe is whole (F101)', requires('sh', 'coreutils'), (t) =>
+  assertWholeList(t, 2000),
+);
 
-test('so is a long report of a configuration that does not start (F101)', async (t) => {
+test('so is a long report of a configuration that does not start (F101)', requires('sh', 'coreutils'), async (t) => {
   const local = await InProcessDaemon.start(t, []);
   const count = 2000;
   const services = Array.from({ length: count }, (_, index) => ({

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { type DaemonProcess, startDaemon } from '../support/cli-daemon.js';
 import { isAlive, type RunningCommand, trunkline } from '../support/command.js';
+import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
 const configuration = {
@@ -124,17 +125,21 @@ test('a missing param, a missing command and a line beyond the limit are told', 
   assert.match(option.err, /REFUSED: the param for \{name\} may not begin with "-"/);
 });
 
-test('a command that ignores SIGTERM is killed with all that it started', async (context) => {
-  const daemon = await startDaemon(context, configuration);
-  const script = 'trap "" TERM; sleep 1000 & echo $!; echo $$; while :; do sleep 0.1; done';
-  await provide(context, daemon, '3001', ['sh', '-c', script], ['--timeout-kill', '100ms']);
-  const sub = subscribe(context, daemon, 3001);
-  await sub.until(() => bodies(sub).length === 2, 'it tells its processes');
-  const pids = bodies(sub).map(Number);
-  assert.ok(pids.every(isAlive));
-  await sub.kill('SIGTERM');
-  await until(() => !pids.some(isAlive), 'they are gone');
-});
+test(
+  'a command that ignores SIGTERM is killed with all that it started',
+  requires('sh', 'coreutils'),
+  async (context) => {
+    const daemon = await startDaemon(context, configuration);
+    const script = 'trap "" TERM; sleep 1000 & echo $!; echo $$; while :; do sleep 0.1; done';
+    await provide(context, daemon, '3001', ['sh', '-c', script], ['--timeout-kill', '100ms']);
+    const sub = subscribe(context, daemon, 3001);
+    await sub.until(() => bodies(sub).length === 2, 'it tells its processes');
+    const pids = bodies(sub).map(Number);
+    assert.ok(pids.every(isAlive));
+    await sub.kill('SIGTERM');
+    await until(() => !pids.some(isAlive), 'they are gone');
+  },
+);
 
 test('provide killed with SIGKILL leaves no command behind; its successor brings every subscriber back', async (context) => {
   const daemon = await startDaemon(context, configuration);
@@ -176,28 +181,32 @@ test('a slow dispatcher holds up the command, and no line is left out', async (c
   assert.ok(numbers.every((number, index) => number === index));
 });
 
-test('a bound provider serves a dispatcher that dials it; several provide one code', async (context) => {
-  const bound = trunkline(context, ['provide', '3001', '--bind', 'tcp://127.0.0.1:0', '--', 'echo', 'bound']);
-  await bound.until(() => bound.out.includes('-- providing'), 'it is bound');
-  const address = /at (tcp:\S+)/.exec(bound.out)![1]!;
-  const daemon = await startDaemon(context, {
-    services: [
-      { code: 3001, providers: [address] },
-      { code: 3002, sendHandler: 'roundRobin' },
-    ],
-  });
-  const request = subscribe(context, daemon, 3001);
-  assert.equal(await request.exited, 0, request.err);
-  assert.deepEqual(bodies(request), ['bound']);
+test(
+  'a bound provider serves a dispatcher that dials it; several provide one code',
+  requires('sh', 'coreutils'),
+  async (context) => {
+    const bound = trunkline(context, ['provide', '3001', '--bind', 'tcp://127.0.0.1:0', '--', 'echo', 'bound']);
+    await bound.until(() => bound.out.includes('-- providing'), 'it is bound');
+    const address = /at (tcp:\S+)/.exec(bound.out)![1]!;
+    const daemon = await startDaemon(context, {
+      services: [
+        { code: 3001, providers: [address] },
+        { code: 3002, sendHandler: 'roundRobin' },
+      ],
+    });
+    const request = subscribe(context, daemon, 3001);
+    assert.equal(await request.exited, 0, request.err);
+    assert.deepEqual(bodies(request), ['bound']);
 
-  await provide(context, daemon, '3002', ['echo', 'left']);
-  await provide(context, daemon, '3002', ['echo', 'right']);
-  const subs = [subscribe(context, daemon, 3002, '--params', '1'), subscribe(context, daemon, 3002, '--params', '2')];
-  for (const sub of subs) assert.equal(await sub.exited, 0, sub.err);
-  assert.deepEqual(subs.flatMap(bodies).sort(), ['left', 'right']);
-});
+    await provide(context, daemon, '3002', ['echo', 'left']);
+    await provide(context, daemon, '3002', ['echo', 'right']);
+    const subs = [subscribe(context, daemon, 3002, '--params', '1'), subscribe(context, daemon, 3002, '--params', '2')];
+    for (const sub of subs) assert.equal(await sub.exited, 0, sub.err);
+    assert.deepEqual(subs.flatMap(bodies).sort(), ['left', 'right']);
+  },
+);
 
-test('request gets what a command wrote, and its exit code', async (context) => {
+test('request gets what a command wrote, and its exit code', requires('sh', 'coreutils'), async (context) => {
   const daemon = await startDaemon(context, configuration);
   await provide(context, daemon, '3001', ['sh', '-c', 'echo one; echo; printf two; exit 7']);
   await provide(context, daemon, '3002', ['sh', '-c', 'echo first; read -r line < {file}; echo "$line"']);

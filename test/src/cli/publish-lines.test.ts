@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { type DaemonProcess, startDaemon } from '../support/cli-daemon.js';
 import { type RunOptions, trunkline } from '../support/command.js';
+import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
 const services = [
@@ -228,7 +229,7 @@ test('a dispatcher that will not have the publisher ends it, though the input sa
   assert.equal(await directory.exited, 0, directory.err);
 });
 
-test('input without an end waits for room: memory stays flat', async (context) => {
+test('input without an end waits for room: memory stays flat', requires('linux'), async (context) => {
   const publish = trunkline(context, ['publish', '4001', '--dispatcher', NOWHERE, '--in-flight', '65536'], {
     open: true,
   });

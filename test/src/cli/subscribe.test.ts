@@ -5,6 +5,7 @@ import { connect } from '@trunkline/publisher';
 import { startDaemon } from '../support/cli-daemon.js';
 import { RunningCommand, trunkline } from '../support/command.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
+import { requires } from '../support/requirements.js';
 
 const silent = { debug() {}, info() {}, warn() {}, error() {} };
 
@@ -130,28 +131,32 @@ test('sub waits for a dispatcher that is not there, and outlives its restart', a
   assert.equal(await sub.kill('SIGTERM'), 0);
 });
 
-test('20,000 entries reach a pipe whole, and a reader that goes away is no error', async (context) => {
-  const services = Array.from({ length: 20_000 }, (_, index) => ({ code: index + 1, name: `service ${index + 1}` }));
-  const daemon = await startDaemon(context, { services });
-  const list = trunkline(context, ['services', '--json', '--timeout', '60s', '--dispatcher', daemon.address]);
-  assert.equal(await list.exited, 0, list.err);
-  const entries = JSON.parse(list.out) as { from: number; name: string }[];
-  assert.equal(entries.length, 20_000);
-  assert.equal(entries.at(-1)!.name, 'service 20000');
+test(
+  '20,000 entries reach a pipe whole, and a reader that goes away is no error',
+  requires('bash', 'coreutils'),
+  async (context) => {
+    const services = Array.from({ length: 20_000 }, (_, index) => ({ code: index + 1, name: `service ${index + 1}` }));
+    const daemon = await startDaemon(context, { services });
+    const list = trunkline(context, ['services', '--json', '--timeout', '60s', '--dispatcher', daemon.address]);
+    assert.equal(await list.exited, 0, list.err);
+    const entries = JSON.parse(list.out) as { from: number; name: string }[];
+    assert.equal(entries.length, 20_000);
+    assert.equal(entries.at(-1)!.name, 'service 20000');
 
-  // a slow reader, and one that leaves: through a shell, as people do it
-  const binary = new URL('../../../cli/bin/trunkline.js', import.meta.url).pathname;
-  const shell = (script: string): RunningCommand => {
-    const child = spawn('bash', ['-o', 'pipefail', '-c', script, 'bash', process.execPath, binary, daemon.address]);
-    return new RunningCommand(child);
-  };
-  const whole = shell('"$1" "$2" services --json --timeout 60s --dispatcher "$3" | cat | wc -l');
-  const head = shell('"$1" "$2" services --json --timeout 60s --dispatcher "$3" | head -n 1');
-  assert.equal(await whole.exited, 0, whole.err);
-  assert.equal(whole.out.trim(), '20000');
-  assert.equal(await head.exited, 0, head.err);
-  assert.equal(head.complaints, '');
-});
+    // a slow reader, and one that leaves: through a shell, as people do it
+    const binary = new URL('../../../cli/bin/trunkline.js', import.meta.url).pathname;
+    const shell = (script: string): RunningCommand => {
+      const child = spawn('bash', ['-o', 'pipefail', '-c', script, 'bash', process.execPath, binary, daemon.address]);
+      return new RunningCommand(child);
+    };
+    const whole = shell('"$1" "$2" services --json --timeout 60s --dispatcher "$3" | cat | wc -l');
+    const head = shell('"$1" "$2" services --json --timeout 60s --dispatcher "$3" | head -n 1');
+    assert.equal(await whole.exited, 0, whole.err);
+    assert.equal(whole.out.trim(), '20000');
+    assert.equal(await head.exited, 0, head.err);
+    assert.equal(head.complaints, '');
+  },
+);
 
 test('what a dispatcher shows, and kick', async (context) => {
   const daemon = await startDaemon(context, { services: [{ code: 1, name: 'one' }] });

@@ -10,6 +10,7 @@ import { keysOf } from '../../../cli/dist/top/keys.js';
 import { startDaemon } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
 import { folder } from '../support/in-process-daemon.js';
+import { requires } from '../support/requirements.js';
 import { TerminalSession } from '../support/tmux.js';
 import { until } from '../support/wait.js';
 
@@ -52,7 +53,7 @@ test('without a terminal top prints one table and ends, with --json all of it', 
   assert.deepEqual([all.overview.subscribers, all.sessions.map(({ name }) => name)], [1, ['watcher']]);
 });
 
-test('top on a terminal', async (context) => {
+test('top on a terminal', requires('linux', 'tmux', 'sh', 'coreutils'), async (context) => {
   const daemon = await startDaemon(context, { services });
   const provider = await connectProvider(daemon.address, { name: 'feed' });
   const client = await connect(daemon.address, { name: 'watcher' });

@@ -1,12 +1,14 @@
 // Clients of RabbitMQ at any node have the one broker of the cluster.
+
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import amqplib from 'amqplib';
 import { LIMIT, ProcessCluster } from '../support/process-cluster.js';
+import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
-test('AMQP clients at nodes that are not the home', async (t) => {
+test('AMQP clients at nodes that are not the home', requires('nats-server'), async (t) => {
   const more = { amqp: { address: '127.0.0.1:0' }, http: '127.0.0.1:0', dataDirectory: 'data' };
   await using world = await ProcessCluster.start({ cluster: { home: 'a' }, more });
   const logged = (node: string, message: string) => world.node(node).logs(message)[0]!;

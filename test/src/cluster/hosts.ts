@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { SERVER_PATH } from '../support/nats-server.js';
+import { SERVER_PATH } from '../support/requirements.js';
 
 const run = (args: readonly string[], input = '') =>
   execFileSync('ip', args, { input, env: { ...process.env, PATH: SERVER_PATH }, stdio: 'pipe' });
@@ -32,16 +32,6 @@ export class Hosts implements Disposable {
     } catch (error) {
       this[Symbol.dispose]();
       throw error;
-    }
-  }
-
-  /** Why there can be none here: it takes Linux, root, iproute2 and nftables. */
-  static missing(): string | undefined {
-    try {
-      new Hosts(['trial'])[Symbol.dispose]();
-      return undefined;
-    } catch (error) {
-      return (error as Error).message.trim();
     }
   }
 

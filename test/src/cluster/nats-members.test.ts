@@ -1,15 +1,17 @@
 // Leases of nodes in a bucket of NATS: every change told once, in one order, whatever happens to the server.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import { NatsServer } from '../support/nats-server.js';
+import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { leaseOf, TestMember } from './fixtures.js';
 
 const BUCKET = 'KV_trunkline_test';
 
-test('every node is told all changes in one order, its own included', async () => {
+test('every node is told all changes in one order, its own included', requires('nats-server'), async () => {
   await using server = await NatsServer.start();
   await using a = new TestMember(server, 'a');
   await until(() => a.complete === 1, 'an empty list is complete, too');
@@ -28,7 +30,7 @@ test('every node is told all changes in one order, its own included', async () =
   assert.equal(await a.write(), 4, 'a node whose lease was removed has another one');
 });
 
-test('a write or removal that names an older revision changes nothing', async () => {
+test('a write or removal that names an older revision changes nothing', requires('nats-server'), async () => {
   await using server = await NatsServer.start();
   await using a = new TestMember(server, 'a');
   await until(() => a.complete === 1, 'the list is complete');
@@ -43,34 +45,38 @@ test('a write or removal that names an older revision changes nothing', async ()
   assert.deepEqual(a.told, ['complete', 'a@1', 'a@2', 'a@3']);
 });
 
-test('the server is killed and comes back: no change is left out and none is told twice', async () => {
-  await using server = await NatsServer.start();
-  await using a = new TestMember(server, 'a');
-  await using b = new TestMember(server, 'b');
-  await until(() => a.complete + b.complete === 2, 'both have read what there is');
-  await a.write();
-  await b.write();
-  await until(() => a.leases.size + b.leases.size === 4, 'both know both');
-  for (let round = 0; round < 2; round++) {
-    await server.kill();
-    await until(() => !a.isConnected && !b.isConnected, 'both notice');
-    await assert.rejects(a.write(), /no connection/);
-    await server.start();
-    await until(() => a.isConnected && b.isConnected, 'both are connected again');
-    await until(() => a.write().then(Boolean, () => false), 'a lease can be renewed');
-    await until(() => b.write().then(Boolean, () => false), 'and so can the other one');
-  }
-  const revisions = (told: readonly string[]) =>
-    told.filter((entry) => entry.includes('@')).map((entry) => entry.split('@')[1]);
-  await until(() => revisions(a.told).length >= 6 && a.told.length === b.told.length, 'all changes were told');
-  assert.deepEqual(
-    revisions(a.told),
-    revisions(a.told).map((_, index) => `${index + 1}`),
-  );
-  assert.deepEqual(a.told, b.told);
-});
+test(
+  'the server is killed and comes back: no change is left out and none is told twice',
+  requires('nats-server'),
+  async () => {
+    await using server = await NatsServer.start();
+    await using a = new TestMember(server, 'a');
+    await using b = new TestMember(server, 'b');
+    await until(() => a.complete + b.complete === 2, 'both have read what there is');
+    await a.write();
+    await b.write();
+    await until(() => a.leases.size + b.leases.size === 4, 'both know both');
+    for (let round = 0; round < 2; round++) {
+      await server.kill();
+      await until(() => !a.isConnected && !b.isConnected, 'both notice');
+      await assert.rejects(a.write(), /no connection/);
+      await server.start();
+      await until(() => a.isConnected && b.isConnected, 'both are connected again');
+      await until(() => a.write().then(Boolean, () => false), 'a lease can be renewed');
+      await until(() => b.write().then(Boolean, () => false), 'and so can the other one');
+    }
+    const revisions = (told: readonly string[]) =>
+      told.filter((entry) => entry.includes('@')).map((entry) => entry.split('@')[1]);
+    await until(() => revisions(a.told).length >= 6 && a.told.length === b.told.length, 'all changes were told');
+    assert.deepEqual(
+      revisions(a.told),
+      revisions(a.told).map((_, index) => `${index + 1}`),
+    );
+    assert.deepEqual(a.told, b.told);
+  },
+);
 
-test('more changes than are kept were missed: everything is told anew', async () => {
+test('more changes than are kept were missed: everything is told anew', requires('nats-server'), async () => {
   await using server = await NatsServer.start();
   await using a = new TestMember(server, 'a');
   await until(() => a.complete === 1, 'the list is complete');
@@ -87,21 +93,25 @@ test('more changes than are kept were missed: everything is told anew', async ()
   assert.deepEqual(a.told, ['complete', 'a@1', 'reset', 'a@1', `b@${revision}`, 'complete']);
 });
 
-test('an operator removes the bucket: it is made anew, and everything is told anew', async () => {
-  await using server = await NatsServer.start();
-  await using a = new TestMember(server, 'a');
-  await until(() => a.complete === 1, 'the list is complete');
-  await a.write();
-  await until(() => a.leases.has('a'), 'its lease is known');
-  const client = await connect({ servers: server.url.slice('nats://'.length) });
-  await (await jetstreamManager(client)).streams.delete(BUCKET);
-  await client.close();
-  await until(() => a.write().then(Boolean, () => false), 'a lease can be written again');
-  await until(() => a.complete === 2 && a.leases.has('a'), 'the new list is complete');
-  assert.equal(a.resets, 1);
-});
+test(
+  'an operator removes the bucket: it is made anew, and everything is told anew',
+  requires('nats-server'),
+  async () => {
+    await using server = await NatsServer.start();
+    await using a = new TestMember(server, 'a');
+    await until(() => a.complete === 1, 'the list is complete');
+    await a.write();
+    await until(() => a.leases.has('a'), 'its lease is known');
+    const client = await connect({ servers: server.url.slice('nats://'.length) });
+    await (await jetstreamManager(client)).streams.delete(BUCKET);
+    await client.close();
+    await until(() => a.write().then(Boolean, () => false), 'a lease can be written again');
+    await until(() => a.complete === 2 && a.leases.has('a'), 'the new list is complete');
+    assert.equal(a.resets, 1);
+  },
+);
 
-test('a reader that falls silent is replaced', async () => {
+test('a reader that falls silent is replaced', requires('nats-server'), async () => {
   await using server = await NatsServer.start();
   await using a = new TestMember(server, 'a');
   await until(() => a.complete === 1, 'the list is complete');
@@ -116,7 +126,7 @@ test('a reader that falls silent is replaced', async () => {
   await client.close();
 });
 
-test('a node that is gone is missed at once, though its lease goes on', async () => {
+test('a node that is gone is missed at once, though its lease goes on', requires('nats-server'), async () => {
   await using server = await NatsServer.start();
   await using a = new TestMember(server, 'a');
   await until(() => a.complete === 1, 'the list is complete');
@@ -131,7 +141,7 @@ test('a node that is gone is missed at once, though its lease goes on', async ()
   assert.ok(a.leases.has('b'));
 });
 
-test('without a server it waits for one', async () => {
+test('without a server it waits for one', requires('nats-server'), async () => {
   await using server = await NatsServer.start();
   await server.kill();
   await using a = new TestMember(server, 'a');
@@ -140,7 +150,7 @@ test('without a server it waits for one', async () => {
   await until(() => a.complete === 1, 'it has found the server');
 });
 
-test('a key that is no lease is no node', async () => {
+test('a key that is no lease is no node', requires('nats-server'), async () => {
   await using server = await NatsServer.start();
   await using a = new TestMember(server, 'a');
   await until(() => a.complete === 1, 'the list is complete');

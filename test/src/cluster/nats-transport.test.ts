@@ -1,10 +1,12 @@
 // Links between nodes over NATS: batches as they were sent, and a link that breaks when something does not arrive.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Link, type LinkEvents, silentLog } from '@trunkline/proto';
 import { NatsConnection } from '../../../dispatcher/dist/cluster/nats/connection.js';
 import { NatsTransport } from '../../../dispatcher/dist/cluster/nats/transport.js';
 import { NatsServer } from '../support/nats-server.js';
+import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
 /** One node, with everything that its links told. */
@@ -51,7 +53,7 @@ async function linked(server: NatsServer, a: Node, b: Node): Promise<Link> {
   return link;
 }
 
-test('batches go both ways with their borders, long ones in parts', async () => {
+test('batches go both ways with their borders, long ones in parts', requires('nats-server'), async () => {
   await using server = await NatsServer.start('max_payload: 64KB');
   await using a = new Node(server, 'a');
   await using b = new Node(server, 'b');
@@ -77,33 +79,37 @@ test('batches go both ways with their borders, long ones in parts', async () => 
   assert.deepEqual([a.told, b.told], [['up'], []]);
 });
 
-test('the other node is gone: its link breaks with the next batch, and is up again with the node', async () => {
-  await using server = await NatsServer.start();
-  await using a = new Node(server, 'a');
-  let link: Link;
-  {
+test(
+  'the other node is gone: its link breaks with the next batch, and is up again with the node',
+  requires('nats-server'),
+  async () => {
+    await using server = await NatsServer.start();
+    await using a = new Node(server, 'a');
+    let link: Link;
+    {
+      await using b = new Node(server, 'b');
+      link = await linked(server, a, b);
+      link.send(new Uint8Array(1));
+      await until(() => b.batches.length === 1, 'it arrives');
+    }
+    // the server may read a batch before it has seen the other connection end
+    await until(() => {
+      link.send(new Uint8Array(2));
+      return a.told.length >= 2;
+    }, 'the link breaks');
+    await a.connection.client!.flush();
+    assert.equal(a.told[1], 'down: no responders');
     await using b = new Node(server, 'b');
-    link = await linked(server, a, b);
-    link.send(new Uint8Array(1));
-    await until(() => b.batches.length === 1, 'it arrives');
-  }
-  // the server may read a batch before it has seen the other connection end
-  await until(() => {
-    link.send(new Uint8Array(2));
-    return a.told.length >= 2;
-  }, 'the link breaks');
-  await a.connection.client!.flush();
-  assert.equal(a.told[1], 'down: no responders');
-  await using b = new Node(server, 'b');
-  await b.transport.listen('nats:b', b);
-  await until(() => {
-    link.send(new Uint8Array(3));
-    return b.batches.length > 0;
-  }, 'batches arrive again');
-  assert.equal(b.batches[0]!.batch.length, 3);
-});
+    await b.transport.listen('nats:b', b);
+    await until(() => {
+      link.send(new Uint8Array(3));
+      return b.batches.length > 0;
+    }, 'batches arrive again');
+    assert.equal(b.batches[0]!.batch.length, 3);
+  },
+);
 
-test('the server is killed and comes back: both ends break and go on', async () => {
+test('the server is killed and comes back: both ends break and go on', requires('nats-server'), async () => {
   await using server = await NatsServer.start();
   await using a = new Node(server, 'a');
   await using b = new Node(server, 'b');
@@ -126,7 +132,7 @@ test('the server is killed and comes back: both ends break and go on', async () 
   assert.notEqual(b.batches[1]!.link, b.batches[0]!.link);
 });
 
-test('a closed link says and gets nothing more', async () => {
+test('a closed link says and gets nothing more', requires('nats-server'), async () => {
   await using server = await NatsServer.start();
   await using a = new Node(server, 'a');
   await using b = new Node(server, 'b');

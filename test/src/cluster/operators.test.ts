@@ -1,4 +1,5 @@
 // Every node shows the whole cluster.
+
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
@@ -7,6 +8,7 @@ import { ConsolePage } from '../browser/console-page.js';
 import { Browser } from '../support/browser.js';
 import { trunkline } from '../support/command.js';
 import { LIMIT, ProcessCluster } from '../support/process-cluster.js';
+import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
 type Row = Record<string, string | number>;
@@ -18,7 +20,7 @@ interface Page {
   stream: Row;
 }
 
-test('operators of a cluster', async (t) => {
+test('operators of a cluster', requires('nats-server', 'prometheus', 'chromium', 'axe-core'), async (t) => {
   const more = { http: '127.0.0.1:0', services: [{ code: 41, kind: 'queue' as const, storage: 'memory' as const }] };
   await using world = await ProcessCluster.start({ cluster: { home: 'c' }, more });
   const [a, b, c] = [world.node('a'), world.node('b'), world.node('c')];

@@ -1,10 +1,12 @@
 // Three nodes, three NATS servers and a provider, each a machine of its own, and the network between them is cut.
+
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { NatsServer } from '../support/nats-server.js';
 import type { NodeRow } from '../support/process-cluster.js';
 import { ProcessSystem, ProviderProcess } from '../support/process-system.js';
+import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { Hosts } from './hosts.js';
 import { Witness } from './witness.js';
@@ -225,14 +227,13 @@ class PartedCluster implements AsyncDisposable {
 }
 
 export function testPartitions(chosen: readonly Partition[]): void {
-  const missing = Hosts.missing();
-  if (missing !== undefined) {
-    console.error(`Partitions are not tried: they need root on Linux, with iproute2 and nftables. ${missing}`);
-    return;
-  }
-  test('the network is cut and healed: no request is asked twice, and nothing is missing without a word', async (t) => {
-    await using cluster = new PartedCluster();
-    await cluster.start();
-    for (const partition of chosen) await t.test(partition.name, (inner) => cluster.part(inner, partition));
-  });
+  test(
+    'the network is cut and healed: no request is asked twice, and nothing is missing without a word',
+    requires('network-namespaces', 'nats-server'),
+    async (t) => {
+      await using cluster = new PartedCluster();
+      await cluster.start();
+      for (const partition of chosen) await t.test(partition.name, (inner) => cluster.part(inner, partition));
+    },
+  );
 }

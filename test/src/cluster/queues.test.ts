@@ -1,4 +1,5 @@
 // A queue is at one node, and used at all of them.
+
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
@@ -6,6 +7,7 @@ import type { QueueMessage } from '@trunkline/subscriber';
 import { nameNoFeatures } from '../released/no-features.js';
 import { FaultyProxy } from '../support/faulty-proxy.js';
 import { flowing, LIMIT, ProcessCluster, staleOf } from '../support/process-cluster.js';
+import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { watch } from '../support/watch.js';
 
@@ -13,7 +15,7 @@ const numbers = (count: number, first = 1) => Array.from({ length: count }, (_, 
 const bodies = (count: number, first = 1) => numbers(count, first).map((body) => ({ body }));
 const queue = (code: number, more: object = {}) => ({ code, kind: 'queue' as const, ...more });
 
-test('queues of other nodes keep their promises', async (t) => {
+test('queues of other nodes keep their promises', requires('nats-server'), async (t) => {
   const services = [
     queue(41),
     queue(42, { home: 'b' }),
@@ -137,35 +139,39 @@ const twoNodes = (more: object = {}) =>
     more: { services: [queue(41), { code: 2 }], dataDirectory: 'data', ...more },
   });
 
-test('while the home is away its clients are told and wait, and their live streams notice nothing', async () => {
-  await using world = await twoNodes();
-  const told: string[] = [];
-  const [publisher, client] = [await world.node('b').publisher(), await world.node('b').client()];
-  publisher.provide(2, (subscription) => {
-    const timer = setInterval(() => subscription.respond(1), 10);
-    return () => clearInterval(timer);
-  });
-  const live = watch(client.subscribe(2));
-  const got = new Set<number>();
-  const consumer = client.consume(41, { group: 'g' }, (message) => got.add(Number(message.key)));
-  consumer.on('waiting', ({ message }) => told.push(message));
-  publisher.on('waiting', ({ message }) => told.push(message));
-  await publisher.publish(41, '', { key: '1' });
-  await flowing([live], 'the stream flows');
-  await world.node('a').dispatcher.kill();
-  // more than the window of the session
-  const messages = numbers(999, 2).map((n) => ({ body: new Uint8Array(10_000), key: String(n) }));
-  const stored = publisher.publishMany(41, messages, { timeoutMs: LIMIT });
-  await until(() => told.length === 2, 'both are told');
-  assert.deepEqual([...new Set(told)], ['the node a, which has the queue 41, is away']);
-  await flowing([live], 'the stream goes on');
-  await world.node('a').startDispatcher();
-  assert.deepEqual(await stored, numbers(999, 2));
-  await until(() => got.size === 1000, 'all have come', LIMIT);
-  assert.deepEqual([[...got], live.accepted, staleOf([live])], [numbers(1000), 1, 0]);
-});
+test(
+  'while the home is away its clients are told and wait, and their live streams notice nothing',
+  requires('nats-server'),
+  async () => {
+    await using world = await twoNodes();
+    const told: string[] = [];
+    const [publisher, client] = [await world.node('b').publisher(), await world.node('b').client()];
+    publisher.provide(2, (subscription) => {
+      const timer = setInterval(() => subscription.respond(1), 10);
+      return () => clearInterval(timer);
+    });
+    const live = watch(client.subscribe(2));
+    const got = new Set<number>();
+    const consumer = client.consume(41, { group: 'g' }, (message) => got.add(Number(message.key)));
+    consumer.on('waiting', ({ message }) => told.push(message));
+    publisher.on('waiting', ({ message }) => told.push(message));
+    await publisher.publish(41, '', { key: '1' });
+    await flowing([live], 'the stream flows');
+    await world.node('a').dispatcher.kill();
+    // more than the window of the session
+    const messages = numbers(999, 2).map((n) => ({ body: new Uint8Array(10_000), key: String(n) }));
+    const stored = publisher.publishMany(41, messages, { timeoutMs: LIMIT });
+    await until(() => told.length === 2, 'both are told');
+    assert.deepEqual([...new Set(told)], ['the node a, which has the queue 41, is away']);
+    await flowing([live], 'the stream goes on');
+    await world.node('a').startDispatcher();
+    assert.deepEqual(await stored, numbers(999, 2));
+    await until(() => got.size === 1000, 'all have come', LIMIT);
+    assert.deepEqual([[...got], live.accepted, staleOf([live])], [numbers(1000), 1, 0]);
+  },
+);
 
-test('clients that know no features go on after the loss of the home, too', async (t) => {
+test('clients that know no features go on after the loss of the home, too', requires('nats-server'), async (t) => {
   nameNoFeatures(t);
   await using world = await twoNodes();
   const [publisher, client] = [await world.node('b').publisher(), await world.node('b').client()];
@@ -179,25 +185,29 @@ test('clients that know no features go on after the loss of the home, too', asyn
   await until(() => got.size === 100, 'all have come', LIMIT);
 });
 
-test('a node that stops lets its consumers finish what they have from another one', async () => {
-  await using world = await twoNodes({ drain: '60s' });
-  const b = world.node('b');
-  await (await b.publisher()).publishMany(41, bodies(2));
-  const got: QueueMessage[] = [];
-  (await b.client()).consume(41, { group: 'g', ack: 'manual', window: 1 }, (message) => void got.push(message));
-  await until(() => got.length === 1, 'it has one');
-  b.dispatcher.signal('SIGTERM');
-  const isRefused = () =>
-    b.client({ timeoutMs: 500 }).then(
-      () => false,
-      ({ message }) => /stopping/.test(message),
-    );
-  await until(isRefused, 'the node takes nobody new');
-  await got[0]!.ack();
-  assert.deepEqual([await b.dispatcher.ended(), got.length], [{ code: 0, signal: null }, 1]);
-});
+test(
+  'a node that stops lets its consumers finish what they have from another one',
+  requires('nats-server'),
+  async () => {
+    await using world = await twoNodes({ drain: '60s' });
+    const b = world.node('b');
+    await (await b.publisher()).publishMany(41, bodies(2));
+    const got: QueueMessage[] = [];
+    (await b.client()).consume(41, { group: 'g', ack: 'manual', window: 1 }, (message) => void got.push(message));
+    await until(() => got.length === 1, 'it has one');
+    b.dispatcher.signal('SIGTERM');
+    const isRefused = () =>
+      b.client({ timeoutMs: 500 }).then(
+        () => false,
+        ({ message }) => /stopping/.test(message),
+      );
+    await until(isRefused, 'the node takes nobody new');
+    await got[0]!.ack();
+    assert.deepEqual([await b.dispatcher.ended(), got.length], [{ code: 0, signal: null }, 1]);
+  },
+);
 
-test('a live service is recorded once, whichever nodes own it and subscribe', async () => {
+test('a live service is recorded once, whichever nodes own it and subscribe', requires('nats-server'), async () => {
   const services = [queue(41), { code: 2, record: { queue: 41, params: ['kept'] } }];
   await using world = await ProcessCluster.start({ cluster: { home: 'a' }, more: { services, dataDirectory: 'data' } });
   const provider = await world.node('b').provider({ 2: {} });

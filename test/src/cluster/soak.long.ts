@@ -1,10 +1,12 @@
 // A node is killed every minute, under live streams and a queue: `SOAK_MINUTES=60 npm run test:long -- soak`.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { QueueBook } from '../process/queues/book.js';
 import { consumer, Publisher } from '../process/queues/load.js';
 import { LIMIT, ProcessCluster } from '../support/process-cluster.js';
+import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { Witness } from './witness.js';
 
@@ -12,46 +14,50 @@ const MINUTES = Number(process.env.SOAK_MINUTES ?? 4);
 const REQUESTS = 100;
 const QUEUE = 41;
 
-test(`${MINUTES} minutes with a kill in each: nothing is doubled or lost, and the node that stays does not grow`, async (t) => {
-  const more = { services: [{ code: QUEUE, kind: 'queue' as const }], dataDirectory: 'data' };
-  await using world = await ProcessCluster.start({
-    direct: true,
-    every: 250,
-    cluster: { home: 'b' },
-    more,
-  });
-  const stays = world.node('a');
-  const book = new QueueBook();
-  const witnesses: Witness[] = [];
-  for (const node of [stays, world.node('b'), world.node('c')]) {
-    const client = await node.client({ onWaiting() {} });
-    witnesses.push(new Witness(client, REQUESTS));
-    consumer(client, book, { code: QUEUE, group: 'g', window: 10 }).on('waiting', () => {});
-  }
-  const publishing = { publisher: () => stays.publisher({ onWaiting() {} }) };
-  const publisher = await Publisher.start(publishing, book, { name: 'p', code: QUEUE, atOnce: 10, every: 250 });
-  const began = performance.now();
-  const sizes: Record<'megabytes' | 'timers' | 'sessions' | 'lines', number>[] = [];
-  for (let minute = 1; minute <= MINUTES; minute++) {
-    const killed = minute % 2 === 0 ? 'b' : 'c';
-    await world.node(killed).dispatcher.kill();
-    await world.settled(['a', 'b', 'c'].filter((node) => node !== killed));
-    await witnesses[0]!.flows(`minute ${minute}: all flow without ${killed}`);
-    await world.node(killed).startDispatcher();
-    await world.settled();
-    for (const witness of witnesses) await witness.flows(`minute ${minute}: all flow`);
-    await world.asked(REQUESTS);
-    assert.deepEqual([book, ...witnesses].flatMap(({ faults }) => faults).slice(0, 5), [], `minute ${minute}`);
-    await pause(Math.max(0, began + minute * 60_000 - performance.now()));
-    const { timers, sessions, lines } = await stays.status();
-    sizes.push({ megabytes: Math.round(stays.rss() / 1e6), timers, sessions, lines });
-  }
-  await publisher.finish();
-  await until(() => book.missing('g').length === 0, 'all that was confirmed has come', LIMIT);
-  const [early, last] = [sizes[Math.floor(MINUTES / 4)]!, sizes.at(-1)!];
-  t.diagnostic(`${book}; ${witnesses.reduce((sum, { messages }) => sum + messages, 0)} live messages`);
-  t.diagnostic(`after a quarter of the time ${JSON.stringify(early)}, at the end ${JSON.stringify(last)}`);
-  assert.deepEqual([book.faults, book.refusals], [[], []]);
-  for (const name of ['megabytes', 'timers', 'sessions', 'lines'] as const)
-    assert.ok(last[name] <= early[name] * 1.25, name);
-});
+test(
+  `${MINUTES} minutes with a kill in each: nothing is doubled or lost, and the node that stays does not grow`,
+  requires('linux', 'nats-server'),
+  async (t) => {
+    const more = { services: [{ code: QUEUE, kind: 'queue' as const }], dataDirectory: 'data' };
+    await using world = await ProcessCluster.start({
+      direct: true,
+      every: 250,
+      cluster: { home: 'b' },
+      more,
+    });
+    const stays = world.node('a');
+    const book = new QueueBook();
+    const witnesses: Witness[] = [];
+    for (const node of [stays, world.node('b'), world.node('c')]) {
+      const client = await node.client({ onWaiting() {} });
+      witnesses.push(new Witness(client, REQUESTS));
+      consumer(client, book, { code: QUEUE, group: 'g', window: 10 }).on('waiting', () => {});
+    }
+    const publishing = { publisher: () => stays.publisher({ onWaiting() {} }) };
+    const publisher = await Publisher.start(publishing, book, { name: 'p', code: QUEUE, atOnce: 10, every: 250 });
+    const began = performance.now();
+    const sizes: Record<'megabytes' | 'timers' | 'sessions' | 'lines', number>[] = [];
+    for (let minute = 1; minute <= MINUTES; minute++) {
+      const killed = minute % 2 === 0 ? 'b' : 'c';
+      await world.node(killed).dispatcher.kill();
+      await world.settled(['a', 'b', 'c'].filter((node) => node !== killed));
+      await witnesses[0]!.flows(`minute ${minute}: all flow without ${killed}`);
+      await world.node(killed).startDispatcher();
+      await world.settled();
+      for (const witness of witnesses) await witness.flows(`minute ${minute}: all flow`);
+      await world.asked(REQUESTS);
+      assert.deepEqual([book, ...witnesses].flatMap(({ faults }) => faults).slice(0, 5), [], `minute ${minute}`);
+      await pause(Math.max(0, began + minute * 60_000 - performance.now()));
+      const { timers, sessions, lines } = await stays.status();
+      sizes.push({ megabytes: Math.round(stays.rss() / 1e6), timers, sessions, lines });
+    }
+    await publisher.finish();
+    await until(() => book.missing('g').length === 0, 'all that was confirmed has come', LIMIT);
+    const [early, last] = [sizes[Math.floor(MINUTES / 4)]!, sizes.at(-1)!];
+    t.diagnostic(`${book}; ${witnesses.reduce((sum, { messages }) => sum + messages, 0)} live messages`);
+    t.diagnostic(`after a quarter of the time ${JSON.stringify(early)}, at the end ${JSON.stringify(last)}`);
+    assert.deepEqual([book.faults, book.refusals], [[], []]);
+    for (const name of ['megabytes', 'timers', 'sessions', 'lines'] as const)
+      assert.ok(last[name] <= early[name] * 1.25, name);
+  },
+);

@@ -1,13 +1,15 @@
 // What subscribers and providers of live services may ask for holds across nodes.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { flowing, LIMIT, ProcessCluster } from '../support/process-cluster.js';
+import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { watch } from '../support/watch.js';
 
 const NODES = ['a', 'b', 'c'];
 
-test('options of services hold at nodes that are not the owner', async (t) => {
+test('options of services hold at nodes that are not the owner', requires('nats-server'), async (t) => {
   const services = [
     { code: 2, returnHandlers: ['group'], overflow: ['disconnect' as const] },
     { code: 3, overflow: ['dropOldest' as const, 'block' as const] },
@@ -79,28 +81,35 @@ test('options of services hold at nodes that are not the owner', async (t) => {
   });
 });
 
-test('clients spread over the nodes and leave a lost one at once; a provider at all nodes is asked by one', async () => {
-  await using world = await ProcessCluster.start({ more: { services: [{ code: 2 }] } });
-  const [a, addresses] = [world.node('a'), world.addresses('a')];
-  const spread = await Promise.all(Array.from({ length: 60 }, () => a.client({ shuffle: true }, addresses)));
-  assert.equal(new Set(spread.map(({ connection }) => connection.address)).size, 3);
-  await Promise.all(spread.map((client) => client.close()));
+test(
+  'clients spread over the nodes and leave a lost one at once; a provider at all nodes is asked by one',
+  requires('nats-server'),
+  async () => {
+    await using world = await ProcessCluster.start({ more: { services: [{ code: 2 }] } });
+    const [a, addresses] = [world.node('a'), world.addresses('a')];
+    const spread = await Promise.all(Array.from({ length: 60 }, () => a.client({ shuffle: true }, addresses)));
+    assert.equal(new Set(spread.map(({ connection }) => connection.address)).size, 3);
+    await Promise.all(spread.map((client) => client.close()));
 
-  const provider = await a.publisher({ everywhere: true, onWaiting() {} }, addresses);
-  let most = 0;
-  provider.provide(2, (subscription) => {
-    most = Math.max(most, provider.subscriptions);
-    const timer = setInterval(() => subscription.respond(1), 20);
-    return () => clearInterval(timer);
-  });
-  // an address that is waited for would have an hour
-  const client = await a.client({ attemptMs: 3_600_000 }, addresses);
-  const seen = Array.from({ length: 30 }, (_, id) => watch(client.subscribe(2, { params: { id } })));
-  await flowing(seen, 'all flow');
-  await until(async () => (await world.view('a')).every(({ upstreams }) => upstreams > 0), 'each node asks for a part');
-  await world.node('b').dispatcher.kill();
-  await a.dispatcher.kill();
-  await world.settled(['c']);
-  await flowing(seen, 'all flow at the last node');
-  assert.deepEqual([client.connection.address, provider.subscriptions, most], [addresses[2], 30, 30]);
-});
+    const provider = await a.publisher({ everywhere: true, onWaiting() {} }, addresses);
+    let most = 0;
+    provider.provide(2, (subscription) => {
+      most = Math.max(most, provider.subscriptions);
+      const timer = setInterval(() => subscription.respond(1), 20);
+      return () => clearInterval(timer);
+    });
+    // an address that is waited for would have an hour
+    const client = await a.client({ attemptMs: 3_600_000 }, addresses);
+    const seen = Array.from({ length: 30 }, (_, id) => watch(client.subscribe(2, { params: { id } })));
+    await flowing(seen, 'all flow');
+    await until(
+      async () => (await world.view('a')).every(({ upstreams }) => upstreams > 0),
+      'each node asks for a part',
+    );
+    await world.node('b').dispatcher.kill();
+    await a.dispatcher.kill();
+    await world.settled(['c']);
+    await flowing(seen, 'all flow at the last node');
+    assert.deepEqual([client.connection.address, provider.subscriptions, most], [addresses[2], 30, 30]);
+  },
+);

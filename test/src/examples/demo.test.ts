@@ -7,6 +7,7 @@ import { type TestContext, test } from 'node:test';
 import { connect } from '@trunkline/subscriber';
 import { startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { repository, runScript, trunkline } from '../support/command.js';
+import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
 const silent = { debug() {}, info() {}, warn() {}, error() {} };
@@ -43,7 +44,7 @@ async function writeDemoFile(context: TestContext, more: object = {}): Promise<s
   return file;
 }
 
-test('the demo shows its streams, ends by itself and leaves no process', async (context) => {
+test('the demo shows its streams, ends by itself and leaves no process', requires('linux'), async (context) => {
   const file = await writeDemoFile(context);
   const running = runScript(context, [demo('main.mjs'), '--seconds', '2', '--config', file]);
   await running.until(() => /^dispatcher at tcp/.test(running.out), 'it tells its address');
@@ -99,7 +100,7 @@ test('the demo has an HTTP port, another one if something else has that of its c
   assert.equal(await running.kill('SIGINT'), 0);
 });
 
-test('the demo says that the address is taken, and ends at a signal', async (context) => {
+test('the demo says that the address is taken, and ends at a signal', requires('linux'), async (context) => {
   const file = await writeDemoFile(context);
   const first = runScript(context, [demo('main.mjs'), '--config', file]);
   await first.until(() => first.out.includes('\ncode '), 'it shows a table');

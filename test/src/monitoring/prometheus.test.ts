@@ -9,6 +9,7 @@ import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { logOf, startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { RunningCommand, repository } from '../support/command.js';
+import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
 const monitoring = join(repository, 'docs', 'monitoring');
@@ -44,25 +45,29 @@ async function busyDaemon(context: TestContext): Promise<string> {
   return String(logOf(daemon.process).find(({ msg }) => msg === 'HTTP port open')!.http);
 }
 
-test('the metrics are what Prometheus takes, each label once, whatever the names', async (context) => {
-  const http = await busyDaemon(context);
-  const metrics = await (await fetch(`${http}/metrics`)).text();
-  assert.equal(promtool(['check', 'metrics'], metrics), '');
-  const samples = metrics.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
-  const names = samples.map((line) => line.slice(0, line.lastIndexOf(' ')));
-  assert.equal(new Set(names).size, names.length);
-  for (const expected of [
-    'trunkline_subscribers{service="quotes \\"of\\" \\\\ all kinds"} 2',
-    'trunkline_requests_total{service="quotes \\"of\\" \\\\ all kinds",result="shared"} 1',
-    'trunkline_streams_without_provider{service="twice (1002)"} 1',
-    'trunkline_queue_messages{queue="jobs"} 1',
-    'trunkline_sessions{transport="tcp"} 2',
-  ]) {
-    assert.ok(samples.includes(expected), `${expected}\n${metrics}`);
-  }
-});
+test(
+  'the metrics are what Prometheus takes, each label once, whatever the names',
+  requires('prometheus'),
+  async (context) => {
+    const http = await busyDaemon(context);
+    const metrics = await (await fetch(`${http}/metrics`)).text();
+    assert.equal(promtool(['check', 'metrics'], metrics), '');
+    const samples = metrics.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
+    const names = samples.map((line) => line.slice(0, line.lastIndexOf(' ')));
+    assert.equal(new Set(names).size, names.length);
+    for (const expected of [
+      'trunkline_subscribers{service="quotes \\"of\\" \\\\ all kinds"} 2',
+      'trunkline_requests_total{service="quotes \\"of\\" \\\\ all kinds",result="shared"} 1',
+      'trunkline_streams_without_provider{service="twice (1002)"} 1',
+      'trunkline_queue_messages{queue="jobs"} 1',
+      'trunkline_sessions{transport="tcp"} 2',
+    ]) {
+      assert.ok(samples.includes(expected), `${expected}\n${metrics}`);
+    }
+  },
+);
 
-test('the alerts fire when they should, and say which metric they are about', () => {
+test('the alerts fire when they should, and say which metric they are about', requires('prometheus'), () => {
   promtool(['check', 'config', join(monitoring, 'prometheus.yml')]);
   promtool(['test', 'rules', join(repository, 'test', 'fixtures', 'monitoring', 'alerts.yml')]);
 });
@@ -105,32 +110,36 @@ interface Panel {
   readonly targets: readonly { readonly expr: string }[];
 }
 
-test('every panel of the dashboard asks for what the dispatcher tells Prometheus', async (context) => {
-  const http = await busyDaemon(context);
-  const prometheus = await startPrometheus(context, http);
-  const query = async (expression: string): Promise<object[]> => {
-    const answer = await fetch(`${prometheus}/api/v1/query?query=${encodeURIComponent(expression)}`);
-    const { status, error, data } = (await answer.json()) as {
-      status: string;
-      error?: string;
-      data: { result: object[] };
+test(
+  'every panel of the dashboard asks for what the dispatcher tells Prometheus',
+  requires('prometheus'),
+  async (context) => {
+    const http = await busyDaemon(context);
+    const prometheus = await startPrometheus(context, http);
+    const query = async (expression: string): Promise<object[]> => {
+      const answer = await fetch(`${prometheus}/api/v1/query?query=${encodeURIComponent(expression)}`);
+      const { status, error, data } = (await answer.json()) as {
+        status: string;
+        error?: string;
+        data: { result: object[] };
+      };
+      assert.equal(status, 'success', `${expression}: ${error}`);
+      return data.result;
     };
-    assert.equal(status, 'success', `${expression}: ${error}`);
-    return data.result;
-  };
-  await until(async () => (await query('rate(process_cpu_seconds_total[1m])')).length > 0, 'two looks', 60_000);
-  const { panels } = JSON.parse(readFileSync(join(monitoring, 'grafana.json'), 'utf8')) as { panels: Panel[] };
-  assert.ok(panels.length >= 10);
-  for (const { title, targets } of panels) {
-    for (const { expr } of targets) {
-      const expression = expr
-        .replaceAll('$job', 'trunkline')
-        .replaceAll('$instance', '.*')
-        .replaceAll('$__rate_interval', '1m');
-      const found = await query(expression);
-      // what is only there in trouble, or after a session ended or a group was made, may be missing
-      const optional = /> 0$|_ended_|_group_/.test(expression);
-      assert.ok(optional || found.length > 0, `${title}: nothing for ${expression}`);
+    await until(async () => (await query('rate(process_cpu_seconds_total[1m])')).length > 0, 'two looks', 60_000);
+    const { panels } = JSON.parse(readFileSync(join(monitoring, 'grafana.json'), 'utf8')) as { panels: Panel[] };
+    assert.ok(panels.length >= 10);
+    for (const { title, targets } of panels) {
+      for (const { expr } of targets) {
+        const expression = expr
+          .replaceAll('$job', 'trunkline')
+          .replaceAll('$instance', '.*')
+          .replaceAll('$__rate_interval', '1m');
+        const found = await query(expression);
+        // what is only there in trouble, or after a session ended or a group was made, may be missing
+        const optional = /> 0$|_ended_|_group_/.test(expression);
+        assert.ok(optional || found.length > 0, `${title}: nothing for ${expression}`);
+      }
     }
-  }
-});
+  },
+);

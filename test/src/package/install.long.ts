@@ -4,30 +4,35 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { repository } from '../support/command.js';
 import { copyRepository, gitAddressOf } from '../support/repository-copy.js';
+import { requires } from '../support/requirements.js';
 import { assertWorks, Installation, pack } from './installation.js';
 import { assertCompiles, settings } from './types.js';
 
-test('the repository installs from its git address, and strict programs compile with TypeScript 5.9 and 7', async (t) => {
-  const installation = await Installation.of(
-    t,
-    gitAddressOf(copyRepository(t)),
-    'typescript-5@npm:typescript@5.9',
-    'typescript@7',
-  );
-  await assertWorks(installation);
-  for (const compiler of ['typescript-5', 'typescript']) {
-    const tsc = join(installation.folder, 'node_modules', compiler, 'bin', 'tsc');
-    for (const setting of settings) await assertCompiles(t, installation, tsc, setting);
-  }
-});
+test(
+  'the repository installs from its git address, and strict programs compile with TypeScript 5.9 and 7',
+  requires('npm-registry', 'git'),
+  async (t) => {
+    const installation = await Installation.of(
+      t,
+      gitAddressOf(copyRepository(t)),
+      'typescript-5@npm:typescript@5.9',
+      'typescript@7',
+    );
+    await assertWorks(installation);
+    for (const compiler of ['typescript-5', 'typescript']) {
+      const tsc = join(installation.folder, 'node_modules', compiler, 'bin', 'tsc');
+      for (const setting of settings) await assertCompiles(t, installation, tsc, setting);
+    }
+  },
+);
 
-test('an installation from git fails where the build does', async (t) => {
+test('an installation from git fails where the build does', requires('npm-registry', 'git'), async (t) => {
   const folder = copyRepository(t);
   appendFileSync(join(folder, 'proto', 'src', 'index.ts'), "export const wrong: number = 'text';\n");
   await assert.rejects(Installation.of(t, gitAddressOf(folder)), /error TS2322/);
 });
 
-test('each package works from its own tarball, as its README says', async (t) => {
+test('each package works from its own tarball, as its README says', requires('npm-registry', 'git'), async (t) => {
   const folder = copyRepository(t);
   const { workspaces } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as { workspaces: string[] };
   const tarballs: string[] = [];

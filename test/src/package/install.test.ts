@@ -2,34 +2,39 @@ import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
+import { requires } from '../support/requirements.js';
 import { assertWorks, exported, Installation, packBuilt, run } from './installation.js';
 import { assertCompiles } from './types.js';
 
-test('the tarball installs into an empty folder, without any script, and all that it promises works there', async (t) => {
-  const installation = await Installation.of(t, '--ignore-scripts', await packBuilt(t));
+test(
+  'the tarball installs into an empty folder, without any script, and all that it promises works there',
+  requires('npm-registry'),
+  async (t) => {
+    const installation = await Installation.of(t, '--ignore-scripts', await packBuilt(t));
 
-  await t.test('command line, providers and subscribers, as ES modules and as CommonJS', () =>
-    assertWorks(installation),
-  );
+    await t.test('command line, providers and subscribers, as ES modules and as CommonJS', () =>
+      assertWorks(installation),
+    );
 
-  await t.test('every module loads both ways, and is the same one', async () => {
-    const program = `const load = async (name) => {
+    await t.test('every module loads both ways, and is the same one', async () => {
+      const program = `const load = async (name) => {
       if (require(name) !== (await import(name))) throw new Error(name);
       console.log(name);
     };
     ${JSON.stringify(exported())}.reduce((before, name) => before.then(() => load(name)), Promise.resolve());`;
-    assert.equal(await installation.run('load.cjs', program), `${exported().join('\n')}\n`);
-  });
-
-  await t.test('npx passes output and exit code on', async () => {
-    await assert.rejects(run(t, installation.folder, 'npx', '--no', 'trunkline', 'nothing'), {
-      actual: 2,
-      message: /unknown command nothing/,
+      assert.equal(await installation.run('load.cjs', program), `${exported().join('\n')}\n`);
     });
-  });
 
-  await t.test('a strict TypeScript program compiles without other types', () => {
-    const typescript = createRequire(import.meta.url).resolve('typescript/package.json');
-    return assertCompiles(t, installation, join(dirname(typescript), 'bin', 'tsc'));
-  });
-});
+    await t.test('npx passes output and exit code on', async () => {
+      await assert.rejects(run(t, installation.folder, 'npx', '--no', 'trunkline', 'nothing'), {
+        actual: 2,
+        message: /unknown command nothing/,
+      });
+    });
+
+    await t.test('a strict TypeScript program compiles without other types', () => {
+      const typescript = createRequire(import.meta.url).resolve('typescript/package.json');
+      return assertCompiles(t, installation, join(dirname(typescript), 'bin', 'tsc'));
+    });
+  },
+);

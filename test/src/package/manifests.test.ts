@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { read, root } from '../docs/repository.js';
+import { requires } from '../support/requirements.js';
 import { run } from './installation.js';
 
 interface Manifest {
@@ -43,7 +44,7 @@ test('all packages have one version and one license', () => {
   }
 });
 
-test('the packages hold what users need, and neither tests nor sources nor leftovers', async (t) => {
+test('the packages hold what users need, and neither tests nor sources nor leftovers', requires('npm'), async (t) => {
   const output = await run(
     t,
     root,

@@ -8,6 +8,7 @@ import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { repository } from '../support/command.js';
+import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
 /** More sessions than a pipe has room for their lines. */
@@ -31,7 +32,7 @@ async function dispatcherWithLog(t: TestContext, folder: string, log: number) {
   return { address, child, exited };
 }
 
-test('a reader of the log that is stopped stops no stream and no stop', async (t) => {
+test('a reader of the log that is stopped stops no stream and no stop', requires('coreutils'), async (t) => {
   const folder = temporaryFolder(t);
   const pipe = join(folder, 'log');
   execFileSync('mkfifo', [pipe]);
@@ -59,7 +60,7 @@ test('a reader of the log that is stopped stops no stream and no stop', async (t
   assert.equal(await exited, 0);
 });
 
-test('a log device without room ends nothing', async (t) => {
+test('a log device without room ends nothing', requires('linux'), async (t) => {
   const log = openSync('/dev/full', 'w');
   const { address, child, exited } = await dispatcherWithLog(t, temporaryFolder(t), log);
   closeSync(log);

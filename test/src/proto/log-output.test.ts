@@ -5,37 +5,42 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { LogOutput } from '@trunkline/proto/connect';
 import { temporaryFolder } from '../support/cli-daemon.js';
+import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
-test('lines that nobody reads are dropped and counted, and told once there is room', async (t) => {
-  const pipe = join(temporaryFolder(t), 'pipe');
-  execFileSync('mkfifo', [pipe]);
-  const fd = openSync(pipe, constants.O_RDWR | constants.O_NONBLOCK);
-  t.after(() => closeSync(fd));
-  const told: number[] = [];
-  let dropped = 0;
-  const output = new LogOutput((lines) => told.push(lines), fd);
-  output.onDropped = () => dropped++;
+test(
+  'lines that nobody reads are dropped and counted, and told once there is room',
+  requires('coreutils'),
+  async (t) => {
+    const pipe = join(temporaryFolder(t), 'pipe');
+    execFileSync('mkfifo', [pipe]);
+    const fd = openSync(pipe, constants.O_RDWR | constants.O_NONBLOCK);
+    t.after(() => closeSync(fd));
+    const told: number[] = [];
+    let dropped = 0;
+    const output = new LogOutput((lines) => told.push(lines), fd);
+    output.onDropped = () => dropped++;
 
-  const count = 30_000;
-  for (let line = 0; line < count; line++) output.write(`${String(line).padStart(99)}\n`);
-  assert.ok(dropped > 0 && dropped < count);
-  assert.deepEqual(told, []);
+    const count = 30_000;
+    for (let line = 0; line < count; line++) output.write(`${String(line).padStart(99)}\n`);
+    assert.ok(dropped > 0 && dropped < count);
+    assert.deepEqual(told, []);
 
-  const room = Buffer.alloc(65_536);
-  let text = '';
-  await until(() => {
-    try {
-      text += room.toString('latin1', 0, readSync(fd, room));
-    } catch {
-      // The pipe is empty until the next lines are written.
-    }
-    return text.length === (count - dropped) * 100;
-  }, 'what was not dropped has come');
-  assert.deepEqual(
-    text.trimEnd().split('\n').map(Number),
-    Array.from({ length: count - dropped }, (_, line) => line),
-  );
-  await until(() => told.length > 0, 'the loss is told');
-  assert.deepEqual(told, [dropped]);
-});
+    const room = Buffer.alloc(65_536);
+    let text = '';
+    await until(() => {
+      try {
+        text += room.toString('latin1', 0, readSync(fd, room));
+      } catch {
+        // The pipe is empty until the next lines are written.
+      }
+      return text.length === (count - dropped) * 100;
+    }, 'what was not dropped has come');
+    assert.deepEqual(
+      text.trimEnd().split('\n').map(Number),
+      Array.from({ length: count - dropped }, (_, line) => line),
+    );
+    await until(() => told.length > 0, 'the loss is told');
+    assert.deepEqual(told, [dropped]);
+  },
+);

@@ -10,10 +10,8 @@ import { connect, type Provider } from '@trunkline/publisher';
 import { pino } from 'pino';
 import { root } from '../docs/repository.js';
 import { startLocalDaemon } from '../support/local-daemon.js';
+import { findPython, requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
-
-const PYTHON = '/usr/bin/python3';
-const PACKAGES = 'install the Debian packages python3-zmq, python3-protobuf and protobuf-compiler';
 
 interface Run {
   readonly child: ChildProcess;
@@ -45,13 +43,7 @@ async function succeed(run: Run, what: string): Promise<void> {
 }
 
 const python = (t: TestContext, script: string, ...args: string[]): Run =>
-  start(t, PYTHON, [join(root, 'examples', 'python', script), ...args]);
-
-/** Fails, never skips: without them nothing here would be tested. */
-async function needPackages(t: TestContext): Promise<void> {
-  await succeed(start(t, PYTHON, ['-c', 'import zmq, google.protobuf']), `no pyzmq or protobuf: ${PACKAGES}`);
-  await succeed(start(t, 'protoc', ['--version']), `no protoc: ${PACKAGES}`);
-}
+  start(t, findPython('zmq', 'google.protobuf')!, [join(root, 'examples', 'python', script), ...args]);
 
 const services = [
   { code: 1001, name: 'quotes', keep: 'last' },
@@ -81,15 +73,13 @@ async function provide(t: TestContext, address: string, code: number, body: (num
   return { provider, params };
 }
 
-test('the golden fixtures hold in Python', async (t) => {
-  await needPackages(t);
+test('the golden fixtures hold in Python', requires('pyzmq', 'protoc'), async (t) => {
   const run = python(t, 'fixtures.py');
   await succeed(run, 'fixtures');
   assert.match(run.lines.join('\n'), /^1\d\d fixtures, 0 failed$/);
 });
 
-test('a subscriber in Python gets ten responses and leaves nothing behind', async (t) => {
-  await needPackages(t);
+test('a subscriber in Python gets ten responses and leaves nothing behind', requires('pyzmq', 'protoc'), async (t) => {
   const { daemon } = await startLocalDaemon(t, configuration);
   const address = daemon.dispatcher.addresses[0]!;
   const { provider, params } = await provide(t, address, 1001, (number) => ({ number }));
@@ -114,25 +104,27 @@ test('a subscriber in Python gets ten responses and leaves nothing behind', asyn
   assert.equal(daemon.dispatcher.registry.streamCount, 0);
 });
 
-test('a filter of the Python subscriber is used, and one that does not compile is refused with its code', async (t) => {
-  await needPackages(t);
-  const { daemon } = await startLocalDaemon(t, configuration);
-  const address = daemon.dispatcher.addresses[0]!;
-  await provide(t, address, 1001, (number) => ({ number }));
-  const common = ['--address', address, '--code', '1001', '--count', '3', '--filter'];
-  const even = python(t, 'subscriber.py', ...common, 'attrs.even && body.number > 2');
-  await succeed(even, 'subscriber with a filter');
-  assert.deepEqual(
-    even.lines.map((line) => line.split('\t')[2]),
-    ['{"number":4}', '{"number":6}', '{"number":8}'],
-  );
-  const bad = python(t, 'subscriber.py', ...common, 'attrs.even &&');
-  assert.equal(await bad.exit, 1);
-  assert.match(bad.errors.join('\n'), /FILTER_INVALID/);
-});
+test(
+  'a filter of the Python subscriber is used, and one that does not compile is refused with its code',
+  requires('pyzmq', 'protoc'),
+  async (t) => {
+    const { daemon } = await startLocalDaemon(t, configuration);
+    const address = daemon.dispatcher.addresses[0]!;
+    await provide(t, address, 1001, (number) => ({ number }));
+    const common = ['--address', address, '--code', '1001', '--count', '3', '--filter'];
+    const even = python(t, 'subscriber.py', ...common, 'attrs.even && body.number > 2');
+    await succeed(even, 'subscriber with a filter');
+    assert.deepEqual(
+      even.lines.map((line) => line.split('\t')[2]),
+      ['{"number":4}', '{"number":6}', '{"number":8}'],
+    );
+    const bad = python(t, 'subscriber.py', ...common, 'attrs.even &&');
+    assert.equal(await bad.exit, 1);
+    assert.match(bad.errors.join('\n'), /FILTER_INVALID/);
+  },
+);
 
-test('credit from Python keeps more than a window flowing', async (t) => {
-  await needPackages(t);
+test('credit from Python keeps more than a window flowing', requires('pyzmq', 'protoc'), async (t) => {
   const { daemon } = await startLocalDaemon(t, configuration);
   const address = daemon.dispatcher.addresses[0]!;
   const text = 'x'.repeat(1024 * 1024);
@@ -146,18 +138,21 @@ test('credit from Python keeps more than a window flowing', async (t) => {
   assert.equal(daemon.dispatcher.core.counters.gaps, 0);
 });
 
-test('a subscriber in Python comes back by itself after the dispatcher was restarted', async (t) => {
-  await needPackages(t);
-  const { daemon, file } = await startLocalDaemon(t, configuration);
-  const address = daemon.dispatcher.addresses[0]!;
-  await writeFile(file, JSON.stringify({ ...configuration, listen: [address] }));
-  await provide(t, address, 1001, (number) => ({ number }));
-  const run = python(t, 'subscriber.py', '--address', address, '--code', '1001', '--count', '100');
-  await until(() => run.lines.length >= 3, 'the first responses');
-  await daemon.stop();
-  const second = await Daemon.start({ file, log: pino({ enabled: false }) });
-  t.after(() => second.stop());
-  await succeed(run, 'subscriber');
-  assert.equal(run.lines.length, 100);
-  assert.match(run.errors.join('\n'), /session lost: SHUTTING_DOWN\n(.*\n)*gap: history lost/);
-});
+test(
+  'a subscriber in Python comes back by itself after the dispatcher was restarted',
+  requires('pyzmq', 'protoc'),
+  async (t) => {
+    const { daemon, file } = await startLocalDaemon(t, configuration);
+    const address = daemon.dispatcher.addresses[0]!;
+    await writeFile(file, JSON.stringify({ ...configuration, listen: [address] }));
+    await provide(t, address, 1001, (number) => ({ number }));
+    const run = python(t, 'subscriber.py', '--address', address, '--code', '1001', '--count', '100');
+    await until(() => run.lines.length >= 3, 'the first responses');
+    await daemon.stop();
+    const second = await Daemon.start({ file, log: pino({ enabled: false }) });
+    t.after(() => second.stop());
+    await succeed(run, 'subscriber');
+    assert.equal(run.lines.length, 100);
+    assert.match(run.errors.join('\n'), /session lost: SHUTTING_DOWN\n(.*\n)*gap: history lost/);
+  },
+);

@@ -1,27 +1,27 @@
-// Peers of the first released version and of today talk with each other, in every direction.
+// Clients and dispatchers of the first release interoperate with the current ones, in every combination.
 import { test } from 'node:test';
+import { requires } from '../support/requirements.js';
 import { converse } from './conversation.js';
 import { nameNoFeatures } from './no-features.js';
-import { buildReleased, missingHistory, RELEASED, today } from './versions.js';
+import { buildReleased, today } from './versions.js';
 
-// needs no history, and is all there is without one
-test('peers that name no feature work with each other', (t) => {
+const history = requires('git', 'git-history');
+// The tests that use the released version are skipped if it cannot be built.
+const released = history.skip ? today : await buildReleased();
+
+test('peers that announce no features interoperate', (t) => {
   nameNoFeatures(t);
   return converse(t, { dispatchers: [today, today], provider: today, clients: [today, today] });
 });
 
-const missing = await missingHistory();
-if (missing !== undefined) {
-  console.error(`${RELEASED} is not in this clone, so its packages are not tried. A whole clone has it: ${missing}`);
-} else {
-  const released = await buildReleased();
+test('released SDKs work with the current dispatcher', history, (t) =>
+  converse(t, { dispatchers: [today, today], provider: released, clients: [released, released] }),
+);
 
-  test('SDKs of the released version work with the dispatcher of today', (t) =>
-    converse(t, { dispatchers: [today, today], provider: released, clients: [released, released] }));
+test('current SDKs work with the released dispatcher', history, (t) =>
+  converse(t, { dispatchers: [released, released], provider: today, clients: [today, today] }),
+);
 
-  test('SDKs of today work with the dispatcher of the released version', (t) =>
-    converse(t, { dispatchers: [released, released], provider: today, clients: [today, today] }));
-
-  test('the dispatcher is updated under programs of both versions', (t) =>
-    converse(t, { dispatchers: [released, today], provider: released, clients: [released, today] }));
-}
+test('clients of both versions survive a dispatcher upgrade', history, (t) =>
+  converse(t, { dispatchers: [released, today], provider: released, clients: [released, today] }),
+);

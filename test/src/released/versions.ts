@@ -7,11 +7,9 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { repository } from '../support/command.js';
+import { RELEASED } from '../support/requirements.js';
 
 const run = promisify(execFile);
-
-/** Programs, data directories and peers of users are of this commit at the earliest. */
-export const RELEASED = '2d09149';
 
 /** Folder of each package, and its name. */
 const packages = {
@@ -72,16 +70,6 @@ async function compile(root: string): Promise<void> {
     node('protobufjs-cli/bin/pbjs', ...form, '-o', join(generated, 'schema.js'), ...schema),
     node('typescript/bin/tsc', '-b', ...Object.keys(packages), '--noCheck'),
   ]);
-}
-
-/** Why this clone cannot give the released version: it is a shallow one, or has no history at all. */
-export async function missingHistory(): Promise<string | undefined> {
-  try {
-    await run('git', ['cat-file', '-e', `${RELEASED}^{commit}`], { cwd: repository });
-    return undefined;
-  } catch (error) {
-    return (error as Error).message.trim();
-  }
 }
 
 /** Builds the released version in a folder that goes away with this process. */

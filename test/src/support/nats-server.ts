@@ -1,12 +1,10 @@
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { join } from 'node:path';
 import { RunningCommand } from './command.js';
 import { freePort } from './process-system.js';
-
-/** Debian has the server where only root looks. */
-export const SERVER_PATH = `${process.env.PATH}${delimiter}/usr/sbin`;
+import { SERVER_PATH } from './requirements.js';
 
 const HERE = { ip: '127.0.0.1', program: 'nats-server' };
 

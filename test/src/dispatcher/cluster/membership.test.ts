@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { silentLog } from '@trunkline/proto';
 import { Membership } from '../../../../dispatcher/dist/cluster/membership/membership.js';
 import { MemberLog } from '../../sim/member-log.js';
-import { SimulatedRuntime, SimProcess } from '../../support/simulated-runtime.js';
+import { SimProcess, SimulatedRuntime } from '../../support/simulated-runtime.js';
 
 const LEASE = 6000;
 const GRACE = 1000;

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import {
@@ -60,7 +59,7 @@ export async function closedStore(context: TestContext): Promise<string> {
 /** Its files, as they would be after a kill now. */
 export function snapshot(context: TestContext, directory: string): string {
   const target = folder(context);
-  execFileSync('cp', ['-r', `${directory}/.`, target]);
+  cpSync(directory, target, { recursive: true });
   return target;
 }
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { requires } from '../../support/requirements.js';
 import { folder, opened } from './damaged-files.js';
 import { chunk, commit, readAll, record } from './helpers.js';
 
@@ -33,8 +34,11 @@ async function withFileLimit(context: TestContext, blocks: number): Promise<void
   assert.equal((await readAll(store, 1)).length, stored + 1);
 }
 
-test('files that may not grow: publishes are refused, acknowledgements go on, all is there later', (context) =>
-  withFileLimit(context, 16384));
+test(
+  'files that may not grow: publishes are refused, acknowledgements go on, all is there later',
+  requires('sh'),
+  (context) => withFileLimit(context, 16384),
+);
 
 /** Runs in a mount namespace of its own, where the folder is a device of 32 MiB; as root or as a user. */
 function onSmallDevice(directory: string, command: string): ReturnType<typeof run> {
@@ -43,16 +47,20 @@ function onSmallDevice(directory: string, command: string): ReturnType<typeof ru
   return run('unshare', [...namespaces, 'sh', '-c', shell, process.execPath, script, directory]);
 }
 
-test('a device of 32 MiB that is full to the last byte: acknowledgements go on, publishing resumes (F85)', async (context) => {
-  const directory = folder(context);
-  if (onSmallDevice(directory, 'true').status !== 0) {
-    context.diagnostic('nothing may be mounted here: a limit of 4 MiB for each file stands in');
-    await withFileLimit(context, 8192);
-    return;
-  }
-  const { status, stdout, stderr } = onSmallDevice(directory, 'exec "$0" "$1" "$2/data" 67108864 "$2/filler"');
-  assert.equal(status, 0, `${stdout}${stderr}`);
-  const { stored, bytes } = JSON.parse(stdout);
-  assert.ok(stored > 100);
-  assert.ok(bytes <= 32 * MIB, `${bytes} bytes`);
-});
+test(
+  'a device of 32 MiB that is full to the last byte: acknowledgements go on, publishing resumes (F85)',
+  requires('sh'),
+  async (context) => {
+    const directory = folder(context);
+    if (onSmallDevice(directory, 'true').status !== 0) {
+      context.diagnostic('nothing may be mounted here: a limit of 4 MiB for each file stands in');
+      await withFileLimit(context, 8192);
+      return;
+    }
+    const { status, stdout, stderr } = onSmallDevice(directory, 'exec "$0" "$1" "$2/data" 67108864 "$2/filler"');
+    assert.equal(status, 0, `${stdout}${stderr}`);
+    const { stored, bytes } = JSON.parse(stdout);
+    assert.ok(stored > 100);
+    assert.ok(bytes <= 32 * MIB, `${bytes} bytes`);
+  },
+);

@@ -1,0 +1,143 @@
+// Everything that a test can need in addition to Node.js. A test declares its needs with `requires(…)` and is skipped
+// where one is missing. The test runner reads this table to list the skipped tests and to install the packages.
+import { spawnSync } from 'node:child_process';
+import { accessSync, constants, existsSync } from 'node:fs';
+import { delimiter, join } from 'node:path';
+import { repository } from './command.js';
+
+export interface Requirement {
+  isMet(): boolean;
+  /** Debian and Ubuntu packages that provide the requirement. */
+  readonly packages?: readonly string[];
+  /** Instruction for the user, if installing packages is not enough. */
+  readonly remedy?: string;
+}
+
+/** Commit of the first release. Compatibility with older commits is not promised. */
+export const RELEASED = '2d09149';
+/** Search path for servers. Debian installs them in `/usr/sbin`, which is not on the PATH of ordinary users. */
+export const SERVER_PATH = `${process.env.PATH}${delimiter}/usr/sbin`;
+/** Location of `rabbitmqadmin` after the test runner has extracted it from the Debian package. */
+export const EXTRACTED_RABBITMQADMIN = join(repository, 'node_modules', '.cache', 'rabbitmqadmin');
+/** Start of the skip reason of a test with missing requirements. Their comma-separated names follow. */
+export const SKIP_PREFIX = 'requires ';
+
+const PROBE_TIMEOUT_MS = 60_000;
+
+function isExecutable(file: string): boolean {
+  try {
+    accessSync(file, constants.X_OK);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Returns every executable with this name on the search path, in search order. */
+export function findPrograms(name: string, path = process.env.PATH ?? ''): string[] {
+  const folders = path.split(delimiter).filter((folder) => folder !== '');
+  return folders.map((folder) => join(folder, name)).filter(isExecutable);
+}
+
+function succeeds(command: string, args: readonly string[], path = process.env.PATH): boolean {
+  const env = { ...process.env, PATH: path };
+  return spawnSync(command, args, { cwd: repository, env, stdio: 'ignore', timeout: PROBE_TIMEOUT_MS }).status === 0;
+}
+
+const interpreters = new Map<string, string | undefined>();
+
+/** Returns the first `python3` on the PATH that can import the modules, or undefined if there is none. */
+export function findPython(...modules: string[]): string | undefined {
+  const program = `import ${['sys', ...modules].join(', ')}`;
+  if (!interpreters.has(program)) {
+    const found = findPrograms('python3').find((python) => succeeds(python, ['-c', program]));
+    interpreters.set(program, found);
+  }
+  return interpreters.get(program);
+}
+
+export function findRabbitmqadmin(): string | undefined {
+  return existsSync(EXTRACTED_RABBITMQADMIN) ? EXTRACTED_RABBITMQADMIN : findPrograms('rabbitmqadmin')[0];
+}
+
+const programs = (names: readonly string[], packages = names, path?: string): Requirement => ({
+  isMet: () => names.every((name) => findPrograms(name, path).length > 0),
+  packages,
+});
+
+const pythonModules = (modules: readonly string[], packages: readonly string[]): Requirement => ({
+  isMet: () => findPython(...modules) !== undefined,
+  packages,
+});
+
+const npmPackage = (folder: string, name: string): Requirement => ({
+  isMet: () => existsSync(join(repository, folder, 'node_modules', name)),
+  remedy: `run: npm ci --prefix ${folder} --ignore-scripts`,
+});
+
+/** Creates a network namespace that ends with the probe, and checks that nftables works in it. */
+const canCreateNetworks = (): boolean =>
+  process.getuid?.() === 0 &&
+  findPrograms('ip', SERVER_PATH).length > 0 &&
+  succeeds('unshare', ['--net', 'nft', 'list', 'ruleset'], SERVER_PATH);
+
+const isGitClone = (): boolean => succeeds('git', ['ls-files', '--error-unmatch', 'package.json']);
+
+export const requirements = {
+  linux: { isMet: () => process.platform === 'linux', remedy: 'run the tests on Linux' },
+  sh: programs(['sh'], ['dash']),
+  bash: programs(['bash']),
+  zsh: programs(['zsh']),
+  fish: programs(['fish']),
+  coreutils: programs(['cat', 'echo', 'head', 'mkfifo', 'mv', 'rm', 'sleep', 'stty', 'wc'], ['coreutils']),
+  tmux: programs(['tmux', 'ps'], ['tmux', 'procps']),
+  git: {
+    isMet: () => findPrograms('tar').length > 0 && isGitClone(),
+    packages: ['git', 'tar'],
+    remedy: 'run the tests in a git clone',
+  },
+  npm: { isMet: () => findPrograms('npm').length > 0, remedy: 'put npm on the PATH' },
+  chromium: programs(['chromium']),
+  prometheus: programs(['prometheus', 'promtool'], ['prometheus']),
+  protoc: programs(['protoc'], ['protobuf-compiler']),
+  'amqp-tools': programs(['amqp-publish'], ['amqp-tools']),
+  'nats-server': programs(['nats-server'], ['nats-server'], SERVER_PATH),
+  python: pythonModules([], ['python3']),
+  pyzmq: pythonModules(['zmq', 'google.protobuf'], ['python3-zmq', 'python3-protobuf']),
+  pika: pythonModules(['pika'], ['python3-pika']),
+  celery: pythonModules(['kombu', 'celery'], ['python3-kombu', 'python3-celery']),
+  bunny: { isMet: () => succeeds('ruby', ['-e', 'require "bunny"']), packages: ['ruby-bunny'] },
+  rabbitmqadmin: {
+    isMet: () => findRabbitmqadmin() !== undefined,
+    remedy: 'put rabbitmqadmin (version 1, part of RabbitMQ) on the PATH',
+  },
+  'axe-core': npmPackage('test/tools', 'axe-core'),
+  'network-namespaces': {
+    isMet: canCreateNetworks,
+    packages: ['iproute2', 'nftables'],
+    remedy: 'run the tests as root on Linux',
+  },
+  'git-history': {
+    isMet: () => succeeds('git', ['cat-file', '-e', `${RELEASED}^{commit}`]),
+    remedy: 'use a full git clone, or run: git fetch --unshallow',
+  },
+  'npm-registry': {
+    isMet: () => succeeds('npm', ['view', 'ws', 'name', '--fetch-retries=0', '--fetch-timeout=20000']),
+    remedy: 'put npm on the PATH and connect to an npm registry',
+  },
+} satisfies Record<string, Requirement>;
+
+export type RequirementName = keyof typeof requirements;
+
+const results = new Map<RequirementName, boolean>();
+
+function isMet(name: RequirementName): boolean {
+  if (!results.has(name)) results.set(name, requirements[name].isMet());
+  return results.get(name) === true;
+}
+
+/** Returns options for `test()` that skip the test unless all the requirements are met. */
+export function requires(...names: RequirementName[]): { readonly skip: string | false } {
+  const missing = names.filter((name) => !isMet(name));
+  return { skip: missing.length > 0 && `${SKIP_PREFIX}${missing.join(', ')}` };
+}
