@@ -25,10 +25,10 @@ const codes = (description: string): Schema => ({
 });
 
 const verbTexts: Readonly<Record<(typeof verbs)[number], string>> = {
-  subscribe: 'Live services that it may subscribe to.',
-  provide: 'Live services that it may answer.',
-  publish: 'Queues that it may publish into, and codes for which it may send application messages.',
-  consume: 'Queues that it may read.',
+  subscribe: 'Live services that the role may subscribe to.',
+  provide: 'Live services that the role may serve as a provider.',
+  publish: 'Queues that the role may publish to, and service codes for which the role may send application messages.',
+  consume: 'Queues that the role may consume from.',
 };
 
 const text = (title: string, description: string, more: object = {}): Schema => ({
@@ -40,10 +40,10 @@ const text = (title: string, description: string, more: object = {}): Schema => 
   ...more,
 });
 
-const virtualHostsText = '"all", or what it may do by virtual host such as {"/": "all"}';
+const virtualHostsText = '"all", or an object with permissions per virtual host, such as {"/": "all"}';
 const virtualHostText = '"all", or {"configure": PATTERN, "write": PATTERN, "read": PATTERN}';
 const names = (description: string): Schema => ({
-  title: 'a pattern (regular expression)',
+  title: 'a regular expression',
   description,
   type: 'string',
   maxLength: 1000,
@@ -51,7 +51,7 @@ const names = (description: string): Schema => ({
 });
 const virtualHost: Schema = {
   title: virtualHostText,
-  description: 'What it may do in this virtual host. "all", or patterns for names of exchanges and queues.',
+  description: 'Permissions in one virtual host: "all", or regular expressions that match exchange and queue names.',
   anyOf: [
     { title: virtualHostText, type: 'string', enum: ['all'] },
     {
@@ -59,9 +59,9 @@ const virtualHost: Schema = {
       type: 'object',
       additionalProperties: false,
       properties: {
-        configure: names('Names that it may declare and delete. Empty: none.'),
-        write: names('Names that it may publish to. Empty: none.'),
-        read: names('Names that it may consume and bind from. Empty: none.'),
+        configure: names('Regular expression for the exchanges and queues that the role may declare and delete. An empty string allows none.'),
+        write: names('Regular expression for the names that the role may publish to. An empty string allows none.'),
+        read: names('Regular expression for the names that the role may consume from and bind from. An empty string allows none.'),
       },
     },
   ],
@@ -69,20 +69,20 @@ const virtualHost: Schema = {
 
 const role: Schema = {
   title: 'an object',
-  description: 'A role: what everybody with it may do. What is left out is forbidden.',
+  description: 'Permissions of the clients that have this role. Anything not listed is denied.',
   type: 'object',
   additionalProperties: false,
   properties: {
     ...Object.fromEntries(verbs.map((verb) => [verb, codes(verbTexts[verb])])),
     filter: {
-      title: 'a filter',
-      description: 'Every message that it gets matches this filter as well as its own.',
+      title: 'a filter expression',
+      description: "Filter that every message delivered to this role must match, in addition to the client's own filter.",
       type: 'string',
       default: '',
     },
     amqp: {
       title: virtualHostsText,
-      description: 'Virtual hosts that it may enter over AMQP, and what it may do there.',
+      description: 'AMQP virtual hosts that the role may access, with its permissions in each.',
       anyOf: [
         { title: virtualHostsText, type: 'string', enum: ['all'] },
         { title: virtualHostsText, type: 'object', additionalProperties: virtualHost },
@@ -90,7 +90,7 @@ const role: Schema = {
     },
     admin: {
       title: `a list of ${rights.join(', ')}`,
-      description: 'What it may do with the dispatcher itself.',
+      description: 'Administrative permissions of the role.',
       type: 'array',
       uniqueItems: true,
       items: { title: `one of ${rights.join(', ')}`, type: 'string', enum: rights },
@@ -101,96 +101,96 @@ const role: Schema = {
 
 const token: Schema = {
   title: 'an object',
-  description: 'A token that is known by its hash.',
+  description: 'An access token, identified by its SHA-256 hash.',
   type: 'object',
   additionalProperties: false,
   required: ['name', 'sha256', 'role'],
   properties: {
-    name: text('a text of 1 to 256 characters', 'For people: the audit log and views show it.'),
+    name: text('a string of 1 to 256 characters', 'Display name of the token, used in the audit log and admin views.'),
     sha256: {
       title: '64 hexadecimal digits',
-      description: 'SHA-256 of the token; `trunkline token` makes both.',
+      description: 'SHA-256 hash of the token. `trunkline token` generates a token and its hash.',
       type: 'string',
       pattern: '^[0-9A-Fa-f]{64}$',
     },
-    role: text('the name of a role', 'Its role.'),
+    role: text('the name of a role', 'Role granted to clients that present this token.'),
   },
 };
 
 const key: Schema = {
   title: 'an object',
-  description: 'A program that is known by its key in "curve".',
+  description: 'A client that authenticates with its CURVE public key.',
   type: 'object',
   additionalProperties: false,
   required: ['name', 'key', 'role'],
   properties: {
-    name: text('a text of 1 to 256 characters', 'For people: the audit log and views show it.'),
-    key: text('a public key of 40 characters (Z85)', 'Public key of the program; `trunkline keygen` makes a pair.'),
-    role: text('the name of a role', 'Its role, where it shows no token.'),
+    name: text('a string of 1 to 256 characters', 'Display name of the client, used in the audit log and admin views.'),
+    key: text('a public key of 40 characters (Z85)', 'Public key of the client. `trunkline keygen` generates a key pair.'),
+    role: text('the name of a role', 'Role granted to the client with this key, unless the client presents a token.'),
   },
 };
 
 const jwt: Schema = {
   title: 'an object',
   description:
-    'Signed tokens (JSON Web Tokens) that are let in. They end with their time, and so do the sessions that showed them.',
+    'Authentication with JSON Web Tokens (JWT). A session ends when its token expires.',
   type: 'object',
   additionalProperties: false,
   required: ['algorithms', 'keysFile'],
   properties: {
     algorithms: {
       title: `a list of ${jwtAlgorithms.join(', ')}`,
-      description: 'The only algorithms that count, whatever a token says.',
+      description: 'Accepted signature algorithms. A token that specifies any other algorithm is rejected.',
       type: 'array',
       minItems: 1,
       uniqueItems: true,
       items: { title: `one of ${jwtAlgorithms.join(', ')}`, type: 'string', enum: jwtAlgorithms },
     },
-    keysFile: text('a path', 'File with the public keys: a JWKS, or PEM. Read at every start and reload.', {
+    keysFile: text('a path', 'File with the public keys that verify tokens, in JWKS or PEM format. Read at startup and on every reload.', {
       maxLength: 4096,
     }),
-    issuer: text('a text', 'What has to stand in "iss".'),
-    audience: text('a text', 'What has to stand in "aud".'),
-    role: text('the name of a claim', 'Claim that holds the name of the role.', { default: 'role' }),
+    issuer: text('a string', 'Required value of the token\'s "iss" (issuer) claim.'),
+    audience: text('a string', 'Required value of the token\'s "aud" (audience) claim.'),
+    role: text('the name of a claim', "Name of the JWT claim that contains the client's role.", { default: 'role' }),
   },
 };
 
-/** The section `access`. */
+/** Schema of the `access` section. */
 export const accessSchema: Schema = {
   title: 'an object',
-  description: 'Who may do what. Without it, whoever is let in may do everything.',
+  description: 'Authentication and role-based authorization. If omitted, every accepted client has full access.',
   type: 'object',
   additionalProperties: false,
   required: ['roles'],
   properties: {
     roles: {
       title: 'an object',
-      description: 'Roles by name.',
+      description: 'Role definitions, keyed by role name.',
       type: 'object',
       propertyNames: { title: 'a name: a letter, then letters, digits, "_", "." or "-"', pattern: patterns.moduleName },
       additionalProperties: role,
     },
-    tokens: { title: 'a list', description: 'Tokens with their roles.', type: 'array', items: token, default: [] },
+    tokens: { title: 'a list', description: 'Access tokens and the roles they grant.', type: 'array', items: token, default: [] },
     keys: {
       title: 'a list',
-      description: 'Programs by their keys, with their roles. Needs "curve".',
+      description: 'Client public keys and the roles they grant. Requires "curve".',
       type: 'array',
       items: key,
       default: [],
     },
     certificates: {
       title: 'a list',
-      description: 'Clients that come in over AMQP by a certificate of their own.',
+      description: 'AMQP clients that authenticate with a TLS client certificate.',
       type: 'array',
       items: {
         title: 'an object',
-        description: 'The name in a certificate, and its role.',
+        description: 'Maps the common name of a client certificate to a role.',
         type: 'object',
         additionalProperties: false,
         required: ['name', 'role'],
         properties: {
-          name: text('a text of 1 to 256 characters', 'The common name (CN) in the certificate.'),
-          role: text('the name of a role', 'Its role.'),
+          name: text('a string of 1 to 256 characters', 'Common name (CN) of the client certificate.'),
+          role: text('the name of a role', 'Role granted to the client with this certificate.'),
         },
       },
       default: [],
@@ -198,17 +198,17 @@ export const accessSchema: Schema = {
     jwt,
     anonymous: text(
       'the name of a role',
-      'Role of those who show no token, and have no key of `keys`. Without it they are not let in.',
+      'Role of clients that present neither a token nor a key listed in "keys". If omitted, such clients are rejected.',
     ),
     audit: {
       title: 'an object',
-      description: 'What is refused, and what operators do.',
+      description: 'Audit log of denied access and operator actions.',
       type: 'object',
       additionalProperties: false,
       properties: {
         file: text(
           'a path',
-          'Each entry is added to this file as a line of JSON. The newest 1,000 are in the view "audit".',
+          'File to which each audit entry is appended as a line of JSON. The "audit" view shows the latest 1,000 entries.',
           {
             maxLength: 4096,
           },

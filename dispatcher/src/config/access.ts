@@ -27,8 +27,8 @@ const dictionary = (value: unknown): Dictionary =>
 const list = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : []);
 
 /**
- * Checks the section `access` beyond its schema, and reads the file with the keys of signed tokens, whose text is returned. What
- * stands in the file is never shown.
+ * Validates the `access` section beyond its schema, and returns the contents of the JWT keys file. Error messages never
+ * include the contents of that file.
  */
 export function checkAccess(document: JsonDocument, options: RuleOptions, curve: CurveDefinition | undefined): string {
   const root = dictionary(document.value);
@@ -38,7 +38,7 @@ export function checkAccess(document: JsonDocument, options: RuleOptions, curve:
   for (const [name, role] of Object.entries(roles)) checkRole(document, ['access', 'roles', name], dictionary(role));
   const named = (path: Path, role: unknown) => {
     if (typeof role !== 'string' || role === '' || Object.hasOwn(roles, role)) return;
-    document.report(path, `no role is named "${role}"${hint(role, Object.keys(roles))}`);
+    document.report(path, `unknown role "${role}"${hint(role, Object.keys(roles))}`);
   };
   named(['access', 'anonymous'], access.anonymous);
   checkTokens(document, list(access.tokens), named);
@@ -57,7 +57,7 @@ function checkRole(document: JsonDocument, at: Path, role: Dictionary): void {
       const path = [...at, verb, index];
       if (range.to > maxCode) document.report(path, `the highest service code is ${maxCode}`);
       else if (range.from > range.to)
-        document.report(path, `the range ends before it begins; "${range.to}-${range.from}"?`);
+        document.report(path, `the range ends before it starts; did you mean "${range.to}-${range.from}"?`);
     }
   }
   for (const [vhost, allowed] of Object.entries(dictionary(role.amqp))) {
@@ -95,7 +95,7 @@ function checkTokens(
     if (typeof sha256 !== 'string') continue;
     const key = sha256.toLowerCase();
     const other = seen.get(key);
-    if (other !== undefined) document.report([...at, 'sha256'], `the same token is at ${document.placeOf(other)}`);
+    if (other !== undefined) document.report([...at, 'sha256'], `duplicate token; first defined at ${document.placeOf(other)}`);
     else seen.set(key, [...at, 'sha256']);
   }
 }
@@ -107,7 +107,7 @@ function checkKeys(
   curve: CurveDefinition | undefined,
 ): void {
   if (keys.length > 0 && !Object.hasOwn(dictionary(document.value), 'curve')) {
-    document.report(['access', 'keys'], 'keys are shown to a dispatcher that has "curve"');
+    document.report(['access', 'keys'], 'client keys require the "curve" section');
   }
   const seen = new Map<string, Path>();
   for (const [index, entry] of keys.entries()) {
@@ -117,9 +117,9 @@ function checkKeys(
     const at = ['access', 'keys', index, 'key'];
     const other = seen.get(key);
     if (curveKeyBytes(key) === undefined) document.report(at, 'must be a public key of 40 characters (Z85)');
-    else if (other !== undefined) document.report(at, `the same key is at ${document.placeOf(other)}`);
+    else if (other !== undefined) document.report(at, `duplicate key; first defined at ${document.placeOf(other)}`);
     else if (curve?.allowedKeys?.includes(key) === false) {
-      document.warn(at, 'nobody comes in with this key: it is not in "curve.allowedKeysFile"');
+      document.warn(at, 'this key cannot connect because it is not listed in "curve.allowedKeysFile"');
     }
     seen.set(key, at);
   }
@@ -129,7 +129,7 @@ function readKeys(document: JsonDocument, path: unknown, options: RuleOptions): 
   if (typeof path !== 'string' || path === '') return '';
   const file = resolve(options.baseDirectory, path);
   try {
-    if (options.readKeyFile === undefined) throw new Error('key files are not read here');
+    if (options.readKeyFile === undefined) throw new Error('key files cannot be read without the readKeyFile option');
     const text = options.readKeyFile(file);
     readPublicKeys(text);
     return text;
@@ -139,7 +139,7 @@ function readKeys(document: JsonDocument, path: unknown, options: RuleOptions): 
   }
 }
 
-/** Fills in the defaults. The input has passed the schema and every rule. */
+/** Builds the access definition from validated input and applies the defaults. */
 export function buildAccess(input: AccessInput, keys: string): AccessDefinition {
   return {
     roles: Object.entries(input.roles).map(([name, role]) => buildRole(name, role)),

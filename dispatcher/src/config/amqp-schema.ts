@@ -12,7 +12,7 @@ const address = (description: string): Schema => ({
 const path = (description: string): Schema => ({ title: 'a path', description, type: 'string', minLength: 1 });
 
 const name = (description: string): Schema => ({
-  title: 'a text of at most 255 characters',
+  title: 'a string of at most 255 characters',
   description,
   type: 'string',
   maxLength: 255,
@@ -24,12 +24,12 @@ const yes = (description: string, byDefault: boolean): Schema => ({
   default: byDefault,
 });
 const common = {
-  vhost: { ...name('The virtual host that it is in.'), default: '/' },
-  arguments: { description: 'Arguments, an object.', default: {} },
+  vhost: { ...name('Virtual host that contains this exchange, queue or binding.'), default: '/' },
+  arguments: { description: 'Optional AMQP arguments, as a JSON object.', default: {} },
 } satisfies Record<string, Schema>;
 const flags = {
-  durable: yes('Whether a restart keeps it.', true),
-  auto_delete: yes('Whether it is deleted when nobody uses it any more.', false),
+  durable: yes('Whether the exchange or queue survives a restart.', true),
+  auto_delete: yes('Whether the exchange or queue is deleted automatically when its last binding or consumer is removed.', false),
 };
 
 const list = (description: string, required: string[], properties: Record<string, Schema>): Schema => ({
@@ -41,81 +41,81 @@ const list = (description: string, required: string[], properties: Record<string
 
 const definitions: Schema = {
   title: 'an object',
-  description: 'What is declared at each start unless it is there, in the form that RabbitMQ exports.',
+  description: "Virtual hosts, exchanges, queues and bindings to declare at startup if they do not exist, in RabbitMQ's export format.",
   type: 'object',
   additionalProperties: false,
   properties: {
-    vhosts: list('Virtual hosts; / is always there.', ['name'], { name: name('Its name.') }),
-    exchanges: list('Exchanges.', ['name', 'type'], {
-      name: name('Its name.'),
+    vhosts: list('Virtual hosts to declare. The virtual host "/" always exists.', ['name'], { name: name('Name of the virtual host.') }),
+    exchanges: list('Exchanges to declare at startup.', ['name', 'type'], {
+      name: name('Name of the exchange.'),
       type: {
         title: '"direct", "fanout", "topic" or "headers"',
-        description: 'How it chooses queues.',
+        description: 'Exchange type, which determines how messages are routed.',
         type: 'string',
         enum: ['direct', 'fanout', 'topic', 'headers'],
       },
       ...flags,
-      internal: yes('Whether only exchanges publish to it.', false),
+      internal: yes('Whether the exchange is internal. An internal exchange accepts messages only from other exchanges.', false),
       ...common,
     }),
-    queues: list('Queues.', ['name'], { name: name('Its name.'), ...flags, ...common }),
-    bindings: list('Bindings.', ['source', 'destination'], {
-      source: name('The exchange that messages come from.'),
-      destination: name('Where they go.'),
+    queues: list('Queues to declare at startup.', ['name'], { name: name('Name of the queue.'), ...flags, ...common }),
+    bindings: list('Bindings to declare at startup.', ['source', 'destination'], {
+      source: name('Name of the source exchange of the binding.'),
+      destination: name('Name of the queue or exchange that the binding routes messages to.'),
       destination_type: {
         title: '"queue" or "exchange"',
-        description: 'What the destination is.',
+        description: 'Whether the destination of the binding is a queue or an exchange.',
         type: 'string',
         enum: ['queue', 'exchange'],
         default: 'queue',
       },
-      routing_key: { ...name('Routing key or pattern.'), default: '' },
+      routing_key: { ...name('Routing key or topic pattern of the binding.'), default: '' },
       ...common,
     }),
   },
 };
 
-/** The key `amqp` of a configuration file. */
+/** Schema of the `amqp` section. */
 export const amqpSchema: Schema = {
-  title: 'an object; {} for what RabbitMQ has, too',
-  description: 'Ports for clients of RabbitMQ, which speak AMQP 0-9-1. Left out: there are none.',
+  title: 'an object ({} uses the same defaults as RabbitMQ)',
+  description: 'AMQP 0-9-1 listeners for RabbitMQ clients. If omitted, AMQP is disabled.',
   type: 'object',
   additionalProperties: false,
   properties: {
     address: {
       ...address(
-        'Where it listens. HOST * is every interface, localhost both addresses of this machine for itself, PORT 0 any free port.',
+        'Address of the AMQP listener. Host * means all interfaces, localhost means both loopback addresses, and port 0 picks a free port.',
       ),
       default: amqpDefaults.address,
     },
     tls: {
       title: 'an object',
-      description: 'A second port, with TLS. Left out: there is none.',
+      description: 'Additional AMQP listener that uses TLS. If omitted, AMQP over TLS is disabled.',
       type: 'object',
       additionalProperties: false,
       required: ['certificateFile', 'keyFile'],
       properties: {
-        address: address('Where it listens. Port 5671 of the same host if left out.'),
+        address: address('Address of the TLS listener. Defaults to port 5671 on the host of amqp.address.'),
         certificateFile: path(
-          'File with the certificate and its chain (PEM), from the folder of this file. Read at every start and reload.',
+          'PEM file with the server certificate and its chain, relative to the configuration file. Read at startup and on every reload.',
         ),
-        keyFile: path('File with the secret key of the certificate (PEM).'),
+        keyFile: path('PEM file with the private key of the server certificate.'),
         clientCaFile: path(
-          'File with the certificates of those who sign certificates of clients (PEM). With it a client can come in by its certificate (EXTERNAL).',
+          'PEM file with the CA certificates that sign client certificates. Enables client certificate authentication (SASL EXTERNAL).',
         ),
       },
     },
     ifTaken: {
       title: '"fail" or "anyPort"',
       description:
-        'What happens if something else has the port: the dispatcher does not start, or takes any free port.',
+        'Behaviour when the AMQP port is already in use: "fail" aborts startup, and "anyPort" picks a free port.',
       type: 'string',
       enum: ['fail', 'anyPort'],
       default: amqpDefaults.ifTaken,
     },
     codes: {
       title: 'a range of service codes such as "3000000000-3999999999"',
-      description: 'Service codes for queues that are declared over AMQP.',
+      description: 'Range of service codes assigned to queues that are declared over AMQP.',
       type: 'string',
       pattern: patterns.codeRange,
       default: amqpDefaults.codes,

@@ -44,7 +44,7 @@ import { isRelay, relayTokensOf } from './relays.js';
 import { parseCode, parseDuration, parseSize } from './units.js';
 import { AMQP, type Certificates } from './web-listen.js';
 
-/** Fills in the defaults. The input has passed the schema and every rule. */
+/** Builds the configuration from validated input and applies the defaults. */
 export function buildConfiguration(
   input: ConfigurationInput,
   baseDirectory: string,
@@ -173,7 +173,7 @@ function buildQueue({ code, name, amqp, home, ...input }: ServiceInput): Configu
   return { ...queue, amqp: { vhost: '/', ...(typeof amqp === 'string' ? { name: amqp } : amqp) } };
 }
 
-/** Fills in the defaults of a queue. The input has passed the schema. */
+/** Builds queue options from validated input and applies the defaults. */
 export function buildQueueOptions(input: Partial<QueueOptionsInput>): QueueOptions {
   const { maxMessages = 0, deadLetter = 0, ...rest } = input;
   const options = { ...queueOptionDefaults, ...rest };
@@ -206,8 +206,8 @@ function buildKeep(keep: KeepInput): Keep {
 const milliseconds = (text: string): number => known(parseDuration(text), text);
 const bytes = (value: SizeInput): number => known(parseSize(value), value);
 
-/** The schema has accepted the text before; that it cannot be read after all would be a fault of this package. */
+/** Asserts that a value was parsed. The schema has already accepted the text, so a failure is a bug in this package. */
 function known<T>(value: T | undefined, text: unknown): T {
-  if (value === undefined) throw new TrunklineError('CONFIG_INVALID', `${JSON.stringify(text)} cannot be read`);
+  if (value === undefined) throw new TrunklineError('CONFIG_INVALID', `cannot parse ${JSON.stringify(text)}`);
   return value;
 }

@@ -12,13 +12,14 @@ const validate = new Ajv({
   verbose: true,
   coerceTypes: false,
   useDefaults: false,
-  // The schema is compiled at every start and used once: optimizing it takes longer than it saves. A test validates it.
+  // The schema is compiled at every startup and used once, so optimizing costs more time than it saves. A test
+  // validates the schema itself.
   validateSchema: false,
   meta: false,
   code: { optimize: false },
 }).compile(configurationSchema);
 
-/** Reports everything in which the document departs from the JSON Schema; true if there is nothing. */
+/** Reports every JSON Schema violation in the document. Returns true if there are none. */
 export function checkSchema(document: JsonDocument): boolean {
   if (validate(document.value)) return true;
   const errors = validate.errors ?? [];
@@ -34,13 +35,13 @@ export function checkSchema(document: JsonDocument): boolean {
       const { title } = error.schema as Schema;
       document.report([...path, String(error.params.propertyName)], `the key must be ${title}`, 'key');
     } else if (error.keyword === 'required') {
-      document.report(path, `the key "${error.params.missingProperty}" is missing`);
+      document.report(path, `the required key "${error.params.missingProperty}" is missing`);
     } else if (error.keyword === 'uniqueItems') {
       const [first, second] = [Number(error.params.i), Number(error.params.j)].sort((a, b) => a - b) as [
         number,
         number,
       ];
-      document.report([...path, second], `the same value is already at ${document.placeOf([...path, first])}`);
+      document.report([...path, second], `duplicate value; first defined at ${document.placeOf([...path, first])}`);
     } else if (error.propertyName === undefined) {
       document.report(path, messageOf(error));
     }
@@ -49,8 +50,9 @@ export function checkSchema(document: JsonDocument): boolean {
 }
 
 /**
- * A value that fits no branch of a union yields the errors of all branches. Only those of the branch of its own
- * type are reported, or the one of the union where no branch has its type.
+ * Whether a validation error should be hidden. A value that matches no branch of a union produces errors for all
+ * branches. Only the errors of the branch with the value's type are reported, or the union's own error if no branch has
+ * that type.
  */
 function isIdle(error: ErrorObject, union: ErrorObject): boolean {
   const branches = union.schema as readonly Schema[];
@@ -69,14 +71,14 @@ function hasType(value: unknown, type: string | undefined): boolean {
 
 function messageOf(error: ErrorObject): string {
   const schema = error.parentSchema as Schema;
-  if (error.keyword === 'minItems') return 'the list is empty';
+  if (error.keyword === 'minItems') return 'the list must not be empty';
   const guess =
     error.keyword === 'enum' && typeof error.data === 'string' ? hint(error.data, schema.enum as string[]) : '';
   const found = schema.writeOnly === true ? '' : `, not ${shown(error.data)}`;
   return `must be ${schema.title ?? error.message ?? 'something else'}${found}${guess}`;
 }
 
-/** Turns the JSON pointer of ajv into a path: a segment is an index exactly where the value is a list. */
+/** Converts an Ajv JSON pointer to a path. A segment becomes a numeric index only if its parent is an array. */
 function pathOf(error: ErrorObject, root: unknown): Path {
   const path: (string | number)[] = [];
   let value = root;

@@ -3,13 +3,16 @@ import { ConfigurationError, type ConfigurationProblem, formatProblem } from './
 
 export interface CheckedFile {
   readonly file: string;
-  /** Empty: the file is right. */
+  /** Validation errors. Empty if the file is valid. */
   readonly problems: readonly ConfigurationProblem[];
-  /** What is allowed and hardly meant, if there is anything. */
+  /** Settings that are valid but probably unintended. Absent if there are none. */
   readonly warnings?: readonly ConfigurationProblem[];
 }
 
-/** Checks files just as start and reload do, without applying anything. Never fails for a wrong or missing file. */
+/**
+ * Validates configuration files as startup and reload do, without applying them. An invalid or missing file is reported
+ * in the result instead of throwing.
+ */
 export async function checkFiles(files: readonly string[]): Promise<CheckedFile[]> {
   return Promise.all(files.map(checkFile));
 }
@@ -24,7 +27,7 @@ async function checkFile(file: string): Promise<CheckedFile> {
   }
 }
 
-/** One line per problem, `FILE:LINE:COLUMN: PATH: message`, and per warning, whose message says so; none for a file that is right. */
+/** Formats each problem and warning as `FILE:LINE:COLUMN: PATH: message`. Warning messages start with `warning:`. */
 export function formatChecks(checked: readonly CheckedFile[]): string[] {
   return checked.flatMap(({ file, problems, warnings = [] }) => [
     ...problems.map((problem) => formatProblem(file, problem)),

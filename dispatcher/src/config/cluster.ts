@@ -8,8 +8,8 @@ import type { RuleOptions } from './rules.js';
 import { maxDuration, parseDuration } from './units.js';
 
 /**
- * A provider gives up a dispatcher that is silent for three heartbeats, and notices up to a third of that later. Only then may another
- * node ask it for the same.
+ * Minimum lease, in heartbeats. A provider drops a dispatcher after three missed heartbeats, and may need one more to
+ * notice. Only then may another node open the same upstream subscriptions.
  */
 const HEARTBEATS = 4;
 
@@ -17,7 +17,7 @@ const dictionary = (value: unknown): Dictionary =>
   typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Dictionary) : {};
 const list = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : []);
 
-/** Reports what would ask a request twice or keep the node from the others. */
+/** Reports cluster settings that would duplicate upstream subscriptions or isolate the node. */
 export function checkCluster(document: JsonDocument, root: Dictionary, options: RuleOptions): void {
   if (!Object.hasOwn(root, 'cluster')) return;
   const cluster = dictionary(root.cluster);
@@ -32,28 +32,28 @@ export function checkCluster(document: JsonDocument, root: Dictionary, options: 
     if (record === undefined || upstream !== 'each') continue;
     document.report(
       ['services', index, 'record'],
-      'with "upstream": "each" every node would record its own copy',
+      'cannot be combined with "upstream": "each", because every node would record its own copy',
       'key',
     );
   }
 }
 
-/** Every queue is at one node, and what is stored in one commit is at the same one. */
+/** Checks that every queue has a home node, and that queues written in the same commit share their home node. */
 function checkHomes(document: JsonDocument, cluster: Dictionary, root: Dictionary): void {
-  const mend = 'write "home": NODE into "cluster", the same at all nodes';
+  const mend = 'set "cluster.home" to the same node name on all nodes';
   if (Object.hasOwn(root, 'amqp') && cluster.home === undefined) {
-    document.report(['amqp'], `one node has the queues of AMQP clients: ${mend}`, 'key');
+    document.report(['amqp'], `AMQP queues need a home node: ${mend}`, 'key');
   }
   const queues = [...list(root.services).map(dictionary).entries()].filter(([, { kind }]) => kind === 'queue');
   const homes = new Map(queues.map(([, { code, home }]) => [code, home ?? cluster.home]));
   for (const [index, { home = cluster.home, deadLetter, amqp }] of queues) {
     const at = ['services', index];
     const other = homes.get(deadLetter) ?? home;
-    if (home === undefined) document.report(at, `one node has this queue: give it a "home", or ${mend}`);
+    if (home === undefined) document.report(at, `this queue needs a home node: set its "home", or ${mend}`);
     else if (other !== home) {
-      document.report([...at, 'deadLetter'], `its home is ${other}: a dead letter queue has to be at ${home}, too`);
+      document.report([...at, 'deadLetter'], `the dead letter queue has the home node ${other}, but must have the same home node as this queue (${home})`);
     } else if (amqp !== undefined && home !== (cluster.home ?? home)) {
-      document.report([...at, 'home'], `a queue with a name for AMQP clients has to be at ${cluster.home}`);
+      document.report([...at, 'home'], `a queue with an AMQP name must have the home node ${cluster.home}`);
     }
   }
 }
@@ -64,14 +64,14 @@ function checkTimes(document: JsonDocument, cluster: Dictionary, session: Dictio
   const [lease, grace, heartbeat] = [leaseText, graceText, beatText].map(parseDuration);
   const at = ['cluster', Object.hasOwn(cluster, 'lease') ? 'lease' : 'name'];
   if (lease === undefined) return;
-  if (lease > maxDuration) document.report(at, `${leaseText} is too long; the most is ${maxDuration}ms, about 596h`);
+  if (lease > maxDuration) document.report(at, `${leaseText} is too long; the maximum is ${maxDuration}ms, about 596h`);
   if (heartbeat !== undefined && lease < heartbeat * HEARTBEATS) {
     const min = `${HEARTBEATS} times session.heartbeat (${beatText})`;
-    document.report(at, `the lease (${leaseText}) must be at least ${min}, or requests are asked twice`);
+    document.report(at, `the lease (${leaseText}) must be at least ${min} to prevent duplicate upstream subscriptions`);
   }
   if (grace !== undefined && grace >= lease) {
     const where = ['cluster', Object.hasOwn(cluster, 'grace') ? 'grace' : 'lease'];
-    document.report(where, `the grace (${graceText}) must be shorter than the lease (${leaseText})`);
+    document.report(where, `the grace period (${graceText}) must be shorter than the lease (${leaseText})`);
   }
 }
 
@@ -81,15 +81,15 @@ function checkServers(document: JsonDocument, cluster: Dictionary): void {
     if (typeof server !== 'string') continue;
     const at = ['cluster', 'nats', index];
     if (!URL.canParse(server)) {
-      document.report(at, 'is no address: write nats://HOST:PORT');
+      document.report(at, 'invalid address; use nats://HOST:PORT');
       continue;
     }
     const { username, password } = new URL(server);
     const shown = `${username}:${password}`;
     first ??= shown;
-    if (shown !== first) document.report(at, 'all servers are shown the same user, password or token');
+    if (shown !== first) document.report(at, 'all NATS addresses must have the same user, password or token');
     if (username !== '' && Object.hasOwn(cluster, 'credentialsFile')) {
-      document.report(at, 'either the address has credentials or there is a "credentialsFile"');
+      document.report(at, 'set credentials either in the address or in "credentialsFile", not in both');
     }
   }
 }
@@ -103,7 +103,7 @@ function checkAddress(document: JsonDocument, cluster: Dictionary, root: Diction
     if (Object.hasOwn(root, 'curve') && (scheme === 'tcp' || scheme === 'ipc')) {
       document.report(
         at,
-        'with "curve" nodes reach each other by wss:// or NATS: leave it out, or name a wss:// address',
+        'with "curve", nodes connect to each other over wss:// or NATS: use a wss:// address or omit this key',
       );
     }
   } catch (error) {
@@ -121,14 +121,14 @@ function checkFiles(document: JsonDocument, cluster: Dictionary, options: RuleOp
     if (typeof path !== 'string' || path === '') continue;
     const file = resolve(options.baseDirectory, path);
     try {
-      if (options.readKeyFile === undefined) throw new Error('key files are not read here');
+      if (options.readKeyFile === undefined) throw new Error('key files cannot be read without the readKeyFile option');
       options.readKeyFile(file);
     } catch (error) {
       document.report(['cluster', ...names], `${file}: ${(error as Error).message}`);
     }
   }
   if (Object.hasOwn(tls, 'certificateFile') !== Object.hasOwn(tls, 'keyFile')) {
-    document.report(['cluster', 'tls'], '"certificateFile" and "keyFile" go together');
+    document.report(['cluster', 'tls'], '"certificateFile" and "keyFile" must be set together');
   }
 }
 

@@ -1,2 +1,2 @@
-/** An object of a configuration file, before its members are checked. */
+/** A JSON object from a configuration file whose fields have not been validated yet. */
 export type Dictionary = Readonly<Record<string, unknown>>;

@@ -12,9 +12,9 @@ import {
 import { type ConfigurationProblem, formatPath, type Path } from './problems.js';
 import { decodeText, LineMap } from './text.js';
 
-/** JSON as people write it by hand: with comments, and with a comma behind the last element. */
+/** Parser options that allow comments and trailing commas. */
 const syntax = { disallowComments: false, allowTrailingComma: true, allowEmptyContent: false };
-/** Far above what a configuration needs and far below what a recursive parser can take. */
+/** Maximum nesting depth. Far more than a configuration needs, and far too little to overflow the parser's stack. */
 const maxDepth = 100;
 const maxSyntaxProblems = 50;
 
@@ -24,22 +24,27 @@ interface TextRange {
 }
 
 /**
- * A JSON file taken apart: its value, where each part stands, and what is wrong with its syntax. JSON.parse alone
- * stops at the first error and keeps the last of two equal keys in silence; here both are reported, and the value
- * is still checked further as long as the errors leave no doubt about it.
+ * A parsed JSON file with source positions and syntax errors. `JSON.parse` stops at the first error and silently keeps
+ * the last of two duplicate keys. This class reports all syntax errors and duplicate keys, and still provides a value
+ * for further validation if the errors leave the value unambiguous.
  */
 export class JsonDocument {
-  /** Undefined where the file is too broken for further checks. Where there are `problems`, it only serves to find more. */
+  /**
+   * The parsed value, or undefined if syntax errors prevent further validation. If `problems` is not empty, use the
+   * value only to find more problems.
+   */
   readonly value: unknown;
   readonly problems: ConfigurationProblem[] = [];
-  /** What is allowed and hardly meant. */
+  /** Settings that are valid but probably unintended. */
   readonly warnings: ConfigurationProblem[] = [];
   readonly #reported = new Set<string>();
   readonly #root: Node | undefined;
-  /** The file; once an error is found, with spaces for its comments, so that the words around the error are JSON. */
+  /**
+   * The file contents. After a syntax error, comments are replaced with spaces so that only JSON surrounds the error.
+   */
   #text: string;
   readonly #lines: LineMap;
-  /** Where the syntax is wrong. Values at these places are reported already, and no other check reports them again. */
+  /** Text ranges with syntax errors. Later checks do not report the values in these ranges again. */
   #damaged: readonly TextRange[] = [];
 
   constructor(bytes: Uint8Array) {
@@ -58,20 +63,20 @@ export class JsonDocument {
     }
   }
 
-  /** Adds a warning at a path: the file is taken all the same. */
+  /** Adds a warning at a path. Warnings do not make the file invalid. */
   warn(path: Path, message: string): void {
     const node = this.#find(path, 'value');
     this.warnings.push({ path: formatPath(path), message, ...this.#lines.at(node?.offset ?? 0) });
   }
 
-  /** Adds a problem at a path; `key` points at the last key itself instead of its value. */
+  /** Adds a problem at a path. If `place` is `key`, the position is that of the last key instead of its value. */
   report(path: Path, message: string, place: 'value' | 'key' = 'value'): void {
     const node = this.#find(path, place);
     if (node !== undefined && this.#isDamaged(node)) return;
     this.#report(node?.offset ?? 0, path, message);
   }
 
-  /** `$.services[2].code (line 12)`, to name a second place in a message. */
+  /** Formats a location as `$.services[2].code (line 12)`, for messages that refer to a second location. */
   placeOf(path: Path): string {
     const node = this.#find(path, 'value');
     return `${formatPath(path)} (line ${this.#lines.at(node?.offset ?? 0).line})`;
@@ -104,11 +109,11 @@ export class JsonDocument {
     return repaired;
   }
 
-  /** Reports comments that begin with `#` and takes them away: their words would be errors of their own. */
+  /** Reports comments that start with `#` and blanks them out, so that their words do not cause further errors. */
   #refuseShellComments(errors: readonly ParseError[]): boolean {
     const shell = errors.filter(({ offset }) => this.#text.charAt(offset) === '#').slice(0, maxSyntaxProblems);
     for (const { offset } of shell) {
-      this.#report(offset, [], 'a comment begins with //, not with #');
+      this.#report(offset, [], 'comments start with //, not with #');
       const line = /^[^\r\n]*/.exec(this.#text.slice(offset))![0];
       this.#text = this.#text.slice(0, offset) + ' '.repeat(line.length) + this.#text.slice(offset + line.length);
     }
@@ -116,8 +121,8 @@ export class JsonDocument {
   }
 
   /**
-   * The tree as it would be without errors that cannot be misread: a comma missing between two elements, and bare words
-   * such as 0x64 in the place of a value.
+   * Returns the syntax tree with unambiguous errors repaired: missing commas between elements, and bare words such as
+   * 0x64 used as values. Returns undefined if there are other errors.
    */
   #repair(errors: readonly ParseError[]): Node | undefined {
     let text = this.#text;
@@ -127,7 +132,7 @@ export class JsonDocument {
       let start = error.offset;
       while (start > 0 && /[\w.+-]/.test(text.charAt(start - 1))) start--;
       const end = error.offset + error.length;
-      // With a bare word as a key nobody knows what the object was to be.
+      // An unquoted key makes the intended object ambiguous.
       if (/^\s*:/.test(text.slice(end))) return undefined;
       const filler = end - start < 2 ? '0' : '""';
       text = text.slice(0, start) + filler.padEnd(end - start) + text.slice(end);
@@ -140,7 +145,9 @@ export class JsonDocument {
     return tree;
   }
 
-  /** Leaves out what only follows from the error before: nothing but a piece of a word stands between the two. */
+  /**
+   * Reports syntax errors. Skips follow-up errors, which are separated from the previous error only by part of a word.
+   */
   #reportSyntax(errors: readonly ParseError[]): void {
     let last: TextRange | undefined;
     for (const error of errors) {
@@ -169,27 +176,27 @@ export class JsonDocument {
     if (expectsElement && next === ',' && before.trimEnd().endsWith(',')) {
       return { offset, message: 'two commas in a row' };
     }
-    // The parser reads the 0 of a word such as 0x64 as a number and stumbles behind it; the message shows the whole word.
+    // In a word such as 0x64, the parser reads 0 as a number and fails on the rest. The message shows the whole word.
     const wordStart = kind === 'InvalidSymbol' || kind === 'CommaExpected' ? (/[\w.+-]*$/.exec(before)?.[0] ?? '') : '';
     const found = JSON.stringify(wordStart + this.#text.slice(offset, offset + Math.min(length, 40)));
     const messages: Record<string, string> = {
-      InvalidSymbol: `${found} is no JSON value; texts need double quotes, numbers are decimal`,
-      InvalidNumberFormat: `${found} is no JSON number`,
+      InvalidSymbol: `${found} is not a JSON value; strings need double quotes, and numbers must be decimal`,
+      InvalidNumberFormat: `${found} is not a JSON number`,
       PropertyNameExpected: 'a key in double quotes is expected here',
       ValueExpected: this.#text.trim() === '' ? 'the file has only comments' : 'a value is expected here',
       ColonExpected: 'a colon is expected here',
-      CommaExpected: wordStart === '' ? 'a comma is expected before this' : `${found} is no JSON value`,
+      CommaExpected: wordStart === '' ? 'a comma is expected before this' : `${found} is not a JSON value`,
       CloseBraceExpected: 'the file ends before a closing }',
       CloseBracketExpected: 'the file ends before a closing ]',
-      EndOfFileExpected: 'nothing may follow the end of the configuration',
+      EndOfFileExpected: 'unexpected content after the end of the configuration',
       UnexpectedEndOfComment: 'the file ends inside this comment',
-      UnexpectedEndOfString: 'a text without its closing quote',
-      UnexpectedEndOfNumber: `${found} is no JSON number`,
-      InvalidUnicode: 'a wrong \\u escape in a text',
-      InvalidEscapeCharacter: 'a wrong escape in a text',
-      InvalidCharacter: 'a control character in a text; write it as an escape',
+      UnexpectedEndOfString: 'the string has no closing quote',
+      UnexpectedEndOfNumber: `${found} is not a JSON number`,
+      InvalidUnicode: 'invalid \\u escape sequence in a string',
+      InvalidEscapeCharacter: 'invalid escape sequence in a string',
+      InvalidCharacter: 'control character in a string; use an escape sequence',
     };
-    return { offset: offset - wordStart.length, message: messages[kind] ?? 'not JSON' };
+    return { offset: offset - wordStart.length, message: messages[kind] ?? 'invalid JSON' };
   }
 
   #reportKeysAndTexts(node: Node | undefined, path: Path = []): void {
@@ -205,16 +212,16 @@ export class JsonDocument {
       if (first === undefined) seen.set(key, keyNode);
       else {
         const { line, column } = this.#lines.at(first.offset);
-        this.#report(keyNode.offset, [...path, key], `the same key is already at line ${line}, column ${column}`);
+        this.#report(keyNode.offset, [...path, key], `duplicate key; first defined at line ${line}, column ${column}`);
       }
       this.#reportKeysAndTexts(value, [...path, key]);
     }
   }
 
-  /** Nobody could be sent such a text. */
+  /** Reports a string with a lone surrogate, which cannot be encoded as UTF-8 and sent to a peer. */
   #reportHalfCharacter(node: Node | undefined, path: Path): void {
     if (typeof node?.value !== 'string' || isWellFormed(node.value)) return;
-    this.#report(node.offset, path, 'half of a surrogate pair: a character beyond U+FFFF is written as two escapes');
+    this.#report(node.offset, path, 'lone surrogate; write a character above U+FFFF as two \\u escape sequences');
   }
 
   #find(path: Path, place: 'value' | 'key'): Node | undefined {
@@ -233,7 +240,7 @@ export class JsonDocument {
   }
 }
 
-/** The text with a space for each character of a comment, so that everything else keeps its place. */
+/** Replaces each character of a comment with a space, which preserves all offsets. */
 function withoutComments(text: string): string {
   const parts: string[] = [];
   let end = 0;
@@ -245,11 +252,11 @@ function withoutComments(text: string): string {
   return parts.join('') + text.slice(end);
 }
 
-/** Offset of the bracket that goes below the depth allowed. */
+/** Returns the offset of the first bracket that exceeds the maximum nesting depth, if any. */
 function tooDeep(text: string): number | undefined {
   const scanner = createScanner(text, true);
   let depth = 0;
-  // The end of the file is the only token without text; its SyntaxKind is a const enum, which cannot be named here.
+  // End of file is the only token of length 0. Its SyntaxKind is a const enum, which cannot be imported here.
   for (scanner.scan(); scanner.getTokenLength() > 0; scanner.scan()) {
     const token = scanner.getTokenLength() === 1 ? text.charAt(scanner.getTokenOffset()) : '';
     if (token === '{' || token === '[') depth++;
@@ -266,10 +273,13 @@ function* propertiesOf(node: Node): Iterable<{ key: string; keyNode: Node; value
   }
 }
 
-/** Of two equal keys the first counts, as for the places in messages; `__proto__` is a key like any other. */
+/**
+ * Converts a syntax node to a value. The first of two duplicate keys wins, matching the positions in error messages.
+ * `__proto__` is treated as an ordinary key.
+ */
 function contentOf(node: Node, text: string): unknown {
   if (node.type === 'array') return (node.children ?? []).map((child) => contentOf(child, text));
-  // The parser has rounded what a double does not hold.
+  // The parser rounds numbers that do not fit a double, so parse the source text again.
   if (node.type === 'number' && !Number.isSafeInteger(node.value)) {
     return exactNumber(text.slice(node.offset, node.offset + node.length));
   }

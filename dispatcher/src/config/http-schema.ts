@@ -3,7 +3,7 @@ import { patterns } from './units.js';
 
 const address: Schema = {
   title: 'HOST:PORT such as "127.0.0.1:7480"',
-  description: 'Where it listens. HOST * is every interface, PORT 0 any free port.',
+  description: 'Address of the HTTP listener. Host * means all interfaces, and port 0 picks a free port.',
   type: 'string',
   pattern: patterns.hostAndPort,
 };
@@ -19,15 +19,15 @@ const names = (title: string, description: string, item: Schema): Schema => ({
 
 const httpText = 'HOST:PORT such as "127.0.0.1:7480", or {"address": "HOST:PORT", …}';
 
-/** The key `http` of a configuration file. */
+/** Schema of the `http` section. */
 export const httpSchema: Schema = {
   title: httpText,
-  description: 'The HTTP port: views for operators, metrics, health. Left out: there is none.',
+  description: 'HTTP listener for the admin views, metrics and health checks. If omitted, HTTP is disabled.',
   anyOf: [
     { ...address, title: httpText },
     {
       title: httpText,
-      description: 'The HTTP port with its options.',
+      description: 'Address and options of the HTTP listener.',
       type: 'object',
       additionalProperties: false,
       required: ['address'],
@@ -35,26 +35,26 @@ export const httpSchema: Schema = {
         address,
         hosts: names(
           'a list of names such as ["trunkline.example.com"]',
-          'Names under which it is asked for beside those of its address, as behind a reverse proxy; with or without a port.',
+          'Host names accepted in the Host header in addition to those of the listen address, for example behind a reverse proxy. The port is optional.',
           {
             title: 'a name such as "trunkline.example.com"',
-            description: 'NAME or NAME:PORT.',
+            description: 'An accepted host name, as NAME or NAME:PORT.',
             pattern: patterns.hostName,
           },
         ),
         origins: names(
           'a list of origins such as ["https://trunkline.example.com"]',
-          'Origins of pages that may ask, beside those under its own names.',
+          "Origins of the web pages that may send requests, in addition to pages served under the listener's own host names.",
           {
             title: 'an origin such as "https://trunkline.example.com"',
-            description: 'An origin.',
+            description: 'An allowed origin: the scheme, host and optional port of a web page.',
             pattern: patterns.origin,
           },
         ),
         ifTaken: {
           title: '"fail" or "anyPort"',
           description:
-            'What happens if something else has the port: the dispatcher does not start, or takes any free port.',
+            'Behaviour when the HTTP port is already in use: "fail" aborts startup, and "anyPort" picks a free port.',
           type: 'string',
           enum: ['fail', 'anyPort'],
           default: 'fail',

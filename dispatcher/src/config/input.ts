@@ -1,7 +1,7 @@
 import type { RateLimits } from '../access/rate-limits.js';
 import type { Overflow } from '../table/service.js';
 
-/** The shape of a configuration file; what each key means stands in the JSON Schema (`schema.ts`). */
+/** The contents of a configuration file. The JSON Schema (`configurationSchema`) documents each key. */
 export interface ConfigurationInput {
   $schema?: string;
   listen: ListenInput[];
@@ -53,16 +53,16 @@ export interface ClusterInput {
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 
-/** Bytes, or with a unit: `65536`, `"64KiB"`. */
+/** A size, as a number of bytes or a string with a unit: `65536` or `"64KiB"`. */
 export type SizeInput = number | string;
 
-/** Signatures by public keys only: a shared secret would let the dispatcher make tokens, too. */
+/** Supported JWT algorithms. All are asymmetric, because a shared secret would also let the dispatcher issue tokens. */
 export const jwtAlgorithms = ['EdDSA', 'ES256', 'RS256'] as const;
 
-/** Service codes and ranges of them. */
+/** All service codes, or a list of codes and code ranges. */
 export type CodesInput = 'all' | (number | string)[];
 
-/** Patterns for names of exchanges and queues. */
+/** Permissions in a virtual host, as regular expressions that match exchange and queue names. */
 export interface VirtualHostInput {
   configure?: string;
   write?: string;
@@ -89,17 +89,17 @@ export interface AccessInput {
   audit?: { file?: string };
 }
 
-/** Paths of key files. */
+/** Paths of the CURVE key files. */
 export interface CurveInput {
   publicKeyFile: string;
   secretKeyFile: string;
   allowedKeysFile?: string;
 }
 
-/** Address that is listened at, with what WebSocket needs. */
+/** A listen address, optionally with WebSocket origins and TLS files. */
 export type ListenInput = string | { address: string; origins?: string[]; certificateFile?: string; keyFile?: string };
 
-/** Address of a static provider or another dispatcher, with the public key that it must have. */
+/** Address of a static provider or an upstream dispatcher, optionally with its expected public key. */
 export type ProviderInput = string | { address: string; serverKey?: string; kind?: 'dispatcher'; token?: string };
 
 export interface LimitsInput {
@@ -111,7 +111,7 @@ export interface LimitsInput {
 
 export type KeepInput = 'none' | 'last' | 'lastPerKey' | { lastPerKey: number } | { ring: number };
 
-/** Everything that may stand in `defaults` as well as in a service. */
+/** Options that can be set in `defaults` and in each live service. */
 export interface ServiceOptions {
   providers: 'dynamic' | ProviderInput[];
   sendHandler: string;
@@ -147,7 +147,10 @@ export interface QueueOptionsInput {
   maxMessage: SizeInput;
 }
 
-/** The code of a queue, or a queue or an exchange with the params of requests that are kept alive for it. */
+/**
+ * Recording target of a live service: a queue code, or an object with a queue or exchange and the params to keep
+ * subscribed.
+ */
 export type RecordInput = number | { queue?: number; exchange?: string; vhost?: string; params?: unknown[] };
 
 export type ServiceInput = ServiceOptionsInput &
@@ -185,7 +188,7 @@ export interface SessionInput {
   helloWithin: string;
 }
 
-/** What holds where neither the service nor `defaults` says anything. The JSON Schema takes its `default`s from here. */
+/** Built-in defaults for options that neither the service nor `defaults` sets. The JSON Schema uses the same values. */
 export const serviceDefaults: Readonly<ServiceOptions> = {
   providers: 'dynamic',
   sendHandler: 'failover',
@@ -204,7 +207,7 @@ export const serviceDefaults: Readonly<ServiceOptions> = {
   upstream: 'one',
 };
 
-/** Without `maxMessages` and `deadLetter`: no bound by count, no dead letter queue. */
+/** Default queue options. By default, a queue has no message count limit and no dead letter queue. */
 export const queueOptionDefaults: Readonly<Omit<QueueOptionsInput, 'maxMessages' | 'deadLetter'>> = {
   storage: 'disk',
   maxBytes: '256MiB',
@@ -231,7 +234,10 @@ export const sessionDefaults: Readonly<SessionInput> = {
   helloWithin: '10s',
 };
 
-/** Above what a restart of the dispatcher or of a whole site brings, as ten times as many may come at once. */
+/**
+ * Default rate limits. With the tenfold burst allowance, they permit the reconnections after a dispatcher or a whole
+ * site restarts.
+ */
 export const rateDefaults: RateLimits = { sessionsPerSecond: 1000, requestsPerSecond: 200_000 };
 
 export const amqpDefaults = {
@@ -244,7 +250,7 @@ export const clusterDefaults = { lease: '10s', grace: '1s', alone: 'keep' } as c
 
 export const drainDefault = '5s';
 export const logLevelDefault: LogLevel = 'info';
-/** Values kept per stream by `"keep": "lastPerKey"` without a number. */
+/** Number of keys retained per stream when `"keep": "lastPerKey"` specifies no limit. */
 export const lastPerKeyDefault = 10_000;
 
 export const builtInSendHandlers: readonly string[] = ['failover', 'roundRobin', 'hash', 'all'];

@@ -9,10 +9,13 @@ import { reasonOf } from './reason.js';
 import type { RuleOptions } from './rules.js';
 import { decodeText } from './text.js';
 
-/** Room for a hundred thousand keys with comments, bytes. */
+/** Maximum size of a key file, in bytes. Enough for 100,000 keys with comments. */
 const maxKeyFile = 16 * 1024 * 1024;
 
-/** @throws Error that says why, for people */
+/**
+ * Reads a key file as UTF-8 text.
+ * @throws Error with a human-readable reason if the file cannot be read.
+ */
 export function readKeyFile(path: string): string {
   const content = readRegular(path);
   const { text, problem } = decodeText(content);
@@ -25,8 +28,8 @@ function readRegular(path: string): Uint8Array {
     // Reading a pipe would block the whole process.
     const stat = statSync(path);
     if (stat.isDirectory()) throw Object.assign(new Error(), { code: 'EISDIR' });
-    if (!stat.isFile()) throw new Error('it is no regular file');
-    if (stat.size > maxKeyFile) throw new Error(`it is larger than ${maxKeyFile} bytes`);
+    if (!stat.isFile()) throw new Error('not a regular file');
+    if (stat.size > maxKeyFile) throw new Error(`larger than ${maxKeyFile} bytes`);
     return readFileSync(path);
   } catch (error) {
     throw new Error(reasonOf(error));
@@ -37,8 +40,8 @@ const dictionary = (value: unknown): Dictionary =>
   typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Dictionary) : {};
 
 /**
- * Reads the files that `curve` names, and reports what is wrong with them at the places that name them. What stands in a
- * file is never shown. Undefined: CURVE is off, or there was a problem.
+ * Reads the key files of the `curve` section and reports problems at the corresponding configuration keys. Error
+ * messages never include file contents. Returns undefined if CURVE is disabled or the key pair cannot be read.
  */
 export function loadCurve(document: JsonDocument, options: RuleOptions): CurveDefinition | undefined {
   const curve = dictionary(dictionary(document.value).curve);
@@ -48,7 +51,7 @@ export function loadCurve(document: JsonDocument, options: RuleOptions): CurveDe
     const file = resolve(options.baseDirectory, path);
     const refuse = (message: string) => document.report(['curve', name], `${file}: ${message}`);
     try {
-      if (options.readKeyFile === undefined) throw new Error('key files are not read here');
+      if (options.readKeyFile === undefined) throw new Error('key files cannot be read without the readKeyFile option');
       const parsed = parse(options.readKeyFile(file));
       if (!('message' in parsed)) return parsed;
       refuse(`line ${parsed.line}: ${parsed.message}`);
@@ -61,16 +64,19 @@ export function loadCurve(document: JsonDocument, options: RuleOptions): CurveDe
   const secret = read<{ readonly key: string }>('secretKeyFile', parseKey);
   const allowed = read<{ readonly keys: readonly string[] }>('allowedKeysFile', parseKeys);
   if (allowed?.keys.length === 0) {
-    document.report(['curve', 'allowedKeysFile'], 'the file has no key: nobody could come in');
+    document.report(['curve', 'allowedKeysFile'], 'the file contains no keys, so no client could connect');
   }
   if (own === undefined || secret === undefined) return undefined;
   if (publicKeyOf(secret.key) !== own.key) {
-    document.report(['curve', 'secretKeyFile'], 'the secret key does not belong to the public key');
+    document.report(['curve', 'secretKeyFile'], 'the secret key does not match the public key');
   }
   return { publicKey: own.key, secretKey: secret.key, allowedKeys: allowed?.keys };
 }
 
-/** Checks the keys of static providers: each is one, needs `curve`, and is the same wherever the address stands. */
+/**
+ * Validates the `serverKey` of static providers. A key must be well-formed, requires `curve`, and must be the same
+ * wherever its address appears.
+ */
 export class ServerKeyCheck {
   readonly #seen = new Map<string, { readonly key: string; readonly at: readonly (string | number)[] }>();
 
@@ -83,18 +89,18 @@ export class ServerKeyCheck {
     if (curveKeyBytes(serverKey) === undefined)
       this.document.report(path, 'must be a public key of 40 characters (Z85)');
     if (!Object.hasOwn(dictionary(this.document.value), 'curve')) {
-      this.document.report(path, 'a server key needs "curve": the own pair of keys');
+      this.document.report(path, 'a server key requires the "curve" section with the dispatcher\'s own key pair');
     }
     if (typeof address !== 'string') return;
     const other = this.#seen.get(address);
     if (other === undefined) this.#seen.set(address, { key: serverKey, at: path });
     else if (other.key !== serverKey) {
-      this.document.report(path, `the same address has another server key at ${this.document.placeOf(other.at)}`);
+      this.document.report(path, `this address has a different server key at ${this.document.placeOf(other.at)}`);
     }
   }
 }
 
-/** Server keys by address; an address that has one anywhere has it everywhere. */
+/** Collects server keys by address. A key set in one entry applies to every entry with the same address. */
 export function serverKeysOf(
   lists: Iterable<'dynamic' | readonly ProviderInput[] | undefined>,
 ): Record<string, string> {

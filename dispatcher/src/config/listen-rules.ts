@@ -8,7 +8,7 @@ import type { Path } from './problems.js';
 import { maxCode, parseCode, patterns } from './units.js';
 import { checkWeb } from './web-listen.js';
 
-/** The port of AMQP over TLS, unless another is given. */
+/** Default port for AMQP over TLS. */
 const AMQPS_PORT = 5671;
 
 const dictionary = (value: unknown): Dictionary =>
@@ -16,7 +16,7 @@ const dictionary = (value: unknown): Dictionary =>
 const list = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : []);
 const own = (object: Dictionary, key: string): unknown => (Object.hasOwn(object, key) ? object[key] : undefined);
 
-/** Reports a wrong address at its place. */
+/** Parses an address. If the address is invalid, reports a problem at `path` and returns undefined. */
 export function addressAt(
   document: JsonDocument,
   path: Path,
@@ -48,19 +48,22 @@ export function checkListen(document: JsonDocument, root: Dictionary): Listening
     checkWeb(document, root, { at, address, entry: dictionary(entry) });
     warnOfOpenDoor(document, root, at, address);
     const other = listening.find((one) => clash(one.address, address));
-    if (other !== undefined) document.report(at, `the same address is listened at by ${document.placeOf(other.at)}`);
+    if (other !== undefined) document.report(at, `this address is already used by ${document.placeOf(other.at)}`);
     listening.push({ address, at });
   }
   return listening;
 }
 
-/** Other doors are refused like that. This one was there before there were roles, and goes on working. */
+/**
+ * Warns about a TCP listener that other machines can reach without authentication. For other kinds of listener this is
+ * an error, but plain TCP stays allowed for backward compatibility.
+ */
 function warnOfOpenDoor(document: JsonDocument, root: Dictionary, at: Path, address: Address): void {
   if (address.scheme !== 'tcp' || isLoopback(address.host)) return;
   if (list(own(root, 'tokens')).length > 0 || ['access', 'curve'].some((key) => own(root, key) !== undefined)) return;
   document.warn(
     at,
-    'other machines reach this address, and whoever does may do everything: set "access", "tokens" or "curve", or listen at 127.0.0.1',
+    'other machines can reach this address and get full access without authentication: set "access", "tokens" or "curve", or listen on 127.0.0.1',
   );
 }
 
@@ -84,24 +87,27 @@ export function checkAmqp(document: JsonDocument, root: Dictionary, listening: L
   if (range === undefined) return;
   if (range.to > maxCode) document.report(['amqp', 'codes'], `the highest service code is ${maxCode}`);
   else if (range.from > range.to) {
-    document.report(['amqp', 'codes'], `the range ends before it begins; "${range.to}-${range.from}"?`);
+    document.report(['amqp', 'codes'], `the range ends before it starts; did you mean "${range.to}-${range.from}"?`);
   }
 }
 
-/** Where AMQP over TLS is, if nothing is said: on the same host. */
+/** Returns the default address for AMQP over TLS: port 5671 on the host of the plain AMQP listener. */
 export function secureAddress(address: unknown): string {
   return String(address).replace(/:\d+$/, `:${AMQPS_PORT}`);
 }
 
-/** Whoever reaches such a port may look and act, so only this machine may reach it where nothing asks who it is. */
+/**
+ * Validates an HTTP or AMQP listen address. Without authentication every client has full access, so only loopback
+ * addresses are allowed in that case.
+ */
 function checkPort(document: JsonDocument, root: Dictionary, listening: Listening[], at: Path, value: unknown): void {
   if (typeof value !== 'string' || !new RegExp(patterns.hostAndPort).test(value)) return;
   const address = addressAt(document, at, `tcp://${value}`, 'listen');
   if (address === undefined) return;
   const other = listening.find((one) => clash(one.address, address));
-  if (other !== undefined) document.report(at, `the same address is listened at by ${document.placeOf(other.at)}`);
+  if (other !== undefined) document.report(at, `this address is already used by ${document.placeOf(other.at)}`);
   listening.push({ address, at });
   if (address.scheme !== 'tcp' || isLoopback(address.host)) return;
   if (list(own(root, 'tokens')).length > 0 || own(root, 'access') !== undefined) return;
-  document.report(at, 'others than this machine can reach it: set "access" or "tokens", or listen at 127.0.0.1');
+  document.report(at, 'other machines can reach this address without authentication: set "access" or "tokens", or listen on 127.0.0.1');
 }

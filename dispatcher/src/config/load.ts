@@ -13,18 +13,18 @@ import { reasonOf } from './reason.js';
 import { checkRules, type RuleOptions } from './rules.js';
 import { type Certificates, loadCertificates } from './web-listen.js';
 
-/** Largest file that is read, in bytes: room for some hundred thousand services. */
+/** Maximum size of a configuration file, in bytes. Enough for several hundred thousand services. */
 export const maxFileBytes = 64 * 1024 * 1024;
 
 export interface LoadedConfiguration {
   readonly configuration: Configuration;
-  /** What is allowed and hardly meant. */
+  /** Settings that are valid but probably unintended. */
   readonly warnings: readonly ConfigurationProblem[];
 }
 
 /**
- * A configuration from the bytes of its file: whole, with defaults filled in and every rule checked, or not at all.
- * @throws ConfigurationError with every problem: syntax, keys given twice, schema, rules between parts
+ * Parses and validates the contents of a configuration file, and applies the defaults.
+ * @throws ConfigurationError listing all syntax errors, duplicate keys, schema violations and conflicting settings.
  */
 export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): LoadedConfiguration {
   const document = new JsonDocument(bytes);
@@ -48,9 +48,9 @@ const byPlace = (a: ConfigurationProblem, b: ConfigurationProblem): number =>
   (a.line ?? 0) - (b.line ?? 0) || (a.column ?? 0) - (b.column ?? 0);
 
 /**
- * Reads and checks a file with the key files it names, and that the modules it names are there. Start and reload both come through here, so they
- * refuse the same files with the same words.
- * @throws ConfigurationError also where the file is missing or cannot be read
+ * Reads and validates a configuration file and its key files, and checks that the referenced modules exist. Startup and
+ * reload both call this function, so they report identical errors.
+ * @throws ConfigurationError if the file is invalid, missing or unreadable.
  */
 export async function readConfiguration(file: string): Promise<LoadedConfiguration> {
   const bytes = await readBytes(file);
@@ -65,7 +65,7 @@ async function readBytes(file: string): Promise<Uint8Array> {
   let handle: FileHandle | undefined;
   try {
     handle = await open(file, 'r');
-    // Reading one byte more than allowed tells a file that is too large, or endless, from one that just fits.
+    // Read one byte past the limit, to distinguish an oversized or endless file from a file that fits exactly.
     const parts: Uint8Array[] = [];
     let length = 0;
     for await (const part of handle.createReadStream({ end: maxFileBytes, autoClose: false })) {

@@ -1,16 +1,21 @@
 import { closest, TrunklineError } from '@trunkline/proto';
 
-/** One thing wrong with a configuration file. */
+/** A validation error or warning in a configuration file. */
 export interface ConfigurationProblem {
-  /** JSON path of the place, such as `$.services[6].probeAfter`; `$` where it is about the whole file. */
+  /** JSON path of the problem, such as `$.services[6].probeAfter`. The path `$` refers to the whole file. */
   readonly path: string;
   readonly message: string;
-  /** Place in the file, counted from 1; columns count UTF-16 units. Absent where the file could not be read. */
+  /**
+   * Line of the problem, starting at 1. Columns also start at 1 and count UTF-16 code units. Both are absent if the
+   * file could not be read.
+   */
   readonly line?: number;
   readonly column?: number;
 }
 
-/** Every problem of a configuration at once. Nothing of a configuration with a problem is ever used. */
+/**
+ * Error that lists all problems of an invalid configuration. An invalid configuration is never applied, even in part.
+ */
 export class ConfigurationError extends TrunklineError {
   readonly problems: readonly ConfigurationProblem[];
   readonly file: string | undefined = undefined;
@@ -28,10 +33,10 @@ function summary(problems: readonly ConfigurationProblem[], file: string | undef
   const count = problems.length === 1 ? '1 problem' : `${problems.length} problems`;
   const lines = problems.slice(0, shownInMessage).map((problem) => formatProblem(file ?? 'configuration', problem));
   if (problems.length > shownInMessage) lines.push(`… and ${problems.length - shownInMessage} more`);
-  return `the configuration is wrong (${count})\n${lines.join('\n')}`;
+  return `the configuration is invalid (${count})\n${lines.join('\n')}`;
 }
 
-/** One line for people and editors: `FILE:LINE:COLUMN: PATH: message`, without the place where there is none. */
+/** Formats a problem as `FILE:LINE:COLUMN: PATH: message`. Line and column are omitted if unknown. */
 export function formatProblem(file: string, problem: ConfigurationProblem): string {
   const place = problem.line === undefined ? '' : `:${problem.line}:${problem.column ?? 1}`;
   return `${file}${place}: ${problem.path}: ${problem.message}`;
@@ -41,7 +46,7 @@ export type Path = readonly (string | number)[];
 
 const plainKey = /^[A-Za-z_$][\w$]*$/;
 
-/** `['services', 6, 'probeAfter']` → `$.services[6].probeAfter`; other keys are quoted as in JSON. */
+/** Formats `['services', 6, 'probeAfter']` as `$.services[6].probeAfter`. Keys that are not identifiers are quoted. */
 export function formatPath(path: Path): string {
   let text = '$';
   for (const segment of path) {
@@ -51,7 +56,7 @@ export function formatPath(path: Path): string {
   return text;
 }
 
-/** `; did you mean "x"?`, or nothing. */
+/** Returns the message suffix `; did you mean "x"?`, or an empty string if no known word is similar. */
 export function hint(word: string, known: Iterable<string>): string {
   const guess = closest(word, known);
   return guess === undefined ? '' : `; did you mean "${guess}"?`;

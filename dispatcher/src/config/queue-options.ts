@@ -5,7 +5,7 @@ import { queueOptionNames } from './input.js';
 import { maxCode, maxDuration, maxQueueSize, maxSize, parseDuration, parseSize } from './units.js';
 
 /**
- * Options of a queue as they stand in a configuration file, given at run time.
+ * Validates queue options supplied at run time, in the format of the configuration file, and applies the defaults.
  * @throws TrunklineError PARAMS_INVALID
  */
 export function readQueueOptions(given: unknown): QueueOptions {
@@ -13,7 +13,7 @@ export function readQueueOptions(given: unknown): QueueOptions {
   const options = given as Record<string, unknown>;
   for (const name of Object.keys(options)) {
     if (!queueOptionNames.includes(name))
-      invalid(`${name} is no option of a queue; the options are ${queueOptionNames.join(', ')}`);
+      invalid(`unknown queue option ${name}; valid options are ${queueOptionNames.join(', ')}`);
   }
   const check = (name: string, valid: (value: unknown) => boolean, what: string) => {
     if (options[name] !== undefined && !valid(options[name])) invalid(`${name} must be ${what}`);
@@ -28,8 +28,8 @@ export function readQueueOptions(given: unknown): QueueOptions {
   const size = (max: number) => (value: unknown) => (parseSize(value) ?? Number.NaN) <= max;
   check('maxBytes', size(maxQueueSize), 'a size such as "64MiB"');
   check('maxMessage', size(maxSize), 'a size such as "64MiB"');
-  check('maxMessages', among(1, 1_000_000_000), 'an integer from 1');
-  check('maxDeliveries', among(0, 1_000_000), 'an integer from 0');
+  check('maxMessages', among(1, 1_000_000_000), 'an integer from 1 to 1000000000');
+  check('maxDeliveries', among(0, 1_000_000), 'an integer from 0 to 1000000');
   check('deadLetter', among(1, maxCode), 'a service code');
   const set = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
   return buildQueueOptions(set);

@@ -1,12 +1,12 @@
-/** Why a file cannot be read, for people. */
+/** Converts a file system error to a human-readable reason. */
 export function reasonOf(error: unknown): string {
   const { code, message } = error as NodeJS.ErrnoException;
   const reasons: Readonly<Record<string, string>> = {
-    ENOENT: 'there is no such file',
-    ENOTDIR: 'there is no such file',
-    EACCES: 'the file may not be read (permission denied)',
-    EPERM: 'the file may not be read (not permitted)',
-    EISDIR: 'this is a folder, not a file',
+    ENOENT: 'the file does not exist',
+    ENOTDIR: 'the file does not exist',
+    EACCES: 'the file cannot be read (permission denied)',
+    EPERM: 'the file cannot be read (operation not permitted)',
+    EISDIR: 'the path is a directory, not a file',
   };
   return reasons[code ?? ''] ?? `the file cannot be read (${message})`;
 }

@@ -9,7 +9,7 @@ const dictionary = (value: unknown): Dictionary =>
 /** Whether an entry of `providers` is another dispatcher. */
 export const isRelay = (entry: ProviderInput): boolean => typeof entry !== 'string' && entry.kind === 'dispatcher';
 
-/** Checks the tokens for other dispatchers: there is one connection for each address, so there is one token. */
+/** Validates the tokens for upstream dispatchers. Each address has one connection, and therefore only one token. */
 export class RelayTokenCheck {
   readonly #seen = new Map<string, { readonly token: string; readonly at: Path }>();
 
@@ -20,18 +20,18 @@ export class RelayTokenCheck {
     if (typeof token !== 'string') return;
     const path = [...at, 'token'];
     if (kind === undefined) {
-      this.document.report(path, 'goes with "kind": "dispatcher"; providers are shown the "token" of the file', 'key');
+      this.document.report(path, 'requires "kind": "dispatcher"; ordinary providers are sent the top-level "token"', 'key');
     }
     if (typeof address !== 'string') return;
     const other = this.#seen.get(address);
     if (other === undefined) this.#seen.set(address, { token, at: path });
     else if (other.token !== token) {
-      this.document.report(path, `the same address has another token at ${this.document.placeOf(other.at)}`);
+      this.document.report(path, `this address has a different token at ${this.document.placeOf(other.at)}`);
     }
   }
 }
 
-/** Tokens by address; an address that has one anywhere has it everywhere. */
+/** Collects relay tokens by address. A token set in one entry applies to every entry with the same address. */
 export function relayTokensOf(
   lists: Iterable<'dynamic' | readonly ProviderInput[] | undefined>,
 ): Record<string, string> {

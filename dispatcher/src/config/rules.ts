@@ -28,17 +28,20 @@ import {
 } from './units.js';
 
 export interface RuleOptions {
-  /** Folder that module paths are taken from. */
+  /** Directory against which relative paths are resolved. */
   readonly baseDirectory: string;
-  /** Whether a module's file is there; left out: not checked. */
+  /** Checks whether a module file exists. If omitted, module paths are not checked. */
   readonly moduleExists?: (path: string) => boolean;
-  /** Text of a key file, or an Error whose message says why not; left out: a file that names one is refused. */
+  /**
+   * Returns the contents of a key file, or throws an Error with the reason. If omitted, a configuration that refers to
+   * a key file is rejected.
+   */
   readonly readKeyFile?: (path: string) => string;
 }
 
 /**
- * The rules between the parts of a file that a schema cannot express. They run on files with schema problems too, so
- * that everything is reported at once; a part of the wrong type is left to the schema.
+ * Checks the cross-field rules that JSON Schema cannot express. The rules also run on files with schema violations, so
+ * that all problems are reported at once. Values of the wrong type are left to the schema check.
  */
 export function checkRules(document: JsonDocument, options: RuleOptions): void {
   const root = dictionary(document.value);
@@ -66,7 +69,7 @@ export function checkRules(document: JsonDocument, options: RuleOptions): void {
     if (!isQueue(owner)) checkCombinations(document, owner, defaults, dictionary(root.session));
 }
 
-/** Something that carries service options: a service or `defaults`. */
+/** A configuration object that can contain service options: a service entry or `defaults`. */
 interface Owner {
   readonly at: Path;
   readonly options: Dictionary;
@@ -85,10 +88,11 @@ function checkCodes(document: JsonDocument, services: readonly Owner[]): void {
     const path = [...at, 'code'];
     if (range.to > maxCode) document.report(path, `the highest service code is ${maxCode}`);
     else if (range.from > range.to)
-      document.report(path, `the range ends before it begins; "${range.to}-${range.from}"?`);
+      document.report(path, `the range ends before it starts; did you mean "${range.to}-${range.from}"?`);
     else ranges.push({ ...range, at: path });
   }
-  // Ranges of different widths may overlap, as the narrower one wins. Of two with the same width neither would.
+  // Ranges of different widths may overlap, because the narrower range wins. An overlap of equally wide ranges is
+  // ambiguous.
   const width = (range: CodeRange): number => range.to - range.from;
   ranges.sort((a, b) => width(a) - width(b) || a.from - b.from || compareIndex(a.at, b.at));
   for (const [index, range] of ranges.entries()) {
@@ -96,8 +100,8 @@ function checkCodes(document: JsonDocument, services: readonly Owner[]): void {
     if (before === undefined || width(before) !== width(range) || before.to < range.from) continue;
     const [first, second] = compareIndex(before.at, range.at) < 0 ? [before, range] : [range, before];
     const both = range.from === before.to ? `${range.from}` : `${range.from}-${before.to}`;
-    const what = width(range) === 0 ? `the code ${both} is` : `the codes ${both} are, in a range of the same width,`;
-    document.report(second.at, `${what} also at ${document.placeOf(first.at)}`);
+    const what = width(range) === 0 ? `code ${both} is` : `codes ${both} are, in a range of the same width,`;
+    document.report(second.at, `${what} already defined at ${document.placeOf(first.at)}`);
   }
 }
 
@@ -105,7 +109,7 @@ const compareIndex = (a: Path, b: Path): number => Number(a[1]) - Number(b[1]);
 
 const isQueue = ({ options }: Owner): boolean => own(options, 'kind') === 'queue';
 
-/** Reports options of the other kind of service, and what a queue needs and does not find in the rest of the file. */
+/** Reports options that do not apply to the service's kind, and queue settings that refer to missing configuration. */
 function checkQueues(document: JsonDocument, root: Dictionary, owners: readonly Owner[]): void {
   const queues = new Set(owners.filter(isQueue).map(({ options }) => own(options, 'code')));
   checkAmqpNames(document, owners.filter(isQueue));
@@ -114,14 +118,14 @@ function checkQueues(document: JsonDocument, root: Dictionary, owners: readonly 
     const foreign = isQueue(owner) ? Object.keys(serviceDefaults) : [...queueOptionNames, 'amqp', 'home'];
     const kind = isQueue(owner) ? 'live services' : 'queues (kind "queue")';
     for (const name of foreign) {
-      if (Object.hasOwn(options, name)) document.report([...at, name], `an option of ${kind} only`, 'key');
+      if (Object.hasOwn(options, name)) document.report([...at, name], `this option applies only to ${kind}`, 'key');
     }
     if (isQueue(owner)) checkQueue(document, root, owner, queues);
     checkRecord(document, owner, queues);
   }
 }
 
-/** Reports names that AMQP clients would find two queues by. */
+/** Reports queues that have the same AMQP name in the same virtual host. */
 function checkAmqpNames(document: JsonDocument, queues: readonly Owner[]): void {
   const codes = new Map<string, unknown>();
   for (const { at, options } of queues) {
@@ -130,7 +134,7 @@ function checkAmqpNames(document: JsonDocument, queues: readonly Owner[]): void 
     const name = typeof given === 'string' ? given : own(dictionary(given), 'name');
     const vhost = typeof given === 'string' ? undefined : own(dictionary(given), 'vhost');
     const key = JSON.stringify([vhost ?? '/', name]);
-    if (codes.has(key)) document.report([...at, 'amqp'], `queue ${codes.get(key)} has this name`);
+    if (codes.has(key)) document.report([...at, 'amqp'], `this name is already used by queue ${codes.get(key)}`);
     else codes.set(key, own(options, 'code'));
   }
 }
@@ -139,7 +143,7 @@ function checkRecord(document: JsonDocument, owner: Owner, queues: Set<unknown>)
   const record = own(owner.options, 'record');
   if (record === undefined) return;
   const at = [...owner.at, 'record'];
-  if (isQueue(owner)) document.report(at, 'an option of live services only', 'key');
+  if (isQueue(owner)) document.report(at, 'this option applies only to live services', 'key');
   const inside = typeof record === 'object';
   if (inside) checkRecordTarget(document, at, dictionary(record));
   const queue = inside ? own(dictionary(record), 'queue') : record;
@@ -147,23 +151,23 @@ function checkRecord(document: JsonDocument, owner: Owner, queues: Set<unknown>)
     document.report(inside ? [...at, 'queue'] : at, `no queue has the code ${queue}`);
   }
   if (inside && own(dictionary(record), 'params') !== undefined && typeof own(owner.options, 'code') === 'string') {
-    document.report([...at, 'params'], 'which of the codes? Requests are kept for a single code only');
+    document.report([...at, 'params'], '"params" requires a single service code, not a range');
   }
 }
 
 function checkRecordTarget(document: JsonDocument, at: Path, record: Dictionary): void {
   const [queue, exchange, vhost] = ['queue', 'exchange', 'vhost'].map((name) => own(record, name) !== undefined);
-  if (queue === exchange) document.report(at, 'either "queue" or "exchange" says where responses go');
-  else if (vhost && !exchange) document.report([...at, 'vhost'], 'only an exchange has a virtual host', 'key');
+  if (queue === exchange) document.report(at, 'set exactly one of "queue" and "exchange"');
+  else if (vhost && !exchange) document.report([...at, 'vhost'], '"vhost" requires "exchange"', 'key');
 }
 
 function checkQueue(document: JsonDocument, root: Dictionary, { at, options }: Owner, queues: Set<unknown>): void {
   const code = own(options, 'code');
-  if (typeof code === 'string') document.report([...at, 'code'], 'a queue has a single code, no range');
+  if (typeof code === 'string') document.report([...at, 'code'], 'a queue needs a single service code, not a range');
   const storage = own(options, 'storage') ?? queueOptionDefaults.storage;
   if (storage === 'disk' && own(root, 'dataDirectory') === undefined) {
     const path = Object.hasOwn(options, 'storage') ? [...at, 'storage'] : at;
-    document.report(path, 'a queue on disk needs dataDirectory; a queue in memory has "storage": "memory"');
+    document.report(path, 'a queue on disk requires dataDirectory; set it, or use "storage": "memory"');
   }
   const deadLetter = own(options, 'deadLetter');
   if (deadLetter !== undefined && deadLetter === code) {
@@ -209,15 +213,15 @@ function checkProviders(
       typeof entry === 'string' ? [whole, entry] : [[...whole, 'address'], dictionary(entry).address];
     const address = addressAt(document, path, value, 'dial');
     const twin = seen.get(value);
-    // The schema check reports two equal entries.
+    // Identical entries are reported by the schema check.
     if (twin !== undefined && writeJson(twin.entry) !== writeJson(entry)) {
-      document.report(path, `the same address is already at ${document.placeOf(twin.at)}`);
+      document.report(path, `duplicate address; first defined at ${document.placeOf(twin.at)}`);
     }
     seen.set(value, { entry, at: path });
     if (address === undefined) continue;
     const self = listening.find((one) => reaches(address, one.address));
     if (self !== undefined) {
-      document.report(path, `the dispatcher would dial itself: it listens at ${document.placeOf(self.at)}`);
+      document.report(path, `the dispatcher would connect to itself: it listens on this address at ${document.placeOf(self.at)}`);
     }
   }
 }
@@ -226,8 +230,8 @@ function checkHandlers(document: JsonDocument, { at, options }: Owner, modules: 
   const names = (kind: string): string[] => Object.keys(dictionary(own(modules, kind)));
   const check = (path: Path, value: unknown, what: string, known: readonly string[]): void => {
     if (typeof value !== 'string' || value === '' || known.includes(value)) return;
-    const there = known.length === 0 ? 'none is configured' : `there are: ${[...new Set(known)].join(', ')}`;
-    document.report([...at, ...path], `no ${what} is named "${value}"; ${there}${hint(value, known)}`);
+    const there = known.length === 0 ? 'none is configured' : `available: ${[...new Set(known)].join(', ')}`;
+    document.report([...at, ...path], `unknown ${what} "${value}"; ${there}${hint(value, known)}`);
   };
   check(['sendHandler'], own(options, 'sendHandler'), 'send handler', [
     ...builtInSendHandlers,
@@ -237,7 +241,7 @@ function checkHandlers(document: JsonDocument, { at, options }: Owner, modules: 
   for (const [index, name] of list(own(options, 'returnHandlers')).entries()) {
     check(['returnHandlers', index], name, 'return handler', returnHandlers);
   }
-  check(['onProbe'], own(options, 'onProbe'), 'module of modules.onProbe', names('onProbe'));
+  check(['onProbe'], own(options, 'onProbe'), 'onProbe module', names('onProbe'));
 }
 
 function checkBounds(document: JsonDocument, { at, options }: Owner): void {
@@ -252,16 +256,16 @@ function checkBounds(document: JsonDocument, { at, options }: Owner): void {
 function checkDuration(document: JsonDocument, at: Path, value: unknown): void {
   const duration = parseDuration(value);
   if (duration === undefined || duration <= maxDuration) return;
-  document.report(at, `${String(value)} is too long; the most is ${maxDuration}ms, about 596h`);
+  document.report(at, `${String(value)} is too long; the maximum is ${maxDuration}ms, about 596h`);
 }
 
 function checkSize(document: JsonDocument, at: Path, value: unknown, minimum: number, maximum = maxSize): void {
   const bytes = parseSize(value);
   if (bytes === undefined) return;
-  if (bytes < minimum) document.report(at, `${String(value)} is too small; the least is ${minimum} bytes`);
-  // The schema check reports a plain number above the maximum.
+  if (bytes < minimum) document.report(at, `${String(value)} is too small; the minimum is ${minimum} bytes`);
+  // A plain number above the maximum is reported by the schema check.
   if (bytes > maximum && typeof value === 'string') {
-    document.report(at, `${value} is too large; the most is ${maximum} bytes`);
+    document.report(at, `${value} is too large; the maximum is ${maximum} bytes`);
   }
 }
 
@@ -278,11 +282,14 @@ function checkSession(document: JsonDocument, root: Dictionary): void {
   const factor = own(session, 'livenessFactor') ?? sessionDefaults.livenessFactor;
   if (heartbeat === undefined || typeof factor !== 'number' || heartbeat > maxDuration) return;
   if (heartbeat * factor > maxDuration) {
-    document.report(['session', 'heartbeat'], `heartbeat times livenessFactor is above ${maxDuration}ms`);
+    document.report(['session', 'heartbeat'], `heartbeat times livenessFactor must not exceed ${maxDuration}ms`);
   }
 }
 
-/** What holds for a service once `defaults` are filled in, reported at the innermost place that says it. */
+/**
+ * Checks a service's effective options, after `defaults` are applied. Each problem is reported at the most specific
+ * location that sets the option.
+ */
 function checkCombinations(document: JsonDocument, service: Owner, defaults: Owner, session: Dictionary): void {
   const found = (names: Path, builtIn: unknown): { value: unknown; at: Path | undefined } => {
     for (const owner of [service, defaults]) {
@@ -298,9 +305,9 @@ function checkCombinations(document: JsonDocument, service: Owner, defaults: Own
   const after = found(['resendAfter'], serviceDefaults.resendAfter);
   const cap = found(['resendCap'], serviceDefaults.resendCap);
   const [wait, max] = [parseDuration(after.value), parseDuration(cap.value)];
-  // The schema check reports zero.
+  // A zero duration is reported by the schema check.
   if (wait && max && max < wait) {
-    document.report(inner(cap.at, after.at), `resendCap (${cap.value}) is below resendAfter (${after.value})`);
+    document.report(inner(cap.at, after.at), `resendCap (${cap.value}) must not be less than resendAfter (${after.value})`);
   }
 
   const params = found(['limits', 'maxParams'], serviceDefaults.limits.maxParams);
@@ -308,6 +315,6 @@ function checkCombinations(document: JsonDocument, service: Owner, defaults: Own
   const [paramsBytes, messageBytes] = [parseSize(params.value), parseSize(message)];
   if (paramsBytes !== undefined && messageBytes !== undefined && paramsBytes >= messageBytes) {
     const at = params.at ?? (Object.hasOwn(session, 'maxMessage') ? ['session', 'maxMessage'] : service.at);
-    document.report(at, `limits.maxParams (${params.value}) is not below session.maxMessage (${message})`);
+    document.report(at, `limits.maxParams (${params.value}) must be less than session.maxMessage (${message})`);
   }
 }

@@ -1,6 +1,9 @@
 import { maxSize, patterns } from './units.js';
 
-/** Enough of JSON Schema for reading one; `title` completes "must be …" in messages. */
+/**
+ * The subset of JSON Schema that the validation code reads. In error messages, `title` completes the phrase "must be
+ * …".
+ */
 export interface Schema {
   readonly title?: string;
   readonly description?: string;

@@ -8,27 +8,27 @@ import { serviceOptions, serviceSchema } from './service-schema.js';
 import { patterns } from './units.js';
 
 const listenText = 'an address, or {"address": ADDRESS, "origins": […], "certificateFile": PATH, "keyFile": PATH}';
-const listenAddress = text('an address', 'Address to listen at.');
+const listenAddress = text('an address', 'Address that the dispatcher listens on.');
 const listening: Schema = {
   title: listenText,
-  description: 'An address to listen at.',
+  description: 'A listen address, as a string or as an object with WebSocket options.',
   anyOf: [
     listenAddress,
     {
       ...object(
-        'An address for WebSocket with what it needs.',
+        'A WebSocket listen address with its allowed origins and TLS files.',
         {
           address: listenAddress,
           origins: list(
             'a list of origins such as ["https://app.example.com"]',
-            'Origins of the pages that may connect to this ws:// or wss:// address, beside those of the address itself. Programs name no origin and are always let in.',
-            text('an origin such as "https://app.example.com"', 'Scheme, host and port of a page.'),
+            "Origins of the web pages that may connect to this ws:// or wss:// address, in addition to the address's own origin. Clients that send no Origin header always pass this check.",
+            text('an origin such as "https://app.example.com"', 'An allowed origin: the scheme, host and port of a web page.'),
           ),
           certificateFile: text(
             'a path',
-            'For wss://: file with the certificate and its chain (PEM), from the folder of this file. Read at every start and reload.',
+            'PEM file with the certificate and its chain for a wss:// address, relative to the configuration file. Read at startup and on every reload.',
           ),
-          keyFile: text('a path', 'For wss://: file with the secret key of the certificate (PEM).'),
+          keyFile: text('a path', 'PEM file with the private key of the certificate for a wss:// address.'),
         },
         { required: ['address'] },
       ),
@@ -41,8 +41,8 @@ const moduleReference = (description: string): Schema =>
   object(
     description,
     {
-      path: text('a path', 'Path of the ES module, taken from the folder of this file.'),
-      options: { description: 'Handed to the module as it is: any JSON value.', default: {} },
+      path: text('a path', 'Path of the ES module, relative to the configuration file.'),
+      options: { description: 'Any JSON value, passed to the module unchanged.', default: {} },
     },
     { required: ['path'] },
   );
@@ -56,70 +56,70 @@ const modulesOf = (description: string, one: string): Schema => ({
   default: {},
 });
 
-const modules = object('Own handlers, each under the name by which services use it.', {
-  sendHandlers: modulesOf('Send handlers by name.', 'A send handler.'),
-  returnHandlers: modulesOf('Return handlers by name.', 'A return handler.'),
-  onProbe: modulesOf('Modules that are notified of probes, by name.', 'A module that is notified of probes.'),
+const modules = object('Custom handler modules, keyed by the names that services use to refer to them.', {
+  sendHandlers: modulesOf('Custom send handlers, keyed by name. A send handler selects the providers for a request.', 'Module that implements a custom send handler.'),
+  returnHandlers: modulesOf('Custom return handlers, keyed by name. A return handler selects the subscribers for a response.', 'Module that implements a custom return handler.'),
+  onProbe: modulesOf('Modules that are notified of stream probes, keyed by name.', 'Module that is notified of stream probes and their replies.'),
   messageTypes: {
-    ...modulesOf('Handlers of application message types, by type ("128" to "255").', 'A message type handler.'),
+    ...modulesOf('Handlers for application message types, keyed by type ("128" to "255").', 'Module that handles one application message type.'),
     propertyNames: { title: 'a message type from "128" to "255"', pattern: patterns.messageType },
   },
 });
 
 const s = sessionDefaults;
-const session = object('Sessions of all peers, subscribers as well as providers.', {
-  heartbeat: duration('Silence after which a heartbeat is sent.', { default: s.heartbeat }),
+const session = object('Timeouts and limits for all sessions, both subscribers and providers.', {
+  heartbeat: duration('Idle time after which the dispatcher sends a heartbeat.', { default: s.heartbeat }),
   livenessFactor: {
     title: 'a whole number from 2 to 100',
     description:
-      "Silence after which a peer counts as busy and gets nothing new, as a multiple of the peer's heartbeat.",
+      "Number of a peer's heartbeat intervals without traffic after which the peer is considered busy and receives no new work.",
     type: 'integer',
     minimum: 2,
     maximum: 100,
     default: s.livenessFactor,
   },
   patience: durationOrZero(
-    'Silence after which the session of a peer ends whose connection stands; 0s: as soon as it is busy.',
+    'Timeout after which the session of a connected but unresponsive peer is closed. With "0s", the session is closed as soon as the peer is considered busy.',
     {
       default: s.patience,
     },
   ),
-  maxMessage: size('Longest message with header that is taken, at least 1KiB.', { default: s.maxMessage }),
-  receiveWindow: size('Credit granted to each peer, at least 1KiB.', { default: s.receiveWindow }),
-  outbox: size('Bound of the outbox per session, beyond the credit of its peer, at least 1KiB.', { default: s.outbox }),
-  maxSessions: count('Most sessions at a time.', billion, { default: s.maxSessions }),
-  maxSubscriptions: count('Most subscriptions of one session at a time.', billion, { default: s.maxSubscriptions }),
-  maxFilters: count('Most different filters of one session at a time.', billion, { default: s.maxFilters }),
+  maxMessage: size('Maximum size of an incoming message, including its header. At least 1KiB.', { default: s.maxMessage }),
+  receiveWindow: size('Flow control credit granted to each peer, in bytes. At least 1KiB.', { default: s.receiveWindow }),
+  outbox: size("Maximum amount of outgoing data buffered per session beyond the peer's flow control credit. At least 1KiB.", { default: s.outbox }),
+  maxSessions: count('Maximum number of concurrent sessions.', billion, { default: s.maxSessions }),
+  maxSubscriptions: count('Maximum number of concurrent subscriptions per session.', billion, { default: s.maxSubscriptions }),
+  maxFilters: count('Maximum number of distinct filters in use per session.', billion, { default: s.maxFilters }),
   helloWithin: duration(
-    'How long a connection may have no session before it is closed, and how long an HTTP request may take to come.',
+    'Timeout for a new connection to establish a session, and for an HTTP request to arrive completely.',
     { default: s.helloWithin },
   ),
 });
 
 const rates = object(
-  'What all sessions from one address together, and all with the same name, may do in a second. What they have not used for up to 10 s may come at once.',
+  'Rate limits, applied per client address and per client name. Up to 10 seconds of unused allowance may be spent in one burst.',
   {
-    sessionsPerSecond: count('Most new sessions a second.', billion, { default: rateDefaults.sessionsPerSecond }),
-    requestsPerSecond: count('Most requests a second, those at the HTTP port too.', billion, {
+    sessionsPerSecond: count('Maximum number of new sessions per second, per client address and per client name.', billion, { default: rateDefaults.sessionsPerSecond }),
+    requestsPerSecond: count('Maximum number of requests per second, including HTTP requests, per client address and per client name.', billion, {
       default: rateDefaults.requestsPerSecond,
     }),
   },
 );
 
-/** Read by editors of the VS Code family, which mark comments in a file named `.json` as errors without them. */
+/** Schema keywords for VS Code and related editors, which otherwise mark comments in a `.json` file as errors. */
 export const editorKeywords: readonly string[] = ['allowComments', 'allowTrailingCommas'];
 
-/** JSON Schema of a configuration file; `config/schema/trunkline.schema.json` is this object. */
+/** JSON Schema of the configuration file. `config/schema/trunkline.schema.json` is generated from this object. */
 export const configurationSchema: Schema = {
   $schema: 'http://json-schema.org/draft-07/schema#',
   ...object(
     'Configuration of the Trunkline dispatcher.',
     {
-      $schema: { title: 'a text', description: 'Where editors find this schema.', type: 'string' },
+      $schema: { title: 'a string', description: 'Path or URL of this JSON Schema, used by editors for validation and completion.', type: 'string' },
       listen: {
         title: 'a list of addresses such as ["tcp://127.0.0.1:7400"]',
         description:
-          'Addresses the dispatcher listens at: tcp://HOST:PORT (HOST * is every interface, PORT 0 any free port), ipc://PATH, or ws://HOST:PORT and wss://HOST:PORT for browsers.',
+          'Addresses that the dispatcher listens on: tcp://HOST:PORT, ipc://PATH, or ws://HOST:PORT and wss://HOST:PORT for browsers. Host * means all interfaces, and port 0 picks a free port.',
         type: 'array',
         minItems: 1,
         items: listening,
@@ -129,12 +129,12 @@ export const configurationSchema: Schema = {
       cluster: clusterSchema,
       dataDirectory: text(
         'a path',
-        'Folder of the store with the queues on disk, taken from the folder of this file; made if need be.',
+        'Directory for queues stored on disk, relative to the configuration file. Created if it does not exist.',
       ),
-      defaults: object('Options of every service that does not say otherwise itself.', serviceOptions),
+      defaults: object('Default options for all live services. Each service can override them.', serviceOptions),
       services: {
         title: 'a list of services',
-        description: 'The forwarding table.',
+        description: 'The forwarding table: the live services and queues of this dispatcher, by service code.',
         type: 'array',
         items: serviceSchema,
       },
@@ -142,33 +142,33 @@ export const configurationSchema: Schema = {
       session,
       limits: rates,
       tokens: {
-        title: 'a list of texts',
-        description: 'Tokens a peer may show in HELLO. An empty list: none is asked for.',
+        title: 'a list of strings',
+        description: 'Tokens that a peer may present in HELLO to authenticate. If the list is empty, no token is required.',
         type: 'array',
         uniqueItems: true,
-        // A value that is writeOnly is kept out of messages.
-        items: text('a text', 'A token.', { writeOnly: true }),
+        // Error messages never include a writeOnly value.
+        items: text('a string', 'A secret token that authenticates a peer.', { writeOnly: true }),
         default: [],
       },
       access: accessSchema,
-      token: text('a text', 'What the dispatcher shows the providers that it dials.', { writeOnly: true }),
+      token: text('a string', 'Token that the dispatcher presents when it connects to a static provider.', { writeOnly: true }),
       curve: object(
-        "Encryption of every tcp:// and ipc:// address listened at, and proof of who both ends are (ZeroMQ's CURVE). Key files are read at every start and reload.",
+        'ZeroMQ CURVE encryption and mutual authentication for all tcp:// and ipc:// listeners. Key files are read at startup and on every reload.',
         {
-          publicKeyFile: text('a path', "File with the dispatcher's public key, from the folder of this file."),
+          publicKeyFile: text('a path', "File with the dispatcher's public key, relative to the configuration file."),
           secretKeyFile: text('a path', "File with the dispatcher's secret key."),
           allowedKeysFile: text(
             'a path',
-            'File with the public keys that are let in, one a line. Without it: whoever knows the public key of the dispatcher.',
+            "File with the public keys of the allowed clients, one per line. If omitted, any client that knows the dispatcher's public key may connect.",
           ),
         },
         { required: ['publicKeyFile', 'secretKeyFile'] },
       ),
-      drain: duration('Longest a stop may take.', { default: drainDefault }),
-      log: object('What is logged.', {
+      drain: duration('Maximum duration of a graceful shutdown.', { default: drainDefault }),
+      log: object('Logging options.', {
         level: {
           title: `one of ${logLevels.join(', ')}`,
-          description: 'Least severe messages that are logged.',
+          description: 'Minimum severity of logged messages.',
           type: 'string',
           enum: logLevels,
           default: logLevelDefault,

@@ -12,14 +12,14 @@ import { maxCode, maxQueueSize, patterns } from './units.js';
 
 const d = serviceDefaults;
 
-const limits = object('Bounds of one service; a request over one of them is REFUSED with LIMIT_EXCEEDED.', {
-  maxStreams: count('Most streams (distinct requests) of the service at a time.', billion, {
+const limits = object('Resource limits per service. A request that exceeds a limit is rejected with LIMIT_EXCEEDED.', {
+  maxStreams: count('Maximum number of concurrent streams (distinct requests) of the service.', billion, {
     default: d.limits.maxStreams,
   }),
-  maxSubscribers: count('Most subscribers of the service at a time.', billion, { default: d.limits.maxSubscribers }),
-  maxParams: size('Most bytes of params in a request; less than session.maxMessage.', { default: d.limits.maxParams }),
+  maxSubscribers: count('Maximum number of concurrent subscribers of the service.', billion, { default: d.limits.maxSubscribers }),
+  maxParams: size('Maximum size of the params of a request. Must be less than session.maxMessage.', { default: d.limits.maxParams }),
   maxKept: size(
-    'Most bytes that one stream keeps for late joiners; over it the oldest are dropped. As much again may be held for joiners that are still reading.',
+    'Maximum size of the responses that one stream retains for late subscribers. Above the limit, the oldest responses are dropped. The same amount again may be held for subscribers that are still reading their snapshot.',
     {
       default: d.limits.maxKept,
     },
@@ -30,7 +30,7 @@ const kept = { title: 'a whole number from 1 to 1000000', type: 'integer', minim
 const keepText = '"none", "last", "lastPerKey", {"lastPerKey": NUMBER} or {"ring": NUMBER}';
 const keep: Schema = {
   title: keepText,
-  description: `What a stream keeps for late joiners: nothing; the last response; the last response per key (of at most so many keys, ${lastPerKeyDefault} if no number is given); or a ring of the last responses.`,
+  description: `Responses that a stream retains as a snapshot for late subscribers: none, the last response, the last response per key (up to ${lastPerKeyDefault} keys unless a number is given), or a ring buffer of recent responses.`,
   default: d.keep,
   anyOf: [
     { title: keepText, type: 'string', enum: ['none', 'last', 'lastPerKey'] },
@@ -43,9 +43,9 @@ const keep: Schema = {
       properties: {
         lastPerKey: {
           ...kept,
-          description: 'The last response per key, for at most so many keys; the key unchanged for longest is dropped.',
+          description: 'Retains the last response per key, for at most this number of keys. The least recently updated key is evicted first.',
         },
-        ring: { ...kept, description: 'The last so many responses.' },
+        ring: { ...kept, description: 'Number of recent responses to retain for late subscribers.' },
       },
     },
   ],
@@ -58,25 +58,25 @@ const address = text(
 );
 const provider: Schema = {
   title: providerText,
-  description: 'A provider that the dispatcher dials.',
+  description: 'A static provider, which the dispatcher connects to.',
   anyOf: [
     address,
     {
       ...object(
-        'A provider with its key.',
+        'A static provider or upstream dispatcher, with its connection options.',
         {
           address,
           serverKey: text(
             'a public key of 40 characters (Z85)',
-            'Public key that the provider must have; it is then dialled with the keys of "curve".',
+            'Expected public key of the provider. If set, the dispatcher connects with CURVE, using the key pair in "curve".',
           ),
           kind: {
             title: '"dispatcher"',
-            description: 'Another dispatcher, which is asked as its subscribers ask it.',
+            description: 'Marks the address as another dispatcher, to which this dispatcher subscribes as a relay.',
             type: 'string',
             enum: ['dispatcher'],
           },
-          token: text('a text', 'What the other dispatcher is shown instead of the "token" of this file.', {
+          token: text('a string', 'Token presented to the upstream dispatcher instead of the top-level "token".', {
             writeOnly: true,
           }),
         },
@@ -91,7 +91,7 @@ const providersText = '"dynamic" or a list of addresses such as ["tcp://127.0.0.
 const providers: Schema = {
   title: providersText,
   description:
-    'Who answers: "dynamic" = whoever dials in and offers the code; or the addresses of providers that the dispatcher dials, in order of preference.',
+    'Providers of the service. With "dynamic", any client that connects and offers the service code is a provider. With a list of addresses, the dispatcher connects to those providers, in order of preference.',
   default: d.providers,
   anyOf: [
     { title: providersText, type: 'string', enum: ['dynamic'] },
@@ -105,42 +105,42 @@ const providers: Schema = {
   ],
 };
 
-/** May stand in `defaults` and in each service. */
+/** Options that can be set in `defaults` and in each live service. */
 export const serviceOptions: Record<string, Schema> = {
   providers,
   sendHandler: text(
     'the name of a send handler',
-    `Chooses the provider(s) a request goes to: ${builtInSendHandlers.join(', ')}, or a name of modules.sendHandlers.`,
+    `Send handler that selects the providers for each request: ${builtInSendHandlers.join(', ')}, or a name from modules.sendHandlers.`,
     { default: d.sendHandler },
   ),
   returnHandlers: list(
-    'a list of names of return handlers',
-    `Return handlers a subscriber may ask for, the first is the default: ${builtInReturnHandlers.join(', ')}, or names of modules.returnHandlers.`,
-    text('the name of a return handler', 'Name of a return handler.'),
+    'a list of return handler names',
+    `Return handlers that subscribers may request: ${builtInReturnHandlers.join(', ')}, or names from modules.returnHandlers. The first entry is the default.`,
+    text('the name of a return handler', 'Name of a built-in or custom return handler.'),
     { default: d.returnHandlers },
   ),
   overflow: list(
     'a list of overflow policies',
-    'Overflow policies a subscriber may ask for, the first is the default. "block" is lossless but lets a slow subscriber slow the provider, so it is allowed only where it is listed.',
-    { title: `one of ${overflows.join(', ')}`, description: 'An overflow policy.', type: 'string', enum: overflows },
+    'Overflow policies that subscribers may request. The first entry is the default. "block" is lossless but lets a slow subscriber apply backpressure to the provider, so it is allowed only if listed.',
+    { title: `one of ${overflows.join(', ')}`, description: 'Policy applied when a subscriber cannot keep up with the stream.', type: 'string', enum: overflows },
     { default: d.overflow },
   ),
-  resendAfter: duration('First wait for an answer before a request is sent again.', { default: d.resendAfter }),
-  resendCap: duration('The most that wait grows to with backoff; not below resendAfter.', { default: d.resendCap }),
-  probeAfter: durationOrZero('Silence after which a live stream is probed. "0s" switches probing off.', {
+  resendAfter: duration('Initial timeout before a request that the provider has not answered is retried.', { default: d.resendAfter }),
+  resendCap: duration('Maximum retry timeout that backoff can reach. Must not be less than resendAfter.', { default: d.resendCap }),
+  probeAfter: durationOrZero('Idle time after which the dispatcher probes the provider of a live stream. "0s" disables probing.', {
     default: d.probeAfter,
   }),
-  probeMisses: count('Unanswered probes until a stream is stale.', 1000, { default: d.probeMisses }),
-  requestWindow: count('Most unanswered requests per provider; the others wait their turn.', 1_000_000, {
+  probeMisses: count('Number of unanswered probes after which a stream is marked stale.', 1000, { default: d.probeMisses }),
+  requestWindow: count('Maximum number of unanswered requests per provider. Further requests are queued.', 1_000_000, {
     default: d.requestWindow,
   }),
-  linger: durationOrZero('How long the upstream subscription outlives the last subscriber. "0s": not at all.', {
+  linger: durationOrZero('How long an upstream subscription stays open after its last subscriber leaves. With "0s", it is cancelled immediately.', {
     default: d.linger,
   }),
   keep,
   latestRate: {
     title: 'a number from 0.001 to 1000',
-    description: 'Messages a second per key of the return handler "latest" where the subscriber names no rate.',
+    description: 'Default rate of the "latest" return handler, in messages per second per key. Applies if the subscriber specifies no rate.',
     type: 'number',
     minimum: 0.001,
     maximum: 1000,
@@ -148,14 +148,14 @@ export const serviceOptions: Record<string, Schema> = {
   },
   limits,
   onProbe: {
-    title: 'a name of modules.onProbe',
-    description: 'Name of modules.onProbe that is notified of probes and their replies. "": none.',
+    title: 'a name from modules.onProbe',
+    description: 'Name of the module in modules.onProbe that is notified of probes and their replies. An empty string means none.',
     type: 'string',
     default: d.onProbe,
   },
   upstream: {
     title: '"one" or "each"',
-    description: 'In a cluster: one node asks a provider for all, or each node asks for its own subscribers.',
+    description: 'Upstream subscriptions in a cluster. With "one", a single node subscribes to the provider for all nodes. With "each", every node subscribes for its own subscribers.',
     type: 'string',
     enum: ['one', 'each'],
     default: d.upstream,
@@ -164,38 +164,38 @@ export const serviceOptions: Record<string, Schema> = {
 
 const q = queueOptionDefaults;
 
-/** May stand in services of kind "queue". */
+/** Options that can be set in services of kind "queue". */
 const queueOptions: Record<string, Schema> = {
   storage: {
     title: '"disk" or "memory"',
-    description: 'Queue: on disk in dataDirectory, or a ring in memory that ends with the process.',
+    description: 'Where the queue stores its messages: on disk in dataDirectory, or in memory, where they are lost when the process exits.',
     type: 'string',
     enum: ['disk', 'memory'],
     default: q.storage,
   },
-  maxMessages: count('Queue: most messages it holds; no bound if left out.', billion),
-  maxBytes: size('Queue: most bytes it holds.', { default: q.maxBytes }, maxQueueSize),
-  maxAge: durationOrZero('Queue: older messages are dropped. "0s": never.', { default: q.maxAge }),
-  retain: durationOrZero('Queue: messages that every group is past stay for so long, for groups that come later.', {
+  maxMessages: count('Maximum number of messages in the queue. Unlimited if omitted.', billion),
+  maxBytes: size('Maximum total size of the messages in the queue.', { default: q.maxBytes }, maxQueueSize),
+  maxAge: durationOrZero('Age after which messages are deleted from the queue. "0s" disables the limit.', { default: q.maxAge }),
+  retain: durationOrZero('How long the queue retains messages that all consumer groups have processed, so that groups created later can read them.', {
     default: q.retain,
   }),
-  messageTtl: durationOrZero('Queue: older messages are delivered no more and go to deadLetter. "0s": never.', {
+  messageTtl: durationOrZero('Time to live of messages in the queue. Expired messages are not delivered and move to the deadLetter queue. "0s" disables expiry.', {
     default: q.messageTtl,
   }),
   full: {
     title: '"refuse" or "dropOldest"',
-    description: 'Queue: what happens to a publish over maxMessages or maxBytes.',
+    description: "Behaviour when a publish would exceed the queue's maxMessages or maxBytes: reject the publish, or drop the oldest messages.",
     type: 'string',
     enum: ['refuse', 'dropOldest'],
     default: q.full,
   },
-  ackTimeout: durationOrZero('Queue: a message not acknowledged in this time is delivered again. "0s": never.', {
+  ackTimeout: durationOrZero('Timeout after which the queue redelivers an unacknowledged message. "0s" disables the timeout.', {
     default: q.ackTimeout,
   }),
   maxDeliveries: {
     title: 'a whole number from 0 to 1000000',
     description:
-      'Queue: a message delivered so often in vain goes to deadLetter, or is dropped without one. 0: no bound.',
+      'Number of failed delivery attempts after which a message moves to the deadLetter queue, or is dropped if there is none. 0 means unlimited.',
     type: 'integer',
     minimum: 0,
     maximum: 1_000_000,
@@ -203,12 +203,12 @@ const queueOptions: Record<string, Schema> = {
   },
   deadLetter: {
     title: 'the service code of a queue',
-    description: 'Queue: where messages go that were delivered too often; none if left out.',
+    description: 'Service code of the dead letter queue, which receives messages that expire or reach maxDeliveries. None if omitted.',
     type: 'integer',
     minimum: 1,
     maximum: maxCode,
   },
-  maxMessage: size('Queue: longest message with header it takes; not more than session.maxMessage takes anyway.', {
+  maxMessage: size('Maximum size of a message in the queue, including its header. session.maxMessage also applies.', {
     default: q.maxMessage,
   }),
 };
@@ -221,7 +221,7 @@ const recordQueue = { title: 'the service code of a queue', type: 'integer', min
 const record: Schema = {
   title: recordText,
   description:
-    'Live: responses are written into this queue or exchange, too, with originCode and originParams among their attributes.',
+    'Also writes the responses of a live service to this queue or exchange, with the attributes originCode and originParams.',
   anyOf: [
     { ...recordQueue, title: recordText },
     {
@@ -229,24 +229,24 @@ const record: Schema = {
       type: 'object',
       additionalProperties: false,
       properties: {
-        queue: { ...recordQueue, description: 'The queue that responses are written to.' },
-        exchange: { ...amqpName, description: 'The exchange of AMQP clients that responses go to, with their keys.' },
-        vhost: { ...amqpName, description: 'The virtual host of the exchange.', default: '/' },
+        queue: { ...recordQueue, description: 'Service code of the queue that responses are recorded to.' },
+        exchange: { ...amqpName, description: 'AMQP exchange that responses are recorded to. The key of each response is its routing key.' },
+        vhost: { ...amqpName, description: 'Virtual host of the exchange that responses are recorded to.', default: '/' },
         params: {
           title: 'a list of params',
-          description: 'Requests that are kept upstream whether or not anybody subscribes; each any JSON value.',
+          description: 'Params of the requests that stay subscribed upstream for recording, even without subscribers.',
           type: 'array',
-          items: { description: 'Params of a request.' },
+          items: { description: 'Params of one recorded request, as any JSON value.' },
         },
       },
     },
   ],
 };
 
-const codeText = `a service code from 1 to ${maxCode} (0 is the protocol itself) or a range of codes such as "5000-5999"`;
-/** An entry of `services` in a configuration file. */
+const codeText = `a service code from 1 to ${maxCode} (0 is reserved for the protocol) or a range of codes such as "5000-5999"`;
+/** Schema of one entry in `services`. */
 export const serviceSchema = object(
-  'One service code or a range of them. The narrowest range that holds a code wins.',
+  'Definition of one service code or a range of codes. If ranges overlap, the narrowest range that contains a code applies.',
   {
     code: {
       title: codeText,
@@ -257,17 +257,17 @@ export const serviceSchema = object(
       ],
     },
     name: text(
-      'a text of 1 to 128 characters, none of them a control character',
-      'For people: logs, metrics, the command line. The code if left out.',
+      'a string of 1 to 128 characters without control characters',
+      'Display name of the service in logs, metrics and the command line. Defaults to the service code.',
       {
         maxLength: 128,
-        // Written as text, since the linter allows no control characters in regular expressions.
+        // The pattern is a string because the linter forbids control characters in regular expression literals.
         pattern: '^[^\\u0000-\\u001f\\u007f]*$',
       },
     ),
     kind: {
       title: '"live" or "queue"',
-      description: 'A live service is answered by providers, a queue by the dispatcher itself.',
+      description: 'Kind of service. Providers serve a live service, whereas the dispatcher itself stores and delivers the messages of a queue.',
       type: 'string',
       enum: ['live', 'queue'],
       default: 'live',
@@ -275,10 +275,10 @@ export const serviceSchema = object(
     ...serviceOptions,
     ...queueOptions,
     record,
-    home: nodeName('Queue: the node of the cluster that has it. Left out: that of cluster.home.'),
+    home: nodeName('Cluster node that hosts the queue. Defaults to cluster.home.'),
     amqp: {
       title: queueNameText,
-      description: 'Queue: what AMQP clients call it.',
+      description: 'Name under which AMQP clients can access the queue.',
       anyOf: [
         { ...amqpName, title: queueNameText },
         {
@@ -287,8 +287,8 @@ export const serviceSchema = object(
           additionalProperties: false,
           required: ['name'],
           properties: {
-            name: { ...amqpName, description: 'The name of the queue.' },
-            vhost: { ...amqpName, description: 'The virtual host that it is in.', default: '/' },
+            name: { ...amqpName, description: 'AMQP name of the queue.' },
+            vhost: { ...amqpName, description: 'AMQP virtual host that contains the queue.', default: '/' },
           },
         },
       ],

@@ -1,10 +1,13 @@
-/** The text of a file without its byte order mark; with a `problem` it is only good for finding the place. */
+/**
+ * The decoded contents of a file, without a byte order mark. If `problem` is set, use `text` only to locate the
+ * problem.
+ */
 export interface DecodedText {
   readonly text: string;
-  readonly problem?: { readonly message: string /** In UTF-16 units of `text`. */; readonly offset: number };
+  readonly problem?: { readonly message: string /** Offset in `text`, in UTF-16 code units. */; readonly offset: number };
 }
 
-/** Accepts UTF-8 with or without a byte order mark and says what anything else is. */
+/** Decodes UTF-8 with or without a byte order mark. For other encodings, returns a problem that names the encoding. */
 export function decodeText(bytes: Uint8Array): DecodedText {
   const [first, second, third, fourth] = bytes;
   const refuse = (what: string): DecodedText => ({
@@ -13,11 +16,11 @@ export function decodeText(bytes: Uint8Array): DecodedText {
   });
   if (first === 0xff && second === 0xfe) {
     return refuse(
-      third === 0 && fourth === 0 ? 'UTF-32 (it begins with FF FE 00 00)' : 'UTF-16 (it begins with FF FE)',
+      third === 0 && fourth === 0 ? 'UTF-32 (it starts with FF FE 00 00)' : 'UTF-16 (it starts with FF FE)',
     );
   }
-  if (first === 0xfe && second === 0xff) return refuse('UTF-16 (it begins with FE FF)');
-  if (bytes.includes(0)) return refuse('not UTF-8 text: it has NUL bytes, as UTF-16 without a byte order mark has');
+  if (first === 0xfe && second === 0xff) return refuse('UTF-16 (it starts with FE FF)');
+  if (bytes.includes(0)) return refuse('not UTF-8 (it contains NUL bytes, so it may be UTF-16 without a byte order mark)');
   const text = new TextDecoder('utf-8').decode(bytes);
   const wrong = firstDifference(bytes, new TextEncoder().encode(text));
   if (wrong === undefined) return { text };
@@ -29,7 +32,10 @@ export function decodeText(bytes: Uint8Array): DecodedText {
   };
 }
 
-/** A decoder that replaces bad bytes gives text that encodes to something else from the first bad byte on. */
+/**
+ * Finds the first invalid UTF-8 byte. The decoder replaces invalid bytes, so the re-encoded text differs from the input
+ * at that position.
+ */
 function firstDifference(bytes: Uint8Array, encoded: Uint8Array): number | undefined {
   const skipped = bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf ? 3 : 0;
   for (let index = skipped; index < bytes.length; index++) {
@@ -38,7 +44,7 @@ function firstDifference(bytes: Uint8Array, encoded: Uint8Array): number | undef
   return undefined;
 }
 
-/** Line and column of an offset, both from 1. Lines end with LF, CRLF or CR. */
+/** Maps text offsets to line and column numbers, both starting at 1. Lines end with LF, CRLF or CR. */
 export class LineMap {
   readonly #starts: number[] = [0];
 

@@ -1,15 +1,17 @@
-/** Timers fire at once for a longer delay, so nothing longer is taken: 24.8 days. */
+/** Maximum duration, in milliseconds (24.8 days). Node.js timers fire immediately if given a longer delay. */
 export const maxDuration = 2 ** 31 - 1;
-/** Most bytes any size may name; buffers and the length field of a message end about there. */
+/** Maximum value of a size setting, in bytes. Buffers and the message length field have about the same limit. */
 export const maxSize = 2 ** 31 - 1;
-/** Most bytes a queue may be allowed to hold: it is made of many buffers, and on disk none need be in memory. */
+/**
+ * Maximum `maxBytes` of a queue. A queue consists of many buffers and may live on disk, so `maxSize` does not apply.
+ */
 export const maxQueueSize = Number.MAX_SAFE_INTEGER;
 export const maxCode = 0xffff_ffff;
 
 const durationUnits: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 const sizeUnits: Readonly<Record<string, number>> = { B: 1, KiB: 1024, MiB: 1024 ** 2, GiB: 1024 ** 3 };
 
-/** The same patterns stand in the JSON Schema. Only `durationOrZero` allows zero. */
+/** Regular expressions shared by the parsers and the JSON Schema. Only `durationOrZero` allows zero. */
 export const patterns = {
   duration: '^[1-9][0-9]{0,9}(ms|s|m|h)$',
   durationOrZero: '^(0|[1-9][0-9]{0,9})(ms|s|m|h)$',
@@ -28,12 +30,14 @@ const durationPattern = new RegExp(patterns.durationOrZero);
 const sizePattern = new RegExp(patterns.size);
 const rangePattern = new RegExp(patterns.codeRange);
 
-/** `"5s"` → 5000 milliseconds; undefined for anything that is no duration. Bounds are not checked here. */
+/** Parses a duration such as `"5s"` to milliseconds, without checking limits. Returns undefined for invalid input. */
 export function parseDuration(value: unknown): number | undefined {
   return typeof value === 'string' ? withUnit(value, durationPattern, durationUnits) : undefined;
 }
 
-/** `"64KiB"` or `65536` → 65536 bytes; undefined for anything that is no size. Bounds are not checked here. */
+/**
+ * Parses a size such as `"64KiB"` or `65536` to bytes, without checking limits. Returns undefined for invalid input.
+ */
 export function parseSize(value: unknown): number | undefined {
   if (typeof value === 'number') return Number.isSafeInteger(value) && value > 0 ? value : undefined;
   return typeof value === 'string' ? withUnit(value, sizePattern, sizeUnits) : undefined;
@@ -50,7 +54,10 @@ export interface CodeRange {
   readonly to: number;
 }
 
-/** `1001` or `"5000-5999"`; undefined for anything else. That a range is empty or too high is not checked here. */
+/**
+ * Parses a service code (`1001`) or code range (`"5000-5999"`). Returns undefined for invalid input. Does not check
+ * whether the range is empty or exceeds the maximum code.
+ */
 export function parseCode(value: unknown): CodeRange | undefined {
   if (typeof value === 'number') return Number.isInteger(value) && value >= 1 ? { from: value, to: value } : undefined;
   if (typeof value !== 'string' || !rangePattern.test(value)) return undefined;

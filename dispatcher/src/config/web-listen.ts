@@ -8,11 +8,11 @@ import type { JsonDocument } from './document.js';
 import type { Path } from './problems.js';
 import type { RuleOptions } from './rules.js';
 
-/** By address, as the file has it; that of AMQP is `AMQP`. */
+/** TLS certificates, keyed by listen address as written in the file. The AMQP certificate has the key `AMQP`. */
 export type Certificates = ReadonlyMap<string, TlsDefinition>;
 export const AMQP = 'amqp';
 
-/** An entry of `listen`; `entry` is empty where it is an address alone. */
+/** An entry of `listen`. The `entry` field is empty if the file gives the address as a plain string. */
 interface WebEntry {
   readonly at: Path;
   readonly address: Address;
@@ -23,32 +23,32 @@ const dictionary = (value: unknown): Dictionary =>
   typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Dictionary) : {};
 const list = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : []);
 
-/** Reports what an address for WebSocket lacks, and what another one cannot have. */
+/** Reports missing options on WebSocket addresses, and WebSocket options on other addresses. */
 export function checkWeb(document: JsonDocument, root: Dictionary, { at, address, entry }: WebEntry): void {
   const { scheme } = address;
   const isWeb = scheme === 'ws' || scheme === 'wss';
   for (const name of ['certificateFile', 'keyFile']) {
     const has = Object.hasOwn(entry, name);
-    if (scheme === 'wss' && !has) document.report(at, `a wss:// address needs "${name}"`);
-    if (scheme !== 'wss' && has) document.report([...at, name], 'for wss:// addresses only', 'key');
+    if (scheme === 'wss' && !has) document.report(at, `a wss:// address requires "${name}"`);
+    if (scheme !== 'wss' && has) document.report([...at, name], 'this option applies only to wss:// addresses', 'key');
   }
   if (!isWeb) {
-    if (Object.hasOwn(entry, 'origins')) document.report([...at, 'origins'], 'for ws:// and wss:// only', 'key');
+    if (Object.hasOwn(entry, 'origins')) document.report([...at, 'origins'], 'this option applies only to ws:// and wss:// addresses', 'key');
     return;
   }
   for (const [index, origin] of list(entry.origins).entries()) {
     if (typeof origin === 'string' && origin !== '' && !isOrigin(origin)) {
-      document.report([...at, 'origins', index], 'must be written as browsers do, such as "https://app.example.com"');
+      document.report([...at, 'origins', index], 'must be an origin as browsers send it, such as "https://app.example.com"');
     }
   }
   if (list(root.tokens).length > 0 || Object.hasOwn(root, 'access')) return;
   if (!isLoopback(address.host)) {
     document.report(
       at,
-      'other machines reach this address, and whoever does may do everything: it needs "access" or "tokens"',
+      'other machines can reach this address and get full access without authentication: set "access" or "tokens"',
     );
   } else if (Object.hasOwn(root, 'curve')) {
-    document.report(at, '"curve" does not guard WebSocket: this address needs "access" or "tokens"');
+    document.report(at, '"curve" does not protect WebSocket listeners: set "access" or "tokens"');
   }
 }
 
@@ -57,8 +57,8 @@ function isOrigin(text: string): boolean {
 }
 
 /**
- * Reads the certificates that `listen` names, and reports what is wrong with them at the places that name them. What stands
- * in a file is never shown.
+ * Reads the certificates of `listen` and `amqp.tls`, and reports problems at the corresponding configuration keys.
+ * Error messages never include file contents.
  */
 export function loadCertificates(document: JsonDocument, options: RuleOptions): Certificates {
   const certificates = new Map<string, TlsDefinition>();
@@ -87,14 +87,14 @@ function readCertificate(
   const report = (name: string, message: string) => document.report([...at, name], message);
   const parsed = attempt(() => new X509Certificate(certificate));
   const secret = attempt(() => createPrivateKey(key));
-  if (parsed === undefined) report('certificateFile', 'the file has no certificate (PEM)');
-  if (secret === undefined) report('keyFile', 'the file has no secret key (PEM) that can be read without a password');
+  if (parsed === undefined) report('certificateFile', 'the file contains no PEM certificate');
+  if (secret === undefined) report('keyFile', 'the file contains no PEM private key that can be read without a password');
   else if (parsed?.checkPrivateKey(secret) === false) {
-    report('keyFile', 'the secret key does not belong to the certificate');
+    report('keyFile', 'the private key does not match the certificate');
   }
   if (clientCertificates === undefined) return { certificate, key };
   if (attempt(() => new X509Certificate(clientCertificates)) === undefined) {
-    report('clientCaFile', 'the file has no certificate (PEM)');
+    report('clientCaFile', 'the file contains no PEM certificate');
   }
   return { certificate, key, clientCertificates };
 }
@@ -103,7 +103,7 @@ function readPem(document: JsonDocument, options: RuleOptions, at: Path, path: u
   if (typeof path !== 'string' || path === '') return undefined;
   const file = resolve(options.baseDirectory, path);
   try {
-    if (options.readKeyFile === undefined) throw new Error('key files are not read here');
+    if (options.readKeyFile === undefined) throw new Error('key files cannot be read without the readKeyFile option');
     return options.readKeyFile(file);
   } catch (error) {
     document.report(at, `${file}: ${(error as Error).message}`);
