@@ -6,7 +6,7 @@ import { HANDSHAKE_MS } from './connection/connection.js';
 import type { AmqpListener } from './connection/listener.js';
 import { AmqpPorts, CLOSE_MS } from './connection/server-sockets.js';
 import { managementAt } from './management/at-home.js';
-import type { ManagementSubject } from './management/management.js';
+import type { ManagementSubject } from './management/operation.js';
 import { TunnelSocket } from './tunnel-socket.js';
 
 /** What the node where a client came in tells the home of it. */

@@ -59,9 +59,13 @@ const virtualHost: Schema = {
       type: 'object',
       additionalProperties: false,
       properties: {
-        configure: names('Regular expression for the exchanges and queues that the role may declare and delete. An empty string allows none.'),
+        configure: names(
+          'Regular expression for the exchanges and queues that the role may declare and delete. An empty string allows none.',
+        ),
         write: names('Regular expression for the names that the role may publish to. An empty string allows none.'),
-        read: names('Regular expression for the names that the role may consume from and bind from. An empty string allows none.'),
+        read: names(
+          'Regular expression for the names that the role may consume from and bind from. An empty string allows none.',
+        ),
       },
     },
   ],
@@ -76,7 +80,8 @@ const role: Schema = {
     ...Object.fromEntries(verbs.map((verb) => [verb, codes(verbTexts[verb])])),
     filter: {
       title: 'a filter expression',
-      description: "Filter that every message delivered to this role must match, in addition to the client's own filter.",
+      description:
+        "Filter that every message delivered to this role must match, in addition to the client's own filter.",
       type: 'string',
       default: '',
     },
@@ -125,15 +130,17 @@ const key: Schema = {
   required: ['name', 'key', 'role'],
   properties: {
     name: text('a string of 1 to 256 characters', 'Display name of the client, used in the audit log and admin views.'),
-    key: text('a public key of 40 characters (Z85)', 'Public key of the client. `trunkline keygen` generates a key pair.'),
+    key: text(
+      'a public key of 40 characters (Z85)',
+      'Public key of the client. `trunkline keygen` generates a key pair.',
+    ),
     role: text('the name of a role', 'Role granted to the client with this key, unless the client presents a token.'),
   },
 };
 
 const jwt: Schema = {
   title: 'an object',
-  description:
-    'Authentication with JSON Web Tokens (JWT). A session ends when its token expires.',
+  description: 'Authentication with JSON Web Tokens (JWT). A session ends when its token expires.',
   type: 'object',
   additionalProperties: false,
   required: ['algorithms', 'keysFile'],
@@ -146,9 +153,13 @@ const jwt: Schema = {
       uniqueItems: true,
       items: { title: `one of ${jwtAlgorithms.join(', ')}`, type: 'string', enum: jwtAlgorithms },
     },
-    keysFile: text('a path', 'File with the public keys that verify tokens, in JWKS or PEM format. Read at startup and on every reload.', {
-      maxLength: 4096,
-    }),
+    keysFile: text(
+      'a path',
+      'File with the public keys that verify tokens, in JWKS or PEM format. Read at startup and on every reload.',
+      {
+        maxLength: 4096,
+      },
+    ),
     issuer: text('a string', 'Required value of the token\'s "iss" (issuer) claim.'),
     audience: text('a string', 'Required value of the token\'s "aud" (audience) claim.'),
     role: text('the name of a claim', "Name of the JWT claim that contains the client's role.", { default: 'role' }),
@@ -170,7 +181,13 @@ export const accessSchema: Schema = {
       propertyNames: { title: 'a name: a letter, then letters, digits, "_", "." or "-"', pattern: patterns.moduleName },
       additionalProperties: role,
     },
-    tokens: { title: 'a list', description: 'Access tokens and the roles they grant.', type: 'array', items: token, default: [] },
+    tokens: {
+      title: 'a list',
+      description: 'Access tokens and the roles they grant.',
+      type: 'array',
+      items: token,
+      default: [],
+    },
     keys: {
       title: 'a list',
       description: 'Client public keys and the roles they grant. Requires "curve".',

@@ -95,7 +95,8 @@ function checkTokens(
     if (typeof sha256 !== 'string') continue;
     const key = sha256.toLowerCase();
     const other = seen.get(key);
-    if (other !== undefined) document.report([...at, 'sha256'], `duplicate token; first defined at ${document.placeOf(other)}`);
+    if (other !== undefined)
+      document.report([...at, 'sha256'], `duplicate token; first defined at ${document.placeOf(other)}`);
     else seen.set(key, [...at, 'sha256']);
   }
 }

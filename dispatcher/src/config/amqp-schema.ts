@@ -29,7 +29,10 @@ const common = {
 } satisfies Record<string, Schema>;
 const flags = {
   durable: yes('Whether the exchange or queue survives a restart.', true),
-  auto_delete: yes('Whether the exchange or queue is deleted automatically when its last binding or consumer is removed.', false),
+  auto_delete: yes(
+    'Whether the exchange or queue is deleted automatically when its last binding or consumer is removed.',
+    false,
+  ),
 };
 
 const list = (description: string, required: string[], properties: Record<string, Schema>): Schema => ({
@@ -41,11 +44,14 @@ const list = (description: string, required: string[], properties: Record<string
 
 const definitions: Schema = {
   title: 'an object',
-  description: "Virtual hosts, exchanges, queues and bindings to declare at startup if they do not exist, in RabbitMQ's export format.",
+  description:
+    "Virtual hosts, exchanges, queues and bindings to declare at startup if they do not exist, in RabbitMQ's export format.",
   type: 'object',
   additionalProperties: false,
   properties: {
-    vhosts: list('Virtual hosts to declare. The virtual host "/" always exists.', ['name'], { name: name('Name of the virtual host.') }),
+    vhosts: list('Virtual hosts to declare. The virtual host "/" always exists.', ['name'], {
+      name: name('Name of the virtual host.'),
+    }),
     exchanges: list('Exchanges to declare at startup.', ['name', 'type'], {
       name: name('Name of the exchange.'),
       type: {
@@ -55,7 +61,10 @@ const definitions: Schema = {
         enum: ['direct', 'fanout', 'topic', 'headers'],
       },
       ...flags,
-      internal: yes('Whether the exchange is internal. An internal exchange accepts messages only from other exchanges.', false),
+      internal: yes(
+        'Whether the exchange is internal. An internal exchange accepts messages only from other exchanges.',
+        false,
+      ),
       ...common,
     }),
     queues: list('Queues to declare at startup.', ['name'], { name: name('Name of the queue.'), ...flags, ...common }),

@@ -22,7 +22,8 @@ const duration = (description: string, fallback: string): Schema => ({
 /** Schema of the `cluster` section. */
 export const clusterSchema: Schema = {
   title: 'an object',
-  description: 'Runs the dispatcher as a node of a cluster, whose nodes share one upstream subscription per stream. If omitted, the dispatcher runs standalone.',
+  description:
+    'Runs the dispatcher as a node of a cluster, whose nodes share one upstream subscription per stream. If omitted, the dispatcher runs standalone.',
   type: 'object',
   additionalProperties: false,
   required: ['name', 'node', 'nats'],
@@ -31,13 +32,15 @@ export const clusterSchema: Schema = {
     node: nodeName('Name of this node. Must be unique within the cluster.'),
     nats: {
       title: 'a list of addresses such as ["nats://n1.example:4222"]',
-      description: 'Addresses of the servers of one NATS cluster with JetStream enabled. One reachable server is enough to start.',
+      description:
+        'Addresses of the servers of one NATS cluster with JetStream enabled. One reachable server is enough to start.',
       type: 'array',
       minItems: 1,
       uniqueItems: true,
       items: {
         title: 'an address such as "nats://n1.example:4222"',
-        description: 'NATS server URL (nats:// or tls://). If the server requires credentials, put USER:PASSWORD@ or TOKEN@ before the host.',
+        description:
+          'NATS server URL (nats:// or tls://). If the server requires credentials, put USER:PASSWORD@ or TOKEN@ before the host.',
         type: 'string',
         pattern: patterns.natsAddress,
       },
@@ -76,7 +79,10 @@ export const clusterSchema: Schema = {
       'How long an unresponsive node remains a cluster member. Must be at least four times session.heartbeat.',
       clusterDefaults.lease,
     ),
-    grace: duration('How long a node may be disconnected from NATS before the other nodes consider it failed.', clusterDefaults.grace),
+    grace: duration(
+      'How long a node may be disconnected from NATS before the other nodes consider it failed.',
+      clusterDefaults.grace,
+    ),
     alone: {
       title: '"keep" or "stop"',
       description:

@@ -51,7 +51,10 @@ function checkHomes(document: JsonDocument, cluster: Dictionary, root: Dictionar
     const other = homes.get(deadLetter) ?? home;
     if (home === undefined) document.report(at, `this queue needs a home node: set its "home", or ${mend}`);
     else if (other !== home) {
-      document.report([...at, 'deadLetter'], `the dead letter queue has the home node ${other}, but must have the same home node as this queue (${home})`);
+      document.report(
+        [...at, 'deadLetter'],
+        `the dead letter queue has the home node ${other}, but must have the same home node as this queue (${home})`,
+      );
     } else if (amqp !== undefined && home !== (cluster.home ?? home)) {
       document.report([...at, 'home'], `a queue with an AMQP name must have the home node ${cluster.home}`);
     }

@@ -109,5 +109,8 @@ function checkPort(document: JsonDocument, root: Dictionary, listening: Listenin
   listening.push({ address, at });
   if (address.scheme !== 'tcp' || isLoopback(address.host)) return;
   if (list(own(root, 'tokens')).length > 0 || own(root, 'access') !== undefined) return;
-  document.report(at, 'other machines can reach this address without authentication: set "access" or "tokens", or listen on 127.0.0.1');
+  document.report(
+    at,
+    'other machines can reach this address without authentication: set "access" or "tokens", or listen on 127.0.0.1',
+  );
 }

@@ -20,7 +20,11 @@ export class RelayTokenCheck {
     if (typeof token !== 'string') return;
     const path = [...at, 'token'];
     if (kind === undefined) {
-      this.document.report(path, 'requires "kind": "dispatcher"; ordinary providers are sent the top-level "token"', 'key');
+      this.document.report(
+        path,
+        'requires "kind": "dispatcher"; ordinary providers are sent the top-level "token"',
+        'key',
+      );
     }
     if (typeof address !== 'string') return;
     const other = this.#seen.get(address);

@@ -221,7 +221,10 @@ function checkProviders(
     if (address === undefined) continue;
     const self = listening.find((one) => reaches(address, one.address));
     if (self !== undefined) {
-      document.report(path, `the dispatcher would connect to itself: it listens on this address at ${document.placeOf(self.at)}`);
+      document.report(
+        path,
+        `the dispatcher would connect to itself: it listens on this address at ${document.placeOf(self.at)}`,
+      );
     }
   }
 }
@@ -307,7 +310,10 @@ function checkCombinations(document: JsonDocument, service: Owner, defaults: Own
   const [wait, max] = [parseDuration(after.value), parseDuration(cap.value)];
   // A zero duration is reported by the schema check.
   if (wait && max && max < wait) {
-    document.report(inner(cap.at, after.at), `resendCap (${cap.value}) must not be less than resendAfter (${after.value})`);
+    document.report(
+      inner(cap.at, after.at),
+      `resendCap (${cap.value}) must not be less than resendAfter (${after.value})`,
+    );
   }
 
   const params = found(['limits', 'maxParams'], serviceDefaults.limits.maxParams);

@@ -22,7 +22,10 @@ const listening: Schema = {
           origins: list(
             'a list of origins such as ["https://app.example.com"]',
             "Origins of the web pages that may connect to this ws:// or wss:// address, in addition to the address's own origin. Clients that send no Origin header always pass this check.",
-            text('an origin such as "https://app.example.com"', 'An allowed origin: the scheme, host and port of a web page.'),
+            text(
+              'an origin such as "https://app.example.com"',
+              'An allowed origin: the scheme, host and port of a web page.',
+            ),
           ),
           certificateFile: text(
             'a path',
@@ -57,11 +60,23 @@ const modulesOf = (description: string, one: string): Schema => ({
 });
 
 const modules = object('Custom handler modules, keyed by the names that services use to refer to them.', {
-  sendHandlers: modulesOf('Custom send handlers, keyed by name. A send handler selects the providers for a request.', 'Module that implements a custom send handler.'),
-  returnHandlers: modulesOf('Custom return handlers, keyed by name. A return handler selects the subscribers for a response.', 'Module that implements a custom return handler.'),
-  onProbe: modulesOf('Modules that are notified of stream probes, keyed by name.', 'Module that is notified of stream probes and their replies.'),
+  sendHandlers: modulesOf(
+    'Custom send handlers, keyed by name. A send handler selects the providers for a request.',
+    'Module that implements a custom send handler.',
+  ),
+  returnHandlers: modulesOf(
+    'Custom return handlers, keyed by name. A return handler selects the subscribers for a response.',
+    'Module that implements a custom return handler.',
+  ),
+  onProbe: modulesOf(
+    'Modules that are notified of stream probes, keyed by name.',
+    'Module that is notified of stream probes and their replies.',
+  ),
   messageTypes: {
-    ...modulesOf('Handlers for application message types, keyed by type ("128" to "255").', 'Module that handles one application message type.'),
+    ...modulesOf(
+      'Handlers for application message types, keyed by type ("128" to "255").',
+      'Module that handles one application message type.',
+    ),
     propertyNames: { title: 'a message type from "128" to "255"', pattern: patterns.messageType },
   },
 });
@@ -84,11 +99,20 @@ const session = object('Timeouts and limits for all sessions, both subscribers a
       default: s.patience,
     },
   ),
-  maxMessage: size('Maximum size of an incoming message, including its header. At least 1KiB.', { default: s.maxMessage }),
-  receiveWindow: size('Flow control credit granted to each peer, in bytes. At least 1KiB.', { default: s.receiveWindow }),
-  outbox: size("Maximum amount of outgoing data buffered per session beyond the peer's flow control credit. At least 1KiB.", { default: s.outbox }),
+  maxMessage: size('Maximum size of an incoming message, including its header. At least 1KiB.', {
+    default: s.maxMessage,
+  }),
+  receiveWindow: size('Flow control credit granted to each peer, in bytes. At least 1KiB.', {
+    default: s.receiveWindow,
+  }),
+  outbox: size(
+    "Maximum amount of outgoing data buffered per session beyond the peer's flow control credit. At least 1KiB.",
+    { default: s.outbox },
+  ),
   maxSessions: count('Maximum number of concurrent sessions.', billion, { default: s.maxSessions }),
-  maxSubscriptions: count('Maximum number of concurrent subscriptions per session.', billion, { default: s.maxSubscriptions }),
+  maxSubscriptions: count('Maximum number of concurrent subscriptions per session.', billion, {
+    default: s.maxSubscriptions,
+  }),
   maxFilters: count('Maximum number of distinct filters in use per session.', billion, { default: s.maxFilters }),
   helloWithin: duration(
     'Timeout for a new connection to establish a session, and for an HTTP request to arrive completely.',
@@ -99,10 +123,18 @@ const session = object('Timeouts and limits for all sessions, both subscribers a
 const rates = object(
   'Rate limits, applied per client address and per client name. Up to 10 seconds of unused allowance may be spent in one burst.',
   {
-    sessionsPerSecond: count('Maximum number of new sessions per second, per client address and per client name.', billion, { default: rateDefaults.sessionsPerSecond }),
-    requestsPerSecond: count('Maximum number of requests per second, including HTTP requests, per client address and per client name.', billion, {
-      default: rateDefaults.requestsPerSecond,
-    }),
+    sessionsPerSecond: count(
+      'Maximum number of new sessions per second, per client address and per client name.',
+      billion,
+      { default: rateDefaults.sessionsPerSecond },
+    ),
+    requestsPerSecond: count(
+      'Maximum number of requests per second, including HTTP requests, per client address and per client name.',
+      billion,
+      {
+        default: rateDefaults.requestsPerSecond,
+      },
+    ),
   },
 );
 
@@ -115,7 +147,11 @@ export const configurationSchema: Schema = {
   ...object(
     'Configuration of the Trunkline dispatcher.',
     {
-      $schema: { title: 'a string', description: 'Path or URL of this JSON Schema, used by editors for validation and completion.', type: 'string' },
+      $schema: {
+        title: 'a string',
+        description: 'Path or URL of this JSON Schema, used by editors for validation and completion.',
+        type: 'string',
+      },
       listen: {
         title: 'a list of addresses such as ["tcp://127.0.0.1:7400"]',
         description:
@@ -143,7 +179,8 @@ export const configurationSchema: Schema = {
       limits: rates,
       tokens: {
         title: 'a list of strings',
-        description: 'Tokens that a peer may present in HELLO to authenticate. If the list is empty, no token is required.',
+        description:
+          'Tokens that a peer may present in HELLO to authenticate. If the list is empty, no token is required.',
         type: 'array',
         uniqueItems: true,
         // Error messages never include a writeOnly value.
@@ -151,7 +188,9 @@ export const configurationSchema: Schema = {
         default: [],
       },
       access: accessSchema,
-      token: text('a string', 'Token that the dispatcher presents when it connects to a static provider.', { writeOnly: true }),
+      token: text('a string', 'Token that the dispatcher presents when it connects to a static provider.', {
+        writeOnly: true,
+      }),
       curve: object(
         'ZeroMQ CURVE encryption and mutual authentication for all tcp:// and ipc:// listeners. Key files are read at startup and on every reload.',
         {

@@ -16,8 +16,12 @@ const limits = object('Resource limits per service. A request that exceeds a lim
   maxStreams: count('Maximum number of concurrent streams (distinct requests) of the service.', billion, {
     default: d.limits.maxStreams,
   }),
-  maxSubscribers: count('Maximum number of concurrent subscribers of the service.', billion, { default: d.limits.maxSubscribers }),
-  maxParams: size('Maximum size of the params of a request. Must be less than session.maxMessage.', { default: d.limits.maxParams }),
+  maxSubscribers: count('Maximum number of concurrent subscribers of the service.', billion, {
+    default: d.limits.maxSubscribers,
+  }),
+  maxParams: size('Maximum size of the params of a request. Must be less than session.maxMessage.', {
+    default: d.limits.maxParams,
+  }),
   maxKept: size(
     'Maximum size of the responses that one stream retains for late subscribers. Above the limit, the oldest responses are dropped. The same amount again may be held for subscribers that are still reading their snapshot.',
     {
@@ -43,7 +47,8 @@ const keep: Schema = {
       properties: {
         lastPerKey: {
           ...kept,
-          description: 'Retains the last response per key, for at most this number of keys. The least recently updated key is evicted first.',
+          description:
+            'Retains the last response per key, for at most this number of keys. The least recently updated key is evicted first.',
         },
         ring: { ...kept, description: 'Number of recent responses to retain for late subscribers.' },
       },
@@ -122,25 +127,43 @@ export const serviceOptions: Record<string, Schema> = {
   overflow: list(
     'a list of overflow policies',
     'Overflow policies that subscribers may request. The first entry is the default. "block" is lossless but lets a slow subscriber apply backpressure to the provider, so it is allowed only if listed.',
-    { title: `one of ${overflows.join(', ')}`, description: 'Policy applied when a subscriber cannot keep up with the stream.', type: 'string', enum: overflows },
+    {
+      title: `one of ${overflows.join(', ')}`,
+      description: 'Policy applied when a subscriber cannot keep up with the stream.',
+      type: 'string',
+      enum: overflows,
+    },
     { default: d.overflow },
   ),
-  resendAfter: duration('Initial timeout before a request that the provider has not answered is retried.', { default: d.resendAfter }),
-  resendCap: duration('Maximum retry timeout that backoff can reach. Must not be less than resendAfter.', { default: d.resendCap }),
-  probeAfter: durationOrZero('Idle time after which the dispatcher probes the provider of a live stream. "0s" disables probing.', {
-    default: d.probeAfter,
+  resendAfter: duration('Initial timeout before a request that the provider has not answered is retried.', {
+    default: d.resendAfter,
   }),
-  probeMisses: count('Number of unanswered probes after which a stream is marked stale.', 1000, { default: d.probeMisses }),
+  resendCap: duration('Maximum retry timeout that backoff can reach. Must not be less than resendAfter.', {
+    default: d.resendCap,
+  }),
+  probeAfter: durationOrZero(
+    'Idle time after which the dispatcher probes the provider of a live stream. "0s" disables probing.',
+    {
+      default: d.probeAfter,
+    },
+  ),
+  probeMisses: count('Number of unanswered probes after which a stream is marked stale.', 1000, {
+    default: d.probeMisses,
+  }),
   requestWindow: count('Maximum number of unanswered requests per provider. Further requests are queued.', 1_000_000, {
     default: d.requestWindow,
   }),
-  linger: durationOrZero('How long an upstream subscription stays open after its last subscriber leaves. With "0s", it is cancelled immediately.', {
-    default: d.linger,
-  }),
+  linger: durationOrZero(
+    'How long an upstream subscription stays open after its last subscriber leaves. With "0s", it is cancelled immediately.',
+    {
+      default: d.linger,
+    },
+  ),
   keep,
   latestRate: {
     title: 'a number from 0.001 to 1000',
-    description: 'Default rate of the "latest" return handler, in messages per second per key. Applies if the subscriber specifies no rate.',
+    description:
+      'Default rate of the "latest" return handler, in messages per second per key. Applies if the subscriber specifies no rate.',
     type: 'number',
     minimum: 0.001,
     maximum: 1000,
@@ -149,13 +172,15 @@ export const serviceOptions: Record<string, Schema> = {
   limits,
   onProbe: {
     title: 'a name from modules.onProbe',
-    description: 'Name of the module in modules.onProbe that is notified of probes and their replies. An empty string means none.',
+    description:
+      'Name of the module in modules.onProbe that is notified of probes and their replies. An empty string means none.',
     type: 'string',
     default: d.onProbe,
   },
   upstream: {
     title: '"one" or "each"',
-    description: 'Upstream subscriptions in a cluster. With "one", a single node subscribes to the provider for all nodes. With "each", every node subscribes for its own subscribers.',
+    description:
+      'Upstream subscriptions in a cluster. With "one", a single node subscribes to the provider for all nodes. With "each", every node subscribes for its own subscribers.',
     type: 'string',
     enum: ['one', 'each'],
     default: d.upstream,
@@ -168,30 +193,43 @@ const q = queueOptionDefaults;
 const queueOptions: Record<string, Schema> = {
   storage: {
     title: '"disk" or "memory"',
-    description: 'Where the queue stores its messages: on disk in dataDirectory, or in memory, where they are lost when the process exits.',
+    description:
+      'Where the queue stores its messages: on disk in dataDirectory, or in memory, where they are lost when the process exits.',
     type: 'string',
     enum: ['disk', 'memory'],
     default: q.storage,
   },
   maxMessages: count('Maximum number of messages in the queue. Unlimited if omitted.', billion),
   maxBytes: size('Maximum total size of the messages in the queue.', { default: q.maxBytes }, maxQueueSize),
-  maxAge: durationOrZero('Age after which messages are deleted from the queue. "0s" disables the limit.', { default: q.maxAge }),
-  retain: durationOrZero('How long the queue retains messages that all consumer groups have processed, so that groups created later can read them.', {
-    default: q.retain,
+  maxAge: durationOrZero('Age after which messages are deleted from the queue. "0s" disables the limit.', {
+    default: q.maxAge,
   }),
-  messageTtl: durationOrZero('Time to live of messages in the queue. Expired messages are not delivered and move to the deadLetter queue. "0s" disables expiry.', {
-    default: q.messageTtl,
-  }),
+  retain: durationOrZero(
+    'How long the queue retains messages that all consumer groups have processed, so that groups created later can read them.',
+    {
+      default: q.retain,
+    },
+  ),
+  messageTtl: durationOrZero(
+    'Time to live of messages in the queue. Expired messages are not delivered and move to the deadLetter queue. "0s" disables expiry.',
+    {
+      default: q.messageTtl,
+    },
+  ),
   full: {
     title: '"refuse" or "dropOldest"',
-    description: "Behaviour when a publish would exceed the queue's maxMessages or maxBytes: reject the publish, or drop the oldest messages.",
+    description:
+      "Behaviour when a publish would exceed the queue's maxMessages or maxBytes: reject the publish, or drop the oldest messages.",
     type: 'string',
     enum: ['refuse', 'dropOldest'],
     default: q.full,
   },
-  ackTimeout: durationOrZero('Timeout after which the queue redelivers an unacknowledged message. "0s" disables the timeout.', {
-    default: q.ackTimeout,
-  }),
+  ackTimeout: durationOrZero(
+    'Timeout after which the queue redelivers an unacknowledged message. "0s" disables the timeout.',
+    {
+      default: q.ackTimeout,
+    },
+  ),
   maxDeliveries: {
     title: 'a whole number from 0 to 1000000',
     description:
@@ -203,7 +241,8 @@ const queueOptions: Record<string, Schema> = {
   },
   deadLetter: {
     title: 'the service code of a queue',
-    description: 'Service code of the dead letter queue, which receives messages that expire or reach maxDeliveries. None if omitted.',
+    description:
+      'Service code of the dead letter queue, which receives messages that expire or reach maxDeliveries. None if omitted.',
     type: 'integer',
     minimum: 1,
     maximum: maxCode,
@@ -230,8 +269,15 @@ const record: Schema = {
       additionalProperties: false,
       properties: {
         queue: { ...recordQueue, description: 'Service code of the queue that responses are recorded to.' },
-        exchange: { ...amqpName, description: 'AMQP exchange that responses are recorded to. The key of each response is its routing key.' },
-        vhost: { ...amqpName, description: 'Virtual host of the exchange that responses are recorded to.', default: '/' },
+        exchange: {
+          ...amqpName,
+          description: 'AMQP exchange that responses are recorded to. The key of each response is its routing key.',
+        },
+        vhost: {
+          ...amqpName,
+          description: 'Virtual host of the exchange that responses are recorded to.',
+          default: '/',
+        },
         params: {
           title: 'a list of params',
           description: 'Params of the requests that stay subscribed upstream for recording, even without subscribers.',
@@ -267,7 +313,8 @@ export const serviceSchema = object(
     ),
     kind: {
       title: '"live" or "queue"',
-      description: 'Kind of service. Providers serve a live service, whereas the dispatcher itself stores and delivers the messages of a queue.',
+      description:
+        'Kind of service. Providers serve a live service, whereas the dispatcher itself stores and delivers the messages of a queue.',
       type: 'string',
       enum: ['live', 'queue'],
       default: 'live',

@@ -4,7 +4,10 @@
  */
 export interface DecodedText {
   readonly text: string;
-  readonly problem?: { readonly message: string /** Offset in `text`, in UTF-16 code units. */; readonly offset: number };
+  readonly problem?: {
+    readonly message: string /** Offset in `text`, in UTF-16 code units. */;
+    readonly offset: number;
+  };
 }
 
 /** Decodes UTF-8 with or without a byte order mark. For other encodings, returns a problem that names the encoding. */
@@ -20,7 +23,8 @@ export function decodeText(bytes: Uint8Array): DecodedText {
     );
   }
   if (first === 0xfe && second === 0xff) return refuse('UTF-16 (it starts with FE FF)');
-  if (bytes.includes(0)) return refuse('not UTF-8 (it contains NUL bytes, so it may be UTF-16 without a byte order mark)');
+  if (bytes.includes(0))
+    return refuse('not UTF-8 (it contains NUL bytes, so it may be UTF-16 without a byte order mark)');
   const text = new TextDecoder('utf-8').decode(bytes);
   const wrong = firstDifference(bytes, new TextEncoder().encode(text));
   if (wrong === undefined) return { text };

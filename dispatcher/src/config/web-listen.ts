@@ -33,12 +33,16 @@ export function checkWeb(document: JsonDocument, root: Dictionary, { at, address
     if (scheme !== 'wss' && has) document.report([...at, name], 'this option applies only to wss:// addresses', 'key');
   }
   if (!isWeb) {
-    if (Object.hasOwn(entry, 'origins')) document.report([...at, 'origins'], 'this option applies only to ws:// and wss:// addresses', 'key');
+    if (Object.hasOwn(entry, 'origins'))
+      document.report([...at, 'origins'], 'this option applies only to ws:// and wss:// addresses', 'key');
     return;
   }
   for (const [index, origin] of list(entry.origins).entries()) {
     if (typeof origin === 'string' && origin !== '' && !isOrigin(origin)) {
-      document.report([...at, 'origins', index], 'must be an origin as browsers send it, such as "https://app.example.com"');
+      document.report(
+        [...at, 'origins', index],
+        'must be an origin as browsers send it, such as "https://app.example.com"',
+      );
     }
   }
   if (list(root.tokens).length > 0 || Object.hasOwn(root, 'access')) return;
@@ -88,7 +92,8 @@ function readCertificate(
   const parsed = attempt(() => new X509Certificate(certificate));
   const secret = attempt(() => createPrivateKey(key));
   if (parsed === undefined) report('certificateFile', 'the file contains no PEM certificate');
-  if (secret === undefined) report('keyFile', 'the file contains no PEM private key that can be read without a password');
+  if (secret === undefined)
+    report('keyFile', 'the file contains no PEM private key that can be read without a password');
   else if (parsed?.checkPrivateKey(secret) === false) {
     report('keyFile', 'the private key does not match the certificate');
   }

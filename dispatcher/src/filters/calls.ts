@@ -1,7 +1,7 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
 import { lengthCost } from './arithmetic.js';
-import { binary, compile, type Evaluate, type Frame, iterable, type Scope, unary } from './compile.js';
 import { countNodes, FilterRefusal } from './environment.js';
+import { binary, type Evaluate, type Frame, iterable, type Scope, unary } from './evaluate.js';
 import { functions, methods, textTests } from './functions.js';
 import { Pattern } from './pattern.js';
 import { PatternError } from './pattern-parser.js';
@@ -11,28 +11,27 @@ import { FAILED, failed, type Value } from './values.js';
 /** Macros inside macros inside … */
 export const MAX_NESTED_MACROS = 2;
 
+/** Compiles the operands of a call. Passed as an argument to avoid an import cycle with `compile.ts`. */
+type Compile = (node: ASTNode, scope: Scope) => Evaluate;
+
 const present = (value: Value) => (value === FAILED ? FAILED : value !== undefined);
 
 /** `size(x)`, `has(x.y)`, `matches(x, "y")`. */
-export function compileCall(name: string, args: readonly ASTNode[], pos: number, scope: Scope): Evaluate {
+export function compileCall(node: Extract<ASTNode, { op: 'call' }>, scope: Scope, compile: Compile): Evaluate {
+  const [name, args] = node.args;
   if ((name === 'has' || name === 'exists') && args.length === 1) {
     const value = compile(args[0]!, scope);
     return (frame) => present(value(frame));
   }
   if (name === 'matches' && args.length === 2) return matches(compile(args[0]!, scope), args[1]!);
   const apply = Object.hasOwn(functions, name) && args.length === 1 ? functions[name] : undefined;
-  if (apply === undefined) throw new FilterRefusal(`${name}() is not available in filters`, pos);
+  if (apply === undefined) throw new FilterRefusal(`${name}() is not available in filters`, node.pos);
   return unary(compile(args[0]!, scope), apply);
 }
 
 /** `x.size()`, `x.startsWith(y)`, `x.all(y, …)`. */
-export function compileMethod(
-  name: string,
-  receiver: ASTNode,
-  args: readonly ASTNode[],
-  pos: number,
-  scope: Scope,
-): Evaluate {
+export function compileMethod(node: Extract<ASTNode, { op: 'rcall' }>, scope: Scope, compile: Compile): Evaluate {
+  const [name, receiver, args] = node.args;
   const [first, second, third] = args;
   if (args.length === 0 && Object.hasOwn(methods, name)) return unary(compile(receiver, scope), methods[name]!);
   if (args.length === 1) {
@@ -44,13 +43,13 @@ export function compileMethod(
     const inner = scope.length >= MAX_NESTED_MACROS ? undefined : [...scope, first.args];
     const macro = third === undefined ? macros[name] : name === 'map' ? filterAndMap : undefined;
     if (macro !== undefined && Object.hasOwn(macros, name)) {
-      if (inner === undefined) throw new FilterRefusal(`macros may be nested ${MAX_NESTED_MACROS} deep`, pos);
+      if (inner === undefined) throw new FilterRefusal(`macros may be nested ${MAX_NESTED_MACROS} deep`, node.pos);
       const parts = args.slice(1).map((arg) => compile(arg, inner));
       const cost = args.slice(1).reduce((sum, arg) => sum + countNodes(arg), 1);
       return comprehension(compile(receiver, scope), scope.length, cost, macro(parts[0]!, parts[1]));
     }
   }
-  throw new FilterRefusal(`.${name}() is not available in filters`, pos);
+  throw new FilterRefusal(`.${name}() is not available in filters`, node.pos);
 }
 
 function matches(text: Evaluate, argument: ASTNode): Evaluate {

@@ -1,18 +1,16 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
 import { UnsignedInt } from '@marcbachmann/cel-js/evaluator';
-import type { Attributes } from '@trunkline/proto';
 import { type ArithmeticOperator, arithmetic, lengthCost, negate } from './arithmetic.js';
 import { compileCall, compileMethod } from './calls.js';
 import { FilterRefusal } from './environment.js';
+import { binary, type Evaluate, Frame, type Scope, unary } from './evaluate.js';
 import {
-  Budget,
   compare,
   double,
   equal,
   FAILED,
   failed,
   int,
-  keysOf,
   kindOf,
   lookUp,
   MAX_INT,
@@ -23,29 +21,6 @@ import {
   uint,
   type Value,
 } from './values.js';
-
-/** What a filter sees of a message. */
-export interface FilterInput {
-  readonly tag: string;
-  readonly key: string;
-  readonly attrs: Attributes;
-  /** Parsed JSON body; undefined when it is not JSON. A getter may parse it when a filter first looks at it. */
-  readonly body: unknown;
-}
-
-export const NO_INPUT: FilterInput = Object.freeze({ tag: '', key: '', attrs: Object.freeze({}), body: undefined });
-
-/** One evaluation: the message, the variables of the macros around, and how much work is left. */
-export class Frame extends Budget {
-  input: FilterInput = NO_INPUT;
-  readonly locals: Value[] = [];
-}
-
-/** undefined: an absent field. FAILED: an error. Never throws but for a spent budget. */
-export type Evaluate = (frame: Frame) => Value;
-
-/** The variables of the macros around a node: their name at their slot. */
-export type Scope = readonly string[];
 
 /** Closures for a checked tree. @throws Refusal */
 export function compile(node: ASTNode, scope: Scope): Evaluate {
@@ -59,9 +34,9 @@ export function compile(node: ASTNode, scope: Scope): Evaluate {
     case '[]':
       return binary(compile(node.args[0], scope), compile(node.args[1], scope), lookUp);
     case 'call':
-      return compileCall(node.args[0], node.args[1], node.pos, scope);
+      return compileCall(node, scope, compile);
     case 'rcall':
-      return compileMethod(node.args[0], node.args[1], node.args[2], node.pos, scope);
+      return compileMethod(node, scope, compile);
     case 'list':
       return listOf(node.args, scope);
     case 'map':
@@ -150,22 +125,6 @@ function select(from: ASTNode, name: string, scope: Scope): Evaluate {
   return (frame) => {
     const value = container(frame);
     return failed(value) ? value : lookUp(value, name);
-  };
-}
-
-export function unary(operand: Evaluate, apply: (value: Value, frame: Frame) => Value): Evaluate {
-  return (frame) => {
-    const value = operand(frame);
-    return failed(value) ? value : apply(value, frame);
-  };
-}
-
-export function binary(left: Evaluate, right: Evaluate, apply: (a: Value, b: Value, frame: Frame) => Value): Evaluate {
-  return (frame) => {
-    const a = left(frame);
-    if (failed(a)) return a;
-    const b = right(frame);
-    return failed(b) ? b : apply(a, b, frame);
   };
 }
 
@@ -312,10 +271,4 @@ function isIn(element: Value, container: Value, frame: Frame): Value {
     return false;
   }
   return kindOf(container) === 'map' ? lookUp(container, element) !== undefined : FAILED;
-}
-
-/** What a macro goes through: the elements of a list, the keys of a map. */
-export function iterable(value: Value): readonly Value[] | undefined {
-  if (Array.isArray(value)) return value;
-  return kindOf(value) === 'map' ? keysOf(value as object) : undefined;
 }

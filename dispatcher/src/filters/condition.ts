@@ -1,7 +1,8 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
 import { TrunklineError } from '@trunkline/proto';
-import { compile, type Evaluate, Frame } from './compile.js';
+import { compile } from './compile.js';
 import { children, FilterRefusal, parseFilter } from './environment.js';
+import { type Evaluate, Frame } from './evaluate.js';
 import { DEFAULT_MAX_FILTER_LENGTH } from './filter.js';
 import { FilterSource } from './source.js';
 import { checkTypes, type TypeKind } from './types.js';

@@ -1,11 +1,12 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
 import { TrunklineError } from '@trunkline/proto';
-import { chain, compile, type Evaluate, every, type FilterInput, Frame, NO_INPUT } from './compile.js';
+import { chain, compile, every } from './compile.js';
 import { children, FilterRefusal, parseFilter } from './environment.js';
+import { type Evaluate, type FilterInput, Frame, NO_INPUT } from './evaluate.js';
 import { FilterSource } from './source.js';
 import { checkTypes } from './types.js';
 
-export type { FilterInput } from './compile.js';
+export type { FilterInput } from './evaluate.js';
 
 /** Most characters of a filter, unless configured. */
 export const DEFAULT_MAX_FILTER_LENGTH = 4096;

@@ -2,6 +2,7 @@ import { shown, writeJson } from '@trunkline/proto';
 import { type Fields, type Inputs, invalid } from '../input.js';
 import type { Action, View } from '../operation.js';
 import type { BindingRow, ExchangeRow, OperatedBroker, PolicyRow, PublishedMessage, QueueTermsRow } from './broker.js';
+import { bindingInputs, exchangeInputs, policyInputs, queueInputs } from './inputs.js';
 import { brokerOf } from './list.js';
 
 const vhost = {
@@ -10,13 +11,11 @@ const vhost = {
 const name = {
   name: { description: 'Its name.', type: 'string', maxLength: 255, required: true },
 } as const satisfies Inputs;
-const args = { arguments: { description: 'Arguments, a JSON object.', default: {} } } as const satisfies Inputs;
 const binding = {
   source: { description: 'The exchange that messages come from.', type: 'string', maxLength: 255, required: true },
   destination: { description: 'A queue or an exchange.', type: 'string', maxLength: 255, required: true },
   to: { description: 'What the destination is.', type: 'string', pattern: '^(queue|exchange)$', default: 'queue' },
-  key: { description: 'Routing key or pattern.', type: 'string', maxLength: 255, default: '' },
-  ...args,
+  ...bindingInputs,
   ...vhost,
 } as const satisfies Inputs;
 
@@ -52,9 +51,6 @@ const action = (
   run: (broker: OperatedBroker, fields: Fields) => Promise<object>,
 ): Action => ({ right: 'queues', summary, inputs, run: (dispatcher, fields) => run(brokerOf(dispatcher), fields) });
 
-const yes = (description: string, byDefault: boolean) =>
-  ({ description, type: 'boolean', default: byDefault }) as const;
-
 /** What can be done to virtual hosts, exchanges and bindings, by the name in `do`. */
 export const brokerActions: Readonly<Record<string, Action>> = {
   declareVhost: action('Adds a virtual host for AMQP clients.', name, async (broker, fields) => {
@@ -68,11 +64,8 @@ export const brokerActions: Readonly<Record<string, Action>> = {
     'Declares an exchange for AMQP clients.',
     {
       ...name,
-      type: { description: 'direct, fanout, topic or headers.', type: 'string', default: 'direct' },
-      durable: yes('Whether a restart keeps it.', true),
-      autoDelete: yes('Whether it is deleted with its last binding.', false),
-      internal: yes('Whether only exchanges publish to it.', false),
-      ...args,
+      ...exchangeInputs,
+      type: { ...exchangeInputs.type, default: 'direct' },
       ...vhost,
     },
     async (broker, fields) => {
@@ -99,9 +92,7 @@ export const brokerActions: Readonly<Record<string, Action>> = {
         maxLength: 255,
         default: '',
       },
-      durable: yes('Whether a restart keeps it.', true),
-      autoDelete: yes('Whether it is deleted with its last consumer.', false),
-      ...args,
+      ...queueInputs,
       ...vhost,
     },
     async (broker, fields) => ({
@@ -115,16 +106,7 @@ export const brokerActions: Readonly<Record<string, Action>> = {
     'Gives arguments to all queues and exchanges whose names fit a pattern, later ones too.',
     {
       ...name,
-      pattern: { description: 'Looked for in names.', type: 'string', maxLength: 1000, required: true },
-      definition: { description: 'Arguments without "x-", a JSON object.', required: true },
-      applyTo: { description: 'all, queues, classic_queues or exchanges.', type: 'string', default: 'all' },
-      priority: {
-        description: 'Of several for a name the one with the highest counts.',
-        type: 'integer',
-        minimum: -1_000_000_000,
-        maximum: 1_000_000_000,
-        default: 0,
-      },
+      ...policyInputs,
       ...byOperator,
       ...vhost,
     },

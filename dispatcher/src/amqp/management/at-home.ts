@@ -2,7 +2,8 @@ import { TrunklineError } from '@trunkline/proto';
 import type { Caller } from '../../admin/index.js';
 import type { NodeCalls } from '../../cluster/rpc/node-calls.js';
 import type { ApiResponse, RemoteApi, RemoteLogin } from '../../http/management-api.js';
-import { failure, logInTool, type ManagementSubject } from './management.js';
+import { failure, logInTool } from './management.js';
+import type { ManagementSubject } from './operation.js';
 
 /** A request of a tool, as the node where it came in passes it on. The home decides by its own roles. */
 interface PassedRequest {

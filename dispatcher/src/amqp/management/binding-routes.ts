@@ -1,10 +1,10 @@
+import { bindingInputs } from '../../admin/amqp/inputs.js';
 import type { NamedKind } from '../broker/names.js';
 import type { Binding } from '../broker/routing/exchange.js';
 import type { VirtualHost } from '../broker/virtual-host.js';
-import { type ManagementOperation, type ManagementRequest, NotFoundError, type RouteOperations } from './management.js';
-import { argumentsIn, exchangeIn, hostsOf } from './name-routes.js';
+import { type ManagementOperation, type ManagementRequest, NotFoundError, type RouteOperations } from './operation.js';
+import { argumentsIn, exchangeIn, hostsOf, list, mapped } from './route-helpers.js';
 import { bindingRow, defaultBindingRow, keyOf, type ManagementRow } from './rows.js';
-import { list, mapped } from './server-routes.js';
 
 function* rowsOf(host: VirtualHost): Generator<ManagementRow> {
   yield* mapped(host.queues.values(), defaultBindingRow);
@@ -37,10 +37,7 @@ const pair = (kind: NamedKind): RouteOperations => ({
   GET: list((request) => mapped(between(request, kind), (binding) => bindingRow(request.names[0]!, binding))),
   POST: {
     right: 'queues',
-    inputs: {
-      routing_key: { description: 'Routing key or pattern.', type: 'string', maxLength: 255, default: '' },
-      arguments: { description: 'Arguments, an object.', default: {} },
-    },
+    inputs: { routing_key: bindingInputs.key, arguments: bindingInputs.arguments },
     run: async ({ enter, names, fields, broker }) => {
       const { host, user } = enter(names[0]!);
       const terms = { source: exchangeIn(names[1]!), destination: names[2]!, routingKey: fields.routing_key as string };

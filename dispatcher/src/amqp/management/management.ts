@@ -1,59 +1,16 @@
 import { shown, TrunklineError, writeJson } from '@trunkline/proto';
-import type { Authenticator } from '../../access/authenticator.js';
-import { authorize, type Caller } from '../../admin/index.js';
+import { authorize } from '../../admin/index.js';
 import { type Fields, type Inputs, readInputs } from '../../admin/input.js';
-import type { Core } from '../../core/core.js';
 import type { ApiRequest, ApiResponse, RemoteApi, RemoteLogin } from '../../http/management-api.js';
-import type { Configuration } from '../../table/service.js';
 import type { Broker } from '../broker/broker.js';
-import { type BrokerUser, placeOf } from '../broker/names.js';
+import type { BrokerUser } from '../broker/names.js';
 import type { BrokerOperator } from '../broker/operator.js';
 import type { VirtualHost } from '../broker/virtual-host.js';
 import { AmqpError } from '../codec/reply.js';
 import type { AmqpUser } from '../connection/connection-settings.js';
 import { KnownUser, logIn } from '../login.js';
+import { type ManagementSubject, NotFoundError } from './operation.js';
 import { routes } from './routes.js';
-
-/** What the remote API is about. */
-export interface ManagementSubject {
-  readonly authenticator: Authenticator;
-  readonly core: Core;
-  readonly configuration: Configuration;
-  readonly tokens: readonly string[];
-  readonly startedAt: number;
-}
-
-/** One request of a tool, with what its route asks for. */
-export interface ManagementRequest {
-  readonly broker: Broker;
-  readonly operator: BrokerOperator;
-  readonly subject: ManagementSubject;
-  /** The parts of the path that are names, in their order. */
-  readonly names: readonly string[];
-  /** Query and body, as the route describes them. */
-  readonly fields: Fields;
-  readonly body: string;
-  readonly user: AmqpUser;
-  readonly caller: Caller;
-  /** A virtual host with what the user may do in it. @throws AmqpError */
-  enter(vhost: string): { readonly host: VirtualHost; readonly user: BrokerUser };
-}
-
-/** Something that can be asked for by one method. Without an answer it is done, and there is nothing to tell. */
-export interface ManagementOperation {
-  readonly right: 'view' | 'queues' | 'kick';
-  readonly inputs?: Inputs;
-  run(request: ManagementRequest): ManagementResult | Promise<ManagementResult>;
-}
-
-/** What can be asked for at one path, by method. */
-export type RouteOperations = Readonly<Record<string, ManagementOperation>>;
-
-/** JSON, or a status with nothing to tell. */
-export type ManagementResult = string | object | 201 | 204;
-
-/** A thing that is not there, as tools expect to hear it. */
-export class NotFoundError extends Error {}
 
 /** The remote API of RabbitMQ, as far as its tools need it. */
 export class ManagementApi implements RemoteApi {
@@ -186,16 +143,4 @@ function refusal(error: unknown): ApiResponse {
 
 export function failure(status: number, error: string, reason: string): ApiResponse {
   return { status, body: writeJson({ error, reason })! };
-}
-
-/** @throws AmqpError ACCESS_REFUSED */
-export function checkName(
-  { host, user }: { readonly host: VirtualHost; readonly user: BrokerUser },
-  right: 'read' | 'write' | 'configure',
-  kind: 'queue' | 'exchange',
-  name: string,
-): void {
-  host.checkRight(user, right, kind, name);
-  if (kind === 'queue' ? !host.queues.has(name) : !host.exchanges.has(name))
-    throw new NotFoundError(placeOf(kind, name, host.name));
 }

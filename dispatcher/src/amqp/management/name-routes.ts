@@ -1,44 +1,23 @@
+import { booleanInput, exchangeInputs, policyInputs, queueInputs } from '../../admin/amqp/inputs.js';
 import type { Inputs } from '../../admin/input.js';
 import { plainPolicy, policyOf } from '../broker/definitions/import.js';
-import { tableOf } from '../broker/format/plain-table.js';
-import { AmqpError } from '../codec/reply.js';
-import type { FieldTable } from '../codec/table.js';
-import { checkName, type ManagementRequest, NotFoundError, type RouteOperations } from './management.js';
 import { getInputs, getMessages, publish, publishInputs } from './messages.js';
+import { type ManagementRequest, NotFoundError, type RouteOperations } from './operation.js';
+import { argumentsIn, checkName, exchangeIn, hostsOf, list, mapped } from './route-helpers.js';
 import { consumerRow, consumersOf, exchangeRow, policyRow, queueRow, vhostRow } from './rows.js';
-import { list, mapped } from './server-routes.js';
 
-const flag = (description: string, byDefault: boolean) =>
-  ({ description, type: 'boolean', default: byDefault }) as const;
-const declared = {
-  durable: flag('Whether a restart keeps it.', true),
-  auto_delete: flag('Whether it is deleted with its last use.', false),
-  arguments: { description: 'Arguments, an object.', default: {} },
-} as const satisfies Inputs;
+/** Renames the inputs that exchanges and queues have in common to RabbitMQ's field names. */
+const declarationInputs = (inputs: typeof exchangeInputs | typeof queueInputs): Inputs => ({
+  durable: inputs.durable,
+  auto_delete: inputs.autoDelete,
+  arguments: inputs.arguments,
+});
 
 interface DeclaredFields {
   readonly type: string;
   readonly durable: boolean;
   readonly auto_delete: boolean;
   readonly internal: boolean;
-}
-
-/** @throws AmqpError PRECONDITION_FAILED */
-export function argumentsIn({ arguments: given }: { readonly arguments?: unknown }): FieldTable {
-  // PHP writes an empty object as a list
-  if (typeof given === 'object' && given !== null && !(Array.isArray(given) && given.length > 0)) return tableOf(given);
-  throw new AmqpError('PRECONDITION_FAILED', 'arguments are no object');
-}
-
-/** The default exchange has a name in paths. */
-export const exchangeIn = (name: string): string => (name === 'amq.default' ? '' : name);
-
-/** What is in one virtual host, or in all. */
-export function* hostsOf({ broker, names }: ManagementRequest) {
-  const host = names[0] === undefined ? undefined : broker.vhosts.get(names[0]);
-  if (names[0] !== undefined && host === undefined) throw new NotFoundError();
-  if (host === undefined) yield* broker.vhosts.values();
-  else yield host;
 }
 
 const exchanges = list(function* (request) {
@@ -67,12 +46,8 @@ function policiesOf(byOperator: boolean): readonly [all: RouteOperations, one: R
     if (policy === undefined) throw new NotFoundError();
     return { vhost: names[0], name: names[1], ...plainPolicy(policy) };
   };
-  const inputs = {
-    pattern: { description: 'Looked for in names.', type: 'string', maxLength: 1000, required: true },
-    definition: { description: 'Arguments without "x-".', required: true },
-    priority: { description: 'The highest counts.', type: 'integer', minimum: -1e9, maximum: 1e9, default: 0 },
-    'apply-to': { description: 'all, queues, classic_queues or exchanges.', type: 'string', default: 'all' },
-  } as const satisfies Inputs;
+  const { applyTo, ...sameNames } = policyInputs;
+  const inputs = { ...sameNames, 'apply-to': applyTo };
   return [
     { GET: all },
     {
@@ -145,9 +120,9 @@ export const nameRoutes: Readonly<Record<string, RouteOperations>> = {
     PUT: {
       right: 'queues',
       inputs: {
-        type: { description: 'direct, fanout, topic or headers.', type: 'string', maxLength: 255, required: true },
-        internal: flag('Whether only exchanges publish to it.', false),
-        ...declared,
+        type: { ...exchangeInputs.type, maxLength: 255, required: true },
+        internal: exchangeInputs.internal,
+        ...declarationInputs(exchangeInputs),
       },
       run: async ({ enter, names, fields, broker }) => {
         const { host, user } = enter(names[0]!);
@@ -161,7 +136,7 @@ export const nameRoutes: Readonly<Record<string, RouteOperations>> = {
     },
     DELETE: {
       right: 'queues',
-      inputs: { 'if-unused': flag('Only if nothing is bound to it.', false) },
+      inputs: { 'if-unused': booleanInput('Only if nothing is bound to it.', false) },
       run: async ({ enter, names, fields, broker }) => {
         const place = enter(names[0]!);
         checkName(place, 'configure', 'exchange', exchangeIn(names[1]!));
@@ -196,7 +171,7 @@ export const nameRoutes: Readonly<Record<string, RouteOperations>> = {
     },
     PUT: {
       right: 'queues',
-      inputs: declared,
+      inputs: declarationInputs(queueInputs),
       run: async ({ enter, names, fields, broker }) => {
         const { host, user } = enter(names[0]!);
         const isNew = !host.queues.has(names[1]!);
@@ -210,8 +185,8 @@ export const nameRoutes: Readonly<Record<string, RouteOperations>> = {
     DELETE: {
       right: 'queues',
       inputs: {
-        'if-unused': flag('Only if it has no consumers.', false),
-        'if-empty': flag('Only if it has no messages.', false),
+        'if-unused': booleanInput('Only if it has no consumers.', false),
+        'if-empty': booleanInput('Only if it has no messages.', false),
       },
       run: async ({ enter, names, fields, broker }) => {
         const place = enter(names[0]!);

@@ -1,6 +1,6 @@
 import { bindingRoutes } from './binding-routes.js';
-import type { ManagementOperation } from './management.js';
 import { nameRoutes } from './name-routes.js';
+import type { ManagementOperation } from './operation.js';
 import { serverRoutes } from './server-routes.js';
 
 /** Operations by method at one path. `*` stands for a name. */

@@ -3,21 +3,9 @@ import { dispatcherVersion } from '../../version.js';
 import type { Broker } from '../broker/broker.js';
 import { exchangeTypes } from '../broker/routing/exchange.js';
 import { MODEL } from '../connection/handshake.js';
-import { listing, listingInputs } from './listing.js';
-import type { ManagementOperation, ManagementRequest, RouteOperations } from './management.js';
-import { NotFoundError } from './management.js';
+import { type ManagementOperation, type ManagementRequest, NotFoundError, type RouteOperations } from './operation.js';
+import { list, mapped } from './route-helpers.js';
 import { channelRow, connectionRow, consumerRow, consumersOf, type ManagementRow, NODE, vhostRow } from './rows.js';
-
-/** A list that is answered in pages, or whole. */
-export const list = (rows: (request: ManagementRequest) => Iterable<ManagementRow>): ManagementOperation => ({
-  right: 'view',
-  inputs: listingInputs,
-  run: (request) => listing(request.subject.core, rows(request), request.fields),
-});
-
-export function* mapped<T>(items: Iterable<T>, row: (item: T) => ManagementRow): Generator<ManagementRow> {
-  for (const item of items) yield row(item);
-}
 
 const refused = (text: string): ManagementOperation => ({
   right: 'queues',
