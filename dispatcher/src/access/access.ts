@@ -2,29 +2,29 @@ import { sameText, TrunklineError } from '@trunkline/proto';
 import { AccessRole, FULL_ROLE, type RoleDefinition } from './role.js';
 
 export interface TokenDefinition {
-  /** For people: the audit log and views name who it was, never the token. */
+  /** Display name used in the audit log and admin views, which never show the token itself. */
   readonly name: string;
-  /** SHA-256 of the token, 64 hexadecimal digits in lower case. */
+  /** SHA-256 hash of the token, as 64 lowercase hexadecimal digits. */
   readonly sha256: string;
   readonly role: string;
 }
 
-/** A program that is known by the key that it has in CURVE. */
+/** A client that authenticates with its CURVE public key. */
 export interface KeyDefinition {
   readonly name: string;
-  /** The public key in Z85. */
+  /** The public key, Z85-encoded. */
   readonly key: string;
   readonly role: string;
 }
 
-/** Who signs tokens (JSON Web Tokens), and what has to stand in them. */
+/** Trusted signing keys and required claims for JSON Web Tokens. */
 export interface JwtDefinition {
   readonly algorithms: readonly string[];
-  /** Text of the file with the public keys: a JWKS, or PEM. */
+  /** Contents of the public keys file, in JWKS or PEM format. */
   readonly keys: string;
   readonly issuer: string | undefined;
   readonly audience: string | undefined;
-  /** Name of the claim that holds the name of the role. */
+  /** Name of the claim that contains the client's role. */
   readonly role: string;
 }
 
@@ -33,65 +33,68 @@ export interface AccessDefinition {
   readonly tokens: readonly TokenDefinition[];
   readonly keys?: readonly KeyDefinition[];
   readonly jwt: JwtDefinition | undefined;
-  /** Names in certificates of clients, with their roles. */
+  /** Common names of client certificates and the roles they grant. */
   readonly certificates?: readonly { readonly name: string; readonly role: string }[];
-  /** AccessRole of those who show no token; undefined: there is no way in without one. */
+  /** Role of clients that present no token. If undefined, such clients are rejected. */
   readonly anonymous: string | undefined;
 }
 
-/** What a signed token says. */
+/** The claims of a verified JSON Web Token. */
 export interface Claims {
-  /** For people. */
+  /** Display name, taken from the `sub` claim. */
   readonly name: string;
   readonly role: string;
-  /** Milliseconds since 1970; undefined: it has no end. */
+  /** Expiry time in milliseconds since the Unix epoch, or undefined if the token does not expire. */
   readonly expires: number | undefined;
 }
 
-/** A public key that somebody says to have, and what shows it. */
+/** A public key presented by a client, with proof that the client has the matching secret key. */
 export interface ShownKey {
   readonly key: Uint8Array;
   readonly proof: Uint8Array;
   readonly nonce: Uint8Array;
 }
 
-/** What needs libraries or Node: hashes and signatures. */
+/** Cryptographic operations, injected so that the core does not depend on Node.js or libraries. */
 export interface CredentialTools {
-  /** 64 hexadecimal digits in lower case. */
+  /** Returns the SHA-256 hash as 64 lowercase hexadecimal digits. */
   sha256(text: string): string;
-  /** A key as the configuration has it. */
+  /** Encodes a public key in Z85, the format used in the configuration. */
   keyText(key: Uint8Array): string;
-  /** Whether somebody has the secret key that belongs to the one shown. */
+  /** Verifies that the client has the secret key that matches the presented public key. */
   hasKey(shown: ShownKey): boolean;
-  /** Checks signature, times, issuer and audience. Rejects with what is wrong. */
+  /** Verifies the signature, validity period, issuer and audience of a JWT. Rejects if the token is invalid. */
   verify(token: string, definition: JwtDefinition): Promise<Claims>;
 }
 
-/** Who somebody is, as the dispatcher found it by what he showed. */
+/** The authenticated identity and role of a client. */
 export interface Principal {
-  /** Name of the token or of the subject; empty: nobody in particular. */
+  /** Name of the token, key, certificate or JWT subject. Empty for an anonymous client. */
   readonly name: string;
   readonly role: AccessRole;
-  /** How it was found: what to look at again after a reload. */
+  /** Authentication method, which determines how the client is checked again after a reload. */
   readonly by: 'nothing' | 'text' | 'hash' | 'signature' | 'key' | 'certificate';
-  /** Hash of the token or public key, where `by` says so. */
+  /** The token hash or the public key if `by` is `hash` or `key`, and empty otherwise. */
   readonly proof: string;
-  /** Milliseconds since 1970; undefined: it does not expire. */
+  /** Expiry time in milliseconds since the Unix epoch, or undefined if the credentials do not expire. */
   readonly expires: number | undefined;
 }
 
-/** Longer tokens are refused without a look at them, characters. */
+/** Maximum token length, in characters. Longer tokens are rejected without being examined. */
 const MAX_TOKEN = 8192;
-/** Three parts of base64url, the first of which begins with `{"`. */
+/** Matches a JWT: three base64url parts, of which the first decodes to text starting with `{"`. */
 const SIGNED = /^eyJ[\w-]*\.[\w-]+\.[\w-]+$/;
 
 export const ANYBODY: Principal = { name: '', role: FULL_ROLE, by: 'nothing', proof: '', expires: undefined };
 const KNOWN_TEXT: Principal = { name: '', role: FULL_ROLE, by: 'text', proof: '', expires: undefined };
 
-/** Another node of the cluster. Its subscribers were looked at where they came in. */
+/** Principal of another cluster node. That node has already authenticated and authorized its own subscribers. */
 export const NODE: Principal = { ...KNOWN_TEXT };
 
-/** Decides who somebody is and what he may do, for every door. Without `access` and `tokens` everybody may do everything. */
+/**
+ * Maps credentials to principals and roles for all listeners. If neither `access` nor `tokens` is configured, every
+ * client has full access.
+ */
 export class Access {
   private readonly roles: ReadonlyMap<string, AccessRole>;
   private readonly hashes: ReadonlyMap<string, TokenDefinition>;
@@ -107,15 +110,15 @@ export class Access {
     this.keys = new Map(definition?.keys?.map((known) => [known.key, known]));
   }
 
-  /** Whether everybody may do everything. */
+  /** Whether authentication is disabled, so that every client has full access. */
   get open(): boolean {
     return this.definition === undefined && this.texts.length === 0;
   }
 
   /**
-   * Finds who shows this token; empty: none is shown. A signature takes its time, everything else is answered at once. The
-   * error says no more than that the token is refused or has expired.
-   * @param shown a key, which counts where there is no token
+   * Authenticates a token, which is empty if the client presented none. Only JWT verification is asynchronous. The
+   * returned error reveals only whether the token was rejected or has expired.
+   * @param shown The client's public key, used only if there is no token.
    */
   identify(token: string, shown?: ShownKey): Principal | TrunklineError | Promise<Principal | TrunklineError> {
     if (this.open) return ANYBODY;
@@ -128,14 +131,14 @@ export class Access {
     return jwt !== undefined && SIGNED.test(token) ? this.verify(token, jwt) : refused();
   }
 
-  /** Undefined for a key that has no name here. */
+  /** Authenticates a public key. Returns undefined if the key is not listed in `access.keys`. */
   private findKey(shown: ShownKey): Principal | TrunklineError | undefined {
     const known = this.keys.size === 0 ? undefined : this.keys.get(this.tools!.keyText(shown.key));
     if (known === undefined) return undefined;
     return this.tools!.hasKey(shown) ? this.principal(known, 'key', known.key) : refused();
   }
 
-  /** Finds who has a certificate with this name, which is known to be his. */
+  /** Authenticates a client by the common name of its certificate, which TLS has already verified. */
   identifyCertificate(name: string): Principal | TrunklineError {
     if (this.open) return { ...ANYBODY, name, by: 'certificate' };
     const role = this.roleOfCertificate(name);
@@ -171,8 +174,8 @@ export class Access {
   }
 
   /**
-   * Who somebody is after a reload, or undefined if he has to show himself again. What `tokens` let in stays until its session
-   * ends.
+   * Checks a principal against the reloaded configuration. Returns undefined if the client must authenticate again. A
+   * client admitted by an entry of `tokens` stays authenticated until its session ends.
    */
   again(principal: Principal): Principal | undefined {
     const { by, proof, role } = principal;

@@ -1,44 +1,44 @@
-/** Entries that the view shows. */
+/** Number of recent entries kept for the audit view. */
 const MAX_ENTRIES = 1000;
-/** Equal entries in a row count as one for so long, ms. */
+/** Time window in which consecutive identical entries are merged, in milliseconds. */
 const SAME = 1000;
 
-/** Who did something, or was refused it. */
+/** The client that performed an action or was denied access. */
 export interface AuditSubject {
-  /** The session's id; 0: it has none (yet), or came by another door. */
+  /** Session ID, or 0 if the client has no session yet or uses a listener without sessions. */
   readonly session: number;
-  /** Name of the token or of the subject, and its role. */
+  /** Name of the client's token or JWT subject. */
   readonly name: string;
   readonly role: string;
   readonly address: string;
 }
 
 export interface AuditEntry extends AuditSubject {
-  /** When it happened first, ms since 1970. */
+  /** Time of the first occurrence, in milliseconds since the Unix epoch. */
   readonly time: number;
   readonly action: string;
-  /** A service code, a session, the name of a queue: what it was done to. */
+  /** Target of the action, such as a service code, a session ID or a queue name. */
   readonly target: string;
-  /** `ok`, or the code of the error. */
+  /** `ok` or an error code. */
   readonly result: string;
-  /** How often it happened within a second or so. */
+  /** Number of identical events merged into this entry, within about one second. */
   count: number;
 }
 
 /**
- * What operators did and what was refused to whom. The newest entries stay for the view, and each is written as a line of
- * JSON where a file is configured. It never holds a token or params.
+ * Audit log of operator actions and denied requests. Keeps recent entries for the audit view, and writes each entry as
+ * a line of JSON if a file is configured. Entries never contain tokens or params.
  */
 export class AuditTrail {
   private readonly entries: AuditEntry[] = [];
   private next = 0;
   private last: { entry: AuditEntry; until: number } | undefined = undefined;
-  /** Totals by the code of the result, for metrics. They never fall. */
+  /** Cumulative event counts by result code, for metrics. */
   readonly results = new Map<string, number>();
 
   /**
-   * @param date milliseconds since 1970
-   * @param write takes a line, and never waits
+   * @param date Returns the time in milliseconds since the Unix epoch.
+   * @param write Appends a line to the audit file without blocking.
    */
   constructor(
     private readonly date: () => number,
@@ -61,13 +61,13 @@ export class AuditTrail {
     this.write?.(`${JSON.stringify(entry)}\n`);
   }
 
-  /** The file had the first of several equal entries, and gets their number when they are over. */
+  /** Writes a merged entry again with its final count, because the audit file so far has only the first occurrence. */
   private finish(): void {
     const { entry } = this.last ?? {};
     if (entry !== undefined && entry.count > 1) this.write?.(`${JSON.stringify(entry)}\n`);
   }
 
-  /** The newest first. */
+  /** Returns the recent entries, newest first. */
   newest(): AuditEntry[] {
     return [...this.entries.slice(this.next), ...this.entries.slice(0, this.next)].reverse();
   }

@@ -2,21 +2,21 @@ import { type Log, sameText, TrunklineError } from '@trunkline/proto';
 import { Access, type AccessDefinition, type CredentialTools, NODE, type Principal, type ShownKey } from './access.js';
 import type { AuditTrail } from './audit.js';
 
-/** What nodes show each other begins so. */
+/** Prefix of the tokens that cluster nodes present to each other. */
 export const NODE_TOKEN = 'node ';
 
-/** Who somebody is, or why he does not get in. */
+/** The authenticated principal, or the reason why authentication failed. */
 export type AuthResult = Principal | TrunklineError;
 
-/** What the configuration says of who gets in. */
+/** The authentication settings of the configuration. */
 interface Admitted {
   readonly access?: AccessDefinition | undefined;
   readonly tokens: readonly string[];
 }
 
-/** Finds for every door who somebody is, and notes whom it refuses. */
+/** Authenticates clients on every listener and writes failures to the audit log. */
 export class Authenticator {
-  /** What other nodes of the cluster show; undefined: there is no cluster. */
+  /** Token that other cluster nodes must present. Undefined for a standalone dispatcher. */
   nodeKey: string | undefined = undefined;
   private access: Access;
 
@@ -29,14 +29,15 @@ export class Authenticator {
     this.access = new Access(access, tokens, credentials);
   }
 
-  /** The configuration has changed. */
+  /** Applies the authentication settings of a reloaded configuration. */
   reload({ access, tokens }: Admitted): void {
     this.access = new Access(access, tokens, this.credentials);
   }
 
   /**
-   * Finds who shows this token; empty: none is shown.
-   * @param name what it calls itself @param shown a key, which counts where there is no token
+   * Authenticates a token, which is empty if the client presented none.
+   * @param name The client's self-reported name.
+   * @param shown The client's public key, used only if there is no token.
    */
   identify(token: string, name: string, address: string, shown?: ShownKey): AuthResult | Promise<AuthResult> {
     const isNode = this.nodeKey !== undefined && token.startsWith(NODE_TOKEN);
@@ -48,30 +49,33 @@ export class Authenticator {
     return found instanceof Promise ? found.then(noted) : noted(found);
   }
 
-  /** Whether another node of the cluster shows this token. */
+  /** Whether a token authenticates another node of the cluster. */
   isNode(token: string): boolean {
     return this.nodeKey !== undefined && sameText(token, this.nodeKey);
   }
 
-  /** One that does not know this process yet must not get in as anybody: requests could go round. */
+  /**
+   * Authenticates a node token. A node with an outdated token must not fall back to anonymous access, because requests
+   * could then loop between nodes.
+   */
   private identifyNode(token: string): AuthResult {
     return this.isNode(token) ? NODE : new TrunklineError('UNAUTHENTICATED');
   }
 
-  /** Finds who has a client certificate with this name. */
+  /** Authenticates a client by the common name of its verified certificate. */
   identifyCertificate(name: string, address: string): AuthResult {
     const found = this.access.identifyCertificate(name);
     if (found instanceof TrunklineError) this.refused(found, name, address);
     return found;
   }
 
-  /** Who somebody is after a reload; undefined: he has to show himself again. */
+  /** Checks a principal against the reloaded configuration. Returns undefined if the client must authenticate again. */
   identifyAgain(principal: Principal): Principal | undefined {
     return this.access.again(principal);
   }
 
   private refused({ message, code }: TrunklineError, name: string, address: string): void {
-    this.log.warn({ peer: name, address, reason: message }, 'credentials refused');
+    this.log.warn({ peer: name, address, reason: message }, 'authentication failed');
     this.audit.note({ session: 0, name: '', role: '', address }, 'enter', name, code);
   }
 }

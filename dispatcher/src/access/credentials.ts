@@ -3,27 +3,27 @@ import { TrunklineError } from '@trunkline/proto';
 import { hasKey, z85 } from '@trunkline/proto/keys';
 import type { Claims, CredentialTools, JwtDefinition, ShownKey } from './access.js';
 
-/** Clocks of two machines may differ by so much, seconds. */
+/** Allowed clock skew between the token issuer and the dispatcher, in seconds. */
 const CLOCK_TOLERANCE = 5;
 const MAX_NAME = 256;
-/** Length of a public key of CURVE. */
+/** Length of a CURVE public key, in bytes. */
 const KEY_BYTES = 32;
 
 export interface PublicKey {
-  /** What a token names it by; undefined: it is for those that name none. */
+  /** Key ID (`kid`) by which a token selects this key. Undefined if the key has no ID. */
   readonly id: string | undefined;
   readonly algorithm: string | undefined;
   readonly key: KeyObject;
 }
 
 /**
- * The public keys of a file: a JWKS, a single JWK, or one or more keys as PEM.
- * @throws Error with what is wrong; what stands in the file is never part of it
+ * Parses the public keys in a JWKS, a single JWK, or one or more PEM blocks.
+ * @throws Error if the text is invalid. The message never includes the file contents.
  */
 export function readPublicKeys(text: string): PublicKey[] {
   const content = text.replace(/^\uFEFF/, '').trim();
   const keys = content.startsWith('{') ? readKeySet(content) : readPem(content);
-  if (keys.length === 0) throw new Error('the file has no public key');
+  if (keys.length === 0) throw new Error('the file contains no public key');
   return keys;
 }
 
@@ -32,13 +32,13 @@ function readKeySet(text: string): PublicKey[] {
   try {
     parsed = JSON.parse(text) as { keys?: unknown };
   } catch {
-    throw new Error('the file begins as JSON and is none');
+    throw new Error('the file starts with { but is not valid JSON');
   }
   const list = Array.isArray(parsed.keys) ? (parsed.keys as unknown[]) : [parsed];
   return list.map((entry, index) => {
     const key = (typeof entry === 'object' && entry !== null ? entry : {}) as Record<string, unknown>;
-    if (key.kty === 'oct') throw new Error(`key ${index + 1} is a shared secret: only public keys are taken`);
-    if ('d' in key) throw new Error(`key ${index + 1} is a private key: the dispatcher needs the public one`);
+    if (key.kty === 'oct') throw new Error(`key ${index + 1} is a shared secret; only public keys are supported`);
+    if ('d' in key) throw new Error(`key ${index + 1} is a private key; use the public key instead`);
     return {
       id: typeof key.kid === 'string' ? key.kid : undefined,
       algorithm: typeof key.alg === 'string' ? key.alg : undefined,
@@ -49,7 +49,7 @@ function readKeySet(text: string): PublicKey[] {
 
 function readPem(text: string): PublicKey[] {
   if (/-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(text)) {
-    throw new Error('the file has a private key: the dispatcher needs the public one');
+    throw new Error('the file contains a private key; use the public key instead');
   }
   const blocks = text.match(/-----BEGIN ([A-Z ]+)-----[^-]+-----END \1-----/g) ?? [];
   return blocks.map((key, index) => ({
@@ -63,15 +63,17 @@ function readKey(input: object, index: number): KeyObject {
   try {
     return createPublicKey(input as Parameters<typeof createPublicKey>[0]);
   } catch {
-    throw new Error(`key ${index + 1} cannot be read`);
+    throw new Error(`key ${index + 1} cannot be parsed`);
   }
 }
 
-/** Hashes by Node, signatures by `jose`, which is loaded with the first token that has one. */
+/**
+ * Implements `CredentialTools` with `node:crypto` and the `jose` library, which is loaded when the first JWT arrives.
+ */
 export class Credentials implements CredentialTools {
   private readonly keys = new WeakMap<JwtDefinition, readonly PublicKey[]>();
 
-  /** @param secretKey of the dispatcher in CURVE; empty: it has none */
+  /** @param secretKey The dispatcher's CURVE secret key, or an empty string if CURVE is disabled. */
   constructor(private readonly secretKey = '') {}
 
   keyText(key: Uint8Array): string {
@@ -112,7 +114,7 @@ export class Credentials implements CredentialTools {
         };
       } catch (error) {
         if (error instanceof errors.JWTExpired) throw new TrunklineError('UNAUTHENTICATED', 'the token has expired');
-        // another key may have signed it
+        // The token may have been signed with another of the candidate keys.
         if (error instanceof errors.JWSSignatureVerificationFailed || error instanceof TypeError) continue;
         throw error;
       }
@@ -121,7 +123,10 @@ export class Credentials implements CredentialTools {
   }
 }
 
-/** The keys that may have signed a token: the one that it names, or all without a name. */
+/**
+ * Selects the keys that may have signed a token: the keys that match its `kid`, or else the keys without an ID. A token
+ * without a `kid` may match any key.
+ */
 function candidates(keys: readonly PublicKey[], token: string): readonly PublicKey[] {
   const header = JSON.parse(Buffer.from(token.slice(0, token.indexOf('.')), 'base64url').toString()) as {
     kid?: unknown;

@@ -1,20 +1,25 @@
-/** What may happen in a second, of each address and of each name. */
+/** Rate limits, applied per client address and per client name. */
 export interface RateLimits {
   readonly sessionsPerSecond: number;
   readonly requestsPerSecond: number;
 }
 
-/** What was saved up in this time may come at once, s: after a restart all peers are back in one moment. */
+/**
+ * Burst size, in seconds of unused allowance. Bursts are needed because all peers reconnect at once after a restart.
+ */
 export const BURST_SECONDS = 10;
-/** Addresses and names that are remembered. Beyond it newcomers share one entry. */
+/** Maximum number of addresses and names tracked. Additional clients share a single quota. */
 const MAX_KNOWN = 200_000;
 
-/** How much more may happen now: so much a second, and what was saved up. */
+/** Token bucket that refills at `perSecond` and holds a ten-second burst. */
 export class TokenBucket {
   private left = Number.POSITIVE_INFINITY;
   private at = 0;
 
-  /** Takes one away. Returns false if there is none. @param now ms */
+  /**
+   * Takes one token. Returns false if the bucket is empty.
+   * @param now Current time in milliseconds.
+   */
   take(perSecond: number, now: number): boolean {
     if (perSecond === Number.POSITIVE_INFINITY) return true;
     this.left = Math.min(perSecond * BURST_SECONDS, this.left + ((now - this.at) * perSecond) / 1000);
@@ -25,19 +30,21 @@ export class TokenBucket {
   }
 }
 
-/** All that comes from one address, or has one name. */
+/** Rate limit state of one client address or client name. */
 export class ClientQuota {
   readonly sessions = new TokenBucket();
   readonly requests = new TokenBucket();
-  /** Sessions that count their requests here. */
+  /** Number of open sessions that use this quota. */
   users = 0;
   lastSeen = 0;
 
-  /** @param what `address` or `name`, for people */
+  /** @param what Kind of quota (`address` or `name`), for error messages. */
   constructor(readonly what: string) {}
 }
 
-/** Remembers who has come lately. Who was away for `SAVED_SECONDS` may do as much as one who was never here. */
+/**
+ * Tracks the quotas of recently seen clients. A quota unused for `BURST_SECONDS` is full again and can be discarded.
+ */
 export class ClientQuotas {
   private readonly known = new Map<string, ClientQuota>();
   private readonly others = new ClientQuota('address');
@@ -47,7 +54,10 @@ export class ClientQuotas {
     return this.known.size;
   }
 
-  /** @param now ms */
+  /**
+   * Returns the quota of an address or name, creating it if needed.
+   * @param now Current time in milliseconds.
+   */
   find(what: 'address' | 'name', which: string, now: number): ClientQuota {
     const key = `${what} ${what === 'address' ? networkOf(which) : which}`;
     let visitor = this.known.get(key);
@@ -69,7 +79,10 @@ export class ClientQuotas {
   }
 }
 
-/** Whoever has one address of IPv6 has at least all with the same first half. */
+/**
+ * Returns the rate limit key of an IP address. IPv6 addresses are grouped by /64 prefix, since one client usually
+ * controls the whole prefix.
+ */
 export function networkOf(address: string): string {
   const plain = address.replace(/^::ffff:(?=\d+\.)/i, '');
   if (!plain.includes(':')) return plain;

@@ -1,8 +1,8 @@
-/** What a program may do with service codes. */
+/** Permissions that apply to service codes. */
 export const verbs = ['subscribe', 'provide', 'publish', 'consume'] as const;
 export type Verb = (typeof verbs)[number];
 
-/** What an operator may do with the dispatcher. */
+/** Administrative permissions on the dispatcher. */
 export const rights = ['view', 'kick', 'reload', 'queues', 'audit', 'metrics'] as const;
 export type Right = (typeof rights)[number];
 
@@ -12,8 +12,8 @@ export interface AllowedCodes {
 }
 
 /**
- * What a role may do in a virtual host of AMQP: patterns that are looked for in names of exchanges and queues. Empty: none is
- * allowed.
+ * Permissions of a role in an AMQP virtual host, as regular expressions matched against exchange and queue names. An
+ * empty expression allows nothing.
  */
 export interface AllowedVirtualHost {
   readonly vhost: string;
@@ -24,19 +24,19 @@ export interface AllowedVirtualHost {
 
 export interface RoleDefinition {
   readonly name: string;
-  /** Ranges in ascending order that do not overlap. */
+  /** Allowed service codes per permission, as sorted, non-overlapping ranges. */
   readonly codes: Readonly<Record<Verb, readonly AllowedCodes[]>>;
   readonly admin: readonly Right[];
-  /** Joined to the filter of each subscriber by AND; empty: none. */
+  /** Filter combined with each subscriber's own filter using AND. Empty if the role has no filter. */
   readonly filter: string;
-  /** Virtual hosts that it may enter; undefined: none. */
+  /** AMQP virtual hosts that the role may access. If undefined, the role has no AMQP access. */
   readonly amqp?: 'all' | readonly AllowedVirtualHost[];
 }
 
 const MAX_CODE = 0xffff_ffff;
 const ALL_CODES: readonly AllowedCodes[] = [{ from: 1, to: MAX_CODE }];
 
-/** What everybody with this role may do. It is asked once for each request or run of messages. */
+/** The permissions of a role. Permissions are checked once per request or run of messages. */
 export class AccessRole {
   constructor(readonly definition: RoleDefinition) {}
 
@@ -52,7 +52,7 @@ export class AccessRole {
     return this.allowsAll(verb, code, code);
   }
 
-  /** Whether all codes of a range are allowed. */
+  /** Whether the role has a permission for every service code in a range. */
   allowsAll(verb: Verb, from: number, to: number): boolean {
     const ranges = this.definition.codes[verb];
     let low = 0;
@@ -66,7 +66,7 @@ export class AccessRole {
     return found !== undefined && found.from <= from && to <= found.to;
   }
 
-  /** The parts of a range that are allowed. */
+  /** Returns the parts of a code range for which the role has a permission. */
   within(verb: Verb, { from, to }: AllowedCodes): AllowedCodes[] {
     return this.definition.codes[verb]
       .filter((range) => range.from <= to && from <= range.to)
@@ -78,7 +78,9 @@ export class AccessRole {
   }
 }
 
-/** What everybody may do who has one of `tokens`, or where no access is configured. */
+/**
+ * Role with all permissions. Used for clients that present one of `tokens`, and when access control is not configured.
+ */
 export const FULL_ROLE = new AccessRole({
   name: '',
   codes: { subscribe: ALL_CODES, provide: ALL_CODES, publish: ALL_CODES, consume: ALL_CODES },
@@ -87,7 +89,7 @@ export const FULL_ROLE = new AccessRole({
   amqp: 'all',
 });
 
-/** Puts ranges in order, and joins those that overlap or touch. */
+/** Sorts code ranges and merges overlapping or adjacent ranges. */
 export function joinedCodes(ranges: readonly AllowedCodes[]): AllowedCodes[] {
   const joined: AllowedCodes[] = [];
   for (const range of [...ranges].sort((a, b) => a.from - b.from)) {
@@ -98,7 +100,7 @@ export function joinedCodes(ranges: readonly AllowedCodes[]): AllowedCodes[] {
   return joined;
 }
 
-/** As the configuration has it for "all". */
+/** Returns the code ranges that `"all"` stands for in the configuration. */
 export function allCodes(): readonly AllowedCodes[] {
   return ALL_CODES;
 }

@@ -5,7 +5,7 @@ import type { CurveDefinition } from '../table/service.js';
 import type { Dictionary } from './dictionary.js';
 import type { JsonDocument } from './document.js';
 import type { ProviderInput } from './input.js';
-import { reasonOf } from './reason.js';
+import { reasonOf } from './file-errors.js';
 import type { RuleOptions } from './rules.js';
 import { decodeText } from './text.js';
 

@@ -9,7 +9,7 @@ import { JsonDocument } from './document.js';
 import type { ConfigurationInput } from './input.js';
 import { loadCurve, readKeyFile } from './key-files.js';
 import { ConfigurationError, type ConfigurationProblem } from './problems.js';
-import { reasonOf } from './reason.js';
+import { reasonOf } from './file-errors.js';
 import { checkRules, type RuleOptions } from './rules.js';
 import { type Certificates, loadCertificates } from './web-listen.js';
 

@@ -15,14 +15,14 @@ import {
 
 export type ArithmeticOperator = '+' | '-' | '*' | '/' | '%';
 
-/** Steps that handling `length` characters, bytes or the like costs beyond the operation itself. */
+/** Extra evaluation steps charged for processing `length` characters or bytes. */
 export function lengthCost(length: number): number {
   return length >> 6;
 }
 
 /**
- * Integers stay exact and fail beyond 64 bits; with a double on either side the result is a double.
- * `+` also joins two strings, two bytes or two lists.
+ * Applies an arithmetic operator. Integer results are exact and fail on 64-bit overflow. If either operand is a double,
+ * the result is a double. `+` also concatenates two strings, byte strings or lists.
  */
 export function arithmetic(operator: ArithmeticOperator, a: Value, b: Value, budget: Budget): Value {
   if (typeof a === 'number' && typeof b === 'number' && isInt(a) && isInt(b)) return smallInts(operator, a, b);
@@ -36,8 +36,9 @@ export function arithmetic(operator: ArithmeticOperator, a: Value, b: Value, bud
 type WholeKind = 'int' | 'uint' | 'either';
 
 /**
- * Two of one kind give that kind, or fail. An attribute is a uint only where an int cannot hold it, so what a filter adds to
- * it is of the other kind: then the result is whichever of the two can hold it.
+ * Determines the integer type of a result. Operands of the same type give that type, or fail on overflow. Mixed
+ * operands give whichever type can hold the result, because an attribute is a uint only when it exceeds the int range
+ * and must still combine with int literals.
  */
 function resultKind(a: Value, b: Value): WholeKind {
   if (isUnsigned(a) !== isUnsigned(b)) return 'either';
@@ -58,7 +59,7 @@ function smallInts(operator: ArithmeticOperator, a: number, b: number): Value {
         : operator === '*'
           ? a * b
           : operator === '/'
-            ? (a - (a % b)) / b // dividing a multiple is exact, Math.trunc(a / b) is not
+            ? (a - (a % b)) / b // Dividing a multiple of b is exact, unlike Math.trunc(a / b).
             : a % b;
   return Number.isSafeInteger(result) ? result + 0 : bigInts(operator, BigInt(a), BigInt(b), 'int');
 }

@@ -8,7 +8,7 @@ import { PatternError } from './pattern-parser.js';
 import { placeInLiteral } from './source.js';
 import { FAILED, failed, type Value } from './values.js';
 
-/** Macros inside macros inside … */
+/** Maximum nesting depth of macros such as `all` and `map` in a filter. */
 export const MAX_NESTED_MACROS = 2;
 
 /** Compiles the operands of a call. Passed as an argument to avoid an import cycle with `compile.ts`. */
@@ -16,7 +16,7 @@ type Compile = (node: ASTNode, scope: Scope) => Evaluate;
 
 const present = (value: Value) => (value === FAILED ? FAILED : value !== undefined);
 
-/** `size(x)`, `has(x.y)`, `matches(x, "y")`. */
+/** Compiles a function call such as `size(x)`, `has(x.y)` or `matches(x, "y")`. */
 export function compileCall(node: Extract<ASTNode, { op: 'call' }>, scope: Scope, compile: Compile): Evaluate {
   const [name, args] = node.args;
   if ((name === 'has' || name === 'exists') && args.length === 1) {
@@ -29,7 +29,7 @@ export function compileCall(node: Extract<ASTNode, { op: 'call' }>, scope: Scope
   return unary(compile(args[0]!, scope), apply);
 }
 
-/** `x.size()`, `x.startsWith(y)`, `x.all(y, …)`. */
+/** Compiles a method or macro call such as `x.size()`, `x.startsWith(y)` or `x.all(y, …)`. */
 export function compileMethod(node: Extract<ASTNode, { op: 'rcall' }>, scope: Scope, compile: Compile): Evaluate {
   const [name, receiver, args] = node.args;
   const [first, second, third] = args;
@@ -43,7 +43,7 @@ export function compileMethod(node: Extract<ASTNode, { op: 'rcall' }>, scope: Sc
     const inner = scope.length >= MAX_NESTED_MACROS ? undefined : [...scope, first.args];
     const macro = third === undefined ? macros[name] : name === 'map' ? filterAndMap : undefined;
     if (macro !== undefined && Object.hasOwn(macros, name)) {
-      if (inner === undefined) throw new FilterRefusal(`macros may be nested ${MAX_NESTED_MACROS} deep`, node.pos);
+      if (inner === undefined) throw new FilterRefusal(`macros may be nested at most ${MAX_NESTED_MACROS} deep`, node.pos);
       const parts = args.slice(1).map((arg) => compile(arg, inner));
       const cost = args.slice(1).reduce((sum, arg) => sum + countNodes(arg), 1);
       return comprehension(compile(receiver, scope), scope.length, cost, macro(parts[0]!, parts[1]));
@@ -54,7 +54,7 @@ export function compileMethod(node: Extract<ASTNode, { op: 'rcall' }>, scope: Sc
 
 function matches(text: Evaluate, argument: ASTNode): Evaluate {
   if (argument.op !== 'value' || typeof argument.args !== 'string') {
-    throw new FilterRefusal('matches() needs its pattern as a string literal', argument.pos);
+    throw new FilterRefusal('the pattern of matches() must be a string literal', argument.pos);
   }
   let pattern: Pattern;
   try {
@@ -66,7 +66,7 @@ function matches(text: Evaluate, argument: ASTNode): Evaluate {
   }
   return unary(text, (value, frame) => {
     if (typeof value !== 'string') return FAILED;
-    // the worst case: every step of the pattern looked at for every character
+    // Charge for the worst case, in which every pattern instruction runs for every character.
     frame.spend(Math.floor((value.length * pattern.size) / 64));
     return pattern.test(value);
   });
@@ -75,16 +75,16 @@ function matches(text: Evaluate, argument: ASTNode): Evaluate {
 function textTest(text: Evaluate, part: Evaluate, test: (text: string, part: string) => boolean): Evaluate {
   return binary(text, part, (a, b, frame) => {
     if (typeof a !== 'string' || typeof b !== 'string') return FAILED;
-    // searching may compare every character of one with every one of the other
+    // In the worst case, a substring search compares every pair of characters.
     frame.spend(Math.floor((a.length * b.length) / 1024) + lengthCost(a.length));
     return test(a, b);
   });
 }
 
-/** How a macro folds the elements of a list, one by one. It ends early when there is a result. */
+/** A macro expressed as a fold over the elements of a list, with early exit. */
 interface ElementLoop {
   start(): Value;
-  /** Gives the new state; `stop` ends with it. */
+  /** Processes one element and returns the new state. The loop ends if `stop` returns true for that state. */
   turn(state: Value, element: Value, frame: Frame): Value;
   stop(state: Value): boolean;
   end(state: Value): Value;
@@ -110,7 +110,7 @@ function comprehension(range: Evaluate, slot: number, cost: number, turns: Eleme
 
 const same = (state: Value) => state;
 
-/** A failure is kept until a turn decides. */
+/** Implements `all` and `exists`. A failed element makes the macro fail unless another element decides the result. */
 function quantifier(start: boolean): (test: Evaluate) => ElementLoop {
   return (test) => ({
     start: () => start,

@@ -22,7 +22,10 @@ import {
   type Value,
 } from './values.js';
 
-/** Closures for a checked tree. @throws Refusal */
+/**
+ * Compiles a type-checked syntax tree to closures.
+ * @throws FilterRefusal
+ */
 export function compile(node: ASTNode, scope: Scope): Evaluate {
   switch (node.op) {
     case 'value':
@@ -73,7 +76,7 @@ export function compile(node: ASTNode, scope: Scope): Evaluate {
   }
 }
 
-/** The operands of a chain of one logical operator, however it is bracketed. */
+/** Flattens a chain of one logical operator into its operands, regardless of parentheses. */
 export function chain(root: ASTNode, operator: '&&' | '||'): ASTNode[] {
   const parts: ASTNode[] = [];
   const open = [root];
@@ -91,11 +94,11 @@ function constant(value: Value): Evaluate {
 function literal(value: unknown, pos: number, negated: boolean): Value {
   if (typeof value === 'bigint') {
     const exact = negated ? -value : value;
-    if (exact < MIN_INT || exact > MAX_INT) throw new FilterRefusal('the integer is beyond 64 bits', pos);
+    if (exact < MIN_INT || exact > MAX_INT) throw new FilterRefusal('the integer does not fit in 64 bits', pos);
     return int(exact);
   }
   if (typeof value === 'number') return double(negated ? -value : value);
-  if (negated) throw new FilterRefusal('only an int or double has a negative', pos);
+  if (negated) throw new FilterRefusal('only an int or double can be negated', pos);
   return value instanceof UnsignedInt ? uint(value.valueOf()) : value;
 }
 
@@ -142,7 +145,7 @@ function listOf(items: readonly ASTNode[], scope: Scope): Evaluate {
   };
 }
 
-/** A number, text or the like, or a number with a minus before it. */
+/** Whether a syntax node is a literal or a negated literal. */
 export function isLiteral(node: ASTNode): boolean {
   return node.op === 'value' || (node.op === '-_' && node.args.op === 'value');
 }
@@ -174,12 +177,12 @@ function choose(nodes: readonly [ASTNode, ASTNode, ASTNode], scope: Scope): Eval
   };
 }
 
-/** Of two failures an error is told rather than an absent field. */
+/** Combines two failed results. An error takes precedence over a missing field. */
 function worse(before: Value, now: Value): Value {
   return now === undefined && before !== FAILED ? undefined : FAILED;
 }
 
-/** `&&`: false beats every failure, as CEL has it, so the order of operands does not matter. */
+/** Implements `&&`. As in CEL, a false operand overrides any failure, so operand order does not matter. */
 export function every(parts: readonly Evaluate[]): Evaluate {
   return (frame) => {
     let result: Value = true;
@@ -192,7 +195,7 @@ export function every(parts: readonly Evaluate[]): Evaluate {
   };
 }
 
-/** `||`: true beats every failure. */
+/** Implements `||`. A true operand overrides any failure. */
 function some(parts: readonly Evaluate[]): Evaluate {
   return (frame) => {
     let result: Value = false;

@@ -8,23 +8,23 @@ import { FilterSource } from './source.js';
 import { checkTypes, type TypeKind } from './types.js';
 import type { Value } from './values.js';
 
-/** Most steps of one evaluation. A list may have 100,000 rows, so one of them gets less than a message does. */
+/** Maximum evaluation steps per row. Lower than the budget per message, because a list may have 100,000 rows. */
 const MAX_CONDITION_STEPS = 2000;
 
-/** A filter over named values instead of the parts of a message: it chooses rows of a list. */
+/** A filter expression over named values instead of message fields, used to select the rows of a list. */
 export class Condition {
-  /** The names that it looks at. */
+  /** Names of the values that the expression reads. */
   readonly names: readonly string[];
   private readonly evaluate: Evaluate;
   private readonly frame = new Frame();
 
   /**
-   * @param types the names that there are, and what they are
-   * @throws TrunklineError FILTER_INVALID with `position`, 1-based in UTF-16 units
+   * @param types The available value names and their types.
+   * @throws TrunklineError FILTER_INVALID with a 1-based `position` in UTF-16 code units.
    */
   constructor(text: string, types: Readonly<Record<string, TypeKind>>) {
     if (text.length > DEFAULT_MAX_FILTER_LENGTH) {
-      const message = `the filter has ${text.length} characters, at most ${DEFAULT_MAX_FILTER_LENGTH}`;
+      const message = `the filter has ${text.length} characters; the maximum is ${DEFAULT_MAX_FILTER_LENGTH}`;
       throw new TrunklineError('FILTER_INVALID', message, { position: DEFAULT_MAX_FILTER_LENGTH + 1 });
     }
     const source = new FilterSource(text);
@@ -37,7 +37,7 @@ export class Condition {
       if (!(error instanceof FilterRefusal)) throw error;
       const position = source.offsetOf(error.offset) + 1;
       const known = error.message.endsWith('is not available in filters')
-        ? `; there are ${Object.keys(types).join(', ')}`
+        ? `; available names: ${Object.keys(types).join(', ')}`
         : '';
       throw new TrunklineError('FILTER_INVALID', `filter, character ${position}: ${error.message}${known}`, {
         position,
@@ -46,8 +46,8 @@ export class Condition {
   }
 
   /**
-   * Never throws: an error is no match, as with messages.
-   * @param readers return the value of each of `names`, of the row at that moment
+   * Tests whether a row matches. Never throws, because an evaluation error counts as no match.
+   * @param readers One function per entry of `names`, each returning that value for the given row.
    */
   matches<Row, At>(readers: readonly ((row: Row, at: At) => unknown)[], row: Row, at: At): boolean {
     const { frame } = this;
@@ -61,7 +61,7 @@ export class Condition {
   }
 }
 
-/** Each name that stands anywhere in the tree, once. */
+/** Returns the distinct identifiers in a syntax tree. */
 function namesIn(root: ASTNode): string[] {
   const names = new Set<string>();
   const open = [root];

@@ -1,6 +1,6 @@
 import { type ASTNode, Environment } from '@marcbachmann/cel-js';
 
-/** A filter that cannot be compiled: why, and where (0-based offset into its text). */
+/** A filter compilation error, with its 0-based offset in the filter text. */
 export class FilterRefusal extends Error {
   constructor(
     reason: string,
@@ -13,7 +13,7 @@ export class FilterRefusal extends Error {
 const MAX_NODES = 2000;
 const MAX_DEPTH = 64;
 
-/** Only the syntax is asked of the library: types are checked by types.ts, and compile.ts makes closures for the evaluation. */
+/** The CEL library is used only as a parser. `types.ts` checks types, and `compile.ts` builds the evaluator. */
 const environment = new Environment({
   limits: {
     maxAstNodes: MAX_NODES,
@@ -25,8 +25,8 @@ const environment = new Environment({
 });
 
 /**
- * The tree of a filter whose syntax is right.
- * @throws FilterRefusal
+ * Parses a filter into a syntax tree.
+ * @throws FilterRefusal if the syntax is invalid.
  */
 export function parseFilter(text: string): ASTNode {
   try {
@@ -45,11 +45,11 @@ function toRefusal(error: unknown): FilterRefusal {
   return new FilterRefusal(inPlainWords(summary ?? message), range?.start ?? 0);
 }
 
-/** What the library calls the parts of a filter, as people write or call them. */
+/** Human-readable names for the CEL library's token and limit names, used in error messages. */
 const words: Readonly<Record<string, string>> = {
   EOF: 'the end of the filter',
   NUMBER: 'a number',
-  STRING: 'a text',
+  STRING: 'a string',
   BYTES: 'bytes',
   BOOLEAN: 'true or false',
   NULL: 'null',
@@ -83,23 +83,26 @@ const words: Readonly<Record<string, string>> = {
   maxDepth: 'levels of nesting',
   maxListElements: 'elements in a list',
   maxMapEntries: 'entries in a map',
-  maxCallArguments: 'arguments of a function',
+  maxCallArguments: 'function arguments',
 };
 
 function inPlainWords(summary: string): string {
   return summary
-    .replace(/^(\w+)\(.* invalid predicate iteration variable$/, '$1() begins with a name for the element: $1(item, …)')
+    .replace(/^(\w+)\(.* invalid predicate iteration variable$/, 'the first argument of $1() must be a variable name: $1(item, …)')
     .replace(/^Expected (\w+), got (\w+)$/, (_all, wanted, found) => `expected ${words[wanted]}, found ${words[found]}`)
-    .replace(/^Unexpected token: (\w+)$/, (_all, found) => `${words[found]} cannot stand here`)
+    .replace(/^Unexpected token: (\w+)$/, (_all, found) => `${words[found]} is not expected here`)
     .replace(/^Exceeded (\w+) \((\d+)\)$/, (_all, limit, max) => `more than ${max} ${words[limit]}`);
 }
 
-/** The library and compile.ts recurse over the tree, so its depth is bounded first. Chains of && and || count once. */
+/**
+ * Limits the depth of a syntax tree, because the library and `compile.ts` process it recursively. A chain of `&&` or
+ * `||` counts as one level.
+ */
 function checkDepth(root: ASTNode): void {
   const open: { node: ASTNode; depth: number }[] = [{ node: root, depth: 0 }];
   for (let item = open.pop(); item !== undefined; item = open.pop()) {
     const { node, depth } = item;
-    if (depth > MAX_DEPTH * 2) throw new FilterRefusal(`nested deeper than ${MAX_DEPTH * 2}`, node.pos);
+    if (depth > MAX_DEPTH * 2) throw new FilterRefusal(`nested more than ${MAX_DEPTH * 2} levels deep`, node.pos);
     const chained = node.op === '&&' || node.op === '||';
     for (const child of children(node)) {
       open.push({ node: child, depth: chained && child.op === node.op ? depth : depth + 1 });
@@ -107,7 +110,7 @@ function checkDepth(root: ASTNode): void {
   }
 }
 
-/** The operands of a node as it was written: of a macro its arguments, not what it expands to. */
+/** Returns the operands of a syntax node as written. For a macro, these are its arguments and not its expansion. */
 export function children(node: ASTNode): readonly ASTNode[] {
   switch (node.op) {
     case 'value':
@@ -130,7 +133,7 @@ export function children(node: ASTNode): readonly ASTNode[] {
   }
 }
 
-/** How many nodes a part of a filter has: the steps that evaluating it costs. */
+/** Counts the nodes of a syntax tree, which is the number of steps charged for evaluating the tree. */
 export function countNodes(root: ASTNode): number {
   let count = 0;
   const open = [root];

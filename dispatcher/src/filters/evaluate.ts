@@ -1,27 +1,34 @@
 import type { Attributes } from '@trunkline/proto';
 import { Budget, failed, keysOf, kindOf, type Value } from './values.js';
 
-/** What a filter sees of a message. */
+/** The fields of a message that a filter can read. */
 export interface FilterInput {
   readonly tag: string;
   readonly key: string;
   readonly attrs: Attributes;
-  /** Parsed JSON body; undefined when it is not JSON. A getter may parse it when a filter first looks at it. */
+  /**
+   * The parsed JSON body, or undefined if the body is not JSON. May be a getter that parses the body on first access.
+   */
   readonly body: unknown;
 }
 
 export const NO_INPUT: FilterInput = Object.freeze({ tag: '', key: '', attrs: Object.freeze({}), body: undefined });
 
-/** One evaluation: the message, the variables of the macros around, and how much work is left. */
+/**
+ * State of one filter evaluation: the message, the variables of the enclosing macros, and the remaining step budget.
+ */
 export class Frame extends Budget {
   input: FilterInput = NO_INPUT;
   readonly locals: Value[] = [];
 }
 
-/** undefined: an absent field. FAILED: an error. Never throws but for a spent budget. */
+/**
+ * A compiled expression. Returns undefined for a missing field and FAILED for an error. Throws only if the step budget
+ * is exhausted.
+ */
 export type Evaluate = (frame: Frame) => Value;
 
-/** The variables of the macros around a node: their name at their slot. */
+/** Variable names of the macros that enclose a syntax node, indexed by slot in `Frame.locals`. */
 export type Scope = readonly string[];
 
 export function unary(operand: Evaluate, apply: (value: Value, frame: Frame) => Value): Evaluate {
@@ -40,7 +47,7 @@ export function binary(left: Evaluate, right: Evaluate, apply: (a: Value, b: Val
   };
 }
 
-/** What a macro goes through: the elements of a list, the keys of a map. */
+/** Returns the values that a macro iterates over: the elements of a list or the keys of a map. */
 export function iterable(value: Value): readonly Value[] | undefined {
   if (Array.isArray(value)) return value;
   return kindOf(value) === 'map' ? keysOf(value as object) : undefined;

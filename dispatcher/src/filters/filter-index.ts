@@ -1,15 +1,15 @@
 import type { Filter, FilterInput, Predicate } from './filter.js';
 
-/** In the place of an item that was removed while a match was going through its neighbours. */
+/** Placeholder for an item that was removed while `match` was iterating over its list. */
 const GONE = Symbol('gone');
 
-/** The items of one filter, which is evaluated once for all of them. */
+/** The items that share one filter, so that the filter is evaluated once for all of them. */
 class IndexEntry<T> {
   readonly items: (T | typeof GONE)[] = [];
   readonly positions = new Map<T, number>();
-  /** Its place in the bucket. */
+  /** Position of this entry in its bucket. */
   place = 0;
-  /** Of the filter: a lookup less. */
+  /** Copy of `filter.residual`, which saves a property lookup per message. */
   readonly residual: Predicate | undefined = undefined;
   constructor(
     readonly filter: Filter,
@@ -19,16 +19,16 @@ class IndexEntry<T> {
   }
 }
 
-/** Entries whose filters have the same indexed value, or none. */
+/** The entries whose filters have the same indexed value, or no indexed value. */
 class Bucket<T> {
   readonly entries: IndexEntry<T>[] = [];
   /**
-   * The item, where there is one entry without a residual and one item of it: nearly always, where there are many
-   * buckets. Each further object to look at is memory that is not in the processor's cache then.
+   * Fast path for a bucket with exactly one item and no residual predicate, the usual case when there are many buckets.
+   * Skipping the entry and its item array avoids CPU cache misses.
    */
   only: T | undefined = undefined;
 
-  /** To be called when something in it changed. */
+  /** Recomputes `only`. Must be called after every change to the bucket. */
   refresh(): void {
     const [entry] = this.entries;
     const alone = this.entries.length === 1 && entry!.residual === undefined && entry!.items.length === 1;
@@ -38,9 +38,11 @@ class Bucket<T> {
 }
 
 /**
- * A set of items by their filters that finds the ones a message matches: filters with an indexed equality are looked up
- * by the message's tag and key, so they cost nothing unless they hit. The result is exactly that of evaluating each alone.
- * An item may be there once for each filter. `visit` may add (seen from the next message on) and remove (not visited any more).
+ * Finds the items whose filters match a message. Filters with an indexed equality are looked up by the message's tag
+ * and key, so they cost nothing unless that equality holds. The result is the same as evaluating every filter.
+ *
+ * An item may be added once per filter. The `visit` callback may add items, which take effect from the next message,
+ * and remove items, which takes effect immediately.
  */
 export class FilterIndex<T> {
   readonly #byField = { tag: new Map<string, Bucket<T>>(), key: new Map<string, Bucket<T>>() };
@@ -51,17 +53,17 @@ export class FilterIndex<T> {
   #matching = 0;
   readonly #untidy = new Set<IndexEntry<T>>();
 
-  /** Items, each counted once for every filter it was added with. */
+  /** Number of items. An item added with several filters counts once per filter. */
   get size(): number {
     return this.#size;
   }
 
-  /** Whether some filter looks at the body. */
+  /** Whether any filter in the index reads the message body. */
   get usesBody(): boolean {
     return this.#bodyUsers > 0;
   }
 
-  /** Adding the same item with the same filter again changes nothing. */
+  /** Adds an item with a filter. Does nothing if the pair is already in the index. */
   add(filter: Filter, item: T): void {
     const entry = this.#entries.get(filter) ?? this.#open(filter);
     if (entry.positions.has(item)) return;
@@ -70,7 +72,7 @@ export class FilterIndex<T> {
     this.#size++;
   }
 
-  /** What is not there is ignored. */
+  /** Removes an item that was added with this filter. Does nothing if the pair is not in the index. */
   remove(filter: Filter, item: T): void {
     const entry = this.#entries.get(filter);
     const position = entry?.positions.get(item);
@@ -92,13 +94,13 @@ export class FilterIndex<T> {
     else entry.bucket.refresh();
   }
 
-  /** Calls `visit` for every item whose filter matches. Allocates nothing. */
+  /** Calls `visit` for every item whose filter matches. Does not allocate. */
   match(input: FilterInput, visit: (item: T) => void): void {
     this.#matching++;
     try {
       visitBucket(this.#others, input, visit);
       const { key, tag } = this.#byField;
-      // what no filter asks for is not read
+      // Decode the key and tag only if a filter is indexed by them.
       const byKey = key.size > 0 ? key.get(input.key) : undefined;
       if (byKey !== undefined) visitBucket(byKey, input, visit);
       const byTag = tag.size > 0 ? tag.get(input.tag) : undefined;
@@ -131,7 +133,7 @@ export class FilterIndex<T> {
       this.#byField[filter.index.field].delete(filter.index.value);
   }
 
-  /** Takes the gaps out that were left by removals during a match. */
+  /** Removes the placeholders left by items that were removed during a match. */
   #tidy(): void {
     for (const entry of this.#untidy) {
       let count = 0;
@@ -158,7 +160,7 @@ export class FilterIndex<T> {
   }
 }
 
-/** Goes through what was there when it began. */
+/** Visits the matching items of a bucket, except items added during the iteration. */
 function visitBucket<T>(bucket: Bucket<T>, input: FilterInput, visit: (item: T) => void): void {
   if (bucket.only !== undefined) {
     visit(bucket.only);

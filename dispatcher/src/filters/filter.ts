@@ -8,12 +8,15 @@ import { checkTypes } from './types.js';
 
 export type { FilterInput } from './evaluate.js';
 
-/** Most characters of a filter, unless configured. */
+/** Default maximum length of a filter, in characters. */
 export const DEFAULT_MAX_FILTER_LENGTH = 4096;
-/** Most steps of one evaluation: about one per operator or element looked at. Beyond it the message does not match. */
+/**
+ * Maximum number of steps per filter evaluation, at about one step per operator or element. A message that exceeds the
+ * limit does not match.
+ */
 export const MAX_FILTER_STEPS = 200_000;
 
-/** The conjunct that an index answers: the message's tag or key is exactly `value`. */
+/** A filter condition that an index can resolve: the message's tag or key equals `value`. */
 export interface IndexedEquality {
   readonly field: 'tag' | 'key';
   readonly value: string;
@@ -21,17 +24,19 @@ export interface IndexedEquality {
 
 export type Predicate = (input: FilterInput) => boolean;
 
-/** A compiled filter; immutable. Filters of one compiler with the same text are one object. */
+/** An immutable compiled filter. A compiler returns the same instance for the same filter text. */
 export class Filter {
-  /** The identity: without the space around it, '' for no filter at all. */
+  /** The trimmed filter text, which identifies the filter. An empty text matches every message. */
   readonly text: string;
   readonly usesBody: boolean;
-  /** A conjunct `key == "X"` or, when there is none, `tag == "X"`. */
+  /** The indexable condition of the filter: `key == "X"` if present, and otherwise `tag == "X"`. */
   readonly index: IndexedEquality | undefined = undefined;
-  /** What remains to be asked once `index` (if any) holds; undefined: nothing. Never throws. */
+  /**
+   * The conditions that remain after `index` has matched, or undefined if there are none. The predicate never throws.
+   */
   readonly residual: Predicate | undefined = undefined;
 
-  /** @internal Made by FilterCompiler. */
+  /** @internal Use `FilterCompiler.acquire` to create a filter. */
   constructor(
     text: string,
     usesBody: boolean,
@@ -47,8 +52,8 @@ export class Filter {
   }
 
   /**
-   * Never throws: an absent field, an error and a result that is not a bool all mean no match (the last two are
-   * counted).
+   * Tests whether a message matches. Never throws: a missing field, an evaluation error or a non-boolean result means
+   * no match. Errors and non-boolean results are reported to `onEvaluationError`.
    */
   matches(input: FilterInput): boolean {
     const { index, residual } = this;
@@ -66,11 +71,11 @@ function predicate(evaluate: Evaluate, onError: () => void): Predicate {
     try {
       result = evaluate(frame);
     } catch {
-      // a spent budget, a body getter that throws, a string beyond what the engine holds
+      // The step budget ran out, the body getter threw, or a string exceeded the JavaScript engine's size limit.
       frame.locals.fill(undefined);
       result = null;
     }
-    frame.input = NO_INPUT; // keeps no message alive
+    frame.input = NO_INPUT; // Release the message for garbage collection.
     if (result === true) return true;
     if (result !== false && result !== undefined) onError();
     return false;
@@ -78,16 +83,16 @@ function predicate(evaluate: Evaluate, onError: () => void): Predicate {
 }
 
 export interface FilterCompilerOptions {
-  /** Most characters of a filter; 4096 by default. */
+  /** Maximum length of a filter, in characters. Defaults to 4096. */
   readonly maxLength?: number;
   /**
-   * Called once for each evaluation that failed: an operator without meaning for its operands, or a result that is no
-   * bool.
+   * Called once for each failed evaluation, such as an operator applied to unsupported operands or a non-boolean
+   * result.
    */
   readonly onEvaluationError?: (text: string) => void;
 }
 
-/** Compiles filters, each distinct text once for as long as somebody holds it. */
+/** Compiles filters and caches them by text, with reference counting. */
 export class FilterCompiler {
   readonly #maxLength: number;
   readonly #onError: (text: string) => void;
@@ -98,19 +103,19 @@ export class FilterCompiler {
     this.#onError = options.onEvaluationError ?? (() => {});
   }
 
-  /** Distinct filters that are held. */
+  /** Number of distinct filters in use. */
   get size(): number {
     return this.#held.size;
   }
 
   /**
-   * The filter with this text; give it back with `release`.
-   * @throws TrunklineError FILTER_INVALID with `position`, 1-based in UTF-16 units of `text` as given
+   * Returns the compiled filter for a text. Call `release` when the filter is no longer needed.
+   * @throws TrunklineError FILTER_INVALID with a 1-based `position` in UTF-16 code units of the untrimmed `text`.
    */
   acquire(text: string): Filter {
     if (typeof text !== 'string') throw new TrunklineError('FILTER_INVALID', 'a filter must be a string');
     if (text.length > this.#maxLength) {
-      const message = `the filter has ${text.length} characters, at most ${this.#maxLength}`;
+      const message = `the filter has ${text.length} characters; the maximum is ${this.#maxLength}`;
       throw new TrunklineError('FILTER_INVALID', message, { position: this.#maxLength + 1 });
     }
     const trimmed = text.trim();
@@ -130,10 +135,13 @@ export class FilterCompiler {
     }
   }
 
-  /** @throws TrunklineError STATE_INVALID when nobody holds the filter: a release too many */
+  /**
+   * Releases a reference obtained from `acquire`.
+   * @throws TrunklineError STATE_INVALID if the filter is released more often than it was acquired.
+   */
   release(filter: Filter): void {
     const known = this.#held.get(filter.text);
-    if (known?.filter !== filter) throw new TrunklineError('STATE_INVALID', `filter is not held: ${filter.text}`);
+    if (known?.filter !== filter) throw new TrunklineError('STATE_INVALID', `filter released more often than acquired: ${filter.text}`);
     if (--known.holders === 0) this.#held.delete(filter.text);
   }
 }
@@ -159,7 +167,7 @@ function compileTree(text: string, root: ASTNode, onError: (text: string) => voi
   return new Filter(text, mentionsBody(root), indexed && equalityOf(indexed), evaluate, onError);
 }
 
-/** `key == "X"` or `tag == "X"`, in either order. */
+/** Recognizes `key == "X"` and `tag == "X"`, with the operands in either order. */
 function equalityOf(node: ASTNode): IndexedEquality | undefined {
   if (node.op !== '==') return undefined;
   const [left, right] = node.args;

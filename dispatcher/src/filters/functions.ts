@@ -1,7 +1,7 @@
 import { lengthCost } from './arithmetic.js';
 import { type Budget, double, FAILED, int, keysOf, kindOf, numeric, typeNames, uint, type Value } from './values.js';
 
-/** Functions of one argument: `size(x)`. They fail, they never throw. */
+/** Built-in functions with one argument, such as `size(x)`. Invalid arguments return FAILED instead of throwing. */
 export const functions: Readonly<Record<string, (value: Value, budget: Budget) => Value>> = {
   size,
   dyn: (value) => value,
@@ -19,21 +19,21 @@ export const functions: Readonly<Record<string, (value: Value, budget: Budget) =
   },
 };
 
-/** Methods of a string with one string argument. */
+/** String methods that take one string argument. */
 export const textTests: Readonly<Record<string, (text: string, part: string) => boolean>> = {
   startsWith: (text, part) => text.startsWith(part),
   endsWith: (text, part) => text.endsWith(part),
   contains: (text, part) => text.includes(part),
 };
 
-/** Methods without an argument: `tag.size()`. */
+/** Methods without arguments, such as `tag.size()`. */
 export const methods: Readonly<Record<string, (value: Value, budget: Budget) => Value>> = {
   size,
   lowerAscii: (value, budget) => changeCase(value, budget, /[A-Z]+/g, (part) => part.toLowerCase()),
   upperAscii: (value, budget) => changeCase(value, budget, /[a-z]+/g, (part) => part.toUpperCase()),
 };
 
-/** Code points of a string, bytes, elements or entries. */
+/** Returns the number of code points in a string, bytes in a byte string, elements in a list, or entries in a map. */
 function size(value: Value, budget: Budget): Value {
   if (typeof value === 'string') {
     budget.spend(lengthCost(value.length));
@@ -59,7 +59,7 @@ function changeCase(value: Value, budget: Budget, letters: RegExp, change: (part
 function toInt(value: Value): Value {
   const number = numeric(value);
   if (typeof number === 'bigint') return int(number);
-  // CEL leaves out -2^63, too: as a double it may stand for a smaller number that was rounded
+  // CEL also excludes -2^63, because that double may be the rounded form of a smaller number.
   if (typeof number === 'number') return Math.abs(number) < 2 ** 63 ? int(BigInt(Math.trunc(number))) : FAILED;
   return typeof value === 'string' && /^[+-]?\d{1,19}$/.test(value) ? int(BigInt(value.replace('+', ''))) : FAILED;
 }

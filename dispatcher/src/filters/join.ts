@@ -1,8 +1,8 @@
 import type { FilterCompiler } from './filter.js';
 
 /**
- * The text of a filter that lets through what both others do; each may be empty. The second one comes from a peer and is
- * compiled by itself first, so no bracket or comment in it reaches the first one.
+ * Combines two filter texts, either of which may be empty, with AND. The untrusted `text` is first compiled alone, so
+ * that it cannot use parentheses or comments to bypass `required`.
  * @throws TrunklineError FILTER_INVALID
  */
 export function joinFilters(compiler: FilterCompiler, required: string, text: string): string {

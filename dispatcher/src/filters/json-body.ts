@@ -1,6 +1,6 @@
 import { readJson } from '@trunkline/proto';
 
-/** A JSON body as filters see it, with exact integers; undefined when it is not JSON. */
+/** Parses a message body for filters, keeping large integers exact. Returns undefined if the body is not JSON. */
 export function parseJsonBody(bytes: Uint8Array): unknown {
   try {
     return readJson(bytes);

@@ -12,29 +12,27 @@ import {
 } from '@trunkline/proto';
 import { type FilterInput, parseJsonBody } from './index.js';
 
-/** A message without anything. */
+/** An empty message, used as a placeholder between evaluations. */
 const EMPTY: Uint8Array = singleMessage({ type: Type.RESPONSE });
 
-/**
- * What filters see of a message, or undefined where its meta cannot be read. Each part is read when one looks at it.
- */
+/** Returns a lazily decoded filter input for a message, or undefined if the message metadata is invalid. */
 export function readInput(buffer: Uint8Array, at: number): FilterInput | undefined {
   const input = new MessageInput();
   return input.begin(buffer, at) ? input : undefined;
 }
 
-/** One message after the other, in the same object. */
+/** A reusable filter input that decodes message fields on demand. */
 export class MessageInput implements FilterInput {
   private buffer: Uint8Array = EMPTY;
   private at = 0;
-  /** Finds tag and key, where the meta is one of the usual ones; otherwise the whole of it is decoded. */
+  /** Fast path that locates the tag and key in common metadata layouts. Other layouts are decoded in full. */
   private readonly scan = new MetaScan();
   private scanned = false;
   private decoded: Meta | undefined = undefined;
   private parsed: unknown = undefined;
   private tried = false;
 
-  /** Returns false where the meta cannot be read. */
+  /** Points this input at a message. Returns false if the message metadata is invalid. */
   begin(buffer: Uint8Array, at: number): boolean {
     this.buffer = buffer;
     this.at = at;
@@ -54,7 +52,7 @@ export class MessageInput implements FilterInput {
     }
   }
 
-  /** Gives the bytes back. */
+  /** Drops the reference to the message buffer. */
   finish(): void {
     this.begin(EMPTY, 0);
   }
@@ -76,7 +74,10 @@ export class MessageInput implements FilterInput {
     return this.scanned ? this.scan.key : this.meta.key;
   }
 
-  /** @throws TrunklineError META_INVALID: a filter that looks at them does not match then */
+  /**
+   * @throws TrunklineError META_INVALID if the attributes cannot be decoded. A filter that reads them then does not
+   * match.
+   */
   get attrs(): FilterInput['attrs'] {
     return this.meta.attrs;
   }

@@ -12,7 +12,7 @@ export type PatternNode =
 export class PatternError extends Error {
   constructor(
     reason: string,
-    /** 0-based, in UTF-16 units of the pattern. */
+    /** 0-based position of the error in the pattern, in UTF-16 code units. */
     readonly offset: number,
   ) {
     super(reason);
@@ -76,7 +76,7 @@ interface Flags {
   readonly dotAll: boolean;
 }
 
-/** The part of RE2's syntax that filters have. */
+/** Parser for the subset of RE2 syntax that filters support. */
 class Parser {
   #at = 0;
   #groups = 0;
@@ -129,7 +129,10 @@ class Parser {
     return { kind: 'sequence', items };
   }
 
-  /** The text between `\Q` and `\E`, or the end. Its last character is returned, as only that one is repeated by what follows. */
+  /**
+   * Parses literal text from `\Q` to `\E` or the end of the pattern. Returns the last character separately, because a
+   * following quantifier repeats only that character.
+   */
   #quoted(items: PatternNode[]): PatternNode | undefined {
     const end = this.#text.indexOf('\\E', this.#at);
     const stop = end < 0 ? this.#text.length : end;
@@ -146,12 +149,12 @@ class Parser {
   #quantified(item: PatternNode, start: number): PatternNode {
     const range = this.#quantifier();
     if (range === undefined) return item;
-    this.#take('?'); // lazy and greedy find the same texts
+    this.#take('?'); // Lazy and greedy quantifiers match the same strings.
     const next = this.#at;
     if ('*+?'.includes(this.#peek() || ' ') || this.#quantifier() !== undefined) {
       throw this.#error('a repetition cannot be repeated without a group', next);
     }
-    if (range.min > range.max) throw this.#error('the repetition has its bounds in the wrong order', start);
+    if (range.min > range.max) throw this.#error('the minimum of the repetition is greater than its maximum', start);
     return { kind: 'repeat', item, ...range };
   }
 
@@ -166,7 +169,7 @@ class Parser {
     const min = Number(first);
     const max = comma === '' ? min : last === '' ? Infinity : Number(last);
     if (min > MAX_REPEAT || (max !== Infinity && max > MAX_REPEAT)) {
-      throw this.#error(`a repetition may count to ${MAX_REPEAT}`);
+      throw this.#error(`the maximum repetition count is ${MAX_REPEAT}`);
     }
     this.#at += all.length;
     return { min, max };
@@ -216,7 +219,7 @@ class Parser {
     const outer = this.#flags;
     if (this.#take('?')) {
       if (/^(<?[=!])/.test(this.#text.slice(this.#at, this.#at + 2))) {
-        throw this.#error('lookaround is not available', start);
+        throw this.#error('lookaround is not supported', start);
       }
       const name = /^P?<[A-Za-z_]\w*>/.exec(this.#text.slice(this.#at));
       if (name !== null) this.#at += name[0].length;
@@ -230,12 +233,13 @@ class Parser {
   }
 
   /**
-   * `(?i)` sets flags for the rest of the group around it (true), `(?i:…)` begins a group of its own (false). `U` makes
-   * repetitions lazy, which changes nothing in what is found.
+   * Parses inline flags. Returns true for `(?i)`, which applies to the rest of the enclosing group, and false for
+   * `(?i:…)`, which starts a new group. The `U` (lazy) flag is ignored because it does not affect whether a string
+   * matches.
    */
   #readFlags(start: number): boolean {
     const found = /^([imsU]*)(?:-([imsU]+))?([:)])/.exec(this.#text.slice(this.#at));
-    if (found === null || found[0] === ')') throw this.#error('the group has an unknown kind', start);
+    if (found === null || found[0] === ')') throw this.#error('unknown group type or flag', start);
     const [all, on, off = '', end] = found as unknown as [string, string, string | undefined, string];
     const flag = (letter: string, before: boolean) => (off.includes(letter) ? false : on.includes(letter) || before);
     const { ignoreCase, multiline, dotAll } = this.#flags;
@@ -246,7 +250,7 @@ class Parser {
 
   #escape(): CharRanges {
     const start = this.#at++;
-    if (this.#at >= this.#text.length) throw this.#error('a lone \\ at the end', start);
+    if (this.#at >= this.#text.length) throw this.#error('trailing \\ at the end of the pattern', start);
     const letter = this.#peek();
     const octal = /^(?:0[0-7]{0,2}|[1-7][0-7]{1,2})/.exec(this.#text.slice(this.#at, this.#at + 3));
     if (octal !== null) {
@@ -254,8 +258,8 @@ class Parser {
       const value = Number.parseInt(octal[0], 8);
       return [value, value];
     }
-    if (/[1-9]/.test(letter)) throw this.#error('backreferences are not available', start);
-    if (letter === 'C') throw this.#error('\\C is not available: a text has characters, not bytes', start);
+    if (/[1-9]/.test(letter)) throw this.#error('backreferences are not supported', start);
+    if (letter === 'C') throw this.#error('\\C is not supported: patterns match characters, not bytes', start);
     const perl = PERL[letter];
     const control = CONTROL[letter];
     if (perl !== undefined || control !== undefined) {
@@ -265,11 +269,11 @@ class Parser {
     if (letter === 'x') {
       const hex = /^x(?:([0-9a-fA-F]{2})|\{([0-9a-fA-F]{1,6})\})/.exec(this.#text.slice(this.#at, this.#at + 9));
       const value = Number.parseInt(hex?.[1] ?? hex?.[2] ?? '', 16);
-      if (hex === null || value > LAST_CODE_POINT) throw this.#error('\\x needs two digits or {…}', start);
+      if (hex === null || value > LAST_CODE_POINT) throw this.#error('\\x must be followed by two hexadecimal digits or {…}', start);
       this.#at += hex[0].length;
       return [value, value];
     }
-    if (/[0-9A-Za-z]/.test(letter)) throw this.#error(`\\${letter} is not available`, start);
+    if (/[0-9A-Za-z]/.test(letter)) throw this.#error(`\\${letter} is not supported`, start);
     const value = this.#codePoint();
     return [value, value];
   }
@@ -279,7 +283,7 @@ class Parser {
     const negated = this.#take('^');
     const ranges: number[] = [];
     for (let first = true; first || this.#peek() !== ']'; first = false) {
-      if (this.#at >= this.#text.length) throw this.#error('the set is not closed', start);
+      if (this.#at >= this.#text.length) throw this.#error('the character class is not closed', start);
       ranges.push(...this.#setItem());
     }
     this.#at++;
@@ -292,7 +296,7 @@ class Parser {
     const posix = /^\[:(\^?)(\w+):\]/.exec(this.#text.slice(this.#at, this.#at + 12));
     if (posix !== null) {
       const known = Object.hasOwn(POSIX, posix[2]!) ? POSIX[posix[2]!] : undefined;
-      if (known === undefined) throw this.#error(`there is no set ${posix[0]}`, start);
+      if (known === undefined) throw this.#error(`unknown character class ${posix[0]}`, start);
       this.#at += posix[0].length;
       return posix[1] === '' ? known : invert(known);
     }
@@ -302,7 +306,7 @@ class Parser {
     this.#at++;
     const high = this.#setCharacter();
     if (low.length !== 2 || low[0] !== low[1] || high.length !== 2 || high[0] !== high[1] || low[0]! > high[0]!) {
-      throw this.#error('the range is wrong', start);
+      throw this.#error('invalid character range', start);
     }
     return [low[0]!, high[0]!];
   }
@@ -314,7 +318,7 @@ class Parser {
   }
 }
 
-/** The same ranges with both cases of each ASCII letter. */
+/** Extends character ranges to include both cases of each ASCII letter. */
 function foldCase(ranges: CharRanges): CharRanges {
   const folded = [...ranges];
   for (let i = 0; i < ranges.length; i += 2) {

@@ -8,15 +8,15 @@ import {
   WORD,
 } from './pattern-parser.js';
 
-/** Most steps a compiled pattern may have; counted repetitions are written out. */
+/** Maximum number of instructions in a compiled pattern, after counted repetitions are expanded. */
 export const MAX_PROGRAM = 1000;
-/** Bounds the memory of the states one pattern remembers: 4 bytes each. */
+/** Maximum number of cached state transitions per pattern, at 4 bytes each. */
 const MAX_CELLS = 16384;
 const MAX_STATES = 256;
-/** Bounds the table of sets by classes: 1 byte each. */
+/** Maximum number of cells in the table that maps character sets to code point classes, at 1 byte each. */
 const MAX_TABLE = 65536;
 
-/** What stands on one side of a position, as far as assertions care. */
+/** Kind of character before or after a position, used to evaluate assertions such as `^` and `\b`. */
 const Side = { edge: 0, newline: 1, word: 2, other: 3 } as const;
 type Side = (typeof Side)[keyof typeof Side];
 
@@ -29,11 +29,11 @@ const UNKNOWN = -1;
 const ACCEPT = -2;
 
 /**
- * A regular expression without captures, found anywhere in a text in time linear in its length, whatever the pattern:
- * a set of program positions moves over the text (Thompson), and the sets seen are remembered as states of an automaton.
- * When no more states may be remembered, the sets are computed each time: slower by the size of the program, no more.
+ * A regular expression without captures that searches a string in linear time, for any pattern. It simulates a Thompson
+ * NFA and caches the visited position sets as DFA states. When the cache is full, the sets are recomputed for each
+ * character, which is slower by at most a factor of the program size.
  *
- * The library re2js does the same with all of RE2's syntax. For the patterns of filters it took 2 to 40 times as long: 0.9 µs
+ * The re2js library supports the full RE2 syntax, but took 2 to 40 times as long on typical filter patterns: 0.9 µs
  * instead of 0.02 µs for `^A[0-9]+$`.
  */
 export class Pattern {
@@ -45,7 +45,7 @@ export class Pattern {
   readonly #assertions: Assertion[] = [];
   readonly #sets: CharRanges[] = [];
   readonly #setNumbers = new Map<string, number>();
-  /** Where a new class of code points begins: all code points of a class behave alike in this pattern. */
+  /** First code point of each equivalence class. The pattern treats all code points of a class alike. */
   readonly #bounds: number[];
   readonly #asciiClass = new Uint16Array(128);
   readonly #members: Uint8Array[];
@@ -79,7 +79,7 @@ export class Pattern {
     this.#state([this.#entry], this.#assertions.length > 0 ? Side.edge : Side.other);
   }
 
-  /** Whether the pattern is found in `text`. */
+  /** Whether the pattern matches anywhere in `text`. */
   test(text: string): boolean {
     const end = this.#bounds.length;
     let state = 0;
@@ -115,7 +115,7 @@ export class Pattern {
     }
   }
 
-  /** Goes on without remembering states. */
+  /** Continues matching without the state cache. */
   #testOn(text: string, from: number, positions: readonly number[], side: Side): boolean {
     let at = from;
     let here = positions;
@@ -132,7 +132,10 @@ export class Pattern {
     return this.#step(here, before, this.#bounds.length) === ACCEPT;
   }
 
-  /** The number of the state with these positions, a new one where needed, UNKNOWN when there may be no more. */
+  /**
+   * Returns the index of the cached state for a position set, adding the state if needed. Returns UNKNOWN if the cache
+   * is full.
+   */
   #state(positions: readonly number[], side: Side): number {
     const key = `${side}:${positions.join()}`;
     const known = this.#stateByKey.get(key);
@@ -144,7 +147,10 @@ export class Pattern {
     return number;
   }
 
-  /** Over one character of class `kind` (or the end): the positions reached, with a new attempt at the entry. */
+  /**
+   * Advances over one character of class `kind`, or the end of input. Returns the positions reached, plus the entry
+   * position so that a match can start at the next character.
+   */
   #step(positions: readonly number[], before: Side, kind: number): number[] | typeof ACCEPT {
     const after = this.#sideOfClass[kind] ?? Side.edge;
     const reached: number[] = [];
@@ -209,11 +215,11 @@ export class Pattern {
     return code === NEWLINE_RANGE[0] ? Side.newline : contains(WORD, code) ? Side.word : Side.other;
   }
 
-  // --- compiling: each node is written before what follows it, so it knows where to go on
+  // Compilation. Each node is emitted after its successor, so its jump target is already known.
 
   #push(kind: number, first: number, second: number): number {
     if (this.#kinds.length >= MAX_PROGRAM) {
-      throw new PatternError(`the pattern is too large: more than ${MAX_PROGRAM} steps with its repetitions`, 0);
+      throw new PatternError(`the pattern is too large: more than ${MAX_PROGRAM} instructions after expanding repetitions`, 0);
     }
     this.#first.push(first);
     this.#second.push(second);
@@ -254,7 +260,7 @@ export class Pattern {
     } else {
       for (let i = min; i < max; i++) {
         const once = this.#emit(item, entry);
-        if (once === entry) return next; // the item is empty: repeating it adds nothing
+        if (once === entry) return next; // Repeating an empty item has no effect.
         entry = this.#push(SPLIT, once, next);
       }
     }

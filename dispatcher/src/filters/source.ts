@@ -1,25 +1,25 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
 
-/** A part that the parser reads in another way than it was written. */
+/** A span of the filter that was rewritten for the parser. */
 interface Rewritten {
-  /** Where it begins and ends, as written. */
+  /** Start and end offsets in the original filter. */
   readonly start: number;
   readonly end: number;
-  /** The same in the text for the parser. */
+  /** Start and end offsets in the rewritten text. */
   readonly newStart: number;
   readonly newEnd: number;
 }
 
 /**
- * What has to be rewritten, and comments and other texts, which may look like it. A point begins a number where nothing
- * stands before it that could have a field.
+ * Matches the tokens to rewrite, as well as comments and string literals, whose contents must be skipped. A dot before
+ * a digit starts a number unless the dot follows an expression that could have fields.
  */
 const PARTS =
   /\/\/[^\n]*|(?<prefix>[bB]?[rR]?)(?<quote>"""|'''|["'])(?<content>(?:\\.|(?!\k<quote>)[^\\])*)\k<quote>|(?<point>\.(?=\d)(?<![\w)\]}"']\s*\.))/gs;
 
 /**
- * The text of a filter for the parser of the library, which knows no `.5` and no `br"…"`, and takes characters in `b"…"` for
- * bytes instead of writing them as UTF-8.
+ * Rewrites a filter to work around the CEL library's parser, which does not support `.5` or `br"…"`, and does not
+ * encode the characters of `b"…"` as UTF-8.
  */
 export class FilterSource {
   readonly text: string;
@@ -39,7 +39,7 @@ export class FilterSource {
     });
   }
 
-  /** Where a place of `text` is in the filter as it was written. */
+  /** Maps an offset in the rewritten `text` back to the original filter. */
   offsetOf(place: number): number {
     const before = this.#parts.findLast(({ newStart }) => newStart <= place);
     if (before === undefined) return place;
@@ -60,7 +60,7 @@ function escaped(text: string): string {
   return Array.from(new TextEncoder().encode(text), (byte) => `\\x${byte.toString(16).padStart(2, '0')}`).join('');
 }
 
-/** Where the unit `index` of a text literal's value stands in the text for the parser. */
+/** Maps an index in the value of a string literal to the corresponding offset in the parsed source text. */
 export function placeInLiteral({ input, start, end }: ASTNode, index: number): number {
   const written = input.slice(start, end);
   const [opening, prefix] = /^(r?)(?:"""|'''|["'])/i.exec(written) as unknown as [string, string];
@@ -69,7 +69,7 @@ export function placeInLiteral({ input, start, end }: ASTNode, index: number): n
   units.lastIndex = opening.length;
   for (let left = index; left > 0; ) {
     const unit = units.exec(written)?.[0] ?? '';
-    // beyond the first 65536 a character has two units
+    // A character above U+FFFF occupies two UTF-16 code units.
     left -= /^\\U(?!0000)/.test(unit) ? 2 : 1;
   }
   return start + units.lastIndex;

@@ -5,16 +5,16 @@ import { type Kind, typeNames } from './values.js';
 
 export type TypeKind = Kind | 'dyn';
 
-/** What is known of a value before there is a message; `dyn`: nothing. */
+/** The static type of an expression. `dyn` means that the type is known only at run time. */
 interface Type {
   readonly kind: TypeKind;
-  /** Of a map its keys. */
+  /** Key type of a map. */
   readonly keys?: Type;
-  /** Of a list its elements, of a map its values. */
+  /** Element type of a list, or value type of a map. */
   readonly values?: Type;
 }
 
-/** The variables of the macros around a node. */
+/** Types of the variables that are in scope at a syntax node. */
 type TypeScope = ReadonlyMap<string, Type>;
 
 const simple = (kind: TypeKind): Type => ({ kind });
@@ -34,7 +34,7 @@ const NUMBERS: readonly TypeKind[] = ['int', 'uint', 'double'];
 const ORDERED: readonly TypeKind[] = ['string', 'bytes', 'bool'];
 const JOINED: readonly TypeKind[] = ['string', 'bytes', 'list'];
 
-/** Functions of one argument: what they take, and what they give. */
+/** Argument and result types of the one-argument functions. */
 const functions: Readonly<Record<string, readonly [takes: readonly TypeKind[], gives: Type]>> = {
   size: [['string', 'bytes', 'list', 'map'], INT],
   int: [[...NUMBERS, 'string'], INT],
@@ -45,7 +45,7 @@ const functions: Readonly<Record<string, readonly [takes: readonly TypeKind[], g
   bytes: [['bytes', 'string'], simple('bytes')],
 };
 
-/** Methods of a text: how many arguments they have, all of them texts, and what they give. */
+/** Argument count and result type of the string methods. All arguments are strings. */
 const textMethods: Readonly<Record<string, readonly [args: number, gives: Type]>> = {
   startsWith: [1, BOOL],
   endsWith: [1, BOOL],
@@ -56,15 +56,15 @@ const textMethods: Readonly<Record<string, readonly [args: number, gives: Type]>
 };
 
 /**
- * Refuses a filter that no message could match, because an operator or function has no meaning for its operands.
- * Functions that do not exist are left to `compile`.
- * @param names what there is instead of the parts of a message
+ * Type-checks a filter, rejecting operators and functions that are not defined for their operands. Unknown functions
+ * are reported later by `compile`.
+ * @param names Variables to use instead of the message fields.
  * @throws FilterRefusal
  */
 export function checkTypes(root: ASTNode, names?: Readonly<Record<string, TypeKind>>): void {
   const scope = names === undefined ? variables : scopeOf(names);
   const { kind } = typeOf(root, scope);
-  if (kind !== 'bool' && kind !== 'dyn') throw new FilterRefusal(`a filter must give bool, this one gives ${kind}`, 0);
+  if (kind !== 'bool' && kind !== 'dyn') throw new FilterRefusal(`a filter must evaluate to bool, not ${kind}`, 0);
 }
 
 function scopeOf(names: Readonly<Record<string, TypeKind>>): TypeScope {
@@ -103,7 +103,7 @@ function typeOf(node: ASTNode, scope: TypeScope): Type {
     case '!_':
       return demand(node.args, ['bool'], scope, '!');
     case '-_':
-      // compile tells what is wrong with a literal
+      // Invalid negated literals are reported by `compile`.
       return isLiteral(node) ? typeOf(node.args, scope) : demand(node.args, ['int', 'double'], scope, '-');
     case '.?':
     case '[?]':
@@ -124,7 +124,7 @@ function literalType(value: unknown): Type {
   return simple(kinds[typeof value] ?? 'uint');
 }
 
-/** What all of them are, as far as they agree; DYN where they differ or there are none. */
+/** Returns the common type of several types, or DYN if they differ or the list is empty. */
 function join(types: readonly (Type | undefined)[]): Type {
   const [first, ...others] = types;
   if (first === undefined || others.some((other) => other?.kind !== first.kind)) return DYN;
@@ -134,13 +134,16 @@ function join(types: readonly (Type | undefined)[]): Type {
   return { kind: first.kind, keys: join(types.map((type) => type?.keys)), values };
 }
 
-/** A type as people write it: `list<int>`. */
+/** Formats a type for error messages, such as `list<int>`. */
 function describe({ kind, keys, values }: Type): string {
   if (values === undefined) return kind;
   return keys === undefined ? `${kind}<${describe(values)}>` : `${kind}<${describe(keys)}, ${describe(values)}>`;
 }
 
-/** The type of a node that has to be of one of these kinds. @throws FilterRefusal */
+/**
+ * Returns the type of a syntax node, which must be one of `kinds` or `dyn`.
+ * @throws FilterRefusal
+ */
 function demand(node: ASTNode, kinds: readonly TypeKind[], scope: TypeScope, user: string): Type {
   const type = typeOf(node, scope);
   if (type.kind === 'dyn' || kinds.includes(type.kind)) return type;
@@ -149,11 +152,11 @@ function demand(node: ASTNode, kinds: readonly TypeKind[], scope: TypeScope, use
 
 function choiceType(yes: Type, no: Type, pos: number): Type {
   if (yes.kind === no.kind || yes.kind === 'dyn' || no.kind === 'dyn') return join([yes, no]);
-  throw new FilterRefusal(`both sides of the : have to be of one type, not ${describe(yes)} and ${describe(no)}`, pos);
+  throw new FilterRefusal(`both branches of ?: must have the same type, not ${describe(yes)} and ${describe(no)}`, pos);
 }
 
 function fieldType(container: Type, pos: number): Type {
-  // these three have no fields either, but filters that ask for one were always taken
+  // The types uint, bytes and type have no fields, but field access on them is accepted for backward compatibility.
   if (['dyn', 'uint', 'bytes', 'type'].includes(container.kind)) return DYN;
   if (container.kind === 'map') return container.values ?? DYN;
   throw new FilterRefusal(`${describe(container)} has no fields`, pos);
@@ -162,16 +165,16 @@ function fieldType(container: Type, pos: number): Type {
 function elementType(container: Type, index: Type, pos: number): Type {
   if (container.kind !== 'list') return fieldType(container, pos);
   if (index.kind === 'int' || index.kind === 'dyn') return container.values ?? DYN;
-  throw new FilterRefusal(`the index of a list is an int, not ${describe(index)}`, pos);
+  throw new FilterRefusal(`a list index must be an int, not ${describe(index)}`, pos);
 }
 
 function operatorType(operator: string, left: Type, right: Type, pos: number): Type {
   const result = resultOf(operator, left, right);
   if (result !== undefined) return result;
-  throw new FilterRefusal(`there is no ${describe(left)} ${operator} ${describe(right)}`, pos);
+  throw new FilterRefusal(`unsupported operation: ${describe(left)} ${operator} ${describe(right)}`, pos);
 }
 
-/** undefined: the operator has no meaning for these two. */
+/** Returns the result type of a binary operator, or undefined if the operator is not defined for the operand types. */
 function resultOf(operator: string, left: Type, right: Type): Type | undefined {
   switch (operator) {
     case '==':
@@ -192,7 +195,7 @@ function resultOf(operator: string, left: Type, right: Type): Type | undefined {
 
 const isNumber = ({ kind }: Type) => kind === 'dyn' || NUMBERS.includes(kind);
 
-/** Whether the two can be equal at all. */
+/** Whether values of two types can ever be equal. */
 function comparable(left: Type, right: Type): boolean {
   if (left.kind === 'dyn' || right.kind === 'dyn' || (isNumber(left) && isNumber(right))) return true;
   if (left.kind !== right.kind) return false;
@@ -226,7 +229,7 @@ function callType(name: string, args: readonly ASTNode[], pos: number, scope: Ty
     return methodType(name, first, args.slice(1), pos, scope);
   }
   if (first === undefined || second !== undefined) return DYN;
-  if (name === 'has' && first.op !== '.') throw new FilterRefusal('has() asks for a field: has(attrs.x)', first.pos);
+  if (name === 'has' && first.op !== '.') throw new FilterRefusal('has() takes a field selection, such as has(attrs.x)', first.pos);
   if (Object.hasOwn(functions, name)) {
     const [takes, gives] = functions[name]!;
     demand(first, takes, scope, `${name}()`);
@@ -241,7 +244,7 @@ function methodType(name: string, receiver: ASTNode, args: readonly ASTNode[], p
   if (name === 'size' && args.length === 0) return callType(name, [receiver], pos, scope);
   if (Object.hasOwn(textMethods, name) && args.length === textMethods[name]![0]) {
     const { kind } = demand(receiver, ['string'], scope, `${name}()`);
-    // behind a value that only a message knows, any argument was always taken
+    // For backward compatibility, a `dyn` receiver accepts arguments of any type.
     for (const text of args) kind === 'dyn' ? typeOf(text, scope) : demand(text, ['string'], scope, `${name}()`);
     return textMethods[name]![1];
   }
@@ -249,7 +252,7 @@ function methodType(name: string, receiver: ASTNode, args: readonly ASTNode[], p
   return variable?.op === 'id' && parts.length > 0 ? macroType(name, receiver, variable.args, parts, scope) : DYN;
 }
 
-/** `x.all(y, …)` and its like. */
+/** Returns the result type of a macro such as `x.all(y, …)`. */
 function macroType(
   name: string,
   receiver: ASTNode,

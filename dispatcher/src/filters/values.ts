@@ -1,23 +1,23 @@
 /**
- * Values of the filter language while it runs, and the rules of its numbers.
+ * Run-time values of the filter language.
  *
- * A number has one form, the one attributes have: a safe integer other than -0 is an int, every other `number` a double.
- * Integers beyond ±(2^53-1) are bigints: an int up to 2^63-1, a uint above. So attributes and JSON need no conversion.
- * Only results the expression itself made need a box: `Double` for a double that looks like an integer (5.0), `Uint`
- * for a uint that looks like an int (5u).
+ * Numbers use the same representation as message attributes, so attributes and JSON need no conversion. A safe integer
+ * other than -0 is an int, and every other `number` is a double. Integers beyond ±(2^53-1) are bigints: an int up to
+ * 2^63-1, and a uint above. Only values produced by the expression itself are boxed: `Double` for an integral double
+ * (5.0), and `Uint` for a uint in the int range (5u).
  */
 
-/** A double whose value looks like an integer. */
+/** A double with an integral value, boxed to distinguish it from an int. */
 export class Double {
   constructor(readonly value: number) {}
 }
 
-/** An unsigned integer made by `5u` or `uint()`. */
+/** An unsigned integer produced by a literal such as `5u` or by `uint()`. */
 export class Uint {
   constructor(readonly value: bigint) {}
 }
 
-/** What `type()` gives. */
+/** The result of the `type()` function. */
 export class TypeName {
   constructor(readonly name: string) {}
 }
@@ -26,10 +26,14 @@ class Failed {
   readonly reason = 'the expression cannot be evaluated with these values';
 }
 
-/** The result of an operation that its operands do not have: the message does not match and the failure is counted. */
+/**
+ * Result of an operation that is not defined for its operands. The message does not match, and the error is counted.
+ */
 export const FAILED = new Failed();
 
-/** `undefined` is an absent field: like FAILED it makes the filter not match, but it is no error and not counted. */
+/**
+ * A run-time value. `undefined` is a missing field, which prevents a match like FAILED but is not counted as an error.
+ */
 export type Value = unknown;
 
 export const MIN_INT = -(2n ** 63n);
@@ -49,7 +53,7 @@ export function failed(value: Value): boolean {
   return value === undefined || value === FAILED;
 }
 
-/** The kind of a value, undefined for what no message can hold. */
+/** Returns the CEL type of a value, or undefined for a value that cannot occur in a message. */
 export function kindOf(value: Value): Kind | undefined {
   switch (typeof value) {
     case 'number':
@@ -77,7 +81,7 @@ export function isInt(value: number): boolean {
   return Number.isSafeInteger(value) && !Object.is(value, -0);
 }
 
-/** A number or bigint with the exact value, whichever form it has; undefined for what is not numeric. */
+/** Unboxes a numeric value to an exact number or bigint. Returns undefined for non-numeric values. */
 export function numeric(value: Value): number | bigint | undefined {
   if (typeof value === 'number' || typeof value === 'bigint') return value;
   if (value instanceof Double || value instanceof Uint) return value.value;
@@ -88,7 +92,7 @@ export function double(value: number): number | Double {
   return isInt(value) ? new Double(value) : value;
 }
 
-/** An int in its one form; FAILED beyond 64 bits. */
+/** Converts a bigint to the canonical int representation. Returns FAILED on 64-bit overflow. */
 export function int(value: bigint): Value {
   if (value < MIN_INT || value > MAX_INT) return FAILED;
   const near = Number(value);
@@ -100,9 +104,9 @@ export function uint(value: bigint): Value {
   return value > MAX_INT ? value : new Uint(value);
 }
 
-// --- equality and order
+// Equality and ordering.
 
-/** Numbers are equal by value whatever their types; values of different kinds are not equal; never fails. */
+/** Deep equality. Numbers are compared by value regardless of type, and other values of different types are unequal. */
 export function equal(a: Value, b: Value, budget: Budget): boolean {
   if (typeof a === 'string' || typeof b === 'string') {
     return a === b;
@@ -147,7 +151,10 @@ function equalMaps(a: object, b: object, budget: Budget): boolean {
   return true;
 }
 
-/** Negative, 0 or positive; NaN when there is no order (a NaN); undefined when the two kinds have none. */
+/**
+ * Compares two values and returns a negative number, 0 or a positive number. Returns NaN if an operand is NaN, and
+ * undefined if the types cannot be ordered.
+ */
 export function compare(a: Value, b: Value): number | undefined {
   if (typeof a === 'number' && typeof b === 'number') return a < b ? -1 : a > b ? 1 : a === b ? 0 : Number.NaN;
   if (typeof a === 'string') return typeof b === 'string' ? compareText(a, b) : undefined;
@@ -158,12 +165,12 @@ export function compare(a: Value, b: Value): number | undefined {
   return left === undefined || right === undefined ? undefined : compareNumbers(left, right);
 }
 
-/** JavaScript compares a bigint with a number by their exact values. */
+/** Compares numbers and bigints, relying on JavaScript comparing mixed operands by their exact values. */
 function compareNumbers(a: number | bigint, b: number | bigint): number {
   return a < b ? -1 : a > b ? 1 : a >= b ? 0 : Number.NaN;
 }
 
-/** By code points. UTF-16 order differs: surrogates sort below U+E000..U+FFFF there. */
+/** Compares strings by code point. JavaScript's UTF-16 order differs, because surrogates sort below U+E000..U+FFFF. */
 export function compareText(a: string, b: string): number {
   const length = Math.min(a.length, b.length);
   for (let i = 0; i < length; i++) {
@@ -184,14 +191,14 @@ function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return a.length - b.length;
 }
 
-// --- lists and maps
+// Lists and maps.
 
-/** Keys of a map: of an object its own ones, so nothing of a prototype is ever seen. */
+/** Returns the keys of a map. For a plain object, inherited properties are excluded. */
 export function keysOf(map: object): readonly Value[] {
   return map instanceof Map ? [...map.keys()] : Object.keys(map);
 }
 
-/** An element of a map or list; undefined (absent) when it has none or is neither. */
+/** Returns an element of a map or list, or undefined if the element is missing or the container has another type. */
 export function lookUp(container: Value, key: Value): Value {
   if (typeof container !== 'object' || container === null) return undefined;
   if (Array.isArray(container)) {
@@ -205,7 +212,7 @@ export function lookUp(container: Value, key: Value): Value {
     : undefined;
 }
 
-/** The key under which a map literal keeps `value`: equal numbers share one. */
+/** Normalizes a key of a map literal, so that equal numbers of different types are the same key. */
 export function mapKey(value: Value): Value {
   const number = numeric(value);
   if (number === undefined) return value;
@@ -213,7 +220,7 @@ export function mapKey(value: Value): Value {
   return near === number || (Number.isSafeInteger(near) && BigInt(near) === number) ? near : number;
 }
 
-/** How much work one evaluation may still do. */
+/** The number of steps that a filter evaluation may still perform. */
 export class Budget {
   left = 0;
   /** @throws BudgetSpent */
@@ -224,6 +231,6 @@ export class Budget {
 }
 
 class BudgetSpent {
-  readonly reason = 'the evaluation does more work than a filter may';
+  readonly reason = 'the filter evaluation exceeded its step limit';
 }
 const spent = new BudgetSpent();

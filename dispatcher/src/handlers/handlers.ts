@@ -1,106 +1,123 @@
 /**
- * Interfaces of send handlers, return handlers, `onProbe` modules and application message types. Built-in handlers use
- * nothing but these interfaces. The default export of a configured module is a factory of one of them.
+ * Interfaces for send handlers, return handlers, `onProbe` modules and application message handlers. The built-in
+ * handlers use only these interfaces. A custom module's default export is a factory that returns one such handler.
  */
 
-/** The request that a send handler chooses providers for. */
+/** The request for which a send handler selects providers. */
 export interface RequestView {
   readonly code: number;
-  /** The params bytes, one character (U+0000..U+00FF) per byte. */
+  /** The raw params, as a string with one character (U+0000..U+00FF) per byte. */
   readonly params: string;
 }
 
-/** A provider that is up and serves the code. */
+/** An available provider that serves the requested service code. */
 export interface ProviderView {
-  /** Address of a static provider, or the name a dynamic one gave itself. */
+  /** Address of a static provider, or the self-reported name of a dynamic provider. */
   readonly label: string;
-  /** Stable for a static provider over restarts, unique for each session of a dynamic one. */
+  /** Provider ID. Stable across restarts for a static provider, and unique per session for a dynamic provider. */
   readonly id: string;
-  /** Streams it serves now. */
+  /** Number of streams that the provider currently serves. */
   readonly load: number;
 }
 
-/** Chooses which provider(s) a request goes to. */
+/** Selects the providers that receive a request. */
 export interface SendHandler {
-  /** `up` is never empty, static providers in the order of the configuration, dynamic ones in that of their offers. */
+  /**
+   * Selects providers from `up`, which is never empty. Static providers are in configuration order, and dynamic
+   * providers are in the order in which they offered the service.
+   */
   choose(request: RequestView, up: readonly ProviderView[]): readonly ProviderView[];
-  /** Whether `choose` is asked again for streams that are served already when a provider comes up. */
+  /** Whether `choose` is called again for existing streams when another provider becomes available. */
   readonly joins?: boolean;
 }
 
-/** A subscriber in a lane. */
+/**
+ * A subscriber in a lane. A lane consists of the subscribers of one stream that have the same filter and return handler
+ * options.
+ */
 export interface LaneMember {
-  /** Sends messages that stand back to back. The buffer must not be written any more. */
+  /** Sends `count` consecutive messages to the subscriber. The buffer must not be modified afterwards. */
   send(buffer: Uint8Array, start: number, end: number, count: number): void;
-  /** Bytes that were sent to its session or wait for it, and that it has not consumed. */
+  /** Bytes sent to or queued for the subscriber's session that the subscriber has not yet consumed. */
   readonly load: number;
 }
 
 export interface LaneView {
   readonly members: readonly LaneMember[];
-  /** Monotonic milliseconds. */
+  /** Returns the time of a monotonic clock, in milliseconds. */
   now(): number;
-  /** Calls `onTimer` of the delivery after `delay` ms. A lane has one timer, which a second call moves. */
+  /**
+   * Schedules `LaneDelivery.onTimer` after `delay` milliseconds. A lane has one timer, so a second call replaces the
+   * first.
+   */
   wake(delay: number): void;
 }
 
-/** The options of a subscription for its return handler. */
+/** The subscription options that are passed to a return handler. */
 export interface ReturnOptions {
   readonly group: string;
-  /** Messages a second per key. */
+  /** Maximum rate, in messages per second per key. */
   readonly rate: number;
 }
 
-/** Delivers the responses of one lane for a return handler. */
+/** A return handler's delivery logic for one lane of subscribers. */
 export interface LaneDelivery {
-  /** Takes `count` responses that stand back to back. The buffer may be kept, as it is never written again. */
+  /** Handles `count` consecutive responses. The buffer is never modified, so the handler may keep a reference to it. */
   deliver(buffer: Uint8Array, start: number, end: number, count: number): void;
   onTimer?(): void;
-  /** Delivers all delayed responses, as a status, an end or a new generation follows. */
+  /** Delivers all delayed responses. Called before a status change, the end of the stream or a new generation. */
   flush?(): void;
-  /** Lowest sequence of the delayed responses; 0: there are none. A handler without it delays none. */
+  /**
+   * Returns the lowest sequence number among the delayed responses, or 0 if there are none. Omit this method if the
+   * handler never delays responses.
+   */
   firstDelayed?(): number;
   /**
-   * A newer response replaces an older one of the same key. Whoever comes back may have had a newer one already, so of what was
-   * missed only the newest of each key is sent.
+   * Whether a newer response replaces an older response with the same key. If so, a resuming subscriber receives only
+   * the newest missed response per key, because it may already have seen a newer value than the other missed responses.
    */
   readonly replaces?: boolean;
 }
 
-/** Chooses which of a lane's subscribers get a response, and when. */
+/** Decides which subscribers of a lane receive a response, and when. */
 export interface ReturnHandler {
-  /** Returns what is wrong with the options, or undefined. */
+  /** Validates the subscription options. Returns an error message, or undefined if the options are valid. */
   check?(options: ReturnOptions): string | undefined;
   open(lane: LaneView, options: ReturnOptions): LaneDelivery;
-  /** Whether every new member gets the stream's history (rule 9), or only the first one of a lane. True by default. */
+  /**
+   * Whether every new subscriber of a lane receives the stream's snapshot (protocol rule 9), or only the first
+   * subscriber. Defaults to true.
+   */
   readonly snapshots?: boolean;
 }
 
-/** Is notified of probes of providers, and of their answers to probes (rule 5). */
+/** Receives notifications of the probes sent to providers and of their replies (protocol rule 5). */
 export interface ProbeListener {
   onProbe(probe: { code: number; provider: string; params: string; reply: boolean }): void;
 }
 
-/** An application message (type 128..255). */
+/** An application-defined message, with a type from 128 to 255. */
 export interface ApplicationMessage {
   readonly type: number;
   readonly code: number;
   readonly line: number;
-  /** The whole message with its header. */
+  /** The complete message, including its header. */
   readonly bytes: Uint8Array;
   readonly body: Uint8Array;
-  /** Name of the session it came from. */
+  /** Name of the session that sent the message. */
   readonly from: string;
 }
 
 export interface ApplicationContext {
   /**
-   * Answers the sender with a message of the same code and line. Returns false if the sender has no credit for it, or is gone.
-   * @throws TrunklineError OPTION_INVALID: `type` is not 128..255
+   * Replies to the sender with a message that has the same service code and line ID. Returns false if the sender has
+   * disconnected or has granted too little flow control credit.
+   * @throws TrunklineError OPTION_INVALID if `type` is not from 128 to 255.
    */
   reply(type: number, body: Uint8Array): boolean;
   /**
-   * Forwards the message to the provider(s) that the send handler of its code chooses. Returns how many had credit for it.
+   * Forwards the message to the providers that the service's send handler selects. Returns the number of providers that
+   * had enough flow control credit to receive the message.
    */
   forward(): number;
 }
@@ -109,7 +126,7 @@ export interface ApplicationHandler {
   onMessage(message: ApplicationMessage, context: ApplicationContext): void;
 }
 
-/** Handlers by the names that the configuration uses. */
+/** Handlers, keyed by the names used in the configuration. */
 export interface Handlers {
   readonly send: ReadonlyMap<string, SendHandler>;
   readonly return: ReadonlyMap<string, ReturnHandler>;

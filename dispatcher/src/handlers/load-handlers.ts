@@ -4,9 +4,9 @@ import type { Configuration, ModuleReference } from '../table/service.js';
 import type { Handlers } from './handlers.js';
 
 /**
- * Loads the modules that the configuration names: each default export is a factory that gets the options and returns
- * the handler, or a promise of it.
- * @throws TrunklineError CONFIG_INVALID naming the module
+ * Loads the handler modules listed in the configuration. Each module's default export is a factory that takes the
+ * module options and returns the handler or a promise of the handler.
+ * @throws TrunklineError CONFIG_INVALID with the name of the module that failed to load.
  */
 export async function loadHandlers({ modules }: Configuration): Promise<Handlers> {
   return {
@@ -32,7 +32,7 @@ async function loadOne<H>({ name, path, options }: ModuleReference, method: keyo
     const module = (await import(pathToFileURL(path).href)) as { default?: (options: unknown) => H | Promise<H> };
     if (typeof module.default !== 'function') throw new Error('its default export is not a function');
     const handler = await module.default(options);
-    if (typeof handler?.[method] !== 'function') throw new Error(`what it returns has no method ${method}`);
+    if (typeof handler?.[method] !== 'function') throw new Error(`the handler returned by its default export has no method ${method}`);
     return handler;
   } catch (cause) {
     const reason = cause instanceof Error ? cause.message : String(cause);

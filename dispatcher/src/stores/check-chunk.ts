@@ -1,17 +1,20 @@
 import { TrunklineError } from '@trunkline/proto/errors';
 import type { Chunk } from '../queues/storage/store.js';
 
-/** Refuses a chunk that does not continue its queue. `end` is the queue's last sequence, undefined without a chunk. */
+/**
+ * Throws if a chunk is malformed or does not directly follow `end`, the queue's last sequence number. `end` is
+ * undefined if the queue has no chunks.
+ */
 export function checkChunk(chunk: Chunk & { readonly queue: number }, end: number | undefined): void {
   const { queue, first, last, bytes } = chunk;
   const reason = !Number.isSafeInteger(queue)
-    ? 'its queue is no integer'
+    ? 'the queue ID is not an integer'
     : !(Number.isSafeInteger(first) && Number.isSafeInteger(last) && first >= 1 && last >= first)
-      ? 'its sequences are no range'
+      ? 'the sequence range is invalid'
       : end !== undefined && first !== end + 1
         ? `the queue ends at ${end}`
         : bytes.byteLength === 0
-          ? 'it has no bytes'
+          ? 'the chunk is empty'
           : undefined;
   if (reason === undefined) return;
   throw new TrunklineError('OPTION_INVALID', `chunk ${first} to ${last} of queue ${queue}: ${reason}`);

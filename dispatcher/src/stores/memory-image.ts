@@ -3,13 +3,13 @@ import type { Chunk, Commit, StoredQueue } from '../queues/storage/store.js';
 import { checkChunk } from './check-chunk.js';
 
 interface PlacedChunk extends Chunk {
-  /** Bytes of the queue from its beginning to the end of this chunk, those counted that were deleted since. */
+  /** Total bytes appended to the queue up to the end of this chunk, including chunks that were later deleted. */
   readonly done: number;
 }
 
-/** One queue of a store in memory. */
+/** The chunks of one queue in an in-memory store. */
 class StoredChunks extends ChunkList<PlacedChunk> {
-  /** Bytes of everything that was ever added. */
+  /** Total bytes ever appended to the queue. */
   private done = 0;
 
   add({ first, last, bytes }: Chunk): void {
@@ -17,7 +17,7 @@ class StoredChunks extends ChunkList<PlacedChunk> {
     this.push({ first, last, bytes, done: this.done });
   }
 
-  /** As `StoredQueue.bytes`. */
+  /** Size of the queue, as defined by `StoredQueue.bytes`. */
   get span(): number {
     const { oldest } = this;
     return oldest === undefined ? 0 : this.done - oldest.done + oldest.bytes.byteLength;
@@ -35,7 +35,7 @@ class StoredChunks extends ChunkList<PlacedChunk> {
   }
 }
 
-/** All that a store keeps, in memory. `apply` takes a commit wholly or throws and takes nothing. */
+/** The contents of a store, held in memory. `apply` is atomic: if it throws, nothing has changed. */
 export class MemoryImage {
   readonly records = new Map<string, Uint8Array>();
   readonly queues = new Map<number, StoredChunks>();
@@ -66,7 +66,7 @@ export class MemoryImage {
     }
     for (const { queue, first, last } of free) {
       const list = this.queues.get(queue);
-      // the next chunk continues the newest one
+      // Keep the newest chunk, because the next append is validated against its last sequence number.
       if (list?.newest !== undefined) list.free({ first, last: Math.min(last, list.newest.last - 1) });
     }
     for (const queue of drop) this.queues.delete(queue);

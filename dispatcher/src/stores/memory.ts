@@ -2,14 +2,14 @@ import { TrunklineError } from '@trunkline/proto/errors';
 import type { Chunk, Commit, Store, StoreContents } from '../queues/storage/store.js';
 import { MemoryImage } from './memory-image.js';
 
-/** Keeps everything in memory and nothing beyond the process. */
+/** A store that keeps its data in memory. The data is lost when the process exits. */
 export class MemoryStore implements Store {
   private readonly image = new MemoryImage();
   private failure: unknown = undefined;
   private state: 'new' | 'open' | 'closed' = 'new';
 
   async open(): Promise<StoreContents> {
-    if (this.state !== 'new') throw new TrunklineError('STORE_FAILED', 'the store was opened before');
+    if (this.state !== 'new') throw new TrunklineError('STORE_FAILED', 'the store has already been opened');
     this.state = 'open';
     return { records: new Map(), queues: [], damages: [] };
   }
@@ -25,7 +25,7 @@ export class MemoryStore implements Store {
       this.failure = error;
     }
     const failed = Promise.reject(this.failure);
-    // what is committed before the caller can have heard of the failure fails with it
+    // Commits submitted before the caller can observe this failure also fail.
     failed.catch(() => {
       this.failure = undefined;
     });

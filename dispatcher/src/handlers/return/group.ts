@@ -2,12 +2,12 @@ import { readU32 } from '@trunkline/proto';
 import type { LaneMember, ReturnHandler } from '../handlers.js';
 
 /**
- * Delivers each response to one member of the group: the one with the fewest unconsumed bytes. Members with equally many
- * take turns. Only the group's first member gets the history.
+ * Delivers each response to the group member with the fewest unconsumed bytes, breaking ties round-robin. Only the
+ * first member of the group receives the snapshot.
  */
 export const group: ReturnHandler = {
   snapshots: false,
-  check: (options) => (options.group === '' ? 'the return handler group needs the name of a group' : undefined),
+  check: (options) => (options.group === '' ? 'the return handler "group" requires a group name' : undefined),
   open(lane) {
     let turn = 0;
     const next = (): LaneMember => {

@@ -1,30 +1,33 @@
 import { messageKey, OFFSET, readU32, readU53 } from '@trunkline/proto';
 import type { LaneDelivery, LaneView, ReturnHandler } from '../handlers.js';
 
-/** Bounds of the keys and of the delayed responses of a lane. Beyond them the oldest response is sent early. */
+/**
+ * Limits on the tracked keys and delayed bytes per lane. Above either limit, the oldest delayed response is sent early.
+ */
 const MAX_KEYS = 100_000;
 const MAX_PENDING_BYTES = 16 * 1024 * 1024;
-/** As many keys are forgotten without a pause. */
+/** Maximum number of idle keys evicted per timer callback. */
 const MAX_FORGOTTEN = 5000;
 
 /**
- * Conflation: delivers the newest response of each key, at most `rate` times a second. Replaced responses are left out.
+ * Conflates responses: delivers the newest response per key at most `rate` times per second, and drops superseded
+ * responses.
  */
 export const latest: ReturnHandler = {
-  check: (options) => (options.rate > 0 ? undefined : 'the return handler latest needs a rate above 0'),
+  check: (options) => (options.rate > 0 ? undefined : 'the return handler "latest" requires a rate above 0'),
   open: (lane, options) => new Latest(lane, 1000 / options.rate),
 };
 
 interface KeyState {
-  /** When the key may be sent again. */
+  /** Earliest time at which the next response for this key may be sent. */
   due: number;
-  /** The newest response that waits until then. */
+  /** The newest response for this key, delayed until `due`. */
   pending: Uint8Array | undefined;
 }
 
 class Latest implements LaneDelivery {
   readonly replaces = true;
-  /** Keys in the order in which they were last sent, so the next one that is due is first. */
+  /** Keys in the order in which they were last sent, so the first key is the next to become due. */
   private readonly keys = new Map<string, KeyState>();
   private pendingCount = 0;
   private pendingBytes = 0;
@@ -60,7 +63,7 @@ class Latest implements LaneDelivery {
     if (this.pendingBytes > MAX_PENDING_BYTES) this.releaseOldest(now);
   }
 
-  /** Sends the oldest delayed responses before they are due, until the rest is within the bound. */
+  /** Sends the oldest delayed responses early, until the remaining responses fit within `MAX_PENDING_BYTES`. */
   private releaseOldest(now: number): void {
     for (const [name, key] of this.keys) {
       if (key.pending !== undefined) this.release(name, key.pending, now);
@@ -72,7 +75,7 @@ class Latest implements LaneDelivery {
     this.keys.delete(name);
     this.keys.set(name, { due: now + this.interval, pending: undefined });
     if (this.keys.size > MAX_KEYS) this.forgetOldest();
-    // Keys may never come again, so somebody has to look when their time is over.
+    // A key may never recur, so a timer must evict the key after its interval.
     if (this.wakeAt === Number.POSITIVE_INFINITY) this.wake(now + this.interval, now);
   }
 
@@ -93,7 +96,7 @@ class Latest implements LaneDelivery {
     this.wakeAt = Number.POSITIVE_INFINITY;
     for (const [name, key] of this.keys) {
       if (key.due > now || (forgotten === MAX_FORGOTTEN && this.pendingCount === 0)) {
-        // Nobody waits for keys to be forgotten: that is done for all of an interval together.
+        // Evicting idle keys is not urgent, so evictions are batched once per interval.
         const next = this.pendingCount > 0 ? key.due : now + (forgotten === MAX_FORGOTTEN ? 1 : this.interval);
         this.wake(next, now);
         return;
@@ -102,7 +105,7 @@ class Latest implements LaneDelivery {
         this.release(name, key.pending, now);
         continue;
       }
-      // A key that may be sent at once needs no entry.
+      // A key that is already due and has no delayed response needs no entry.
       this.keys.delete(name);
       forgotten++;
     }

@@ -1,6 +1,6 @@
 import type { SendHandler } from '../handlers.js';
 
-/** Chooses every provider that is up, and adds those that come up later. Their responses interleave. */
+/** Selects every available provider, including providers that connect later. Their responses are interleaved. */
 export const all: SendHandler = {
   choose: (_request, up) => up,
   joins: true,

@@ -1,6 +1,6 @@
 import type { SendHandler } from '../handlers.js';
 
-/** Chooses the first provider in order that is up. */
+/** Selects the first available provider, in order of preference. */
 export const failover: SendHandler = {
   choose: (_request, up) => up.slice(0, 1),
 };

@@ -1,8 +1,8 @@
 import type { RequestView, SendHandler } from '../handlers.js';
 
 /**
- * Chooses the same provider for the same params as long as it is up. The provider with the highest score for the params
- * wins (rendezvous hashing), so a provider that leaves or joins moves only its own share of the requests.
+ * Selects the same provider for the same params while that provider is available. Uses rendezvous hashing, so a
+ * provider that joins or leaves moves only its own share of the requests.
  */
 export const hash: SendHandler = {
   choose(request, up) {
@@ -19,7 +19,10 @@ export const hash: SendHandler = {
   },
 };
 
-/** FNV-1a over code, params and provider, with a final mix, as FNV alone spreads the last bytes badly. */
+/**
+ * Hashes the service code, params and provider ID with FNV-1a. A final mixing step compensates for FNV's poor diffusion
+ * of the last bytes.
+ */
 function score(request: RequestView, id: string): number {
   let state = 0x811c9dc5 ^ request.code;
   for (const text of [request.params, '\0', id]) {

@@ -4,7 +4,7 @@ import { failover } from './failover.js';
 import { hash } from './hash.js';
 import { roundRobin } from './round-robin.js';
 
-/** The built-in send handlers. A handler with a state of its own is made anew for each service. */
+/** Factories for the built-in send handlers. Each service gets its own instance of a stateful handler. */
 export const sendHandlers: Readonly<Record<string, () => SendHandler>> = {
   failover: () => failover,
   roundRobin,

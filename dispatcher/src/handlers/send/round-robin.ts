@@ -1,6 +1,6 @@
 import type { SendHandler } from '../handlers.js';
 
-/** Chooses the next provider in turn for each request. */
+/** Selects providers in round-robin order, one per request. */
 export function roundRobin(): SendHandler {
   let next = 0;
   return {

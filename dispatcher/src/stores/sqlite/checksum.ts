@@ -4,7 +4,9 @@ const head = new Float64Array(3);
 const headBytes = new Uint8Array(head.buffer);
 const text = new TextEncoder();
 
-/** Over the place of a chunk and its bytes, so that a chunk in the wrong place is as wrong as a changed one. */
+/**
+ * Checksum of a chunk's bytes, queue and sequence range, which detects misplaced chunks as well as corrupted chunks.
+ */
 export function chunkSum(queue: number, first: number, last: number, bytes: Uint8Array): number {
   head[0] = queue;
   head[1] = first;

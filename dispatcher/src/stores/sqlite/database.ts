@@ -7,36 +7,37 @@ import { makeDirectory } from './directory.js';
 import { faultOf, isCorrupt, isFlushFailure, isFull, isLocked } from './faults.js';
 import { type Database, readValue, type Statement } from './library.js';
 import type { Fault, SqliteOptions } from './messages.js';
-import { Note } from './note.js';
+import { Note } from './commit-marker.js';
 import { QueueTable, tableName } from './queue-table.js';
 import { createTables, FORMAT, openDatabase } from './schema.js';
 import { defaultLogBytes, fileBytes, PAGE_BYTES, Space } from './space.js';
 
-/** Rows of a dropped queue that are deleted in one step. */
+/** Number of rows of a dropped queue deleted per housekeeping step. */
 const STEP = 16;
-/** Free pages that stay in the file for chunks to come, and how many are given back in one step. */
+/** Number of free pages kept in the database file for future chunks, and number of pages released per vacuum step. */
 const SPARE_PAGES = (16 * 1024 * 1024) / PAGE_BYTES;
 const VACUUM_PAGES = 64;
 
-// keys come and go as bytes: some versions of the library cut text off at a NUL, which the name of a group may have
+// Record keys are bound as bytes because a consumer group name may contain NUL, at which some versions of the SQLite
+// binding truncate strings.
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
-/** The store itself, in its worker: every call finishes before it returns. */
+/** The synchronous part of the SQLite store, which runs in the worker thread. */
 export class StoreDatabase {
   private readonly database: Database;
   private readonly space: Space;
   private readonly note: Note;
   private readonly logBytes: number;
   private readonly queues = new Map<number, QueueTable>();
-  /** Tables of dropped queues whose chunks are still there. */
+  /** IDs of the tables of dropped queues that still have rows to delete. */
   private dropped = new Set<number>();
   private lastTable = 0;
-  /** Number of the newest commit. */
+  /** Number of the latest commit. */
   private no = 0;
-  /** Bytes that went into the log since it was moved, about. */
+  /** Approximate bytes written to the write-ahead log since the last checkpoint. */
   private logged = 0;
-  /** The log could not move into the database. */
+  /** Whether the last checkpoint failed. */
   private stalled = false;
   private broken: Fault | undefined = undefined;
   private format: number;
@@ -53,7 +54,7 @@ export class StoreDatabase {
     this.note = new Note(options.directory);
     this.logBytes = options.logBytes ?? defaultLogBytes(options.directory);
     this.database = openDatabase(join(options.directory, 'queues.db'), this.note.found, this.logBytes);
-    // of a store that was killed
+    // A killed process may have left a write-ahead log behind.
     this.logged = fileBytes(join(options.directory, 'queues.db-wal'));
     try {
       this.format = createTables(this.database, this.note.found);
@@ -61,7 +62,7 @@ export class StoreDatabase {
       this.begin = this.database.prepare('BEGIN IMMEDIATE');
       this.end = this.database.prepare('COMMIT');
       this.writeRecord = this.database.prepare(
-        // no bytes are NULL to some versions of the library
+        // Some versions of the SQLite binding convert an empty byte array to NULL.
         `INSERT INTO records (key, value, sum, no) VALUES (CAST(ifnull(?, x'') AS TEXT), ifnull(?, x''), ?, ?)
          ON CONFLICT (key) DO UPDATE SET value = excluded.value, sum = excluded.sum, no = excluded.no`,
       );
@@ -74,13 +75,13 @@ export class StoreDatabase {
     }
   }
 
-  /** @throws what SQLite threw, or TrunklineError STORE_DAMAGED */
+  /** @throws An SQLite error, or TrunklineError STORE_DAMAGED. */
   load(directory: string): StoreContents {
     const damages: Damage[] = [];
     const records = this.loadRecords(damages);
     const queues = this.loadQueues(damages);
     if (this.no < this.note.commit) {
-      const message = `the last ${this.note.commit - this.no} commits are missing: the log was cut off, deleted or exchanged`;
+      const message = `the last ${this.note.commit - this.no} commits are missing: the write-ahead log was truncated, deleted or replaced`;
       damages.push({ queue: undefined, first: 0, last: 0, message });
     }
     this.note.start(directory, this.no);
@@ -92,7 +93,7 @@ export class StoreDatabase {
     if (this.broken !== undefined) throw new TrunklineError(this.broken.code, this.broken.message);
     const bytes = commit.append.reduce((sum, chunk) => sum + chunk.bytes.byteLength, 0);
     if (bytes > 0 && !this.admit(bytes, commit.append.length)) {
-      throw new TrunklineError('STORE_FULL', 'storing: the device is full');
+      throw new TrunklineError('STORE_FULL', 'storing: the disk is full');
     }
     try {
       this.transact(() => this.apply(commit, false));
@@ -104,7 +105,7 @@ export class StoreDatabase {
     this.note.write(this.no);
   }
 
-  /** Moves the log into the database when it has grown enough. To be called after a commit was answered. */
+  /** Runs a checkpoint if the write-ahead log is large enough. Call this after replying to a commit. */
   afterCommit(): void {
     if (this.logged >= this.logBytes) this.checkpoint();
   }
@@ -117,7 +118,10 @@ export class StoreDatabase {
     return this.space.usage();
   }
 
-  /** One small step of housekeeping. Returns whether there may be more to do. `quiet`: nobody waits. */
+  /**
+   * Performs one small housekeeping step, and returns whether more work may remain. `quiet` means that the store is
+   * idle.
+   */
   tidy(quiet: boolean): boolean {
     if (this.broken !== undefined) return false;
     try {
@@ -125,7 +129,7 @@ export class StoreDatabase {
       if (quiet && this.logged >= this.logBytes / 4) this.checkpoint();
       this.space.hold();
     } catch (error) {
-      // a full device: the next commit that needs the room says so
+      // Ignore a full disk here. The next commit that needs the space reports the error.
       if (!isFull(error)) this.failed(error);
     }
     return false;
@@ -143,7 +147,7 @@ export class StoreDatabase {
   private admit(bytes: number, pieces: number): boolean {
     if (this.stalled) this.checkpoint();
     const log = { bytes: () => this.logged, move: () => this.checkpoint() };
-    // moving the log may fail
+    // `admit` may run a checkpoint that fails, so check `stalled` again.
     return !this.stalled && this.space.admit(bytes, pieces, log) && !this.stalled;
   }
 
@@ -158,11 +162,12 @@ export class StoreDatabase {
       written ||= value !== null;
     }
     for (const { queue, upTo } of trim) this.trim(queue, upTo, later);
-    // of a damaged page nothing can be deleted, and on a full device what is needed comes first
+    // Skip freeing chunks during recovery: rows on a corrupt page cannot be deleted, and a full disk has space only for
+    // essential writes.
     if (!later) for (const { queue, first, last } of free) this.queues.get(queue)?.free(first, last);
     for (const queue of drop) this.drop(queue);
     if (this.format < FORMAT) this.raiseFormat();
-    // a commit that leaves no row behind leaves its number
+    // If no row carries this commit's number, record the number in the meta table.
     if (!written) this.writeNumber.run(BigInt(no));
   }
 
@@ -181,7 +186,7 @@ export class StoreDatabase {
     if (table?.damage !== undefined) throw new StoreDamage(table.damage);
     checkChunk(chunk, table?.end);
     if (table !== undefined && table.end === undefined && first <= table.base) {
-      // numbers that were there before begin again: the old rows must not come between
+      // The queue reuses earlier sequence numbers, so start a new table to keep the old rows out of reads.
       this.drop(queue);
       table = undefined;
     }
@@ -234,11 +239,14 @@ export class StoreDatabase {
     try {
       this.database.exec('ROLLBACK');
     } catch {
-      // SQLite has ended the transaction by itself, as it does after some faults; if it had not, the next one could not begin
+      // SQLite rolls back automatically after some errors, so there may be no transaction. If one is still open, the
+      // next BEGIN fails.
     }
   }
 
-  /** A commit failed: tries again where another way may work, else throws. */
+  /**
+   * Retries a failed commit with deferred deletions if the disk is full or a page is corrupt. Rethrows other errors.
+   */
   private recover(error: unknown, commit: Commit): void {
     if (isFull(error) && commit.append.length === 0) {
       this.checkpoint();
@@ -248,7 +256,7 @@ export class StoreDatabase {
       return;
     }
     if (isCorrupt(error) && commit.trim.length + (commit.free?.length ?? 0) > 0) {
-      // rows that cannot be deleted stay, below the base
+      // Rows that cannot be deleted stay in the table, hidden below the queue's base sequence.
       this.transact(() => this.apply(commit, true));
       return;
     }
@@ -257,7 +265,7 @@ export class StoreDatabase {
   }
 
   private failed(error: unknown): void {
-    if (isFlushFailure(error)) this.broken = faultOf(error, 'flushing, so nothing more is stored until a restart');
+    if (isFlushFailure(error)) this.broken = faultOf(error, 'flushing to disk failed, so writes are disabled until a restart');
   }
 
   private checkpoint(): void {
@@ -266,7 +274,7 @@ export class StoreDatabase {
       this.database.exec('PRAGMA wal_checkpoint(PASSIVE)');
       this.stalled = false;
     } catch (error) {
-      // the log goes on growing as long as there is room, but with no more chunks
+      // The write-ahead log may keep growing while there is disk space, but new chunks are rejected.
       this.stalled = true;
       this.failed(error);
     }
@@ -302,7 +310,10 @@ export class StoreDatabase {
     return false;
   }
 
-  /** Rows of a damaged page cannot be deleted: they keep their room until the store is made anew. */
+  /**
+   * Runs a housekeeping transaction, and calls `giveUp` if a page is corrupt. Rows on a corrupt page cannot be deleted
+   * and occupy space until the store is recreated.
+   */
   private tidily(run: () => void, giveUp: () => void): void {
     try {
       this.transact(run);
@@ -329,7 +340,7 @@ export class StoreDatabase {
       const key = decoder.decode(name);
       this.no = Math.max(this.no, Number(no));
       if (recordSum(key, value) === Number(sum)) records.set(key, value);
-      else damages.push({ queue: undefined, first: 0, last: 0, message: `record ${JSON.stringify(key)} was changed` });
+      else damages.push({ queue: undefined, first: 0, last: 0, message: `record ${JSON.stringify(key)} is corrupt (checksum mismatch)` });
     }
     return records;
   }
@@ -361,11 +372,11 @@ export class StoreDatabase {
   }
 }
 
-/** The fault of a store that could not be opened. */
+/** Converts an error from opening the store to a `Fault`. */
 export function openingFault(error: unknown, directory: string): Fault {
   const doing = `opening the store in ${directory}`;
   const fault = faultOf(error, doing);
   if (isCorrupt(error)) return { ...fault, code: 'STORE_DAMAGED' };
-  if (isLocked(error)) return { ...fault, code: 'STORE_LOCKED', message: `${doing}: another process has it` };
+  if (isLocked(error)) return { ...fault, code: 'STORE_LOCKED', message: `${doing}: the store is locked by another process` };
   return fault;
 }

@@ -2,9 +2,9 @@ import { closeSync, existsSync, fsyncSync, mkdirSync, openSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 
 /**
- * Makes a directory and those above it that are missing, each flushed to the device with its entry in the one above: a
- * store in a directory that a power cut can take away is not stored. One by one, because `recursive` never ends below a
- * place such as /proc, where nothing can be made. @throws what the file system says
+ * Creates a directory and its missing parents, and flushes each new directory entry to disk so that a power failure
+ * cannot remove the store. Avoids the `recursive` option, which loops forever under paths such as /proc.
+ * @throws A file system error.
  */
 export function makeDirectory(path: string): void {
   const missing: string[] = [];
@@ -13,16 +13,16 @@ export function makeDirectory(path: string): void {
     try {
       mkdirSync(directory);
     } catch (error) {
-      // another process was faster
+      // Another process may have created the directory in the meantime.
       if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
     }
     flushDirectory(dirname(directory));
   }
 }
 
-/** Has the names of files that were made there on the device. */
+/** Flushes a directory to disk, which makes the names of newly created files durable. */
 export function flushDirectory(directory: string): void {
-  // Windows opens no directory as a file, and writes its entries without being asked
+  // Windows cannot open a directory as a file, and persists directory entries without an explicit flush.
   if (process.platform === 'win32') return;
   const descriptor = openSync(directory, 'r');
   try {

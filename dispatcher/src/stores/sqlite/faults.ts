@@ -2,7 +2,7 @@ import { TrunklineError } from '@trunkline/proto/errors';
 import { StoreDamage } from '../../queues/storage/store.js';
 import type { Fault } from './messages.js';
 
-/** Result codes of SQLite that mean something to the store, or to who reads its log. */
+/** Names of the SQLite result codes that the store handles or includes in log messages. */
 const RESULTS = new Map([
   [5, 'SQLITE_BUSY'],
   [6, 'SQLITE_LOCKED'],
@@ -22,26 +22,31 @@ const RESULTS = new Map([
   [3850, 'SQLITE_IOERR_LOCK'],
 ]);
 
-/** The name of the result where SQLite failed, the code of the system's or Node's error otherwise. */
+/** Returns the SQLite result name of an error, or the error code of a system or Node.js error. */
 function codeOf(error: unknown): string {
   const { code = '', errcode } = (error ?? {}) as { code?: unknown; errcode?: unknown };
   if (typeof errcode !== 'number') return String(code);
-  // the lowest byte is the general code, the rest says more
+  // The lowest byte of an extended result code is the primary result code.
   return RESULTS.get(errcode) ?? RESULTS.get(errcode & 255) ?? `SQLite result ${errcode}`;
 }
 
-/** A page of the database is not what SQLite wrote there. */
+/** Whether an error indicates a corrupt database page. */
 export function isCorrupt(error: unknown): boolean {
   return codeOf(error).startsWith('SQLITE_CORRUPT') || codeOf(error) === 'SQLITE_NOTADB';
 }
 
-/** No room: on the device, in a quota or under a limit of file sizes (SQLite calls the latter two a failed write). */
+/**
+ * Whether an error indicates a full disk, an exceeded quota or a file size limit. SQLite reports the last two as write
+ * errors.
+ */
 export function isFull(error: unknown): boolean {
   const code = codeOf(error);
   return code === 'SQLITE_FULL' || code === 'SQLITE_IOERR_WRITE' || code === 'ENOSPC' || code === 'EDQUOT';
 }
 
-/** After a failed flush nobody knows what is on the device, and asking again would answer that all is well. */
+/**
+ * Whether an error is a failed fsync. The state of the disk is then unknown, and a retried fsync could falsely succeed.
+ */
 export function isFlushFailure(error: unknown): boolean {
   return codeOf(error) === 'SQLITE_IOERR_FSYNC' || codeOf(error) === 'SQLITE_IOERR_DIR_FSYNC';
 }
@@ -50,7 +55,7 @@ export function isLocked(error: unknown): boolean {
   return codeOf(error).startsWith('SQLITE_BUSY') || codeOf(error).startsWith('SQLITE_LOCKED');
 }
 
-/** What an error means to the caller of the store. `doing` begins the message. */
+/** Converts an error to a `Fault` for the store's caller. `doing` is the prefix of the message. */
 export function faultOf(error: unknown, doing: string): Fault {
   if (error instanceof StoreDamage) return { code: error.code, message: error.message, damage: error.damage };
   if (error instanceof TrunklineError) return { code: error.code, message: error.message };

@@ -13,7 +13,10 @@ interface Asked {
 
 type Bare<T> = T extends { readonly id: number } ? Omit<T, 'id'> : never;
 
-/** Bytes as they go to the worker: whole buffers are handed over, views are copied, shared memory is shared. */
+/**
+ * Prepares bytes for the worker thread. Whole buffers are transferred, partial views are copied, and shared memory is
+ * passed as is.
+ */
 function portable(bytes: Uint8Array, transfer: ArrayBuffer[]): Uint8Array {
   const { buffer } = bytes;
   if (!(buffer instanceof ArrayBuffer)) return bytes;
@@ -24,29 +27,30 @@ function portable(bytes: Uint8Array, transfer: ArrayBuffer[]): Uint8Array {
 }
 
 /**
- * Keeps queues in SQLite, in a thread of its own: docs/durability.md says what is promised. A commit is one
- * transaction; while one is written the next can be under way. Nothing it does can end the process.
+ * A durable queue store that runs SQLite in a worker thread. Each commit is one transaction, and the next commit can be
+ * submitted while the previous one is being written. Store failures never terminate the process. See docs/durability.md
+ * for the guarantees.
  */
 export class SqliteStore implements Store {
   private worker: Worker | undefined = undefined;
   private readonly asked = new Map<number, Asked>();
   private lastId = 0;
   private failures = 0;
-  /** Why nothing can be asked (any more). */
+  /** Reason why the store rejects requests, or undefined while the store is open. */
   private over: string | undefined = 'the store is not open';
   private closing: Promise<void> | undefined = undefined;
 
-  /** `script`: another worker, for tests of its end. */
+  /** @param script Alternative worker script, used to test worker failures. */
   constructor(
     private readonly options: SqliteOptions,
     private readonly script: URL = new URL('./worker.js', import.meta.url),
   ) {}
 
   async open(): Promise<StoreContents> {
-    if (this.worker !== undefined) throw new TrunklineError('STORE_FAILED', 'the store was opened before');
-    // With --input-type, as for a program on the command line, a thread cannot load a file.
+    if (this.worker !== undefined) throw new TrunklineError('STORE_FAILED', 'the store has already been opened');
+    // A worker that inherits --input-type (used with `node -e`) cannot load a file.
     const typed = process.execArgv.some((flag) => flag.startsWith('--input-type'));
-    // its objects live for one commit
+    // The worker's objects live for only one commit, so a small young generation is enough.
     const resourceLimits = { maxYoungGenerationSizeMb: 3 };
     const worker = new Worker(this.script, {
       workerData: this.options,
@@ -56,9 +60,9 @@ export class SqliteStore implements Store {
     this.worker = worker;
     this.over = undefined;
     worker.on('message', (reply: StoreReply) => this.onReply(reply));
-    worker.on('messageerror', (error) => this.end(`an answer could not be read: ${error.message}`));
-    worker.on('error', (error) => this.end(`its thread failed: ${error.message}`));
-    worker.on('exit', () => this.end('its thread has ended'));
+    worker.on('messageerror', (error) => this.end(`a reply from the worker thread could not be read: ${error.message}`));
+    worker.on('error', (error) => this.end(`the worker thread failed: ${error.message}`));
+    worker.on('exit', () => this.end('the worker thread exited'));
     try {
       return await this.ask<StoreContents>({ kind: 'open' });
     } catch (error) {
@@ -76,7 +80,8 @@ export class SqliteStore implements Store {
       bytes: portable(bytes, transfer),
     }));
     const put = new Map<string, Uint8Array | null>();
-    // records are small and stay with the caller: cloning takes the whole buffer behind a view
+    // Copy each record, because the caller keeps the original and cloning a view would copy its entire underlying
+    // buffer.
     for (const [key, value] of commit.put) put.set(key, value === null ? null : new Uint8Array(value));
     const { trim, drop, free = [] } = commit;
     return this.ask({ kind: 'commit', failures: this.failures, commit: { append, put, trim, drop, free } }, transfer);
@@ -113,7 +118,7 @@ export class SqliteStore implements Store {
         this.worker?.postMessage({ ...request, id }, transfer);
       } catch (error) {
         this.asked.delete(id);
-        reject(new TrunklineError('STORE_FAILED', `handing over: ${(error as Error).message}`, { cause: error }));
+        reject(new TrunklineError('STORE_FAILED', `sending the request to the worker thread: ${(error as Error).message}`, { cause: error }));
       }
     });
   }
@@ -131,7 +136,7 @@ export class SqliteStore implements Store {
   }
 
   private end(reason: string): void {
-    this.over ??= `the store cannot go on: ${reason}`;
+    this.over ??= `the store has stopped: ${reason}`;
     const waiting = [...this.asked.values()];
     this.asked.clear();
     for (const { reject } of waiting) reject(new TrunklineError('STORE_FAILED', this.over));

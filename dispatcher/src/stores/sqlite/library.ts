@@ -5,14 +5,14 @@ export type Bound = number | bigint | string | Uint8Array | null;
 
 export interface Statement {
   run(...bound: Bound[]): { readonly changes: number | bigint };
-  /** The first row, as an object. */
+  /** Returns the first result row as an object. */
   get(...bound: Bound[]): unknown;
   all(...bound: Bound[]): unknown[];
-  /** Integers are read as bigints: without it those beyond 2^53, which only a damaged file has, throw. */
+  /** Reads integers as bigints. Otherwise, a corrupt file with integers above 2^53 would make reads throw. */
   setReadBigInts(enabled: boolean): void;
 }
 
-/** What every version of `DatabaseSync` has. Errors of SQLite have its extended result code as `errcode`. */
+/** The methods common to all versions of `DatabaseSync`. SQLite errors carry the extended result code in `errcode`. */
 export interface Database {
   exec(sql: string): void;
   prepare(sql: string): Statement;
@@ -23,10 +23,11 @@ interface Library {
   readonly DatabaseSync: new (file: string) => Database;
 }
 
-/** `node:sqlite`, which Node has from 22.13 on. */
+/** Loads `node:sqlite`, which is available from Node.js 22.13. */
 function builtIn(): Library | undefined {
   const { emitWarning } = process;
-  // loading it prints that it is experimental, which tells an operator nothing; nothing else can warn meanwhile
+  // Suppress the experimental-feature warning, which is of no use to operators. Loading is synchronous, so no other
+  // warning is lost.
   process.emitWarning = () => {};
   try {
     return process.getBuiltinModule('node:sqlite') as Library | undefined;
@@ -35,7 +36,10 @@ function builtIn(): Library | undefined {
   }
 }
 
-/** A package with the same interface, for a Node without it. @throws TrunklineError STORE_FAILED */
+/**
+ * Loads a compatible package for Node.js versions without `node:sqlite`.
+ * @throws TrunklineError STORE_FAILED
+ */
 function packaged(): Library {
   try {
     return createRequire(import.meta.url)('@photostructure/sqlite') as Library;
@@ -45,13 +49,13 @@ function packaged(): Library {
   }
 }
 
-/** @throws what SQLite throws; TrunklineError STORE_FAILED: there is no SQLite */
+/** @throws An SQLite error, or TrunklineError STORE_FAILED if no SQLite library is available. */
 export function openFile(file: string): Database {
   const { DatabaseSync } = builtIn() ?? packaged();
   return new DatabaseSync(file);
 }
 
-/** The one value that a pragma or a query answers with. */
+/** Runs a pragma or query and returns its single result value. */
 export function readValue(database: Database, sql: string): unknown {
   return Object.values(database.prepare(sql).get() ?? {})[0];
 }

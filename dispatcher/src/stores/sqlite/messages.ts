@@ -1,32 +1,37 @@
 import type { ErrorCode } from '@trunkline/proto/errors';
 import type { Commit, Damage } from '../../queues/storage/store.js';
 
-/** How a durable store is set up; what is not given follows from the size of the device. */
+/** Options of the SQLite store. The defaults depend on the size of the disk. */
 export interface SqliteOptions {
-  /** Made if it is missing. One store per directory, and one process per store. */
+  /** Data directory, created if missing. A directory holds one store, which only one process can open. */
   readonly directory: string;
-  /** Bytes of log after which it is moved into the database. Default: a sixteenth of the device, 1 to 8 MiB. */
+  /**
+   * Size of the write-ahead log that triggers a checkpoint, in bytes. Defaults to 1/16 of the disk, clamped to 1 to 8
+   * MiB.
+   */
   readonly logBytes?: number;
   /**
-   * Bytes set aside on the device so that trims and records find room when it is full.
-   * Default: `logBytes` and 1 MiB.
+   * Disk space reserved so that trims and record updates still succeed on a full disk, in bytes. Defaults to `logBytes`
+   * plus 1 MiB.
    */
   readonly reserveBytes?: number;
 }
 
-/** What the store asks its worker. Answered in the order of asking. */
+/** A request from the store to its worker thread. The worker replies in request order. */
 export type StoreRequest =
   | { readonly id: number; readonly kind: 'open' | 'usage' | 'close' }
   | { readonly id: number; readonly kind: 'read'; readonly queue: number; readonly from: number; readonly max: number }
   | {
       readonly id: number;
       readonly kind: 'commit';
-      /** Failed commits the asker had heard of: a commit sent before it heard of one fails with it. */
+      /**
+       * Number of failed commits known to the sender. A commit sent before the sender learned of a failure also fails.
+       */
       readonly failures: number;
       readonly commit: Commit;
     };
 
-/** An error as it crosses from the worker. */
+/** An error in serializable form, as sent by the worker thread. */
 export interface Fault {
   readonly code: ErrorCode;
   readonly message: string;
@@ -38,6 +43,6 @@ export type StoreReply =
   | {
       readonly id: number;
       readonly fault: Fault;
-      /** Failed commits so far; only with the answer to a commit. */
+      /** Total number of failed commits. Present only in replies to commits. */
       readonly failures?: number;
     };

@@ -3,47 +3,50 @@ import { chunkSum } from './checksum.js';
 import { isCorrupt } from './faults.js';
 import type { Database, Statement } from './library.js';
 
-/** A row without its bytes. */
+/** A row of a chunk table, without the chunk's bytes. */
 interface Row {
   readonly first: number;
   readonly last: number;
   readonly sum: number;
-  /** Number of the commit that wrote it. */
+  /** Number of the commit that wrote the row. */
   readonly no: number;
-  /** Bytes of the queue from its beginning to the end of this chunk: the size of any range without reading it. */
+  /**
+   * Total bytes appended to the queue up to the end of this chunk. Gives the size of any range without reading its
+   * chunks.
+   */
   readonly done: number;
   readonly size: number;
 }
 
 const COLUMNS = 'first, last, sum, no, done, size';
-/** Chunks that are deleted in one step, where there are many. */
+/** Number of chunks deleted per step of an incremental deletion. */
 const STEP = 16;
-/** A trim of more is done later, in steps. */
+/** Largest trim that deletes its rows immediately. Larger trims are deleted incrementally later. */
 const AT_ONCE_BYTES = 8 * 1024 * 1024;
 const AT_ONCE_SEQUENCES = 4096;
 
 export const tableName = (id: number): string => `chunks_${id}`;
 
-// sequences are bound as integers: as floating point numbers those above 2^51 would be stored as such
+// Bind sequence numbers as integers. Bound as doubles, values above 2^51 would be stored as floating point.
 const integer = (value: number): bigint => BigInt(value);
 
 /**
- * The chunks of one queue: a table of its own, so that a page that goes bad disturbs no other queue, and dropping a
- * queue is one row less in the list of tables.
+ * The chunks of one queue. Each queue has its own table, so a corrupt page affects no other queue, and dropping a queue
+ * only deletes one row from the list of tables.
  */
 export class QueueTable {
-  /** Chunks that end at or below are gone, whether or not their rows still are there. */
+  /** Sequence number up to which chunks are logically deleted, even if their rows still exist. */
   base: number;
-  /** Last sequence that was stored; undefined while there is no chunk. */
+  /** Last stored sequence number, or undefined if the queue has no chunks. */
   end: number | undefined = undefined;
-  /** Bytes of the queue from its beginning to the first chunk that is there, and to the end of the last. */
+  /** Cumulative byte offsets of the start of the first remaining chunk and the end of the last chunk. */
   start = 0;
   done = 0;
-  /** Rows of chunks that are gone are still there. */
+  /** Whether the table still has rows of logically deleted chunks. */
   leftovers: boolean;
-  /** Its leftovers cannot be deleted. */
+  /** Whether the leftover rows cannot be deleted because a page is corrupt. */
   stuck = false;
-  /** What is wrong with it, found when it was opened. */
+  /** Corruption found when the table was loaded. */
   damage: Damage | undefined = undefined;
   private readonly statements = new Map<string, Statement>();
 
@@ -65,13 +68,13 @@ export class QueueTable {
     return new QueueTable(database, id, queue, 0);
   }
 
-  /** What a rollback puts back. */
+  /** Captures the in-memory state, and returns a function that restores it on rollback. */
   save(): () => void {
     const { base, end, start, done, leftovers } = this;
     return () => Object.assign(this, { base, end, start, done, leftovers });
   }
 
-  /** Looks at both ends. Returns the queue as it is stored, if it has chunks and both ends can be read. */
+  /** Reads the first and last chunk. `stored` is undefined if the queue is empty or either chunk is unreadable. */
   load(): { stored: StoredQueue | undefined; no: number } {
     let first: Row | undefined;
     try {
@@ -91,13 +94,13 @@ export class QueueTable {
         queue: this.queue,
         first: from,
         last: last?.last ?? Number.MAX_SAFE_INTEGER,
-        message: `queue ${this.queue}: its chunks from ${from} on cannot be read (${(error as Error).message})`,
+        message: `queue ${this.queue}: chunks from sequence ${from} onward cannot be read (${(error as Error).message})`,
       };
       return { stored: undefined, no: last?.no ?? 0 };
     }
   }
 
-  /** The last chunk of a queue with a bad page, if that one is not bad. */
+  /** Returns the last chunk of a corrupt queue, or undefined if that chunk is also unreadable. */
   private newest(): Row | undefined {
     try {
       return this.floor(Number.MAX_SAFE_INTEGER);
@@ -122,7 +125,10 @@ export class QueueTable {
     this.end = last;
   }
 
-  /** Forgets what ends at or below. With `later` no row is touched. Returns whether anything was forgotten. */
+  /**
+   * Logically deletes the chunks that end at or before `upTo`, and returns whether there were any. If `later` is set,
+   * the rows are left for housekeeping.
+   */
   trim(upTo: number, later: boolean): boolean {
     if (this.end === undefined || upTo <= this.base) return false;
     const before = this.base;
@@ -141,7 +147,7 @@ export class QueueTable {
     return true;
   }
 
-  /** Deletes the chunks that lie wholly within a range, but not the newest one. */
+  /** Deletes the chunks that lie entirely within a sequence range, except the newest chunk of the queue. */
   free(first: number, last: number): void {
     if (this.end === undefined || this.damage !== undefined) return;
     const sql = `DELETE FROM ${this.name} WHERE first >= ? AND first <= ? AND last <= ?`;
@@ -161,14 +167,14 @@ export class QueueTable {
     }
   }
 
-  /** Deletes some rows of chunks that are gone; without any left, `leftovers` becomes false. */
+  /** Deletes one batch of leftover rows, and clears `leftovers` when none remain. */
   reclaim(): void {
     const gone = `SELECT first FROM ${this.name} WHERE first <= ? AND last <= ? ORDER BY first LIMIT ${STEP}`;
     const remove = this.statement(`DELETE FROM ${this.name} WHERE first IN (${gone})`);
     if (Number(remove.run(integer(this.base), integer(this.base)).changes) < STEP) this.leftovers = false;
   }
 
-  /** As `Store.read`. */
+  /** Implements `Store.read` for this queue. */
   read(from: number, maxBytes: number): Chunk[] {
     const chunks: Chunk[] = [];
     let size = 0;
@@ -186,7 +192,7 @@ export class QueueTable {
         next = last + 1;
       }
     } catch (error) {
-      // what was read before it is good; the next read begins with the damage
+      // Return the intact chunks read so far. The next read starts at the corrupt chunk and reports the error.
       if (chunks.length > 0 && error instanceof StoreDamage) return chunks;
       throw error;
     }
@@ -219,13 +225,13 @@ export class QueueTable {
     };
   }
 
-  /** The newest chunk that begins at or below. */
+  /** Returns the last chunk that starts at or before a sequence number. */
   private floor(sequence: number): Row | undefined {
     const row = this.row(`SELECT ${COLUMNS} FROM ${this.name} WHERE first <= ? ORDER BY first DESC LIMIT 1`, sequence);
     return row !== undefined && row.last > this.base ? row : undefined;
   }
 
-  /** The chunk that holds the sequence, or the next one above it. */
+  /** Returns the chunk that contains a sequence number, or else the next chunk. */
   private seek(sequence: number): Row | undefined {
     const row = this.floor(sequence);
     if (row !== undefined && row.last >= sequence) return row;
@@ -244,10 +250,10 @@ export class QueueTable {
       throw new StoreDamage({ ...range, message });
     }
     if (bytes.byteLength === size && chunkSum(this.queue, first, last, bytes) === sum) return bytes;
-    throw new StoreDamage({ ...range, message: `queue ${this.queue}: messages ${first} to ${last} were changed` });
+    throw new StoreDamage({ ...range, message: `queue ${this.queue}: messages ${first} to ${last} are corrupt (checksum mismatch)` });
   }
 
-  /** Runs `read`; where a page is bad, tells which sequences it takes with it. */
+  /** Calls `read`. If a page is corrupt, throws a `StoreDamage` with the affected sequence range. */
   private guard<T>(from: number, read: () => T): T {
     try {
       return read();
@@ -259,7 +265,7 @@ export class QueueTable {
     }
   }
 
-  /** The last sequence from here on that cannot be looked up: doubles the distance, then halves it. */
+  /** Finds the end of the unreadable sequence range that starts at `from`, using an exponential search. */
   private badUntil(from: number): number {
     const max = this.end ?? Number.MAX_SAFE_INTEGER;
     let low = from;

@@ -4,42 +4,43 @@ import { TrunklineError } from '@trunkline/proto/errors';
 import { type Database, openFile, readValue } from './library.js';
 import { fileBytes, PAGE_BYTES } from './space.js';
 
-/** Marks a database as ours: "TRKL". */
+/** SQLite application ID of Trunkline databases ("TRKL"). */
 const APPLICATION = 0x54524b4c;
 /**
- * Raised when earlier versions cannot read what is stored; they refuse it. Since format 2 the states of a group's messages
- * have records of their own, since format 3 the removed messages of a queue. Stores of earlier formats are read, and get the new
- * one with their first commit.
+ * Storage format version. Increment it when older releases can no longer read the data, so that they reject the store.
+ * Format 2 added separate records for a consumer group's message states, and format 3 for a queue's removed messages.
+ * Older stores remain readable and are upgraded by their first commit.
  */
 export const FORMAT = 3;
-/** How long a predecessor that is ending may keep the lock, in milliseconds. */
+/** How long to wait for an exiting process to release the database lock, in milliseconds. */
 const LOCK_WAIT = 500;
 
 const damaged = (message: string) => new TrunklineError('STORE_DAMAGED', message);
 
 /**
- * Opens the database file and takes its lock. `known`: there was one before.
- * @throws what SQLite throws; TrunklineError STORE_DAMAGED where an empty store would hide a lost one; STORE_FAILED
+ * Opens and locks the database file. `known` means that the directory previously contained a store.
+ * @throws An SQLite error, TrunklineError STORE_DAMAGED if a previous store is missing, or STORE_FAILED.
  */
 export function openDatabase(file: string, known: boolean, logBytes: number): Database {
-  // the file is never opened but by SQLite: closing another descriptor of it would let go of the lock
+  // Only SQLite may open the database file, because closing any other descriptor for the file releases the POSIX lock.
   const stat = statSync(file, { throwIfNoEntry: false });
   if (stat?.isDirectory()) throw new TrunklineError('STORE_FAILED', `${file} is a directory`);
   const bytes = stat?.size ?? 0;
-  if (bytes === 0 && known) throw damaged(`${file} is ${stat ? 'empty' : 'missing'}, and there was a store before`);
-  if (bytes === 0 && fileBytes(`${file}-wal`) > 0) throw damaged(`${file} is missing, and its log is there`);
-  // whole, as a path that begins with `file:` would be taken for a URI
+  if (bytes === 0 && known) throw damaged(`${file} is ${stat ? 'empty' : 'missing'}, but the directory previously contained a store`);
+  if (bytes === 0 && fileBytes(`${file}-wal`) > 0) throw damaged(`${file} is missing, but its write-ahead log exists`);
+  // Use an absolute path, because SQLite treats a path that starts with `file:` as a URI.
   const database = openFile(resolve(file));
   try {
     database.exec(`PRAGMA busy_timeout = ${LOCK_WAIT}`);
-    // before the first access: it holds the lock from then on, and needs no shared memory
+    // Set exclusive locking before the first access, so that SQLite holds the lock permanently and needs no shared
+    // memory.
     database.exec('PRAGMA locking_mode = EXCLUSIVE');
     if (bytes === 0) {
       database.exec(`PRAGMA page_size = ${PAGE_BYTES}`);
       database.exec('PRAGMA auto_vacuum = INCREMENTAL');
     }
     if (readValue(database, 'PRAGMA journal_mode = WAL') !== 'wal') {
-      throw new TrunklineError('STORE_FAILED', `${file} cannot have a write-ahead log here`);
+      throw new TrunklineError('STORE_FAILED', `write-ahead logging cannot be enabled for ${file}`);
     }
     database.exec(`PRAGMA synchronous = FULL;
       PRAGMA wal_autocheckpoint = 0;
@@ -53,13 +54,16 @@ export function openDatabase(file: string, known: boolean, logBytes: number): Da
   }
 }
 
-/** Makes the tables of a new store, or makes sure that the ones there are ours. Returns their format. */
+/**
+ * Creates the tables of a new store, or verifies that an existing database is a Trunkline store. Returns the format
+ * version.
+ */
 export function createTables(database: Database, known: boolean): number {
   const application = readValue(database, 'PRAGMA application_id');
   const format = readValue(database, 'PRAGMA user_version');
   const tables = readValue(database, 'SELECT count(*) FROM sqlite_schema');
   if (application === 0 && format === 0 && tables === 0) {
-    if (known) throw damaged('the database has no tables, and there was a store before');
+    if (known) throw damaged('the database has no tables, but the directory previously contained a store');
     database.exec(`BEGIN IMMEDIATE;
       CREATE TABLE meta (id INTEGER PRIMARY KEY CHECK (id = 1), no INTEGER NOT NULL);
       INSERT INTO meta VALUES (1, 0);
@@ -71,9 +75,9 @@ export function createTables(database: Database, known: boolean): number {
       COMMIT`);
     return FORMAT;
   }
-  if (application !== APPLICATION) throw damaged('the database is not one of Trunkline');
+  if (application !== APPLICATION) throw damaged('the database is not a Trunkline store');
   if (typeof format !== 'number' || format < 1 || format > FORMAT) {
-    throw new TrunklineError('STORE_FAILED', `the store has format ${format}, this version reads up to ${FORMAT}`);
+    throw new TrunklineError('STORE_FAILED', `the store has format ${format}, but this version supports formats up to ${FORMAT}`);
   }
   return format;
 }

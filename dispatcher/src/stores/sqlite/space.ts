@@ -5,9 +5,9 @@ import { type Database, readValue } from './library.js';
 export const PAGE_BYTES = 8192;
 const FRAME_BYTES = PAGE_BYTES + 24;
 const MIB = 1024 * 1024;
-/** Left over when a chunk is let in: pages that come with it. */
+/** Disk space that must remain free after a chunk is accepted, for the extra pages written with the chunk. */
 const MARGIN = 16 * PAGE_BYTES;
-/** As long as this is free and more, room is not looked at for every chunk. */
+/** While more than this many bytes are free, disk space is not checked for every chunk. */
 const PLENTY = 64 * MIB;
 
 export function fileBytes(path: string): number {
@@ -21,22 +21,22 @@ export function defaultLogBytes(directory: string): number {
   return Math.floor(clamp((blocks * bsize) / 16, MIB, 8 * MIB));
 }
 
-/** What was committed and has not moved into the database yet. */
+/** The write-ahead log, which holds committed data until the next checkpoint. */
 export interface WriteAheadLog {
-  /** About: the exact number cannot be had from every version of SQLite. */
+  /** Returns the approximate size of the log. Not every SQLite version reports the exact size. */
   bytes(): number;
   move(): void;
 }
 
 /**
- * The room of the device. Chunks are let in while there is room for them, for what of the log has yet to move into the
- * database, and for the reserve: a file that holds some space. On a full device the reserve is given up, so that
- * trims and records go on; chunks are let in again when it could be set aside again.
+ * Manages the store's disk space. New chunks are accepted while the disk has space for them, for the next checkpoint
+ * and for a reserve file. When the disk is full, the reserve file is deleted so that trims and record updates can
+ * continue. New chunks are accepted again once the reserve file has been recreated.
  */
 export class Space {
   private readonly reserve: string;
   private readonly files: { readonly database: string; readonly log: string };
-  /** Bytes that may still be let in before room is looked at again. */
+  /** Bytes that may be accepted before free disk space is checked again. */
   private credit = 0;
   private held = false;
 
@@ -49,7 +49,7 @@ export class Space {
     this.files = { database: join(directory, 'queues.db'), log: join(directory, 'queues.db-wal') };
   }
 
-  /** Whether chunks of so many bytes, in so many pieces, find room. */
+  /** Whether the disk has space for `pieces` chunks with a total size of `bytes`. */
   admit(bytes: number, pieces: number, log: WriteAheadLog): boolean {
     const need = (Math.ceil(bytes / (PAGE_BYTES - 4)) + 2 * pieces) * FRAME_BYTES;
     if (this.held && this.credit >= 2 * need) {
@@ -67,7 +67,7 @@ export class Space {
     return left >= 0;
   }
 
-  /** Sets the reserve aside if it is not and there is room. Returns whether it is. */
+  /** Creates the reserve file if it is missing and the disk has space. Returns whether the reserve is in place. */
   hold(): boolean {
     if (this.held) return true;
     if (fileBytes(this.reserve) === this.reserveBytes) this.held = true;
@@ -98,7 +98,7 @@ export class Space {
     return readValue(this.database, `PRAGMA ${name}`) as number;
   }
 
-  /** By how much the database file grows when the log moves into it. */
+  /** Number of bytes by which the database file will grow at the next checkpoint. */
   private growth(): number {
     return Math.max(0, this.count('page_count') * PAGE_BYTES - fileBytes(this.files.database));
   }
@@ -119,7 +119,7 @@ export class Space {
       fsyncSync(file);
       return true;
     } catch {
-      // something else took the room meanwhile
+      // Another process used up the free space in the meantime.
       rmSync(this.reserve, { force: true });
       return false;
     } finally {

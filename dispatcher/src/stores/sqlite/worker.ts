@@ -5,11 +5,11 @@ import { openingFault, StoreDatabase } from './database.js';
 import { faultOf } from './faults.js';
 import type { Fault, SqliteOptions, StoreReply, StoreRequest } from './messages.js';
 
-/** Time between two steps of housekeeping while there are commits, in milliseconds. */
+/** Interval between housekeeping steps while commits are arriving, in milliseconds. */
 const STEP_EVERY = 20;
 
 const port = parentPort!;
-/** Nobody listens here: what is sent is freed at once. */
+/** A closed message port. Buffers transferred to this port are freed immediately. */
 const { port1: nowhere } = new MessageChannel();
 nowhere.close();
 const options = workerData as SqliteOptions;
@@ -41,7 +41,7 @@ function open(id: number): void {
     try {
       database?.close();
     } catch {
-      // the first fault is the one to tell
+      // Ignore the close error and report the original failure.
     }
     database = undefined;
     answer({ id, fault });
@@ -61,7 +61,8 @@ function commit(request: StoreRequest & { kind: 'commit' }): void {
     return;
   }
   answer({ id, value: undefined });
-  // a thread that only writes collects its garbage so seldom that tens of megabytes would wait for it
+  // Free the chunk buffers now. This thread collects garbage so rarely that tens of megabytes would otherwise
+  // accumulate.
   nowhere.postMessage(undefined, buffersOf(request.commit.append));
   database?.afterCommit();
   commits++;
@@ -81,7 +82,9 @@ function ask(id: number, doing: string, run: () => unknown): void {
   }
 }
 
-/** Housekeeping in small steps: now and then while there are commits, one after the other while there are none. */
+/**
+ * Schedules housekeeping, which runs in small steps: periodically while commits arrive, and continuously while idle.
+ */
 function tidyLater(): void {
   next ??= setTimeout(tidy, STEP_EVERY);
 }
@@ -97,7 +100,7 @@ port.on('message', (request: StoreRequest) => {
   if (request.kind === 'commit') commit(request);
   else if (request.kind === 'read') {
     ask(request.id, 'reading', () => opened().read(request.queue, request.from, request.max));
-  } else if (request.kind === 'usage') ask(request.id, 'looking at the device', () => opened().usage());
+  } else if (request.kind === 'usage') ask(request.id, 'checking disk usage', () => opened().usage());
   else if (request.kind === 'open') open(request.id);
   else {
     clearTimeout(next);

@@ -7,23 +7,23 @@ const MAGIC = 0x5452_4b4c;
 const LENGTH = 16;
 
 /**
- * A small file beside the database that says there is one, and the number of its newest commit. It is written after
- * every commit and not flushed: it may be behind the database, never ahead of it. So a database that is missing, or
- * that lost commits because its log was cut off, deleted or exchanged, is told from one that never had them.
+ * A small marker file next to the database that records the latest commit number. The file is written after every
+ * commit without flushing, so it may lag behind the database but is never ahead. It reveals a missing database, and
+ * commits lost because the write-ahead log was truncated, deleted or replaced.
  *
- * | offset | type | |
+ * | offset | type | content |
  * |---|---|---|
- * | 0 | u32 | magic |
- * | 4 | f64 | number of the newest commit |
- * | 12 | u32 | CRC-32 of the twelve bytes before |
+ * | 0 | u32 | magic number |
+ * | 4 | f64 | latest commit number |
+ * | 12 | u32 | CRC-32 of the preceding 12 bytes |
  */
 export class Note {
   private readonly bytes = Buffer.alloc(LENGTH);
   private file: number | undefined = undefined;
   private readonly path: string;
-  /** Whether the file was there. */
+  /** Whether the marker file existed at startup. */
   readonly found: boolean;
-  /** The commit it names; 0 if it names none or cannot be read. */
+  /** Commit number read from the marker file, or 0 if the file is missing or invalid. */
   readonly commit: number;
 
   constructor(directory: string) {
@@ -46,7 +46,7 @@ export class Note {
     this.commit = commit;
   }
 
-  /** Begins to write, from this commit on. */
+  /** Opens the marker file for writing, and durably records the given commit number. */
   start(directory: string, commit: number): void {
     this.file = openSync(this.path, this.found ? 'r+' : 'w+');
     this.write(commit);
@@ -62,7 +62,7 @@ export class Note {
     try {
       writeSync(this.file, this.bytes, 0, LENGTH, 0);
     } catch {
-      // a note that lags behind is allowed
+      // A failed write is harmless, because the marker file may lag behind the database.
     }
   }
 
@@ -71,7 +71,7 @@ export class Note {
     try {
       fsyncSync(this.file);
     } catch {
-      // as above
+      // A failed flush is harmless, because the marker file may lag behind the database.
     }
     closeSync(this.file);
     this.file = undefined;
