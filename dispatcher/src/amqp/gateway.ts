@@ -9,19 +9,19 @@ import { managementAt } from './management/at-home.js';
 import type { ManagementSubject } from './management/operation.js';
 import { TunnelSocket } from './tunnel-socket.js';
 
-/** What the node where a client came in tells the home of it. */
+/** Client details that the accepting node sends to the home node when it opens a tunnel. */
 interface ClientOrigin {
   readonly peer: string;
   readonly certificateName: string;
   readonly socket: Pick<Socket, 'localAddress' | 'localPort'> & { readonly encrypted?: true };
 }
 
-/** The log tells of clients that were turned away once in this time, ms. */
+/** Minimum interval between log messages about rejected clients, in milliseconds. */
 const LOG_PAUSE = 10_000;
 
 /**
- * The ports for AMQP of a node that is not the home. It passes the bytes of each connection on, so a client has the one broker
- * of the cluster with all its promises, and loses its connection when the home is lost.
+ * The AMQP listener of a cluster node that is not the home node. Tunnels each connection's bytes to the home node, so
+ * all clients use a single broker with the same guarantees. Clients are disconnected if the home node is lost.
  */
 export class AmqpGateway {
   readonly management: RemoteApi;
@@ -57,7 +57,7 @@ export class AmqpGateway {
     socket.on('error', () => socket.destroy());
     socket.once('close', () => this.clients.delete(socket));
     socket.setTimeout(HANDSHAKE_MS, () => socket.destroy());
-    // the home hears nothing of those who only look whether the port is open
+    // Open the tunnel only when data arrives, so that TCP health checks do not reach the home node.
     socket.once('data', (first) => {
       socket.setTimeout(0).pause().unshift(first);
       this.passOn(socket, { peer, certificateName, socket: local });
@@ -73,7 +73,7 @@ export class AmqpGateway {
       }
       const home = new TunnelSocket(tunnel);
       this.clients.set(socket, home);
-      // a client that the home has given up may read nothing more
+      // The client may have stopped reading, so enforce a timeout after the home node closes the tunnel.
       home.once('ended', () => socket.setTimeout(HANDSHAKE_MS));
       pipeline(socket, home, () => {});
       pipeline(home, socket, () => {});
@@ -86,15 +86,18 @@ export class AmqpGateway {
     socket.destroy();
     if (core.now() - this.logged < LOG_PAUSE) return;
     this.logged = core.now();
-    core.log.warn({ home: this.home }, 'AMQP clients are turned away: the node that has their queues is away');
+    core.log.warn({ home: this.home }, 'rejecting AMQP clients: the home node is unavailable');
   }
 
-  /** The configuration has changed. */
+  /** Applies the TLS certificate of a reloaded configuration. */
   reload(): void {
     this.ports.renew(this.subject.configuration.amqp!);
   }
 
-  /** Lets the home tell all clients, and waits until they are gone, but not for long. */
+  /**
+   * Asks the home node to close all tunnelled connections gracefully, and destroys any that are still open after
+   * `CLOSE_MS`.
+   */
   async close(): Promise<void> {
     this.ports.close();
     const gone = [...this.clients].map(([socket, home]) => {
@@ -110,7 +113,7 @@ export class AmqpGateway {
   }
 }
 
-/** At the home: clients of the other nodes are clients like all others. */
+/** Makes the home node accept connections tunnelled from other nodes as ordinary AMQP clients. */
 export function acceptTunnels({ tunnels }: NodeServices, listener: AmqpListener): void {
   tunnels.accept = (tunnel, about) => {
     const { peer, certificateName, socket: local } = JSON.parse(about) as ClientOrigin;

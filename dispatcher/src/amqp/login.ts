@@ -6,12 +6,12 @@ import { Pattern } from '../filters/pattern.js';
 import type { VirtualHostRight } from './broker/ports.js';
 import type { AmqpLogin, AmqpUser } from './connection/connection-settings.js';
 
-/** The login that every client of RabbitMQ has built in. It stands for "nothing is shown". */
+/** Default user name and password of RabbitMQ clients. Treated as an anonymous login. */
 const GUEST = 'guest';
 
 /**
- * Finds who a client of AMQP is: its password is a token, and its name that of the token. `guest` with the password `guest` is
- * somebody who shows nothing. Undefined: he is not let in.
+ * Authenticates an AMQP client. The password is a token, and the user name must be that token's name. The login
+ * `guest`/`guest` is anonymous. Resolves with undefined if authentication fails.
  */
 export async function logIn(authenticator: Authenticator, log: Log, login: AmqpLogin): Promise<KnownUser | undefined> {
   const { mechanism, user, password, peer } = login;
@@ -21,7 +21,7 @@ export async function logIn(authenticator: Authenticator, log: Log, login: AmqpL
   if (principal instanceof TrunklineError) return undefined;
   const isSomebodyElse = principal.by === 'hash' && principal.name !== user;
   if (isSomebodyElse || (principal.by === 'nothing' && !isGuest)) {
-    log.warn({ user, peer }, 'AMQP login refused: no token has this name and password');
+    log.warn({ user, peer }, 'AMQP login rejected: no token has this name and password');
     return undefined;
   }
   return userOf(authenticator, user, principal);
@@ -31,7 +31,7 @@ function userOf(authenticator: Authenticator, name: string, found: AuthResult): 
   return found instanceof TrunklineError ? undefined : new KnownUser(name, found, authenticator);
 }
 
-/** Somebody who was let in, with what his role says of virtual hosts. */
+/** An authenticated AMQP user, with the virtual host permissions of its role. */
 export class KnownUser implements AmqpUser {
   private readonly patterns = new Map<string, Pattern>();
 

@@ -15,10 +15,10 @@ import { logIn } from './login.js';
 import { serveManagement } from './management/at-home.js';
 import { ManagementApi } from './management/management.js';
 
-/** Longest body of a message, bytes: that of RabbitMQ. */
+/** Maximum size of a message body in bytes, the same as in RabbitMQ. */
 const MAX_MESSAGE = 128 * 1024 * 1024;
 
-/** What AMQP needs of a dispatcher. */
+/** The dispatcher state and services that the AMQP module uses. */
 export interface AmqpContext {
   readonly authenticator: Authenticator;
   readonly configuration: Configuration;
@@ -29,23 +29,26 @@ export interface AmqpContext {
   readonly nodeServices: NodeServices | undefined;
   readonly tokens: readonly string[];
   readonly startedAt: number;
-  /** Operators see the broker, and services can be recorded into its exchanges. */
+  /** Registers the broker with the dispatcher, for the admin views and for recording services to exchanges. */
   useBroker(broker: Broker, operator: BrokerOperator): void;
-  /** Milliseconds since 1970. */
+  /** Returns the time in milliseconds since the Unix epoch. */
   date(): number;
 }
 
-/** Clients of AMQP: the broker and the ports that it is reached by. */
+/** The AMQP broker together with its listeners. */
 export class AmqpService {
   private constructor(
     private readonly subject: AmqpContext,
     readonly broker: Broker,
     readonly listener: AmqpListener,
-    /** For the tools of RabbitMQ, at the HTTP port. */
+    /** RabbitMQ's management API, served by the HTTP listener. */
     readonly management: ManagementApi,
   ) {}
 
-  /** The store is open, and the queues of the configuration are there. @throws TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID */
+  /**
+   * Starts the broker and its listeners. The store must be open and the configured queues must exist.
+   * @throws TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID
+   */
   static async open(subject: AmqpContext): Promise<AmqpService> {
     const { configuration, queues, owners, core } = subject;
     const { context, log } = core;
@@ -57,7 +60,7 @@ export class AmqpService {
     if (definitions !== undefined) {
       const { left } = new DefinitionsImport(broker).takeNow(definitions);
       await broker.stored();
-      for (const text of left) log.error({ definition: text }, 'a definition of the configuration is left out');
+      for (const text of left) log.error({ definition: text }, 'definition in the configuration skipped');
     }
     const pace = (items: Iterator<unknown>) => core.background.each(items, () => undefined);
     const operator = new BrokerOperator(broker, dispatcherVersion, pace);
@@ -84,7 +87,7 @@ export class AmqpService {
     return this.listener.addresses;
   }
 
-  /** The configuration has changed. */
+  /** Applies a reloaded configuration: replaces the TLS certificate and disconnects users that lost access. */
   reload(): void {
     this.listener.ports.renew(this.subject.configuration.amqp!);
     this.listener.review();

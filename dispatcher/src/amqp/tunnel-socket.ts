@@ -1,7 +1,10 @@
 import { Duplex } from 'node:stream';
 import type { Tunnel } from '../cluster/rpc/tunnels.js';
 
-/** A tunnel between two nodes as a socket. It emits `stop` when the other node stops, and `ended` with the tunnel, whatever is unread. */
+/**
+ * Adapts a tunnel between two nodes to a socket. Emits `stop` when the other node shuts down, and `ended` when the
+ * tunnel closes, even if data is still unread.
+ */
 export class TunnelSocket extends Duplex {
   constructor(readonly tunnel: Tunnel) {
     super({ allowHalfOpen: false });

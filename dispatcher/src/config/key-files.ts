@@ -4,8 +4,8 @@ import { curveKeyBytes, type KeyFault, parseKey, parseKeys, publicKeyOf } from '
 import type { CurveDefinition } from '../table/service.js';
 import type { Dictionary } from './dictionary.js';
 import type { JsonDocument } from './document.js';
-import type { ProviderInput } from './input.js';
 import { reasonOf } from './file-errors.js';
+import type { ProviderInput } from './input.js';
 import type { RuleOptions } from './rules.js';
 import { decodeText } from './text.js';
 

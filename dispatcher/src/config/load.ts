@@ -6,10 +6,10 @@ import { checkAccess } from './access.js';
 import { buildConfiguration } from './build.js';
 import { checkSchema } from './check-schema.js';
 import { JsonDocument } from './document.js';
+import { reasonOf } from './file-errors.js';
 import type { ConfigurationInput } from './input.js';
 import { loadCurve, readKeyFile } from './key-files.js';
 import { ConfigurationError, type ConfigurationProblem } from './problems.js';
-import { reasonOf } from './file-errors.js';
 import { checkRules, type RuleOptions } from './rules.js';
 import { type Certificates, loadCertificates } from './web-listen.js';
 

@@ -43,7 +43,8 @@ export function compileMethod(node: Extract<ASTNode, { op: 'rcall' }>, scope: Sc
     const inner = scope.length >= MAX_NESTED_MACROS ? undefined : [...scope, first.args];
     const macro = third === undefined ? macros[name] : name === 'map' ? filterAndMap : undefined;
     if (macro !== undefined && Object.hasOwn(macros, name)) {
-      if (inner === undefined) throw new FilterRefusal(`macros may be nested at most ${MAX_NESTED_MACROS} deep`, node.pos);
+      if (inner === undefined)
+        throw new FilterRefusal(`macros may be nested at most ${MAX_NESTED_MACROS} deep`, node.pos);
       const parts = args.slice(1).map((arg) => compile(arg, inner));
       const cost = args.slice(1).reduce((sum, arg) => sum + countNodes(arg), 1);
       return comprehension(compile(receiver, scope), scope.length, cost, macro(parts[0]!, parts[1]));

@@ -88,7 +88,10 @@ const words: Readonly<Record<string, string>> = {
 
 function inPlainWords(summary: string): string {
   return summary
-    .replace(/^(\w+)\(.* invalid predicate iteration variable$/, 'the first argument of $1() must be a variable name: $1(item, …)')
+    .replace(
+      /^(\w+)\(.* invalid predicate iteration variable$/,
+      'the first argument of $1() must be a variable name: $1(item, …)',
+    )
     .replace(/^Expected (\w+), got (\w+)$/, (_all, wanted, found) => `expected ${words[wanted]}, found ${words[found]}`)
     .replace(/^Unexpected token: (\w+)$/, (_all, found) => `${words[found]} is not expected here`)
     .replace(/^Exceeded (\w+) \((\d+)\)$/, (_all, limit, max) => `more than ${max} ${words[limit]}`);

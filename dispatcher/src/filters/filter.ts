@@ -141,7 +141,8 @@ export class FilterCompiler {
    */
   release(filter: Filter): void {
     const known = this.#held.get(filter.text);
-    if (known?.filter !== filter) throw new TrunklineError('STATE_INVALID', `filter released more often than acquired: ${filter.text}`);
+    if (known?.filter !== filter)
+      throw new TrunklineError('STATE_INVALID', `filter released more often than acquired: ${filter.text}`);
     if (--known.holders === 0) this.#held.delete(filter.text);
   }
 }

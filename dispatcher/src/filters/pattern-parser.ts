@@ -269,7 +269,8 @@ class Parser {
     if (letter === 'x') {
       const hex = /^x(?:([0-9a-fA-F]{2})|\{([0-9a-fA-F]{1,6})\})/.exec(this.#text.slice(this.#at, this.#at + 9));
       const value = Number.parseInt(hex?.[1] ?? hex?.[2] ?? '', 16);
-      if (hex === null || value > LAST_CODE_POINT) throw this.#error('\\x must be followed by two hexadecimal digits or {…}', start);
+      if (hex === null || value > LAST_CODE_POINT)
+        throw this.#error('\\x must be followed by two hexadecimal digits or {…}', start);
       this.#at += hex[0].length;
       return [value, value];
     }

@@ -219,7 +219,10 @@ export class Pattern {
 
   #push(kind: number, first: number, second: number): number {
     if (this.#kinds.length >= MAX_PROGRAM) {
-      throw new PatternError(`the pattern is too large: more than ${MAX_PROGRAM} instructions after expanding repetitions`, 0);
+      throw new PatternError(
+        `the pattern is too large: more than ${MAX_PROGRAM} instructions after expanding repetitions`,
+        0,
+      );
     }
     this.#first.push(first);
     this.#second.push(second);

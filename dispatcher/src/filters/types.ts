@@ -229,7 +229,8 @@ function callType(name: string, args: readonly ASTNode[], pos: number, scope: Ty
     return methodType(name, first, args.slice(1), pos, scope);
   }
   if (first === undefined || second !== undefined) return DYN;
-  if (name === 'has' && first.op !== '.') throw new FilterRefusal('has() takes a field selection, such as has(attrs.x)', first.pos);
+  if (name === 'has' && first.op !== '.')
+    throw new FilterRefusal('has() takes a field selection, such as has(attrs.x)', first.pos);
   if (Object.hasOwn(functions, name)) {
     const [takes, gives] = functions[name]!;
     demand(first, takes, scope, `${name}()`);

@@ -32,7 +32,8 @@ async function loadOne<H>({ name, path, options }: ModuleReference, method: keyo
     const module = (await import(pathToFileURL(path).href)) as { default?: (options: unknown) => H | Promise<H> };
     if (typeof module.default !== 'function') throw new Error('its default export is not a function');
     const handler = await module.default(options);
-    if (typeof handler?.[method] !== 'function') throw new Error(`the handler returned by its default export has no method ${method}`);
+    if (typeof handler?.[method] !== 'function')
+      throw new Error(`the handler returned by its default export has no method ${method}`);
     return handler;
   } catch (cause) {
     const reason = cause instanceof Error ? cause.message : String(cause);

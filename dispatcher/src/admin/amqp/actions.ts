@@ -6,33 +6,53 @@ import { bindingInputs, exchangeInputs, policyInputs, queueInputs } from './inpu
 import { brokerOf } from './list.js';
 
 const vhost = {
-  vhost: { description: 'Virtual host.', type: 'string', maxLength: 255, default: '/' },
+  vhost: { description: 'Name of the AMQP virtual host.', type: 'string', maxLength: 255, default: '/' },
 } as const satisfies Inputs;
 const name = {
-  name: { description: 'Its name.', type: 'string', maxLength: 255, required: true },
+  name: {
+    description: 'Name of the virtual host, exchange, queue or policy.',
+    type: 'string',
+    maxLength: 255,
+    required: true,
+  },
 } as const satisfies Inputs;
 const binding = {
-  source: { description: 'The exchange that messages come from.', type: 'string', maxLength: 255, required: true },
-  destination: { description: 'A queue or an exchange.', type: 'string', maxLength: 255, required: true },
-  to: { description: 'What the destination is.', type: 'string', pattern: '^(queue|exchange)$', default: 'queue' },
+  source: {
+    description: 'Name of the source exchange of the binding.',
+    type: 'string',
+    maxLength: 255,
+    required: true,
+  },
+  destination: {
+    description: 'Name of the destination queue or exchange of the binding.',
+    type: 'string',
+    maxLength: 255,
+    required: true,
+  },
+  to: {
+    description: 'Kind of destination: queue or exchange.',
+    type: 'string',
+    pattern: '^(queue|exchange)$',
+    default: 'queue',
+  },
   ...bindingInputs,
   ...vhost,
 } as const satisfies Inputs;
 
 const message = {
   exchange: {
-    description: 'Name of the exchange; empty: the default one.',
+    description: 'Name of the exchange. An empty name selects the default exchange.',
     type: 'string',
     maxLength: 255,
     default: '',
   },
-  key: { description: 'Routing key.', type: 'string', maxLength: 255, default: '' },
-  headers: { description: 'Headers, a JSON object.', default: {} },
+  key: { description: 'Routing key of the message.', type: 'string', maxLength: 255, default: '' },
+  headers: { description: 'Message headers, as a JSON object.', default: {} },
   ...vhost,
 } as const satisfies Inputs;
 const byOperator = {
   byOperator: {
-    description: "Whether it is an operator's: the smaller bounds count.",
+    description: 'Whether the policy is an operator policy. If a user policy also matches, the lower limits apply.',
     type: 'boolean',
     default: false,
   },
@@ -51,13 +71,13 @@ const action = (
   run: (broker: OperatedBroker, fields: Fields) => Promise<object>,
 ): Action => ({ right: 'queues', summary, inputs, run: (dispatcher, fields) => run(brokerOf(dispatcher), fields) });
 
-/** What can be done to virtual hosts, exchanges and bindings, by the name in `do`. */
+/** Admin actions on the AMQP broker, keyed by the value of the request's `do` field. */
 export const brokerActions: Readonly<Record<string, Action>> = {
-  declareVhost: action('Adds a virtual host for AMQP clients.', name, async (broker, fields) => {
+  declareVhost: action('Creates a virtual host for AMQP clients.', name, async (broker, fields) => {
     await broker.declareVhost(fields.name as string);
     return { vhost: fields.name };
   }),
-  deleteVhost: action('Deletes a virtual host with everything in it.', name, async (broker, fields) => ({
+  deleteVhost: action('Deletes a virtual host and all its contents.', name, async (broker, fields) => ({
     deleted: await broker.deleteVhost(fields.name as string),
   })),
   declareExchange: action(
@@ -73,21 +93,21 @@ export const brokerActions: Readonly<Record<string, Action>> = {
       return { exchange: fields.name };
     },
   ),
-  deleteExchange: action('Deletes an exchange with its bindings.', { ...name, ...vhost }, async (broker, fields) => ({
+  deleteExchange: action('Deletes an exchange and its bindings.', { ...name, ...vhost }, async (broker, fields) => ({
     deleted: await broker.deleteExchange(fields.vhost as string, fields.name as string),
   })),
-  bind: action('Brings messages from an exchange to a queue or another exchange.', binding, async (broker, fields) => {
+  bind: action('Binds a queue or another exchange to an exchange.', binding, async (broker, fields) => {
     await broker.bind({ ...fields, arguments: objectIn(fields, 'arguments') } as unknown as BindingRow);
     return { bound: true };
   }),
-  unbind: action('Takes a binding away.', binding, async (broker, fields) => ({
+  unbind: action('Removes a binding.', binding, async (broker, fields) => ({
     deleted: await broker.unbind({ ...fields, arguments: objectIn(fields, 'arguments') } as unknown as BindingRow),
   })),
   declareAmqpQueue: action(
     'Declares a queue for AMQP clients.',
     {
       name: {
-        description: 'Its name; empty: the dispatcher chooses one.',
+        description: 'Name of the queue. If empty, the dispatcher generates a name.',
         type: 'string',
         maxLength: 255,
         default: '',
@@ -99,11 +119,11 @@ export const brokerActions: Readonly<Record<string, Action>> = {
       queue: await broker.declareQueue({ ...fields, arguments: objectIn(fields, 'arguments') } as QueueTermsRow),
     }),
   ),
-  deleteAmqpQueue: action('Deletes a queue with its messages.', { ...name, ...vhost }, async (broker, fields) => ({
+  deleteAmqpQueue: action('Deletes an AMQP queue and its messages.', { ...name, ...vhost }, async (broker, fields) => ({
     deleted: await broker.deleteQueue(fields.vhost as string, fields.name as string),
   })),
   setPolicy: action(
-    'Gives arguments to all queues and exchanges whose names fit a pattern, later ones too.',
+    'Sets a policy, which applies arguments to all current and future queues and exchanges whose names match a pattern.',
     {
       ...name,
       ...policyInputs,
@@ -119,10 +139,10 @@ export const brokerActions: Readonly<Record<string, Action>> = {
     deleted: await broker.deletePolicy(fields.vhost as string, fields.name as string, fields.byOperator as boolean),
   })),
   publishTo: action(
-    'Publishes a message to an exchange, and tells which queues have it.',
+    'Publishes a message to an exchange and returns the queues that stored it.',
     {
       ...message,
-      body: { description: 'A text.', type: 'string', maxLength: 1_000_000, default: '' },
+      body: { description: 'Message body, as a string.', type: 'string', maxLength: 1_000_000, default: '' },
     },
     async (broker, fields) => ({
       queues: await broker.publish({ ...fields, headers: objectIn(fields, 'headers') } as unknown as PublishedMessage),
@@ -130,11 +150,16 @@ export const brokerActions: Readonly<Record<string, Action>> = {
   ),
   closeConnection: {
     right: 'kick',
-    summary: 'Ends the connection of an AMQP client, which may come back.',
+    summary: 'Closes the connection of an AMQP client. The client may reconnect.',
     inputs: {
-      connection: { description: 'Its id in the view "connections".', type: 'integer', minimum: 1, required: true },
+      connection: {
+        description: 'ID of the connection, as listed in the "connections" view.',
+        type: 'integer',
+        minimum: 1,
+        required: true,
+      },
       reason: {
-        description: 'What the client is told.',
+        description: 'Reason for closing the connection, which is sent to the client.',
         type: 'string',
         maxLength: 200,
         default: 'closed by an operator',
@@ -145,23 +170,23 @@ export const brokerActions: Readonly<Record<string, Action>> = {
     }),
   },
   takeDefinitions: action(
-    'Takes virtual hosts, policies, exchanges, queues and bindings that RabbitMQ has exported.',
-    { definitions: { description: 'What RabbitMQ exports: a JSON object, or its text.', required: true }, ...vhost },
+    'Imports virtual hosts, policies, exchanges, queues and bindings from a RabbitMQ definitions export.',
+    { definitions: { description: 'RabbitMQ definitions, as a JSON object or JSON text.', required: true }, ...vhost },
     (broker, { definitions, vhost }) => broker.takeDefinitions(definitions, vhost as string),
   ),
 };
 
 export const definitions: View = {
   right: 'view',
-  summary: 'Virtual hosts, policies, exchanges, queues and bindings that are durable, as RabbitMQ exports them.',
+  summary: "Durable virtual hosts, policies, exchanges, queues and bindings, in RabbitMQ's definitions format.",
   inputs: {},
   show: (dispatcher) => brokerOf(dispatcher).definitions(),
 };
 
-/** Where a message would go. Nothing is published. */
+/** Tests the routing of a message without publishing it. */
 export const route: View = {
   right: 'view',
-  summary: 'The queues that a message to an exchange would reach.',
+  summary: 'Queues that a message published to an exchange would be routed to.',
   inputs: message,
   show: async (dispatcher, fields) => {
     const { vhost, exchange, key } = fields as { vhost: string; exchange: string; key: string };

@@ -1,6 +1,6 @@
 import type { AmqpChannelRow, AmqpConnectionRow, AmqpConsumerRow } from './clients.js';
 
-/** Rows of the lists, as the broker for AMQP clients makes them. */
+/** A row of the `vhosts` view. */
 export interface VhostRow {
   readonly name: string;
   readonly connections: number;
@@ -24,7 +24,7 @@ export interface BindingRow {
   readonly vhost: string;
   readonly source: string;
   readonly destination: string;
-  /** queue or exchange. */
+  /** Kind of destination: queue or exchange. */
   readonly to: string;
   readonly key: string;
   readonly durable: boolean;
@@ -35,7 +35,7 @@ export interface PolicyRow {
   readonly vhost: string;
   readonly name: string;
   readonly pattern: string;
-  /** all, queues, classic_queues or exchanges. */
+  /** Kind of object that the policy applies to: all, queues, classic_queues or exchanges. */
   readonly applyTo: string;
   readonly priority: number;
   readonly byOperator: boolean;
@@ -58,7 +58,7 @@ export interface PublishedMessage {
   readonly body: string;
 }
 
-/** The broker for AMQP clients, as operators see it. Its functions throw TrunklineErrors. */
+/** The admin interface of the AMQP broker. Failures are thrown as `TrunklineError`. */
 export interface OperatedBroker {
   vhosts(): Iterable<VhostRow>;
   exchanges(): Iterable<ExchangeRow>;
@@ -72,19 +72,25 @@ export interface OperatedBroker {
   deleteVhost(name: string): Promise<boolean>;
   declareExchange(exchange: Omit<ExchangeRow, 'bindings'>): Promise<void>;
   deleteExchange(vhost: string, name: string): Promise<boolean>;
-  /** Returns its name, which the broker chooses if none is given. */
+  /** Declares a queue and returns its name, which is generated if the given name is empty. */
   declareQueue(queue: QueueTermsRow): Promise<string>;
   deleteQueue(vhost: string, name: string): Promise<boolean>;
   bind(binding: Omit<BindingRow, 'durable'>): Promise<void>;
   unbind(binding: Omit<BindingRow, 'durable'>): Promise<boolean>;
   setPolicy(policy: PolicyRow): Promise<void>;
   deletePolicy(vhost: string, name: string, byOperator: boolean): Promise<boolean>;
-  /** Names of the queues that a message would go to. */
+  /** Returns the names of the queues that a message would be routed to. */
   route(vhost: string, exchange: string, key: string, headers: object): readonly string[];
-  /** Publishes a message, and returns the names of the queues that have it. */
+  /** Publishes a message, and returns the names of the queues that stored it. */
   publish(message: PublishedMessage): Promise<readonly string[]>;
-  /** As JSON. @param vhost only this one */
+  /**
+   * Exports the definitions as JSON.
+   * @param vhost Restricts the export to one virtual host.
+   */
   definitions(vhost?: string): Promise<string>;
-  /** @param definitions an object, or the text of one */
+  /**
+   * Imports RabbitMQ definitions.
+   * @param definitions An object or JSON text.
+   */
   takeDefinitions(definitions: unknown, vhost: string): Promise<object>;
 }

@@ -1,7 +1,7 @@
 import { flag, integer, text } from '../query/column.js';
 import { listOfBroker } from './list.js';
 
-/** Clients of AMQP, as the broker knows them. */
+/** A row of the `connections` view, which lists the connections of AMQP clients. */
 export interface AmqpConnectionRow {
   readonly id: number;
   readonly name: string;
@@ -44,52 +44,76 @@ export interface AmqpConsumerRow {
 
 export const connections = listOfBroker<AmqpConnectionRow>(
   {
-    id: integer('Its number, for closeConnection.', ({ id }) => id),
-    name: text('Both of its ends.', ({ name }) => name),
-    vhost: text('Virtual host.', ({ vhost }) => vhost),
-    user: text('Login.', ({ user }) => user),
-    client: text('What the client calls itself.', ({ client }) => client),
-    state: text('running, or blocked while the disk is full.', ({ state }) => state),
-    channels: integer('Channels.', ({ channels }) => channels),
-    consumers: integer('Consumers.', ({ consumers }) => consumers),
-    unacknowledged: integer('Messages that its consumers have and did not acknowledge.', (row) => row.unacknowledged),
-    since: integer('When it came, ms since 1970.', ({ since }) => since),
+    id: integer('Connection ID, as used by the closeConnection action.', ({ id }) => id),
+    name: text('Client address and server address of the connection.', ({ name }) => name),
+    vhost: text('Virtual host of the connection.', ({ vhost }) => vhost),
+    user: text('Login name of the client.', ({ user }) => user),
+    client: text('Product name and version reported by the client.', ({ client }) => client),
+    state: text('Connection state: running, or blocked while the disk is full.', ({ state }) => state),
+    channels: integer('Number of open channels on the connection.', ({ channels }) => channels),
+    consumers: integer('Number of consumers on the connection.', ({ consumers }) => consumers),
+    unacknowledged: integer(
+      "Number of unacknowledged messages delivered to the connection's consumers.",
+      (row) => row.unacknowledged,
+    ),
+    since: integer(
+      'Time at which the connection was opened, in milliseconds since the Unix epoch.',
+      ({ since }) => since,
+    ),
   },
   (broker) => broker.connections(),
 );
 
 export const channels = listOfBroker<AmqpChannelRow>(
   {
-    connection: integer('Number of the connection.', ({ connection }) => connection),
-    number: integer('Its number in the connection.', ({ number }) => number),
-    name: text('Both ends of the connection, and the number.', ({ name }) => name),
-    vhost: text('Virtual host.', ({ vhost }) => vhost),
-    user: text('Login.', ({ user }) => user),
-    mode: text('plain, confirms or transactions.', ({ mode }) => mode),
-    consumers: integer('Consumers.', ({ consumers }) => consumers),
-    prefetch: integer('Messages that each new consumer may have; 0: no limit.', ({ prefetch }) => prefetch),
+    connection: integer('ID of the connection that owns the channel.', ({ connection }) => connection),
+    number: integer('Channel number within the connection.', ({ number }) => number),
+    name: text('Connection name followed by the channel number.', ({ name }) => name),
+    vhost: text('Virtual host of the channel.', ({ vhost }) => vhost),
+    user: text('Login name of the client.', ({ user }) => user),
+    mode: text('Publishing mode of the channel: plain, confirms or transactions.', ({ mode }) => mode),
+    consumers: integer('Number of consumers on the channel.', ({ consumers }) => consumers),
+    prefetch: integer(
+      'Maximum number of unacknowledged messages for each new consumer. 0 means unlimited.',
+      ({ prefetch }) => prefetch,
+    ),
     channelPrefetch: integer(
-      'Messages that all consumers together may have; 0: no limit.',
+      'Maximum number of unacknowledged messages across all consumers of the channel. 0 means unlimited.',
       (row) => row.channelPrefetch,
     ),
-    unacknowledged: integer('Messages that its consumers have and did not acknowledge.', (row) => row.unacknowledged),
+    unacknowledged: integer(
+      "Number of unacknowledged messages delivered to the channel's consumers.",
+      (row) => row.unacknowledged,
+    ),
   },
   (broker) => broker.channels(),
 );
 
 export const consumers = listOfBroker<AmqpConsumerRow>(
   {
-    vhost: text('Virtual host.', ({ vhost }) => vhost),
-    queue: text('Queue.', ({ queue }) => queue),
-    tag: text('Its name in the channel.', ({ tag }) => tag),
-    connection: integer('Number of the connection.', ({ connection }) => connection),
-    channel: integer('Number of the channel.', ({ channel }) => channel),
-    noAck: flag('Whether it acknowledges nothing.', ({ noAck }) => noAck),
-    exclusive: flag('Whether it is the only one.', ({ exclusive }) => exclusive),
-    active: flag('Whether it gets messages.', ({ active }) => active),
-    prefetch: integer('Messages that it may have; 0: no limit.', ({ prefetch }) => prefetch),
-    priority: integer('Those with a higher one come first.', ({ priority }) => priority),
-    unacknowledged: integer('Messages that it has and did not acknowledge.', (row) => row.unacknowledged),
+    vhost: text("Virtual host of the consumer's queue.", ({ vhost }) => vhost),
+    queue: text('Name of the queue that the consumer reads from.', ({ queue }) => queue),
+    tag: text('Consumer tag, which identifies the consumer within its channel.', ({ tag }) => tag),
+    connection: integer("ID of the consumer's connection.", ({ connection }) => connection),
+    channel: integer("Number of the consumer's channel.", ({ channel }) => channel),
+    noAck: flag('Whether the consumer uses automatic acknowledgement (no-ack).', ({ noAck }) => noAck),
+    exclusive: flag('Whether the consumer has exclusive access to the queue.', ({ exclusive }) => exclusive),
+    active: flag(
+      'Whether the consumer receives messages. False for a standby consumer with x-single-active-consumer.',
+      ({ active }) => active,
+    ),
+    prefetch: integer(
+      'Maximum number of unacknowledged messages for the consumer. 0 means unlimited.',
+      ({ prefetch }) => prefetch,
+    ),
+    priority: integer(
+      'Consumer priority. Consumers with a higher priority receive messages first.',
+      ({ priority }) => priority,
+    ),
+    unacknowledged: integer(
+      'Number of unacknowledged messages delivered to the consumer.',
+      (row) => row.unacknowledged,
+    ),
   },
   (broker) => broker.consumers(),
 );

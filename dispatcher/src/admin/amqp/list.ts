@@ -6,10 +6,13 @@ import type { OperatedBroker } from './broker.js';
 /** @throws TrunklineError OPTION_INVALID */
 export function brokerOf({ broker }: Pick<AdminContext, 'broker'>): OperatedBroker {
   if (broker !== undefined) return broker;
-  throw new TrunklineError('OPTION_INVALID', 'the configuration has no "amqp", so there are no virtual hosts');
+  throw new TrunklineError('OPTION_INVALID', 'AMQP is not enabled: add an "amqp" section to the configuration');
 }
 
-/** A list of what the broker has. Rows are made when the list is; a page later shows them as they were. */
+/**
+ * Defines a list view over broker state. Rows are captured when the list is built, so later pages show the state at
+ * that time.
+ */
 export function listOfBroker<Row>(
   columns: List<Row>['columns'],
   rows: (broker: OperatedBroker) => Iterable<Row>,

@@ -20,9 +20,9 @@ import { AmqpQueue } from './queues/amqp-queue.js';
 import { DeadLetters } from './queues/dead-letters.js';
 import { VirtualHost } from './virtual-host.js';
 
-/** It is there from the beginning, and always. */
+/** Name of the default virtual host, which always exists. */
 export const DEFAULT_VHOST = '/';
-/** How often a store that took nothing is tried, ms. */
+/** Interval between write probes while the store is rejecting writes, in milliseconds. */
 const PROBE_EVERY = 500;
 const PROBE = `${RECORDS}probe`;
 const PROBE_BYTES = 65_536;
@@ -31,16 +31,16 @@ export interface BrokerOptions {
   readonly queues: Queues;
   readonly random: Random;
   readonly log: Log;
-  /** Milliseconds since 1970. */
+  /** Returns the time in milliseconds since the Unix epoch. */
   readonly date: () => number;
-  /** Service codes for queues that clients declare. */
+  /** Range of service codes assigned to queues that AMQP clients declare. */
   readonly codes: { readonly from: number; readonly to: number };
-  /** Whether something else than a queue has a code, such as a live service. */
+  /** Whether a service code is used by something other than a queue, such as a live service. */
   readonly isTaken?: ((code: number) => boolean) | undefined;
   readonly limits?: Partial<BrokerLimits> | undefined;
 }
 
-/** Virtual hosts and who is connected to them. It knows no sockets. */
+/** The AMQP broker: owns the virtual hosts and tracks client connections. Performs no socket I/O. */
 export class Broker implements BrokerPort, BrokerContext {
   readonly queues: Queues;
   readonly random: Random;
@@ -49,12 +49,12 @@ export class Broker implements BrokerPort, BrokerContext {
   readonly owners = new Map<number, AmqpQueue>();
   readonly vhosts = new Map<string, VirtualHost>();
   readonly connections = new Set<BrokerConnectionImpl>();
-  /** Why the store takes no messages at the moment. */
+  /** Reason why the store is rejecting messages, or undefined if publishers are not blocked. */
   blockedReason: string | undefined = undefined;
   private readonly limits: BrokerLimits;
   private bindings = 0;
   private lastConnection = 0;
-  /** The commit that the newest records are in. */
+  /** The pending commit that contains the latest records. */
   private commit: Promise<void> | undefined = undefined;
   private recordsDue = false;
   private readonly probe = new Timer({ onTimer: () => void this.tryStore() });
@@ -68,7 +68,10 @@ export class Broker implements BrokerPort, BrokerContext {
     this.limits = { ...brokerLimits, ...limits };
   }
 
-  /** Takes over what the store and the configuration have. The queues are open and configured. */
+  /**
+   * Restores the broker's state from the store and the configuration. The queue engine must already be open and
+   * configured.
+   */
   open(): void {
     const restorer = new BrokerRestorer(this, this.queues.takeRecords(RECORDS));
     for (const name of [DEFAULT_VHOST, ...restorer.vhosts]) this.vhosts.set(name, new VirtualHost(name, this));
@@ -81,7 +84,7 @@ export class Broker implements BrokerPort, BrokerContext {
     };
   }
 
-  /** A queue of the configuration has a name for AMQP clients. */
+  /** Exposes a configured queue to AMQP clients if the queue has an AMQP name. */
   declared(entry: QueueEntry): void {
     const { by, amqp, code } = entry.declaration;
     if (by === 'amqp' || amqp === undefined || this.owners.has(code)) return;
@@ -89,7 +92,7 @@ export class Broker implements BrokerPort, BrokerContext {
     host.queues.set(amqp.name, AmqpQueue.adopt(host, entry, amqp.name));
   }
 
-  // ---- virtual hosts ----
+  // ---- Virtual hosts ----
 
   /** @throws AmqpError PRECONDITION_FAILED */
   addVhost(given: string): VirtualHost {
@@ -103,11 +106,14 @@ export class Broker implements BrokerPort, BrokerContext {
     return host;
   }
 
-  /** Deletes a virtual host with everything in it, and ends its connections. @throws AmqpError ACCESS_REFUSED */
+  /**
+   * Deletes a virtual host and its contents, and closes its connections.
+   * @throws AmqpError ACCESS_REFUSED
+   */
   removeVhost(name: string): boolean {
     const host = this.vhosts.get(name);
     if (host === undefined) return false;
-    if (name === DEFAULT_VHOST) throw new AmqpError('ACCESS_REFUSED', `vhost '${name}' is always there`);
+    if (name === DEFAULT_VHOST) throw new AmqpError('ACCESS_REFUSED', `the default vhost '${name}' cannot be deleted`);
     host.checkRemovable();
     this.vhosts.delete(name);
     for (const connection of [...this.connections]) {
@@ -119,7 +125,7 @@ export class Broker implements BrokerPort, BrokerContext {
     return true;
   }
 
-  // ---- connections ----
+  // ---- Connections ----
 
   connect(terms: ConnectionTerms, port: ConnectionPort): BrokerConnection {
     const host = this.vhosts.get(terms.vhost);
@@ -141,9 +147,12 @@ export class Broker implements BrokerPort, BrokerContext {
     this.connections.delete(connection);
   }
 
-  // ---- what the dispatcher records ----
+  // ---- Recording live responses to exchanges ----
 
-  /** Publishes a native message with its key as routing key. It is done with, too, where nobody wants it. */
+  /**
+   * Publishes a native message to an exchange, using its key as the routing key. An unroutable message is also
+   * confirmed.
+   */
   publishTo({ vhost, name }: QueueName, message: Uint8Array, confirm: Confirm): void {
     const host = this.vhosts.get(vhost);
     const exchange = host?.exchanges.get(name);
@@ -163,7 +172,7 @@ export class Broker implements BrokerPort, BrokerContext {
     for (const queue of queues) queue.publish(messages, shared);
   }
 
-  // ---- the store ----
+  // ---- Persistence ----
 
   record(key: string, bytes: Uint8Array | null): void {
     if (this.queues.store === undefined) return;
@@ -185,7 +194,7 @@ export class Broker implements BrokerPort, BrokerContext {
       await this.commit;
     } catch (cause) {
       if (!(cause instanceof TrunklineError)) throw cause;
-      throw new AmqpError('RESOURCE_ERROR', `the store takes nothing at the moment: ${cause.message}`);
+      throw new AmqpError('RESOURCE_ERROR', `the store is not accepting writes: ${cause.message}`);
     }
   }
 
@@ -196,7 +205,7 @@ export class Broker implements BrokerPort, BrokerContext {
     for (const { port } of this.connections) port.blocked(message);
   }
 
-  /** Looks whether the store has room again, without a message of anybody. */
+  /** Writes a probe record to test whether the store accepts writes again, and unblocks the publishers if it does. */
   private async tryStore(): Promise<void> {
     const { committer, timers } = this.queues;
     try {
@@ -222,7 +231,7 @@ export class Broker implements BrokerPort, BrokerContext {
     this.queues.listener = undefined;
   }
 
-  // ---- bounds ----
+  // ---- Limits ----
 
   nextBinding(): number {
     return ++this.bindings;

@@ -24,20 +24,20 @@ import { QueueArguments } from './queues/queue-arguments.js';
 import { type PrefetchLimiter, QueueConsumer, UNLIMITED } from './queues/queue-consumer.js';
 import { QueueGetter } from './queues/queue-getter.js';
 
-/** A channel has at most so many consumers. */
+/** Maximum number of consumers per channel. */
 const MAX_CONSUMERS = 10_000;
 
-/** One channel of a connection: what it publishes, what it reads, and its limits. */
+/** Broker-side state of an AMQP channel: its publisher, consumers and prefetch limits. */
 export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, PublisherTerms {
   replyQueue: string | undefined = undefined;
   private readonly publishing: ChannelPublisher;
   readonly consumers = new Set<QueueConsumer>();
   private readonly getters = new Map<AmqpQueue, QueueGetter>();
-  /** Stands in for an empty name. */
+  /** Name of the last queue declared on this channel, used when a method has an empty queue name. */
   private lastQueue = '';
-  /** For new consumers; 0: no limit. */
+  /** Prefetch count for new consumers. 0 means unlimited. */
   prefetch = 0;
-  /** For all consumers together; 0: no limit. */
+  /** Prefetch count shared by all consumers of the channel. 0 means unlimited. */
   limit = 0;
   unacked = 0;
 
@@ -52,9 +52,9 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     return this.connection.host;
   }
 
-  // ---- declarations ----
+  // ---- Declarations ----
 
-  /** Makes a change, and waits until the store has what is durable of it. */
+  /** Applies a topology change and waits until its durable parts are stored. */
   private async change<T>(make: () => T): Promise<T> {
     this.connection.flush();
     const result = make();
@@ -83,7 +83,7 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
   }
 
   async declareQueue(terms: QueueTerms): Promise<QueueStatus> {
-    // replies have queues of their own, which nobody declares
+    // Direct reply-to queues are created by the broker, so declaring one only checks that it exists.
     if (terms.name.startsWith(REPLY_TO)) return this.checkQueue(terms.name);
     const queue = await this.change(() => this.host.declareQueue(terms, this.connection.user));
     this.lastQueue = queue.name;
@@ -112,14 +112,20 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     return this.change(() => this.readableQueue(name).purge());
   }
 
-  /** An empty name is the last queue that was declared here. @throws AmqpError NOT_FOUND */
+  /**
+   * Resolves an empty queue name to the last queue declared on this channel.
+   * @throws AmqpError NOT_FOUND
+   */
   private queueName(name: string): string {
     if (name !== '') return cleanName(name);
     if (this.lastQueue === '') throw new AmqpError('NOT_FOUND', 'no previously declared queue');
     return this.lastQueue;
   }
 
-  /** With an empty name of the queue an empty routing key is its name, too. */
+  /**
+   * Applies AMQP's binding defaults. If the queue name and routing key are both empty, both default to the name of the
+   * last declared queue.
+   */
   private completed(binding: BindingTerms): BindingTerms {
     const destination = this.queueName(binding.destination);
     const isShort = binding.destination === '' && binding.routingKey === '';
@@ -139,7 +145,7 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     this.host.checkRight(this.connection.user, right, kind, name);
   }
 
-  // ---- publishing ----
+  // ---- Publishing ----
 
   get user(): string {
     return this.connection.user.name;
@@ -168,7 +174,7 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     this.connection.publishing.delete(this);
   }
 
-  // ---- consuming ----
+  // ---- Consuming ----
 
   setPrefetch(count: number, global: boolean): void {
     if (!global) {
@@ -195,7 +201,10 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     return consumer;
   }
 
-  /** Replies go to a queue of this channel alone, whose name nobody can guess. It ends with its consumer. */
+  /**
+   * Creates the channel's private direct reply-to queue. The queue has an unguessable name and is deleted with its
+   * consumer.
+   */
   private openReplyQueue({ noAck }: ConsumerTerms): AmqpQueue {
     if (!noAck) throw new AmqpError('PRECONDITION_FAILED', 'reply consumer cannot acknowledge');
     if (this.replyQueue !== undefined) throw new AmqpError('PRECONDITION_FAILED', 'reply consumer already set');

@@ -2,7 +2,7 @@ import type { AmqpChannelRow, AmqpConnectionRow, AmqpConsumerRow } from '../../a
 import type { Broker } from './broker.js';
 import type { BrokerConnectionImpl } from './connection.js';
 
-/** Clients of the broker with their channels and consumers, as operators see them. */
+/** Yields one admin view row per AMQP connection. */
 export function* connectionRows({ connections }: Broker): Generator<AmqpConnectionRow> {
   for (const connection of connections) {
     const { id, name, host, user, channels, since, blockedReason } = connection;
@@ -18,7 +18,7 @@ export function* connectionRows({ connections }: Broker): Generator<AmqpConnecti
   }
 }
 
-/** Product and version, as far as the client says them. */
+/** Returns the product name and version that the client reported, if any. */
 function clientOf({ terms }: BrokerConnectionImpl): string {
   const said = ['product', 'version'].map((name) => terms.details?.client.get(name)?.value);
   return said.filter((text) => typeof text === 'string').join(' ');

@@ -6,12 +6,15 @@ import type { AmqpQueue } from './queues/amqp-queue.js';
 import type { QueueConsumer } from './queues/queue-consumer.js';
 import type { VirtualHost } from './virtual-host.js';
 
-/** A connection is read no further while the queues have yet to take so much of what it published. */
+/**
+ * Backpressure threshold. The connection stops reading when more than this many published bytes are waiting for the
+ * queues.
+ */
 const MAX_UNCONFIRMED = 8 * MIB;
 
-/** What a connection needs of the broker. */
+/** The broker methods that a connection uses. */
 export interface ConnectionHost {
-  /** Milliseconds since 1970. */
+  /** Returns the time in milliseconds since the Unix epoch. */
   date(): number;
   nextConnection(): number;
   readonly blockedReason: string | undefined;
@@ -19,18 +22,18 @@ export interface ConnectionHost {
   closed(connection: BrokerConnectionImpl): void;
 }
 
-/** One client: its channels, and the queues that are for it alone. */
+/** Broker-side state of an AMQP connection: its channels and exclusive queues. */
 export class BrokerConnectionImpl implements BrokerConnection, QueueOwner {
   readonly user: BrokerUser;
   readonly id: number;
-  /** Milliseconds since 1970. */
+  /** Time at which the connection was opened, in milliseconds since the Unix epoch. */
   readonly since: number;
   readonly channels = new Set<BrokerChannelImpl>();
-  /** Exclusive queues. */
+  /** Exclusive queues owned by this connection. */
   readonly owned = new Set<AmqpQueue>();
-  /** Channels with messages that no queue has yet. */
+  /** Channels with buffered publishes that have not been passed to the queues yet. */
   readonly publishing = new Set<BrokerChannelImpl>();
-  /** Consumers that wait until the socket takes more. */
+  /** Consumers waiting for the socket to become writable. */
   readonly waiting = new Set<QueueConsumer>();
   private unconfirmedBytes = 0;
   private paused = false;
@@ -46,7 +49,7 @@ export class BrokerConnectionImpl implements BrokerConnection, QueueOwner {
     this.user = { name: terms.user, connection: this, allows: terms.allows };
   }
 
-  /** As RabbitMQ calls it. */
+  /** Connection name in RabbitMQ's format, `client address -> server address`. */
   get name(): string {
     const { peer, details } = this.terms;
     return details === undefined ? peer : `${peer} -> ${details.local}`;
@@ -76,14 +79,16 @@ export class BrokerConnectionImpl implements BrokerConnection, QueueOwner {
     if (this.paused && change < 0) this.resume();
   }
 
-  /** Goes on with a connection that was paused, if nothing is in its way any more. */
+  /** Resumes reading from a paused connection once its backlog has halved and the store accepts writes. */
   resume(): void {
     if (!this.paused || this.unconfirmedBytes > MAX_UNCONFIRMED / 2 || this.blockedReason !== undefined) return;
     this.paused = false;
     this.port.resume();
   }
 
-  /** Hands on what was published, before names change or somebody looks into a queue. */
+  /**
+   * Passes buffered publishes to the queues. Must run before a topology change or a queue read, to preserve ordering.
+   */
   flush(): void {
     for (const channel of this.publishing) channel.flush();
   }

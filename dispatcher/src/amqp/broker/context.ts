@@ -3,10 +3,10 @@ import type { Queues } from '../../queues/index.js';
 import type { AmqpQueue } from './queues/amqp-queue.js';
 import type { DeadLetters } from './queues/dead-letters.js';
 
-/** Bounds of the broker. Beyond one of them a declaration is refused with PRECONDITION_FAILED. */
+/** Broker limits. A declaration that would exceed a limit is rejected with PRECONDITION_FAILED. */
 export interface BrokerLimits {
   readonly vhosts: number;
-  /** Of one virtual host, as all below. */
+  /** Maximum number of exchanges per virtual host. The following limits also apply per virtual host. */
   readonly exchanges: number;
   readonly queues: number;
   readonly bindings: number;
@@ -21,24 +21,31 @@ export const brokerLimits: BrokerLimits = {
   policies: 1000,
 };
 
-/** What virtual hosts share. */
+/** Broker state and services shared by all virtual hosts. */
 export interface BrokerContext {
   readonly queues: Queues;
   readonly random: Random;
   readonly log: Log;
   readonly deadLetters: DeadLetters;
-  /** Queues of AMQP clients by the service codes of their queues in the engine. */
+  /** AMQP queues, keyed by the service codes of their underlying engine queues. */
   readonly owners: Map<number, AmqpQueue>;
-  /** Resolves when all records so far are stored. @throws AmqpError RESOURCE_ERROR */
+  /**
+   * Resolves when all records written so far are stored.
+   * @throws AmqpError RESOURCE_ERROR
+   */
   stored(): Promise<void>;
-  /** Writes a record with the next commit, or with `null` deletes it. */
+  /** Writes a record in the next commit, or deletes the record if `bytes` is null. */
   record(key: string, bytes: Uint8Array | null): void;
-  /** The number of a new binding's record. */
+  /** Allocates the record ID for a new binding. */
   nextBinding(): number;
-  /** A service code for a new queue. @throws AmqpError PRECONDITION_FAILED: all are in use */
+  /**
+   * Allocates a service code for a new queue.
+   * @throws AmqpError PRECONDITION_FAILED if all codes are in use.
+   */
   takeCode(place: string): number;
   /**
-   * @param count how many there are already
+   * Checks that one more object of a kind may be declared.
+   * @param count Number of existing objects.
    * @throws AmqpError PRECONDITION_FAILED
    */
   limit(what: keyof BrokerLimits, count: number, place: string): void;

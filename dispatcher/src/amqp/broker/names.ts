@@ -2,41 +2,46 @@ import type { Random } from '@trunkline/proto';
 import { AmqpError } from '../codec/reply.js';
 import type { VirtualHostRight } from './ports.js';
 
-/** The longest name of a queue, an exchange or a virtual host, bytes of UTF-8. */
+/** Maximum length of a queue, exchange or virtual host name, in UTF-8 bytes. */
 const MAX_NAME = 255;
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 const encoder = new TextEncoder();
 
 export type NamedKind = 'queue' | 'exchange';
 
-/** A connection, as the owner of its exclusive queues. */
+/** A connection in its role as the owner of exclusive queues. */
 export interface QueueOwner {
   readonly owned: Set<{ readonly name: string }>;
 }
 
-/** Who acts on names, and what he may do with them. */
+/** The user that performs a broker operation, with its permissions. */
 export interface BrokerUser {
-  /** The login. */
+  /** Login name of the user. */
   readonly name: string;
-  /** The connection: what it declares as exclusive is for it alone. */
+  /** The user's connection, which owns the exclusive queues that the user declares. */
   readonly connection: QueueOwner | undefined;
-  /** Without it he may do everything. */
+  /** Permission check. If undefined, the user has all permissions. */
   readonly allows?: ((right: VirtualHostRight, name: string) => boolean) | undefined;
 }
 
-/** The dispatcher itself: an operator, the configuration. */
+/** The user for operations by an operator or from the configuration. Has all permissions. */
 export const OPERATOR: BrokerUser = Object.freeze({ name: '', connection: undefined });
 
-/** As errors of RabbitMQ have it; clients and their tests look for it. */
+/**
+ * Describes a queue or exchange in the wording of RabbitMQ's error messages, which clients and their tests match on.
+ */
 export function placeOf(kind: NamedKind, name: string, vhost: string): string {
   return `${kind} '${name}' in vhost '${vhost}'`;
 }
 
-/** A name without line ends, which RabbitMQ takes out, too. @throws AmqpError PRECONDITION_FAILED */
+/**
+ * Removes CR and LF from a name, as RabbitMQ does.
+ * @throws AmqpError PRECONDITION_FAILED if the name is too long.
+ */
 export function cleanName(name: string): string {
   const clean = /[\r\n]/.test(name) ? name.replace(/[\r\n]/g, '') : name;
   if (clean.length * 3 > MAX_NAME && encoder.encode(clean).length > MAX_NAME) {
-    throw new AmqpError('PRECONDITION_FAILED', `a name has at most ${MAX_NAME} bytes`);
+    throw new AmqpError('PRECONDITION_FAILED', `a name must not be longer than ${MAX_NAME} bytes`);
   }
   return clean;
 }
@@ -47,7 +52,7 @@ export function checkReserved(kind: NamedKind, name: string): void {
   throw new AmqpError('ACCESS_REFUSED', `${kind} name '${name}' contains reserved prefix 'amq.*'`);
 }
 
-/** A name that nobody can guess. */
+/** Generates an unguessable name with the given prefix. */
 export function randomName(prefix: string, random: Random): string {
   const letters = Array.from(random.bytes(22), (byte) => LETTERS[byte & 63]);
   return `${prefix}${letters.join('')}`;

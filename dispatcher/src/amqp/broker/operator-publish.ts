@@ -8,8 +8,9 @@ import type { AmqpQueue } from './queues/amqp-queue.js';
 import type { VirtualHost } from './virtual-host.js';
 
 /**
- * Publishes one message for somebody who has no channel, and resolves with the queues that it went to when all have stored it.
- * @throws AmqpError NOT_FOUND; RESOURCE_ERROR: a queue does not take it
+ * Publishes one message without a channel, for admin and management requests. Resolves with the destination queues once
+ * all of them have stored the message.
+ * @throws AmqpError NOT_FOUND, or RESOURCE_ERROR if a queue rejects the message.
  */
 export async function publishOne(
   host: VirtualHost,
@@ -37,7 +38,10 @@ export async function publishOne(
   return queues;
 }
 
-/** A message that expires at once is still for the consumer that waits for it. @throws AmqpError PRECONDITION_FAILED */
+/**
+ * Parses the `expiration` property. A value of 0 becomes 1 ms, so that a waiting consumer still receives the message.
+ * @throws AmqpError PRECONDITION_FAILED
+ */
 function timeOf(expiration: string): number {
   if (/^\d{1,15}$/.test(expiration)) return Math.max(1, Number(expiration));
   throw new AmqpError('PRECONDITION_FAILED', `invalid expiration '${expiration}'`);

@@ -21,7 +21,7 @@ import { publishOne } from './operator-publish.js';
 import type { BindingTerms } from './ports.js';
 import type { VirtualHost } from './virtual-host.js';
 
-/** What operators see of the broker, and do to it. */
+/** Implements the admin views and actions for the AMQP broker. */
 export class BrokerOperator implements OperatedBroker {
   constructor(
     private readonly broker: Broker,
@@ -79,7 +79,7 @@ export class BrokerOperator implements OperatedBroker {
     return consumerRows(this.broker);
   }
 
-  /** Ends a connection for good. Returns whether there was one. */
+  /** Forcibly closes a connection. Returns whether the connection existed. */
   closeConnection(id: number, reason: string): boolean {
     for (const { id: known, port } of this.broker.connections) {
       if (known !== id) continue;
@@ -177,7 +177,10 @@ export class BrokerOperator implements OperatedBroker {
     return host;
   }
 
-  /** Makes a change, and waits until it is stored. @throws TrunklineError OPTION_INVALID */
+  /**
+   * Applies a change and waits until the change is stored.
+   * @throws TrunklineError OPTION_INVALID
+   */
   private async change<T>(make: () => T | Promise<T>): Promise<T> {
     try {
       const result = await make();

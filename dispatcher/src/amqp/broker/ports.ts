@@ -3,141 +3,161 @@ import type { AmqpError } from '../codec/reply.js';
 import type { FieldTable } from '../codec/table.js';
 
 /*
- * What connections and the broker know of each other. The broker knows no socket and no frame: a connection reads methods,
- * calls these functions and writes what comes back.
+ * Interfaces between AMQP connections and the broker. The broker never sees sockets or frames. A connection decodes
+ * methods, calls these interfaces and encodes the results.
  *
- * Every function that can fail throws or rejects with an AmqpError. After one that is not hard the connection closes the
- * channel and calls `BrokerChannel.close`. A channel waits for each promise before it handles its next method. Names come as they were sent; the broker takes CR and LF out of them, and an empty name of a queue is the last one
- * that was declared on the channel.
+ * Failures throw or reject with an AmqpError. After a channel-level (soft) error, the connection closes the channel and
+ * calls `BrokerChannel.close`. A channel awaits each promise before handling its next method. Names are passed as
+ * received. The broker strips CR and LF, and resolves an empty queue name to the last queue declared on the channel.
  */
 
-// ---- connections ----
+// ---- Connections ----
 
-/** The broker as listeners know it. */
+/** The broker interface used by AMQP listeners. */
 export interface BrokerPort {
-  /** @throws AmqpError NOT_ALLOWED (530): there is no such virtual host, or the user may not enter it */
+  /** @throws AmqpError NOT_ALLOWED (530) if the virtual host does not exist or the user has no access to it. */
   connect(terms: ConnectionTerms, port: ConnectionPort): BrokerConnection;
 }
 
-/** What is to be done with a name: declare or delete, write into, read from. */
+/** Permission on a queue or exchange: `configure` to declare and delete, `write` to publish, and `read` to consume. */
 export type VirtualHostRight = 'configure' | 'write' | 'read';
 
-/** What a connection is, for people. */
+/** Connection details shown in the admin views and the management API. */
 export interface ConnectionDetails {
-  /** What its client says of itself. */
+  /** The client properties sent in `connection.start-ok`. */
   readonly client: FieldTable;
-  /** The end of the dispatcher, ADDRESS:PORT. */
+  /** Local address of the connection, as ADDRESS:PORT. */
   readonly local: string;
   readonly tls: boolean;
   readonly mechanism: string;
   readonly channelMax: number;
   readonly frameMax: number;
-  /** Seconds. */
+  /** Negotiated heartbeat timeout, in seconds. */
   readonly heartbeat: number;
 }
 
 export interface ConnectionTerms {
   readonly vhost: string;
-  /** The login. The property `user_id` of a message has to be the same. */
+  /** Login name of the user. The `user_id` property of a published message must match this name. */
   readonly user: string;
-  /** For people: the peer's address. */
+  /** Address of the client, for display. */
   readonly peer: string;
-  /** Whether the user may do this with an exchange or a queue in this virtual host. Without it he may do everything. */
+  /**
+   * Checks the user's permission on an exchange or queue in this virtual host. If undefined, the user has all
+   * permissions.
+   */
   readonly allows?: ((right: VirtualHostRight, name: string) => boolean) | undefined;
   readonly details?: ConnectionDetails;
 }
 
-/** Calls are synchronous and must not throw. */
+/** Callbacks from the broker to a connection. Implementations must be synchronous and must not throw. */
 export interface ConnectionPort {
-  /** The queues have taken enough of what the connection published: it may be read on (see `BrokerConnection.congested`). */
+  /** Called when backpressure ends and the connection may read its socket again. See `BrokerConnection.congested`. */
   resume(): void;
-  /** The store takes no messages, for the notice `connection.blocked`. It is called before `unblocked`, never twice in a row. */
+  /** Called when the store stops accepting messages, to send `connection.blocked`. Calls alternate with `unblocked`. */
   blocked(reason: string): void;
   unblocked(): void;
-  /** The virtual host was deleted: the connection ends with this error. */
+  /** Closes the connection with an error, for example because its virtual host was deleted. */
   ended(error: AmqpError): void;
 }
 
 export interface BrokerConnection {
-  /** Why the store takes no messages at the moment. */
+  /** Reason why the store is rejecting messages, or undefined if publishers are not blocked. */
   readonly blockedReason: string | undefined;
   /**
-   * The queues have yet to take much of what the connection published, or the store is full. The connection stops reading its
-   * socket until `resume`. To be looked at after each `flush`.
+   * Whether too many published bytes are waiting for the queues, or the store is full. If true, the connection must
+   * stop reading its socket until `ConnectionPort.resume` is called. Check this property after each `flush`.
    */
   readonly congested: boolean;
   openChannel(port: ChannelPort): BrokerChannel;
-  /** The socket takes deliveries again: consumers whose `ready` was false are asked anew. */
+  /** Signals that the socket is writable again, so that deliveries resume for consumers whose `ready` was false. */
   wake(): void;
-  /** Closes all channels and deletes exclusive queues. `close-ok` is sent when that is done; the promise never rejects. */
+  /**
+   * Closes all channels and deletes the connection's exclusive queues. The connection sends `close-ok` afterwards.
+   * Never rejects.
+   */
   close(): Promise<void>;
 }
 
-// ---- channels ----
+// ---- Channels ----
 
-/** Calls are synchronous and must not throw. Numbers are those of `PublishedContent.number`. */
+/**
+ * Callbacks from the broker to a channel. Implementations must be synchronous and must not throw. Message numbers refer
+ * to `PublishedContent.number`.
+ */
 export interface ChannelPort {
-  /** For people. */
+  /** Channel number, for display. */
   readonly number?: number;
-  /** What it does with its publishes, for people. */
+  /** Publishing mode of the channel, for display. */
   readonly mode?: 'plain' | 'confirms' | 'transactions';
-  /** Messages are stored, or nobody wanted them. Ranges come in any order, each number once. */
+  /**
+   * Confirms messages that were stored or were unroutable. Ranges may arrive in any order, and each number is reported
+   * once.
+   */
   confirmed(first: number, count: number): void;
-  /** Messages were not taken: `basic.nack`. */
+  /** Reports rejected messages, for which the channel sends `basic.nack`. */
   refused(first: number, count: number): void;
   /**
-   * A mandatory message reached no queue: `basic.return`. It is called before `confirmed`, in `publish` or `flush`. The content has
-   * one message, before which it stands, and is valid only during the call.
+   * Reports an unroutable mandatory message, for which the channel sends `basic.return`. Called from `publish` or
+   * `flush`, before `confirmed`. `content` is positioned before its single message and is valid only during the call.
    */
   returned(replyCode: number, text: string, content: StoredContent): void;
 }
 
 export interface BrokerChannel {
-  // declarations
+  // ---- Declarations ----
   declareExchange(exchange: ExchangeTerms): Promise<void>;
-  /** `exchange.declare` with `passive`. */
+  /** Implements a passive `exchange.declare`. */
   checkExchange(name: string): void;
   deleteExchange(name: string, options: { readonly ifUnused: boolean }): Promise<void>;
   bindExchange(binding: BindingTerms): Promise<void>;
   unbindExchange(binding: BindingTerms): Promise<void>;
   declareQueue(queue: QueueTerms): Promise<QueueStatus>;
-  /** `queue.declare` with `passive`. */
+  /** Implements a passive `queue.declare`. */
   checkQueue(name: string): QueueStatus;
-  /** Resolves with the number of messages that were deleted. */
+  /** Deletes a queue, and resolves with the number of messages deleted. */
   deleteQueue(name: string, options: { readonly ifUnused: boolean; readonly ifEmpty: boolean }): Promise<number>;
   bindQueue(binding: BindingTerms): Promise<void>;
   unbindQueue(binding: BindingTerms): Promise<void>;
-  /** Resolves with the number of messages that were ready. */
+  /** Purges a queue, and resolves with the number of ready messages deleted. */
   purgeQueue(name: string): Promise<number>;
 
-  // publishing
+  // ---- Publishing ----
   /**
-   * Where messages with this exchange and routing key go. It can be kept and used for any number of messages, whatever happens
-   * to exchanges and bindings in between. @throws AmqpError NOT_FOUND, ACCESS_REFUSED
+   * Resolves an exchange and routing key to a publish target. The target can be cached, and stays valid when exchanges
+   * or bindings change.
+   * @throws AmqpError NOT_FOUND, ACCESS_REFUSED
    */
   target(exchange: string, routingKey: string): PublishTarget;
   /**
-   * Takes a message, and copies what it needs: the bytes may be used again afterwards. `user_id`, `expiration`, `CC`, `BCC` and
-   * `reply_to` are looked at here. @throws AmqpError; the message was not taken then, and the ones before it were
+   * Publishes a message, handling `user_id`, `expiration`, `CC`, `BCC` and `reply_to`. The content is copied, so the
+   * caller may reuse its buffer.
+   * @throws AmqpError if the message is rejected. Earlier messages are not affected.
    */
   publish(target: PublishTarget, content: PublishedContent): void;
-  /** Hands on what was published. It is called when everything is handled that one read of the socket brought. */
+  /** Passes buffered publishes to the queues. Called after all frames from one socket read have been handled. */
   flush(): void;
 
-  // consuming
-  /** `basic.qos`: for new consumers, or with `global` one limit for the channel. 0: no limit. */
+  // ---- Consuming ----
+  /**
+   * Implements `basic.qos`. The count applies to each new consumer, or to the whole channel if `global` is set. 0 means
+   * unlimited.
+   */
   setPrefetch(count: number, global: boolean): void;
-  /** Nothing is delivered before the promise is resolved and `start` was called, so `consume-ok` comes first. */
+  /**
+   * Registers a consumer. Deliveries begin only after `BrokerConsumer.start` is called, so that `consume-ok` is sent
+   * first.
+   */
   consume(consumer: ConsumerTerms, port: ConsumerPort): Promise<BrokerConsumer>;
-  /** `basic.get`. Undefined: the queue is empty. */
+  /** Implements `basic.get`. Resolves with undefined if the queue is empty. */
   get(queue: string, options: { readonly noAck: boolean }): Promise<GotMessage | undefined>;
-  /** Ends all consumers, and puts everything that is not acknowledged back to its place. */
+  /** Cancels all consumers, and requeues unacknowledged messages at their original positions. */
   close(): void;
 }
 
 export interface ExchangeTerms {
   readonly name: string;
-  /** direct, fanout, topic, headers. */
+  /** Exchange type: direct, fanout, topic or headers. */
   readonly type: string;
   readonly durable: boolean;
   readonly autoDelete: boolean;
@@ -146,7 +166,7 @@ export interface ExchangeTerms {
 }
 
 export interface QueueTerms {
-  /** Empty: the broker chooses one. */
+  /** Queue name. If empty, the broker generates a name. */
   readonly name: string;
   readonly durable: boolean;
   readonly exclusive: boolean;
@@ -156,106 +176,120 @@ export interface QueueTerms {
 
 export interface QueueStatus {
   readonly name: string;
-  /** Ready ones. */
+  /** Number of messages ready for delivery. */
   readonly messages: number;
   readonly consumers: number;
 }
 
 export interface BindingTerms {
-  /** Name of the exchange. */
+  /** Name of the source exchange. */
   readonly source: string;
-  /** Name of a queue, or of an exchange in `bindExchange` and `unbindExchange`. */
+  /** Name of the destination queue, or of the destination exchange in `bindExchange` and `unbindExchange`. */
   readonly destination: string;
   readonly routingKey: string;
   readonly arguments: FieldTable;
 }
 
-/** An exchange and a routing key, looked up once for many messages. */
+/** An exchange and routing key, resolved once and reused for many messages. */
 export interface PublishTarget {
   readonly exchange: string;
   readonly routingKey: string;
 }
 
-/** A message as it came from a client. A channel may use one object for all of its messages. */
+/** A message received from a client. A channel may reuse one such object for all its messages. */
 export interface PublishedContent {
   readonly bytes: Uint8Array;
-  /** Payload of the header frame: class, weight, body size, flags, properties. */
+  /** Offsets of the content header frame's payload: class, weight, body size, property flags and properties. */
   readonly headerStart: number;
   readonly headerEnd: number;
-  /** The whole body, without frames. */
+  /** Offsets of the complete body, without framing. */
   readonly bodyStart: number;
   readonly bodyEnd: number;
   readonly mandatory: boolean;
-  /** DeliveredMessages tag of the confirm, counted from 1 on by the channel; 0: the channel does not confirm. */
+  /** Delivery tag for publisher confirms, counted from 1 per channel. 0 if the channel is not in confirm mode. */
   readonly number: number;
 }
 
-// ---- deliveries ----
+// ---- Deliveries ----
 
 export interface ConsumerTerms {
   readonly queue: string;
-  /** The channel has chosen one if the client did not, and refuses repeated ones. */
+  /** Consumer tag. The channel generates a tag if the client sent none, and rejects duplicates. */
   readonly tag: string;
   readonly noAck: boolean;
   readonly exclusive: boolean;
   readonly arguments: FieldTable;
 }
 
-/** Calls are synchronous and must not throw. */
+/** Callbacks from the broker to a consumer. Implementations must be synchronous and must not throw. */
 export interface ConsumerPort {
-  /** Whether the socket takes more at the moment. When that changes to true, the connection calls `BrokerConnection.wake`. */
+  /**
+   * Whether the socket can accept more data. When this property becomes true, the connection calls
+   * `BrokerConnection.wake`.
+   */
   readonly ready: boolean;
   deliver(delivery: DeliveredMessages): void;
-  /** The queue is gone: `basic.cancel`. Messages that are not acknowledged are gone, too. */
+  /** Called when the queue is deleted, to send `basic.cancel`. Unacknowledged messages are deleted with the queue. */
   cancelled(): void;
 }
 
 export interface BrokerConsumer {
-  /** `consume-ok` is written. */
+  /** Starts deliveries. Call this method after writing `consume-ok`. */
   start(): void;
-  /** What is not acknowledged stays with the channel. */
+  /** Stops deliveries. The channel can still acknowledge messages that were already delivered. */
   cancel(): Promise<void>;
 }
 
-/** Consecutive messages of one queue. */
+/** Consecutive messages delivered from one queue. */
 export interface DeliveredMessages {
-  /** Where these messages are acknowledged. Two deliveries with different origins may have the same sequences. */
+  /** Recipient of the acknowledgements for these messages. Sequence numbers are unique only within one origin. */
   readonly origin: DeliveryOrigin;
-  /** Sequence of the first message; the others follow one by one. They ascend within an origin, except for redelivered ones. */
+  /**
+   * Sequence number of the first message. Sequence numbers are consecutive within a delivery, and increase within an
+   * origin except for redeliveries.
+   */
   readonly first: number;
   readonly count: number;
   readonly redelivered: boolean;
-  /** Positioned before the first message: `next` moves on. It must be read during the call. */
+  /** Iterator over the messages, positioned before the first message. Valid only during the `deliver` call. */
   readonly content: StoredContent;
 }
 
 export interface DeliveryOrigin {
-  /** Ranges of sequences in ascending order. They have to be in flight: the connection knows which ones are. */
+  /** Acknowledges ascending ranges of sequence numbers. The connection must ensure that the messages are in flight. */
   ack(ranges: readonly Range[]): void;
-  /** `requeue`: back to their place in the queue. Otherwise they become dead letters. */
+  /**
+   * Rejects messages. They return to their original queue positions if `requeue` is set, and are dead-lettered
+   * otherwise.
+   */
   nack(ranges: readonly Range[], requeue: boolean): void;
 }
 
 export interface GotMessage {
   readonly delivery: DeliveredMessages;
-  /** How many messages are left in the queue. */
+  /** Number of messages left in the queue. */
   readonly remaining: number;
 }
 
 /**
- * Reads messages one after the other, and stands before the first of them. The fields are offsets in `bytes`, which must not be
- * written.
+ * Iterator over stored messages, initially positioned before the first message. The numeric fields are offsets into
+ * `bytes`, which must not be modified.
  */
 export interface StoredContent {
-  /** Not always the same for all messages: one of a native client is converted. */
+  /**
+   * Buffer of the current message. May change between messages, because native messages are converted into new buffers.
+   */
   readonly bytes: Uint8Array;
-  /** Exchange and routing key, both as short strings, one behind the other as in `basic.deliver`, `get-ok` and `return`. */
+  /** Offsets of the exchange name and routing key, encoded as consecutive short strings as in `basic.deliver`. */
   readonly routeStart: number;
   readonly routeEnd: number;
-  /** Flags and properties, as in the header frame. They end where the body begins. */
+  /**
+   * Offset of the property flags and properties, encoded as in the content header frame. The properties end at
+   * `bodyStart`.
+   */
   readonly propertiesStart: number;
   readonly bodyStart: number;
   readonly bodyEnd: number;
-  /** Moves to the next message. False: there is none. */
+  /** Advances to the next message. Returns false if there are no more messages. */
   next(): boolean;
 }

@@ -36,8 +36,9 @@ const predeclared: readonly (readonly [name: string, type: ExchangeType])[] = [
 ];
 
 /**
- * Exchanges, queues and bindings by name, and the rules for declaring and deleting them. Everything takes effect at once; what is
- * durable is in the next commit. All functions throw an AmqpError where RabbitMQ answers with an error.
+ * A virtual host: its exchanges, queues and bindings, and the rules for declaring and deleting them. Changes take
+ * effect immediately, and durable changes are written in the next commit. Methods throw an AmqpError wherever RabbitMQ
+ * reports an error.
  */
 export class VirtualHost {
   readonly exchanges = new Map<string, Exchange>();
@@ -59,7 +60,7 @@ export class VirtualHost {
     }
   }
 
-  // ---- exchanges ----
+  // ---- Exchanges ----
 
   declareExchange(terms: ExchangeTerms, user: BrokerUser): Exchange {
     const type = exchangeTypes.find((known) => known === terms.type);
@@ -94,7 +95,10 @@ export class VirtualHost {
     return exchange;
   }
 
-  /** Checks the right to have messages go on from here to the exchange that an argument names. */
+  /**
+   * Validates an argument that names an alternate or dead letter exchange, and checks the user's permission to forward
+   * messages to that exchange.
+   */
   private checkOtherExchange(
     argument: string,
     args: FieldTable,
@@ -112,14 +116,17 @@ export class VirtualHost {
     this.checkRight(user, 'write', 'exchange', other.value);
   }
 
-  /** `exchange.declare` with `passive`. */
+  /** Implements a passive `exchange.declare`. */
   checkExchange(given: string): void {
     const name = cleanName(given);
     checkNotDefault(name);
     this.exchange(name);
   }
 
-  /** The exchange with this name, which has to exist. */
+  /**
+   * Returns an exchange by name.
+   * @throws AmqpError NOT_FOUND
+   */
   exchange(name: string): Exchange {
     const exchange = this.exchanges.get(name);
     if (exchange === undefined) throw notFound(placeOf('exchange', name, this.name));
@@ -141,7 +148,7 @@ export class VirtualHost {
     this.deleteUnused(this.removeExchange(exchange));
   }
 
-  /** Removes an exchange with its bindings. Returns the exchanges that have lost one. */
+  /** Removes an exchange and its bindings. Returns the source exchanges that lost a binding. */
   private removeExchange(exchange: Exchange): Exchange[] {
     this.exchanges.delete(exchange.name);
     exchange.deleted = true;
@@ -152,7 +159,9 @@ export class VirtualHost {
     return sources;
   }
 
-  /** Deletes exchanges that delete themselves with their last binding, and those that lose their last one by that. */
+  /**
+   * Deletes the given exchanges if they are auto-delete and have no bindings left, cascading to their source exchanges.
+   */
   private deleteUnused(exchanges: readonly Exchange[]): void {
     const work = [...exchanges];
     for (let exchange = work.pop(); exchange !== undefined; exchange = work.pop()) {
@@ -161,7 +170,7 @@ export class VirtualHost {
     }
   }
 
-  // ---- bindings ----
+  // ---- Bindings ----
 
   bind(kind: NamedKind, terms: BindingTerms, user: BrokerUser): void {
     const { source: sourceName, destination: name } = this.checkBinding(kind, terms, user);
@@ -176,7 +185,7 @@ export class VirtualHost {
     this.addBinding(new Binding(source, destination, routingKey, args));
   }
 
-  /** Does nothing where there is no such binding. */
+  /** Removes a binding. Does nothing if the binding does not exist. */
   unbind(kind: NamedKind, terms: BindingTerms, user: BrokerUser): void {
     const { source: sourceName, destination: name } = this.checkBinding(kind, terms, user);
     const source = this.exchanges.get(sourceName);
@@ -207,7 +216,7 @@ export class VirtualHost {
     return kind === 'queue' ? this.queues.get(name) : this.exchanges.get(name);
   }
 
-  /** Adds a binding, and a record of it unless it has one. */
+  /** Adds a binding, and persists it if it is durable and has no record yet. */
   addBinding(binding: Binding): void {
     const { source, destination, routingKey, args, durable, record } = binding;
     source.add(binding);
@@ -220,7 +229,7 @@ export class VirtualHost {
     this.context.record(binding.record, encodeBinding({ vhost: this.name, ...ends, routingKey, args }));
   }
 
-  /** Returns the exchange that has lost it. The caller notifies the router. */
+  /** Removes a binding and returns its source exchange. The caller must notify the router. */
   private removeBinding(binding: Binding): Exchange {
     binding.source.remove(binding);
     this.bindingCount--;
@@ -228,7 +237,7 @@ export class VirtualHost {
     return binding.source;
   }
 
-  // ---- queues ----
+  // ---- Queues ----
 
   declareQueue(terms: QueueTerms, user: BrokerUser): AmqpQueue {
     const given = cleanName(terms.name);
@@ -237,7 +246,7 @@ export class VirtualHost {
     const place = placeOf('queue', name, this.name);
     this.checkRight(user, 'configure', 'queue', name);
     const { exclusive, autoDelete, arguments: table } = terms;
-    // an exclusive queue ends with its connection, so it cannot outlive the dispatcher
+    // An exclusive queue is deleted with its connection, so it cannot be durable.
     const durable = terms.durable && !exclusive;
     const existing = this.queues.get(name);
     if (existing !== undefined) {
@@ -258,7 +267,10 @@ export class VirtualHost {
     return queue;
   }
 
-  /** The queue with this name, which has to exist and must not belong to another connection. */
+  /**
+   * Returns a queue by name.
+   * @throws AmqpError NOT_FOUND, or RESOURCE_LOCKED if the queue is exclusive to another connection.
+   */
   queue(name: string, user: BrokerUser): AmqpQueue {
     const queue = this.queues.get(name);
     if (queue === undefined) throw notFound(placeOf('queue', name, this.name));
@@ -266,7 +278,7 @@ export class VirtualHost {
     return queue;
   }
 
-  /** Returns how many messages there were; none where there is no such queue. */
+  /** Deletes a queue and returns its number of ready messages. Returns 0 if the queue does not exist. */
   deleteQueue(
     given: string,
     options: { readonly ifUnused: boolean; readonly ifEmpty: boolean },
@@ -288,7 +300,7 @@ export class VirtualHost {
     return messageCount;
   }
 
-  /** Ends a queue with its bindings, whoever deleted it. */
+  /** Removes a queue and its bindings, without checking permissions. */
   removeQueue(queue: AmqpQueue): void {
     if (this.queues.get(queue.name) !== queue) return;
     this.queues.delete(queue.name);
@@ -299,9 +311,12 @@ export class VirtualHost {
     this.deleteUnused(sources);
   }
 
-  // ---- policies ----
+  // ---- Policies ----
 
-  /** Adds a policy, or puts it in place of the one with its name. It is in force at once. @throws AmqpError */
+  /**
+   * Adds or replaces a policy, which takes effect immediately.
+   * @throws AmqpError
+   */
   setPolicy(terms: PolicyTerms): void {
     const policy = new Policy({ ...terms, name: cleanName(terms.name) });
     const before = this.policies.find(policy.name, policy.byOperator);
@@ -314,7 +329,7 @@ export class VirtualHost {
     this.policiesChanged(before === undefined ? [policy] : [before, policy]);
   }
 
-  /** Returns whether there was one. */
+  /** Deletes a policy, and returns whether the policy existed. */
   deletePolicy(name: string, byOperator: boolean): boolean {
     const policy = this.policies.find(name, byOperator);
     if (policy === undefined) return false;
@@ -338,23 +353,23 @@ export class VirtualHost {
     this.router.changed();
   }
 
-  // ---- the end ----
+  // ---- Deleting the virtual host ----
 
-  /** @throws AmqpError ACCESS_REFUSED: the configuration needs the virtual host */
+  /** @throws AmqpError ACCESS_REFUSED if the virtual host contains a queue defined in the configuration. */
   checkRemovable(): void {
     for (const { configured, place } of this.queues.values()) {
       if (configured) throw new AmqpError('ACCESS_REFUSED', `${place} is declared in the configuration`);
     }
   }
 
-  /** Deletes everything, with its records. */
+  /** Deletes all queues, exchanges and policies, including their stored records. */
   clear(): void {
     for (const queue of [...this.queues.values()]) this.removeQueue(queue);
     for (const exchange of [...this.exchanges.values()]) this.removeExchange(exchange);
     for (const policy of [...this.policies]) this.context.record(policyRecord(this.name, policy), null);
   }
 
-  // ---- rights ----
+  // ---- Permissions ----
 
   checkRight({ name: user, allows }: BrokerUser, right: VirtualHostRight, kind: NamedKind, name: string): void {
     if (allows === undefined || allows(right, name === '' ? 'amq.default' : name)) return;

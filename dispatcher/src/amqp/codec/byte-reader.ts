@@ -3,7 +3,7 @@ import { AmqpError } from './reply.js';
 
 const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** Reads what a peer has sent, and never beyond its end. @throws AmqpError SYNTAX_ERROR */
+/** Bounds-checked reader for AMQP wire data. Methods throw AmqpError SYNTAX_ERROR on truncated or malformed input. */
 export class ByteReader {
   private readonly view: DataView;
 
@@ -19,10 +19,10 @@ export class ByteReader {
     return this.end - this.at;
   }
 
-  /** Where the next `length` bytes begin. */
+  /** Consumes `length` bytes and returns their start offset. */
   take(length: number): number {
     const { at } = this;
-    if (length > this.end - at) throw new AmqpError('SYNTAX_ERROR', 'something is longer than the frame that it is in');
+    if (length > this.end - at) throw new AmqpError('SYNTAX_ERROR', 'a field extends past the end of its frame');
     this.at = at + length;
     return at;
   }
@@ -67,21 +67,21 @@ export class ByteReader {
     return this.view.getFloat64(this.take(8));
   }
 
-  /** Text of up to 255 bytes: names, keys. */
+  /** Reads a short string of up to 255 bytes, such as a name or routing key. */
   shortText(): string {
     const text = this.text(this.u8());
     if (typeof text === 'string') return text;
-    throw new AmqpError('SYNTAX_ERROR', 'a short string is no UTF-8');
+    throw new AmqpError('SYNTAX_ERROR', 'a short string is not valid UTF-8');
   }
 
-  /** Bytes of their own, whatever happens to the buffer. */
+  /** Reads a length-prefixed byte array. The result is a copy that does not share the input buffer. */
   longBytes(): Uint8Array {
     const length = this.u32();
     const at = this.take(length);
     return this.bytes.slice(at, at + length);
   }
 
-  /** Text, or its bytes where it is no UTF-8. */
+  /** Reads a long string. Returns the raw bytes if they are not valid UTF-8. */
   longText(): string | Uint8Array {
     return this.text(this.u32());
   }
@@ -96,7 +96,7 @@ export class ByteReader {
   }
 }
 
-/** A number where that is exact. */
+/** Converts a bigint to a number if the conversion is exact. */
 function exact(value: bigint): number | bigint {
   const number = Number(value);
   return Number.isSafeInteger(number) ? number : value;

@@ -2,7 +2,10 @@ import { AmqpError } from './reply.js';
 
 const encoder = new TextEncoder();
 
-/** Writes numbers and texts into a buffer that grows. For what is rare: deliveries are written by hand. */
+/**
+ * Writes AMQP values to a growing buffer. Intended for infrequent frames. Deliveries are encoded directly into the
+ * output buffer.
+ */
 export class ByteWriter {
   private bytes: Uint8Array;
   private view: DataView;
@@ -13,7 +16,7 @@ export class ByteWriter {
     this.view = new DataView(this.bytes.buffer);
   }
 
-  /** Makes room and returns where it begins. */
+  /** Reserves `length` bytes and returns their start offset. */
   private grow(length: number): number {
     const at = this.length;
     this.length = at + length;
@@ -26,7 +29,7 @@ export class ByteWriter {
     return at;
   }
 
-  /** What was written. It is only valid until more is. */
+  /** Returns a view of the bytes written so far. The view is valid only until the next write. */
   result(): Uint8Array {
     return this.bytes.subarray(0, this.length);
   }
@@ -66,10 +69,10 @@ export class ByteWriter {
     this.bytes.set(bytes, at);
   }
 
-  /** @throws AmqpError above 255 bytes */
+  /** @throws AmqpError SYNTAX_ERROR if the string is longer than 255 bytes. */
   shortText(text: string): void {
     const bytes = encoder.encode(text);
-    if (bytes.length > 255) throw new AmqpError('SYNTAX_ERROR', 'a short string has at most 255 bytes');
+    if (bytes.length > 255) throw new AmqpError('SYNTAX_ERROR', 'a short string must not be longer than 255 bytes');
     this.u8(bytes.length);
     this.raw(bytes);
   }
@@ -80,7 +83,7 @@ export class ByteWriter {
     this.raw(bytes);
   }
 
-  /** Writes a part with its length in front, as u32. */
+  /** Writes the output of `write`, prefixed with its length as a u32. */
   counted(write: () => void): void {
     const at = this.grow(4);
     write();

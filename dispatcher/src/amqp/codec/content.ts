@@ -13,10 +13,10 @@ import { type FieldNumber, type FieldTable, readTable, writeTable } from './tabl
  */
 export const CONTENT = { classId: 0, weight: 2, bodySize: 4, flags: 12, properties: 14 } as const;
 
-/** The class of all messages with content. */
+/** Class ID of `basic`, the only AMQP class whose methods carry content. */
 export const BASIC_CLASS = 60;
 
-/** Flags of the properties of a message, in the order of the wire. */
+/** Flag bits of the message properties, in wire order. */
 export const Property = {
   contentType: 0x8000,
   contentEncoding: 0x4000,
@@ -34,7 +34,7 @@ export const Property = {
   clusterId: 0x0004,
 } as const;
 
-/** Properties of a message; those that it does not have are undefined. */
+/** The AMQP properties of a message. Absent properties are undefined. */
 export interface ContentProperties {
   readonly contentType?: string | undefined;
   readonly contentEncoding?: string | undefined;
@@ -45,7 +45,7 @@ export interface ContentProperties {
   readonly replyTo?: string | undefined;
   readonly expiration?: string | undefined;
   readonly messageId?: string | undefined;
-  /** Seconds since 1970. */
+  /** Message timestamp, in seconds since the Unix epoch. */
   readonly timestamp?: FieldNumber | undefined;
   readonly type?: string | undefined;
   readonly userId?: string | undefined;
@@ -66,10 +66,13 @@ const formats = (Object.keys(Property) as PropertyName[]).map(
   (name) => [name, Property[name], KINDS[name] ?? 'short'] as const,
 );
 
-/** Flags for which there is no property. The last one says that more flags follow, and there are none. */
+/** Property flag bits that must be zero: one unused bit, and the continuation bit that would announce more flags. */
 const UNKNOWN_FLAGS = 0x0003;
 
-/** Reads the properties in the payload of a header frame, from their flags on. @throws AmqpError SYNTAX_ERROR */
+/**
+ * Decodes the properties in a content header frame, starting at the property flags.
+ * @throws AmqpError SYNTAX_ERROR
+ */
 export function decodeProperties(
   bytes: Uint8Array,
   start: number = CONTENT.flags,
@@ -77,7 +80,7 @@ export function decodeProperties(
 ): ContentProperties {
   const reader = new ByteReader(bytes, start, end);
   const flags = reader.u16();
-  if ((flags & UNKNOWN_FLAGS) !== 0) throw new AmqpError('SYNTAX_ERROR', 'a message has properties that do not exist');
+  if ((flags & UNKNOWN_FLAGS) !== 0) throw new AmqpError('SYNTAX_ERROR', 'the message has unknown property flags');
   const properties: Record<string, unknown> = {};
   for (const [name, flag, kind] of formats) {
     if ((flags & flag) !== 0) properties[name] = readProperty(reader, kind);
@@ -90,7 +93,7 @@ function readProperty(reader: ByteReader, kind: PropertyKind): unknown {
   return kind === 'table' ? readTable(reader) : reader[kind]();
 }
 
-/** Makes the payload of a header frame. */
+/** Encodes the payload of a content header frame. */
 export function encodeHeader(properties: ContentProperties, bodySize: number): Uint8Array {
   const writer = new ByteWriter();
   writer.u16(BASIC_CLASS);
@@ -111,7 +114,10 @@ function flagsOf(properties: ContentProperties): number {
   return formats.reduce((flags, [name, flag]) => (properties[name] === undefined ? flags : flags | flag), 0);
 }
 
-/** Whether the properties of a header frame end where it ends. It is asked for each message, so texts and headers are not read. */
+/**
+ * Checks that the properties exactly fill a content header frame. Runs for every message, so strings and headers are
+ * skipped without decoding.
+ */
 export function isWholeHeader(bytes: Uint8Array, start: number, end: number): boolean {
   if (end - start < CONTENT.properties) return false;
   const flags = readU16BE(bytes, start + CONTENT.flags);

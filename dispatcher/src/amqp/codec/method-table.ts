@@ -1,8 +1,9 @@
 /**
- * The methods of AMQP 0-9-1 with RabbitMQ's additions: class and number, then the arguments in the order of the wire. Bits
- * that stand side by side share a byte. What is called `reserved…` is skipped, and written as zero or empty.
+ * The AMQP 0-9-1 methods, including RabbitMQ's extensions. Each entry has the class and method ID, and the arguments in
+ * wire order. Consecutive bits share a byte. Fields named `reserved…` are skipped when decoding, and encoded as zero or
+ * empty.
  *
- *   short: text of up to 255 bytes    long: text or bytes of any length
+ * A `short` is a string of up to 255 bytes, and a `long` is a string or byte array of any length.
  */
 export const methodTable = {
   'connection.start': {

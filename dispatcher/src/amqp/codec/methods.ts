@@ -7,7 +7,7 @@ import { EMPTY_TABLE, type FieldNumber, type FieldTable, readTable, writeTable }
 type Table = typeof methodTable;
 export type MethodName = keyof Table;
 
-/** What the kinds of `method-table.ts` are in TypeScript. */
+/** TypeScript types of the argument kinds used in `method-table.ts`. */
 interface ArgumentKinds {
   readonly bit: boolean;
   readonly u8: number;
@@ -26,7 +26,7 @@ export type MethodArguments<Name extends MethodName> = {
     : Field]: Table[Name]['fields'][Field] extends ArgumentKind ? ArgumentKinds[Table[Name]['fields'][Field]] : never;
 };
 
-/** A method that was read: `name` tells which arguments it has. */
+/** A decoded AMQP method, as a union discriminated by `name`. */
 export type Method = {
   [Name in MethodName]: { readonly name: Name; readonly args: MethodArguments<Name> };
 }[MethodName];
@@ -48,25 +48,28 @@ const formats = (Object.keys(methodTable) as MethodName[]).map((name): MethodFor
 const byName = new Map<string, MethodFormat>(formats.map((format) => [format.name, format]));
 const byId = new Map<number, MethodFormat>(formats.map((format) => [format.id, format]));
 
-/** Class and method in one number, the class in the upper half, as the first four bytes of a method frame have them. */
+/**
+ * Returns the class ID (high 16 bits) and method ID (low 16 bits) of a method, as in the first four bytes of its
+ * payload.
+ */
 export function methodId(name: MethodName): number {
   return byName.get(name)!.id;
 }
 
-/** For logs and texts of errors. */
+/** Returns the name of a method for logs and error messages. */
 export function methodName(id: number): string {
   return byId.get(id)?.name ?? `${id >>> 16}.${id & 0xffff}`;
 }
 
 /**
- * Reads the payload of a method frame.
- * @throws AmqpError COMMAND_INVALID for a method that does not exist, SYNTAX_ERROR for arguments that are cut
+ * Decodes the payload of a method frame.
+ * @throws AmqpError COMMAND_INVALID for an unknown method, or SYNTAX_ERROR for truncated arguments.
  */
 export function decodeMethod(payload: Uint8Array): Method {
   const reader = new ByteReader(payload);
   const id = reader.u32();
   const format = byId.get(id);
-  if (format === undefined) throw new AmqpError('COMMAND_INVALID', `there is no method ${id >>> 16}.${id & 0xffff}`);
+  if (format === undefined) throw new AmqpError('COMMAND_INVALID', `unknown method ${id >>> 16}.${id & 0xffff}`);
   const args: Record<string, unknown> = {};
   let bits = 0;
   let used = 8;
@@ -100,7 +103,7 @@ function readArgument(reader: ByteReader, kind: Exclude<ArgumentKind, 'bit'>): u
   }
 }
 
-/** Makes the payload of a method frame. */
+/** Encodes the payload of a method frame. */
 export function encodeMethod<Name extends MethodName>(name: Name, args: MethodArguments<Name>): Uint8Array {
   const format = byName.get(name)!;
   const given = args as Readonly<Record<string, unknown>>;

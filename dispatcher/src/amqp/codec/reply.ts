@@ -1,4 +1,7 @@
-/** Reply codes of AMQP 0-9-1. Those from 311 to 313 and from 403 to 406 end a channel, the others the connection. */
+/**
+ * AMQP 0-9-1 reply codes. Errors 311 to 313 and 403 to 406 close the channel, and all other errors close the
+ * connection.
+ */
 export const Reply = {
   SUCCESS: 200,
   CONTENT_TOO_LARGE: 311,
@@ -23,10 +26,12 @@ export const Reply = {
 
 export type ReplyName = keyof typeof Reply;
 
-/** Reply codes that end the channel and not the connection. */
+/** Reply codes of soft errors, which close only the channel. */
 const SOFT: ReadonlySet<number> = new Set([311, 312, 313, 403, 404, 405, 406]);
 
-/** What a client did wrong. Its text goes to the client as `NAME - text`, as clients and their tests expect. */
+/**
+ * An AMQP protocol error. The message is sent to the client as `NAME - text`, the format that RabbitMQ clients expect.
+ */
 export class AmqpError extends Error {
   readonly code: number;
 
@@ -39,7 +44,7 @@ export class AmqpError extends Error {
     this.code = Reply[reply];
   }
 
-  /** Whether it ends the connection with all of its channels. */
+  /** Whether this is a hard error, which closes the whole connection. */
   get hard(): boolean {
     return !SOFT.has(this.code);
   }

@@ -2,21 +2,22 @@ import { ByteReader } from './byte-reader.js';
 import { ByteWriter } from './byte-writer.js';
 import { AmqpError } from './reply.js';
 
-/** A number of a table. Bigint only where a number would not be exact. */
+/** A 64-bit integer in a field table. A bigint is used only if a number would lose precision. */
 export type FieldNumber = number | bigint;
 
-/** `value` times 10 to the power of `-scale`. */
+/** An AMQP decimal, equal to `value` times 10 to the power of `-scale`. */
 export interface FieldDecimal {
   readonly scale: number;
   readonly value: number;
 }
 
 /**
- * A value of a table with the type that it has on the wire, as RabbitMQ reads them: `l` and `L` are both signed, `s` is a
- * number of 16 bits and no short string.
+ * A field table value with its wire type. Types follow RabbitMQ, where `l` and `L` are both signed, and `s` is a 16-bit
+ * integer instead of a short string.
  *
- *   S text, or its bytes where it is no UTF-8    x bytes    t boolean    V nothing    F table    A array
- *   b i8    B u8    s i16    u u16    I i32    i u32    l, L i64    T seconds since 1970    f, d floating    D decimal
+ * - `S` string (bytes if not valid UTF-8), `x` bytes, `t` boolean, `V` void, `F` table, `A` array
+ * - `b` i8, `B` u8, `s` i16, `u` u16, `I` i32, `i` u32, `l` and `L` i64
+ * - `T` seconds since the Unix epoch, `f` float, `d` double, `D` decimal
  */
 export type FieldValue =
   | { readonly type: 'S'; readonly value: string | Uint8Array }
@@ -29,12 +30,12 @@ export type FieldValue =
   | { readonly type: 'b' | 'B' | 's' | 'u' | 'I' | 'i' | 'f' | 'd'; readonly value: number }
   | { readonly type: 'l' | 'L' | 'T'; readonly value: FieldNumber };
 
-/** In the order of the wire. Of two equal keys the first one counts. */
+/** An AMQP field table, in wire order. If a key occurs twice, the first value is used. */
 export type FieldTable = ReadonlyMap<string, FieldValue>;
 
 export const EMPTY_TABLE: FieldTable = new Map();
 
-/** Tables and arrays may be nested so deep. */
+/** Maximum nesting depth of tables and arrays. */
 const MAX_DEPTH = 64;
 
 /** @throws AmqpError SYNTAX_ERROR */
@@ -43,7 +44,10 @@ export function decodeTable(bytes: Uint8Array): FieldTable {
   return readFields(reader, bytes.length, 0);
 }
 
-/** Reads a table with its length in front. @throws AmqpError SYNTAX_ERROR */
+/**
+ * Reads a length-prefixed field table.
+ * @throws AmqpError SYNTAX_ERROR
+ */
 export function readTable(reader: ByteReader, depth = 0): FieldTable {
   return readFields(reader, reader.u32(), depth);
 }
@@ -70,13 +74,13 @@ function readArray(reader: ByteReader, depth: number): FieldValue[] {
 }
 
 function endOf(reader: ByteReader, length: number, depth: number): number {
-  if (length > reader.left) throw new AmqpError('SYNTAX_ERROR', 'a table is longer than the frame that it is in');
-  if (depth > MAX_DEPTH) throw new AmqpError('SYNTAX_ERROR', `tables are nested deeper than ${MAX_DEPTH}`);
+  if (length > reader.left) throw new AmqpError('SYNTAX_ERROR', 'a table extends past the end of its frame');
+  if (depth > MAX_DEPTH) throw new AmqpError('SYNTAX_ERROR', `tables are nested more than ${MAX_DEPTH} levels deep`);
   return reader.at + length;
 }
 
 function checkEnd(reader: ByteReader, end: number): void {
-  if (reader.at !== end) throw new AmqpError('SYNTAX_ERROR', 'a value goes beyond the end of its table');
+  if (reader.at !== end) throw new AmqpError('SYNTAX_ERROR', 'a value extends past the end of its table');
 }
 
 function readValue(reader: ByteReader, depth: number): FieldValue {
@@ -118,18 +122,18 @@ function readValue(reader: ByteReader, depth: number): FieldValue {
     case 'T':
       return { type, value: reader.u64() };
     default:
-      throw new AmqpError('SYNTAX_ERROR', `a table has a value of the unknown type ${JSON.stringify(type)}`);
+      throw new AmqpError('SYNTAX_ERROR', `a table contains a value of unknown type ${JSON.stringify(type)}`);
   }
 }
 
-/** The fields without a length in front. */
+/** Encodes a field table without a length prefix. */
 export function encodeTable(table: FieldTable): Uint8Array {
   const writer = new ByteWriter();
   writeFields(writer, table);
   return writer.result();
 }
 
-/** Writes a table with its length in front. */
+/** Writes a length-prefixed field table. */
 export function writeTable(writer: ByteWriter, table: FieldTable): void {
   writer.counted(() => writeFields(writer, table));
 }
@@ -141,7 +145,7 @@ function writeFields(writer: ByteWriter, table: FieldTable): void {
   }
 }
 
-/** Writes the type of a value and the value. */
+/** Writes a field value, preceded by its type tag. */
 export function writeValue(writer: ByteWriter, field: FieldValue): void {
   writer.u8(field.type.charCodeAt(0));
   switch (field.type) {

@@ -5,27 +5,27 @@ import { methodId } from '../codec/methods.js';
 import { FRAME_END, FRAME_EXTRA, FRAME_HEAD, FRAME_TYPE } from './frames.js';
 import { contentLength, copyPart, type FrameOutput } from './output.js';
 
-/** DeliveredMessages tag and `redelivered`. */
+/** Combined size of the delivery tag and the `redelivered` flag, in bytes. */
 const TAG_AND_FLAG = 9;
 
-/** The channel of a consumer. */
+/** The channel to which a consumer writes its deliveries. */
 export interface DeliveryWriter {
   readonly number: number;
   readonly output: FrameOutput;
-  /** Longest body of a frame that the client takes, bytes. */
+  /** Maximum payload of a body frame that the client accepts, in bytes. */
   readonly maxBody: number;
-  /** Whether the socket takes more. */
+  /** Whether the socket can accept more data. */
   readonly ready: boolean;
-  /** Gives tags to deliveries, and keeps them until they are acknowledged. Returns the first tag. */
+  /** Assigns delivery tags to messages, and tracks the messages until they are acknowledged. Returns the first tag. */
   delivered(delivery: DeliveredMessages, noAck: boolean): number;
   consumerCancelled(consumer: ChannelConsumer): void;
 }
 
-/** A consumer on a channel: writes what it is given as frames, by hand and without an object for a message. */
+/** A consumer on a channel. Encodes deliveries directly into the output buffer, without allocating per message. */
 export class ChannelConsumer implements ConsumerPort {
-  /** The beginning of each `basic.deliver`, up to the delivery tag. */
+  /** The constant start of this consumer's `basic.deliver` payload, up to the delivery tag. */
   private readonly prefix: Uint8Array;
-  /** Known once the broker has taken it. */
+  /** The broker-side consumer, set once the broker has accepted `basic.consume`. */
   member: BrokerConsumer | undefined = undefined;
 
   constructor(

@@ -6,8 +6,9 @@ import type { AmqpChannel } from './channel.js';
 import { ChannelConsumer } from './channel-consumer.js';
 
 /**
- * Everything that is said on an open channel beside publishes and acknowledgements. Where a promise is returned, the channel
- * handles nothing more until it is done. @throws AmqpError
+ * Handles every method on an open channel except publishes and acknowledgements. If the result is a promise, the
+ * channel defers further frames until the promise settles.
+ * @throws AmqpError
  */
 export function handleMethod(channel: AmqpChannel, method: Method): Promise<void> | undefined {
   const { broker } = channel;
@@ -27,7 +28,7 @@ export function handleMethod(channel: AmqpChannel, method: Method): Promise<void
     case 'basic.cancel-ok':
       return undefined;
     case 'access.request':
-      // tickets are of AMQP 0-8; every method has one and nothing looks at it
+      // Access tickets are a leftover from AMQP 0-8 and are ignored.
       channel.reply('access.request-ok', { ticket: 1 });
       return undefined;
 
@@ -99,7 +100,7 @@ export function handleMethod(channel: AmqpChannel, method: Method): Promise<void
     case 'basic.recover':
     case 'basic.recover-async':
       if (!method.args.requeue) throw new AmqpError('NOT_IMPLEMENTED', 'requeue=false');
-      // as with RabbitMQ, what comes behind the answer was delivered again
+      // As in RabbitMQ, `recover-ok` is sent before the redelivered messages.
       if (method.name === 'basic.recover') channel.reply('basic.recover-ok', {});
       channel.recover();
       return undefined;
@@ -128,7 +129,7 @@ export function handleMethod(channel: AmqpChannel, method: Method): Promise<void
       return undefined;
 
     default:
-      throw new AmqpError('COMMAND_INVALID', `${method.name} is nothing that a client says on a channel`);
+      throw new AmqpError('COMMAND_INVALID', `a client must not send ${method.name} on a channel`);
   }
 }
 
@@ -142,7 +143,7 @@ type AnswerName =
   | 'queue.delete-ok'
   | 'confirm.select-ok';
 
-/** Answers unless the client wants no answer. */
+/** Sends a reply method, unless the client set `no-wait` or the channel has closed. */
 function answer<Name extends AnswerName>(
   channel: AmqpChannel,
   noWait: boolean,
@@ -186,7 +187,7 @@ async function consume(
   member.start();
 }
 
-/** A consumer that is not there is cancelled just as well. */
+/** Handles `basic.cancel`. Cancelling an unknown consumer tag also succeeds. */
 async function cancel(channel: AmqpChannel, { consumerTag, noWait }: MethodArguments<'basic.cancel'>): Promise<void> {
   const consumer = channel.consumers.get(consumerTag);
   channel.consumers.delete(consumerTag);

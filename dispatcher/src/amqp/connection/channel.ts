@@ -20,32 +20,37 @@ import { SettledDeliveries } from './settled-deliveries.js';
 import { type SettleWay, Transaction } from './transaction.js';
 import { type SettledRun, type SettledSink, Unacknowledged } from './unacknowledged.js';
 
-/** What a channel needs of its connection. */
+/** The connection state and callbacks that a channel uses. */
 export interface ChannelOwner {
   readonly output: FrameOutput;
   readonly broker: BrokerConnection;
-  /** Longest body of a frame that the client takes, bytes. */
+  /** Maximum payload of a body frame that the client accepts, in bytes. */
   readonly maxBody: number;
   readonly maxMessage: number;
-  /** Whether the socket takes more. */
+  /** Whether the socket can accept more data. */
   readonly ready: boolean;
-  /** Whether the client wants to hear that a consumer was ended. */
+  /** Whether the client supports consumer cancel notifications. */
   readonly wantsCancel: boolean;
   newConsumerTag(): string;
-  /** A method failed after others were handled: closes the channel, or the connection. */
+  /**
+   * Reports the failure of an asynchronous or deferred method. Closes the channel or the connection, depending on the
+   * error.
+   */
   failed(channel: AmqpChannel, error: unknown, method: number): void;
   channelClosed(channel: AmqpChannel): void;
-  /** No method of the channel waits any more. */
+  /** Called when the channel has no pending method left. */
   wentIdle(): void;
-  /** The channel has confirms to write before the connection writes. */
+  /** Registers a channel that has publisher confirms to write before the next socket write. */
   hasConfirms(channel: AmqpChannel): void;
-  /** Frames of the channel wait, or went on: the connection reads no more while there are too many. */
+  /** Adjusts the number of bytes in deferred frames. The connection stops reading while this number is too high. */
   deferred(bytes: number): void;
-  /** What a channel was given has to be handed on soon. */
+  /** Registers a channel that has buffered input to pass to the broker at the end of the current socket read. */
   hasInput(channel: AmqpChannel): void;
 }
 
-/** `closing`: `channel.close` was sent, and everything up to its `close-ok` is dropped. */
+/**
+ * State of a channel. In `closing`, the broker has sent `channel.close` and discards frames until `close-ok` arrives.
+ */
 type ChannelState = 'open' | 'closing' | 'closed';
 
 interface DeferredFrame {
@@ -61,7 +66,10 @@ const REJECT = methodId('basic.reject');
 const CLOSE = methodId('channel.close');
 const CLOSE_OK = methodId('channel.close-ok');
 
-/** A channel: reads publishes and acknowledgements by hand, and gives all other methods to `handleMethod`. */
+/**
+ * An AMQP channel. Decodes publishes and acknowledgements on a fast path, and passes all other methods to
+ * `handleMethod`.
+ */
 export class AmqpChannel implements DeliveryWriter, ChannelPort {
   readonly output: FrameOutput;
   readonly maxBody: number;
@@ -73,10 +81,10 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
   private readonly acks = new SettledDeliveries();
   private readonly confirms = new Confirms();
   private deliveryTag = 0;
-  /** A method waits for the broker: what comes meanwhile waits for it. */
+  /** Whether a method is waiting for the broker. Incoming frames are deferred in the meantime. */
   busy = false;
   private waiting: DeferredFrame[] = [];
-  /** Tags of consumers whose end the client has yet to hear of. */
+  /** Tags of cancelled consumers for which `basic.cancel` has not been sent yet. */
   private readonly cancelled: string[] = [];
   private hasInput = false;
 
@@ -107,9 +115,12 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     return this.unacknowledged.size;
   }
 
-  // ---- frames ----
+  // ---- Frames ----
 
-  /** As `FrameSink.frame`. @throws AmqpError */
+  /**
+   * Handles a frame, with the same contract as `FrameSink.frame`.
+   * @throws AmqpError
+   */
   frame(bytes: Uint8Array, at: number, end: number, limit: number): number {
     if (this.busy) {
       this.waiting.push({ bytes, at, end });
@@ -128,7 +139,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     return end;
   }
 
-  /** Whether a body frame can be taken in parts. */
+  /** Whether the channel can accept a body frame in parts as it arrives. */
   get takesParts(): boolean {
     return this.state === 'open' && !this.busy && this.publishes.takesBody;
   }
@@ -162,7 +173,8 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
       case ACK:
       case NACK:
       case REJECT:
-        if (end - payload !== 14) throw new AmqpError('SYNTAX_ERROR', 'an acknowledgement has 13 bytes');
+        if (end - payload !== 14)
+          throw new AmqpError('SYNTAX_ERROR', 'the payload of an acknowledgement must be 13 bytes');
         this.acknowledge(id, readU64BE(bytes, payload + 4), bytes[payload + 12]!);
         return end;
       default:
@@ -179,7 +191,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
 
   private other(id: number, payload: Uint8Array): void {
     const method = decodeMethod(payload);
-    // the broker knows of everything that was said before
+    // Pass buffered publishes and acknowledgements to the broker first, to preserve ordering.
     this.handOn();
     this.busy = true;
     let work: Promise<void> | undefined;
@@ -202,7 +214,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     );
   }
 
-  /** Goes on with the frames that came while a method waited. */
+  /** Processes the frames that were deferred while a method was pending. */
   private resume(): void {
     this.busy = false;
     this.writeCancelled();
@@ -217,7 +229,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
         this.owner.failed(this, error, methodIn(bytes, at));
       }
     }
-    // what came while it was busy again stands behind the others
+    // If another method is now pending, the remaining frames stay deferred in their original order.
     this.waiting = waiting.slice(next);
     if (this.busy) return;
     this.handOn();
@@ -236,7 +248,10 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     this.output.method(this.number, name, args);
   }
 
-  /** Gives the broker what was gathered: publishes and acknowledgements. @throws AmqpError */
+  /**
+   * Passes buffered publishes and acknowledgements to the broker.
+   * @throws AmqpError
+   */
   handOn(): void {
     this.hasInput = false;
     if (this.state !== 'open') return;
@@ -244,7 +259,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     this.acks.flush(ack);
   }
 
-  // ---- acknowledgements ----
+  // ---- Acknowledgements ----
 
   /** @throws AmqpError */
   private settle(way: SettleWay, tag: number, multiple: boolean): void {
@@ -258,7 +273,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     if (way !== 'ack') settlements.flush((origin, ranges) => origin.nack(ranges, way === 'requeue'));
   }
 
-  /** `basic.recover`: everything goes back to its queue. */
+  /** Implements `basic.recover`, which requeues all unacknowledged messages. */
   recover(): void {
     const settlements = new SettledDeliveries();
     this.unacknowledged.settleAll(settlements);
@@ -275,7 +290,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
   consumerCancelled({ tag }: ChannelConsumer): void {
     if (!this.consumers.delete(tag) || !this.owner.wantsCancel) return;
     this.cancelled.push(tag);
-    // whoever deletes the queue hears of that first
+    // If this channel is deleting the queue, `queue.delete-ok` must be sent before `basic.cancel`.
     if (!this.busy) this.writeCancelled();
   }
 
@@ -285,7 +300,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     }
   }
 
-  // ---- publishes ----
+  // ---- Publishing ----
 
   confirmed(first: number, count: number): void {
     this.published(first, count, true);
@@ -315,7 +330,10 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     this.withContent(head.result(), content, NOTHING);
   }
 
-  /** Writes a method that has exchange and routing key between `head` and `tail`, and the message. */
+  /**
+   * Writes a content-carrying method and its message. The method payload is `head`, the exchange and routing key, and
+   * `tail`.
+   */
   withContent(head: Uint8Array, content: StoredContent, tail: Uint8Array): void {
     const { output, maxBody, number } = this;
     const { routeStart, routeEnd } = content;
@@ -330,7 +348,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     output.content(next + 1, number, content, maxBody);
   }
 
-  // ---- transactions ----
+  // ---- Transactions ----
 
   beginTransactions(): void {
     this.publishes.transaction ??= new Transaction(this.broker);
@@ -339,16 +357,16 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
   /** @throws AmqpError */
   async commit(): Promise<void> {
     const taken = await this.publishes.transaction!.commit((way, run) => applySettled(way, run));
-    if (!taken) throw new AmqpError('PRECONDITION_FAILED', 'a queue did not take a message of the transaction');
+    if (!taken) throw new AmqpError('PRECONDITION_FAILED', 'a queue rejected a message of the transaction');
   }
 
   rollback(): void {
     this.unacknowledged.restore(this.publishes.transaction!.rollback());
   }
 
-  // ---- the end ----
+  // ---- Closing ----
 
-  /** Closes it because of what its client did. */
+  /** Closes the channel because of a client error. */
   fail({ code, message }: AmqpError, method: number): void {
     if (this.state !== 'open') return;
     this.end('closing');
@@ -360,17 +378,17 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     });
   }
 
-  /** The connection is over, and the broker knows of that. */
+  /** Marks the channel as closed when its connection ends. The connection itself notifies the broker. */
   over(): void {
     this.state = 'closed';
     this.consumers.clear();
     this.waiting = [];
   }
 
-  /** Gives back what is not acknowledged. */
+  /** Closes the channel and requeues its unacknowledged messages. */
   end(state: 'closing' | 'closed'): void {
     if (this.state === 'open') {
-      // what was said before the end counts
+      // Publishes and acknowledgements received before the close still take effect.
       this.handOn();
       this.writeConfirms();
       this.state = state;
@@ -390,12 +408,12 @@ function applySettled(way: SettleWay, { origin, first, last }: SettledRun): void
   else origin.nack([{ first, last }], way === 'requeue');
 }
 
-/** The method in a frame, for texts of errors. */
+/** Returns the method ID of a frame for error replies, or 0 if the frame is not a method frame. */
 export function methodIn(bytes: Uint8Array, at: number): number {
   return bytes[at] === FRAME_TYPE.method ? readU32BE(bytes, at + FRAME_HEAD) : 0;
 }
 
-/** Text of an error, cut to what a short string takes. */
+/** Truncates an error message to fit an AMQP short string. */
 export function replyText(text: string): string {
   const bytes = new TextEncoder().encodeInto(text, new Uint8Array(255));
   return text.slice(0, bytes.read);

@@ -4,7 +4,7 @@ import { AmqpError } from '../codec/reply.js';
 import { AmqpChannel, type ChannelOwner, methodIn } from './channel.js';
 import type { FrameOutput } from './output.js';
 
-/** What the channels of a connection need of it. */
+/** The connection state and callbacks that `Channels` uses. */
 export interface ChannelHost {
   readonly output: FrameOutput;
   readonly broker: BrokerConnection;
@@ -14,21 +14,21 @@ export interface ChannelHost {
   readonly ready: boolean;
   readonly wantsCancel: boolean;
   newConsumerTag(): string;
-  /** Ends the connection because of what its client did, or because of a fault of the dispatcher. */
+  /** Closes the connection because of a client error or an internal error. */
   fail(error: unknown, method: number): void;
-  /** `deferred` has changed. */
+  /** Called when the number of bytes in deferred frames changes. */
   deferredChanged(): void;
 }
 
 const OPEN = methodId('channel.open');
 
-/** The channels of a connection by number. */
+/** The channels of a connection, indexed by channel number. */
 export class Channels implements ChannelOwner {
-  /** Null: there was one with this number, and what was under way when it closed may still come. */
+  /** Channels by number. Null marks a closed channel, for which frames may still be in flight. */
   private readonly channels: (AmqpChannel | null | undefined)[] = [];
   private input: AmqpChannel[] = [];
   private confirms: AmqpChannel[] = [];
-  /** Bytes of frames that wait for the broker. */
+  /** Total size of the frames that are deferred until the broker completes a method, in bytes. */
   waiting = 0;
   count = 0;
   private idle: (() => void) | undefined = undefined;
@@ -63,7 +63,7 @@ export class Channels implements ChannelOwner {
     return this.host.newConsumerTag();
   }
 
-  /** Those that are open. */
+  /** Iterates over the open channels. */
   *[Symbol.iterator](): Generator<AmqpChannel> {
     for (const channel of this.channels) if (channel) yield channel;
   }
@@ -72,7 +72,7 @@ export class Channels implements ChannelOwner {
     return this.channels[number] ?? undefined;
   }
 
-  /** As `FrameSink.frame`; never throws. */
+  /** Passes a frame to its channel, with the same contract as `FrameSink.frame`. Never throws. */
   frame(number: number, bytes: Uint8Array, at: number, end: number, limit: number): number {
     const channel = this.channels[number];
     try {
@@ -117,7 +117,7 @@ export class Channels implements ChannelOwner {
     this.input.push(channel);
   }
 
-  /** Gives the broker what one read of the socket has brought. */
+  /** Passes the publishes and acknowledgements from one socket read to the broker. */
   handOn(): void {
     const { input } = this;
     for (let index = 0; index < input.length; index++) {
@@ -147,7 +147,7 @@ export class Channels implements ChannelOwner {
     this.host.deferredChanged();
   }
 
-  /** Resolves when everything is done that was said, or after `giveUp`. */
+  /** Resolves when no channel has a pending method, or when the wait is aborted. */
   whenIdle(): Promise<void> {
     if (!this.busy) return Promise.resolve();
     return new Promise((resolve) => {
@@ -167,7 +167,7 @@ export class Channels implements ChannelOwner {
     return [...this].some(({ busy }) => busy);
   }
 
-  /** The connection is over. */
+  /** Closes all channels when the connection ends. */
   end(): void {
     this.handOn();
     for (const channel of this) channel.over();

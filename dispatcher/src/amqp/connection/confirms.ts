@@ -3,7 +3,7 @@ import { Ranges } from '../../queues/index.js';
 /** Writes `basic.ack` or `basic.nack`. */
 type WriteConfirm = (tag: number, multiple: boolean, taken: boolean) => void;
 
-/** Publishes that became known together, from `first` on. */
+/** Consecutive publishes with the same outcome, starting at delivery tag `first`. */
 interface ConfirmedRun {
   readonly first: number;
   count: number;
@@ -11,17 +11,20 @@ interface ConfirmedRun {
 }
 
 /**
- * Tells a client what became of its publishes, with few frames: an unbroken beginning takes one. What is ahead of it is told one
- * by one, as `multiple` would speak for those before, too.
+ * Coalesces publisher confirms. A contiguous prefix of delivery tags is confirmed with one `multiple` frame. Tags after
+ * a gap are confirmed individually, because `multiple` would also confirm the gap.
  */
 export class Confirms {
   private pending: ConfirmedRun[] = [];
-  /** Everything up to here was told. */
+  /** Highest delivery tag up to which all confirms have been sent. */
   private notified = 0;
-  /** What was told ahead of that. */
+  /** Delivery tags above `notified` that have already been confirmed. */
   private readonly ahead = new Ranges();
 
-  /** Returns whether it is the first one since the last `flush`. */
+  /**
+   * Records the outcome of a range of publishes. Returns true while only one run is pending, in which case the caller
+   * schedules a flush.
+   */
   add(first: number, count: number, taken: boolean): boolean {
     const last = this.pending[this.pending.length - 1];
     if (last !== undefined && last.taken === taken && last.first + last.count === first) last.count += count;
@@ -50,7 +53,7 @@ export class Confirms {
         this.notified = next.last;
       }
       const following = pending[index + 1];
-      // one frame speaks for both
+      // The frame for the next run also covers this run.
       if (following !== undefined && following.taken === taken && following.first === this.notified + 1) continue;
       write(last, last > since, taken);
       since = this.notified + 1;

@@ -3,41 +3,44 @@ import type { Duplex } from 'node:stream';
 import type { Log, SessionContext } from '@trunkline/proto';
 import type { BrokerPort, VirtualHostRight } from '../broker/ports.js';
 
-/** The socket of a client, or a tunnel from the node that has it. */
+/** A client's socket, or a tunnel from the cluster node that the client is connected to. */
 export type ClientSocket = Duplex & Pick<Socket, 'localAddress' | 'localPort'>;
 
-/** Somebody who was let in. */
+/** An authenticated AMQP user. */
 export interface AmqpUser {
   readonly name: string;
-  /** Milliseconds since 1970; undefined: what he showed has no end. */
+  /** Expiry time of the credentials in milliseconds since the Unix epoch, or undefined if they do not expire. */
   readonly expires: number | undefined;
-  /** What he may do in a virtual host: undefined where he may not enter it. */
+  /**
+   * Returns the user's permission check for a virtual host, or undefined if the user has no access to that virtual
+   * host.
+   */
   rightsIn(vhost: string): ((right: VirtualHostRight, name: string) => boolean) | undefined;
-  /** Looks again after a reload. False: he has to show himself again. */
+  /** Checks the user against the reloaded configuration. Returns false if the user must authenticate again. */
   review(): boolean;
 }
 
-/** What a client shows, whichever way it says it. */
+/** Credentials presented by an AMQP client, independent of the SASL mechanism. */
 export interface AmqpLogin {
   readonly mechanism: string;
-  /** With EXTERNAL the name in the client's certificate. */
+  /** Login name. With EXTERNAL, this is the common name of the client certificate. */
   readonly user: string;
   readonly password: string;
-  /** For people: the address that it comes from. */
+  /** Address of the client, for logging. */
   readonly peer: string;
 }
 
-/** What all connections of a listener share. */
+/** Settings and services shared by all connections of an AMQP listener. */
 export interface AmqpSettings {
   readonly broker: BrokerPort;
   readonly context: SessionContext;
   readonly log: Log;
   /** Version of the dispatcher. */
   readonly version: string;
-  /** Longest message that is taken, bytes. */
+  /** Maximum size of a message body, in bytes. */
   readonly maxMessage: number;
-  /** Milliseconds since 1970. */
+  /** Returns the time in milliseconds since the Unix epoch. */
   date(): number;
-  /** Undefined: he is not let in. It never rejects. */
+  /** Authenticates a client. Resolves with undefined if authentication fails, and never rejects. */
   logIn(login: AmqpLogin): Promise<AmqpUser | undefined>;
 }

@@ -21,8 +21,12 @@ import {
 import { FrameOutput } from './output.js';
 
 /**
- * `header`: nothing has come yet. `start`, `tune`, `open`: the client has to answer this. `login`: who it is is being found out.
- * `closing`: one end has said `connection.close`.
+ * Phase of an AMQP connection.
+ *
+ * - `header`: waiting for the protocol header.
+ * - `start`, `tune`, `open`: waiting for the client's part of that handshake step.
+ * - `login`: authentication is in progress.
+ * - `closing`: either side has sent `connection.close`.
  */
 export type ConnectionPhase = 'header' | 'start' | 'login' | 'tune' | 'open' | 'running' | 'closing' | 'closed';
 
@@ -37,25 +41,31 @@ const moves: Readonly<Record<ConnectionPhase, readonly ConnectionPhase[]>> = {
   closed: [],
 };
 
-/** How long a stranger may take to come in, ms. */
+/** Timeout for a new client to complete the AMQP handshake, in milliseconds. */
 export const HANDSHAKE_MS = 10_000;
-/** Whoever is refused without a word waits for so long, ms: guessing passwords takes time. */
+/**
+ * Delay before closing the socket after a failed login that gets no reply, in milliseconds. Slows down password
+ * guessing.
+ */
 const REFUSED_MS = 1000;
-/** How long a client may take to answer `connection.close`, ms. */
+/** Timeout for the client's reply to `connection.close`, in milliseconds. */
 const CLOSE_MS = 10_000;
-/** A consumer gets no more while so much waits for its socket, bytes. */
+/** Backpressure threshold, in bytes. Deliveries pause while this much data is waiting to be written to the socket. */
 const MAX_UNSENT = 1024 * 1024;
-/** Frames of channels that wait for the broker, bytes; beyond it nothing more is read. */
+/**
+ * Maximum size of the frames deferred while channels wait for the broker, in bytes. At this limit, the connection stops
+ * reading.
+ */
 const MAX_DEFERRED = 1024 * 1024;
-/** A peer is gone when nothing came for so many of its heartbeats. */
+/** Number of heartbeat intervals without traffic after which a client is considered dead. */
 const MISSED_HEARTBEATS = 2;
 
-/** Which timer it is. */
+/** Timer kinds, which distinguish the connection's timers in `onTimer`. */
 const LIMIT = 0;
 const HEARTBEAT = 1;
 const EXPIRY = 2;
 
-/** One client: the handshake, what is said on channel 0, heartbeats and the end. */
+/** An AMQP client connection. Handles the handshake, channel 0 methods, heartbeats and closing. */
 export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, TimerOwner {
   phase: ConnectionPhase = 'header';
   readonly output: FrameOutput;
@@ -71,24 +81,24 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
   private opened: BrokerConnection | undefined = undefined;
   private header: Uint8Array | undefined = new Uint8Array(0);
   private mechanism = '';
-  /** ms; 0: neither end sends any. */
+  /** Negotiated heartbeat interval in milliseconds, or 0 if heartbeats are disabled. */
   private heartbeat = 0;
   private readonly limit = new Timer(this, LIMIT);
   private readonly heartbeats = new Timer(this, HEARTBEAT);
   private readonly expiry = new Timer(this, EXPIRY);
   private lastReceived: number;
-  /** Its socket is not read. */
+  /** Whether reading from the socket is paused. */
   paused = false;
   private consumersWait = false;
-  /** Number of names of consumers that it has given. */
+  /** Number of consumer tags generated so far. */
   private tags = 0;
   private notifiedBlocked = false;
-  /** The client has left, and what it said before is being done. */
+  /** Set when the client closes or disconnects. Resolves after its pending methods have been processed. */
   private left: Promise<void> | undefined = undefined;
 
   /**
-   * @param certificateName name in the certificate that the client has shown; empty: none
-   * @param over called once, when nothing of it is left
+   * @param certificateName Common name of the client certificate, or an empty string if there is none.
+   * @param over Called once, after the connection has released all its resources.
    */
   constructor(
     private readonly socket: ClientSocket,
@@ -116,7 +126,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
   }
 
   get ready(): boolean {
-    // what nobody can get is not delivered, or the next one would be told that it comes again
+    // Do not deliver to a closed socket, or the next consumer would see the messages marked as redelivered.
     if (this.output.closed) return false;
     const ready = this.output.waiting < MAX_UNSENT;
     if (!ready) this.consumersWait = true;
@@ -129,11 +139,12 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
   }
 
   private move(phase: ConnectionPhase): void {
-    if (!moves[this.phase].includes(phase)) throw new Error(`a connection cannot go from ${this.phase} to ${phase}`);
+    if (!moves[this.phase].includes(phase))
+      throw new Error(`invalid connection phase transition from ${this.phase} to ${phase}`);
     this.phase = phase;
   }
 
-  // ---- receiving ----
+  // ---- Receiving ----
 
   private receive(chunk: Uint8Array): void {
     if (this.phase === 'closed') return;
@@ -149,7 +160,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     if (this.opened?.blockedReason !== undefined) this.tellBlocked(this.opened.blockedReason);
   }
 
-  /** Reads the 8 bytes that a connection begins with, and returns what stands behind them. */
+  /** Reads the 8-byte protocol header, and returns the bytes that follow it. */
   private readHeader(before: Uint8Array, chunk: Uint8Array): Uint8Array {
     const bytes = before.length === 0 ? chunk : Buffer.concat([before, chunk]);
     if (bytes.length < PROTOCOL_HEADER.length) {
@@ -158,7 +169,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     }
     this.header = undefined;
     if (!isProtocolHeader(bytes)) {
-      // tells a client what is spoken here
+      // Reply with the supported protocol version before closing.
       this.socket.end(PROTOCOL_HEADER);
       this.move('closed');
       return bytes.subarray(bytes.length);
@@ -189,7 +200,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     if (type === FRAME_TYPE.heartbeat && channel === 0) return;
     if (this.phase === 'closing' && (type !== FRAME_TYPE.method || channel !== 0)) return;
     if (type !== FRAME_TYPE.method || channel !== 0) {
-      throw new AmqpError('UNEXPECTED_FRAME', `a frame of type ${type} on channel ${channel} is not expected`);
+      throw new AmqpError('UNEXPECTED_FRAME', `unexpected frame of type ${type} on channel ${channel}`);
     }
     const method = decodeMethod(bytes.subarray(at + FRAME_HEAD, end - 1));
     try {
@@ -207,7 +218,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     this.channels.get(channel)?.bodyPart(bytes, start, end);
   }
 
-  // ---- what is said on channel 0 ----
+  // ---- Channel 0 methods ----
 
   /** @throws AmqpError */
   private method(method: Method): void {
@@ -298,7 +309,10 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     };
   }
 
-  /** A token that will expire is replaced by another one. What has no end needs none, and any is taken. */
+  /**
+   * Handles `connection.update-secret`, which replaces an expiring token. If the current credentials never expire, the
+   * new secret is accepted and ignored.
+   */
   private async updateSecret(secret: string | Uint8Array): Promise<void> {
     const { peer, mechanism } = this;
     const { name, expires } = this.user!;
@@ -307,7 +321,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
       const found = await this.settings.logIn({ mechanism, user: name, password, peer });
       if (this.phase !== 'running') return;
       if (found === undefined) {
-        this.close(new AmqpError('NOT_ALLOWED', 'the new secret is refused'), 0);
+        this.close(new AmqpError('NOT_ALLOWED', 'the new secret was rejected'), 0);
         return;
       }
       this.user = found;
@@ -316,23 +330,23 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     this.output.method(0, 'connection.update-secret-ok', {});
   }
 
-  /** Ends it if its user is not known any more, or may not be in its virtual host. */
+  /** Closes the connection if, after a reload, its user no longer exists or has lost access to the virtual host. */
   review(): void {
     const { user, vhost } = this;
     if (this.phase !== 'running' || user === undefined) return;
     if (user.review() && user.rightsIn(vhost) !== undefined) return;
-    this.close(new AmqpError('CONNECTION_FORCED', 'the configuration has changed'), 0);
+    this.close(new AmqpError('CONNECTION_FORCED', 'access was revoked by a configuration change'), 0);
   }
 
   private watchExpiry(): void {
     const { context, date } = this.settings;
     const { expires } = this.user!;
     context.timers.stop(this.expiry);
-    // longer than any connection lives
+    // Cap the delay at the timer maximum of 24.8 days.
     if (expires !== undefined) context.timers.start(this.expiry, Math.min(2 ** 31 - 1, Math.max(0, expires - date())));
   }
 
-  // ---- flow ----
+  // ---- Flow control ----
 
   deferredChanged(): void {
     if (this.paused) this.checkReading();
@@ -367,7 +381,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     this.tellBlocked(reason);
   }
 
-  /** Those that do not publish need not know. */
+  /** Sends `connection.blocked`, but only to clients that support it and have published. */
   private tellBlocked(reason: string): void {
     if (this.notifiedBlocked || this.phase !== 'running' || !this.capabilities.has('connection.blocked')) return;
     if (![...this.channels].some(({ publishes }) => publishes.any)) return;
@@ -392,7 +406,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     const { context, log } = this.settings;
     const silence = context.clock.now() - this.lastReceived;
     if (!this.paused && silence > this.heartbeat * MISSED_HEARTBEATS) {
-      log.warn({ peer: this.peer, silence: Math.round(silence) }, 'missed heartbeats from an AMQP client');
+      log.warn({ peer: this.peer, silence: Math.round(silence) }, 'AMQP client missed its heartbeats');
       this.socket.destroy();
       return;
     }
@@ -401,15 +415,15 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     context.timers.start(this.heartbeats, this.heartbeat / 2);
   }
 
-  // ---- the end ----
+  // ---- Closing ----
 
   fail(error: unknown, method: number): void {
     const { log, context } = this.settings;
     if (error instanceof AmqpError) this.close(error, method);
     else {
       context.onFault?.(error);
-      log.error({ peer: this.peer, error: String(error) }, 'an AMQP connection failed');
-      this.close(new AmqpError('INTERNAL_ERROR', 'a fault of the dispatcher: its log has more'), method);
+      log.error({ peer: this.peer, error: String(error) }, 'AMQP connection failed with an internal error');
+      this.close(new AmqpError('INTERNAL_ERROR', 'internal error; see the dispatcher log for details'), method);
     }
   }
 
@@ -417,12 +431,15 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     this.close(error, 0);
   }
 
-  /** Tells the client that the broker stops. */
+  /** Closes the connection because the broker is shutting down. */
   shutDown(): void {
     this.close(new AmqpError('CONNECTION_FORCED', "broker forced connection closure with reason 'shutdown'"), 0);
   }
 
-  /** Says `connection.close`. A client that has not come in yet and would not understand it just loses its socket. */
+  /**
+   * Sends `connection.close`. Does nothing if the client has not yet sent the protocol header, or the connection is
+   * already closing.
+   */
   close(error: AmqpError, method: number): void {
     const { phase } = this;
     if (phase === 'closing' || phase === 'closed' || phase === 'header') return;
@@ -436,13 +453,13 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
       methodId: method & 0xffff,
     });
     context.timers.start(this.limit, CLOSE_MS);
-    // nothing that comes behind a malformed frame can be read
+    // After a malformed frame, the rest of the input cannot be parsed, so do not wait for `close-ok`.
     if (error.reply !== 'FRAME_ERROR') return;
     this.output.flush();
     this.socket.end();
   }
 
-  /** The client has said `connection.close`: exclusive queues are gone before it hears that it is done. */
+  /** Handles the client's `connection.close`. Exclusive queues are deleted before `close-ok` is sent. */
   private async closeForClient(): Promise<void> {
     if (this.phase !== 'closing') await this.leave();
     if (this.phase === 'closed') return;
@@ -451,7 +468,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     this.socket.end();
   }
 
-  /** Does what the client has said before it left, and ends everything. */
+  /** Finishes the methods that the client sent before closing, and then releases the connection's resources. */
   private leave(): Promise<void> {
     this.left ??= this.leaveNow();
     return this.left;
@@ -460,11 +477,11 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
   private async leaveNow(): Promise<void> {
     this.settings.context.timers.start(this.limit, CLOSE_MS);
     await this.channels.whenIdle();
-    // the dispatcher may have ended it meanwhile
+    // The dispatcher may have closed the connection during the wait.
     if (this.phase !== 'closing') await this.finish();
   }
 
-  /** Ends the channels, and everything in the broker that belongs to the connection. */
+  /** Closes the channels and releases the connection's resources in the broker. */
   private finish(): Promise<void> | undefined {
     this.channels.end();
     this.move('closing');
@@ -472,7 +489,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     return this.opened?.close();
   }
 
-  /** Ends it at once. */
+  /** Destroys the socket immediately, without a closing handshake. */
   destroy(): void {
     this.socket.destroy();
   }

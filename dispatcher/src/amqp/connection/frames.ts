@@ -11,44 +11,46 @@ import { AmqpError } from '../codec/reply.js';
 export const FRAME_TYPE = { method: 1, header: 2, body: 3, heartbeat: 8 } as const;
 export const FRAME_HEAD = 7;
 export const FRAME_END = 206;
-/** Bytes around the payload. */
+/** Framing overhead per frame, in bytes. */
 export const FRAME_EXTRA = 8;
 
-/** Who takes frames. What it throws ends the connection. */
+/** Receiver of decoded frames. An exception thrown by the receiver closes the connection. */
 export interface FrameSink {
   /**
-   * A whole frame, from `at` to `end`. Behind it, up to `limit`, stands what came with it: the sink may take frames from there,
-   * too. Returns where the next one begins.
+   * Handles the complete frame from `at` to `end`. The buffer holds further input up to `limit`, from which the
+   * receiver may consume more frames. Returns the offset of the next unconsumed frame.
    */
   frame(bytes: Uint8Array, at: number, end: number, limit: number): number;
-  /** Whether a body frame of this channel may be given in parts, as it comes. */
+  /** Whether a body frame on this channel may be delivered in parts as it arrives. */
   takesParts(channel: number, size: number): boolean;
   bodyPart(channel: number, bytes: Uint8Array, start: number, end: number): void;
 }
 
 /**
- * Cuts a stream of bytes into frames. Frames that lie within one chunk are not copied. The size of a frame is checked before any
- * memory is taken for it.
+ * Splits a byte stream into AMQP frames. Frames contained in one chunk are not copied. The size of a frame is validated
+ * before memory is allocated for it.
  */
 export class FrameDecoder {
   private readonly head = new Uint8Array(FRAME_HEAD);
   private headBytes = 0;
-  /** A frame that a chunk ended in. */
+  /** Buffer for an incomplete frame that continues in the next chunk. */
   private frame: Uint8Array | undefined = undefined;
   private filled = 0;
-  /** What is missing of a body frame that is given in parts, its end included. */
+  /** Remaining bytes of a body frame that is delivered in parts, including the frame-end byte. */
   private partLeft = 0;
   private partChannel = 0;
-  /** It may complete a message, so it waits until the frame has ended well. */
+  /**
+   * The last part of a body frame. It may complete a message, so it is held back until the frame-end byte is verified.
+   */
   private lastPart: Uint8Array | undefined = undefined;
 
-  /** @param maxFrame longest frame as it was negotiated, bytes */
+  /** @param maxFrame Negotiated maximum frame size, in bytes. */
   constructor(
     private readonly sink: FrameSink,
     public maxFrame: number,
   ) {}
 
-  /** @throws AmqpError FRAME_ERROR, and what the sink throws */
+  /** @throws AmqpError FRAME_ERROR, or any error thrown by the sink. */
   read(chunk: Uint8Array): void {
     const limit = chunk.length;
     let at = this.resume(chunk);
@@ -67,7 +69,7 @@ export class FrameDecoder {
     }
   }
 
-  /** Goes on with what the last chunk ended in. Returns where the next frame begins. */
+  /** Continues the frame that the previous chunk left incomplete. Returns the offset of the next frame. */
   private resume(chunk: Uint8Array): number {
     let at = 0;
     if (this.headBytes > 0) {
@@ -90,7 +92,7 @@ export class FrameDecoder {
     return end;
   }
 
-  /** Takes the beginning of a frame, its head at least. */
+  /** Starts an incomplete frame, of which at least the frame header is available. */
   private begin(bytes: Uint8Array, at: number, limit: number): void {
     const size = this.sizeAt(bytes, at);
     const channel = readU16BE(bytes, at + 1);
@@ -122,16 +124,19 @@ export class FrameDecoder {
     return end + 1;
   }
 
-  /** Length of the whole frame. Some clients do not count the bytes around the payload, which is let pass. */
+  /**
+   * Returns the total size of a frame. Only the payload is checked against `maxFrame`, because some clients do not
+   * count the framing overhead.
+   */
   private sizeAt(bytes: Uint8Array, at: number): number {
     const size = readU32BE(bytes, at + 3);
     if (size > this.maxFrame) {
-      throw new AmqpError('FRAME_ERROR', `a frame of ${size} bytes is longer than the negotiated ${this.maxFrame}`);
+      throw new AmqpError('FRAME_ERROR', `frame size ${size} exceeds the negotiated maximum of ${this.maxFrame} bytes`);
     }
     return size + FRAME_EXTRA;
   }
 }
 
 function checkEnd(byte: number): void {
-  if (byte !== FRAME_END) throw new AmqpError('FRAME_ERROR', `a frame ends with ${byte}, not with ${FRAME_END}`);
+  if (byte !== FRAME_END) throw new AmqpError('FRAME_ERROR', `invalid frame-end byte ${byte}, expected ${FRAME_END}`);
 }

@@ -3,12 +3,18 @@ import { readU16BE, readU64BE } from '../codec/big-endian.js';
 import { BASIC_CLASS, CONTENT, isWholeHeader } from '../codec/content.js';
 import { AmqpError } from '../codec/reply.js';
 
-/** Memory for a long body that has only begun, bytes; it grows as the body comes, so that a size alone takes none. */
+/**
+ * Initial buffer size for a large message body, in bytes. The buffer grows as data arrives, so a declared size alone
+ * cannot exhaust memory.
+ */
 const FIRST_ROOM = 256 * 1024;
 
-/** Checks the payload of a header frame, and returns the size of the body. @throws AmqpError */
+/**
+ * Validates the payload of a content header frame, and returns the body size.
+ * @throws AmqpError
+ */
 export function checkHeader(bytes: Uint8Array, start: number, end: number, maxMessage: number): number {
-  if (!isWholeHeader(bytes, start, end)) throw new AmqpError('SYNTAX_ERROR', 'the header of a message is malformed');
+  if (!isWholeHeader(bytes, start, end)) throw new AmqpError('SYNTAX_ERROR', 'malformed content header');
   const classId = readU16BE(bytes, start + CONTENT.classId);
   if (classId !== BASIC_CLASS) {
     throw new AmqpError(
@@ -23,12 +29,12 @@ export function checkHeader(bytes: Uint8Array, start: number, end: number, maxMe
   return size;
 }
 
-/** A message whose frames come one by one: header and body are put together here. */
+/** Assembles the header and body of a message whose frames arrive separately. */
 export class IncomingContent {
-  /** Header and body, one behind the other. */
+  /** The content header payload, followed by the body. */
   bytes: Uint8Array = new Uint8Array(0);
   headerEnd = 0;
-  /** Where the body will end; 0 until the header has come. */
+  /** Offset in `bytes` at which the body will end, or 0 until the content header has arrived. */
   end = 0;
   filled = 0;
 
@@ -58,7 +64,7 @@ export class IncomingContent {
   /** @throws AmqpError */
   body(bytes: Uint8Array, start: number, end: number): void {
     if (this.filled + end - start > this.end) {
-      throw new AmqpError('FRAME_ERROR', 'a message is longer than its header says');
+      throw new AmqpError('FRAME_ERROR', 'the message body is longer than the size in its content header');
     }
     this.add(bytes, start, end);
   }

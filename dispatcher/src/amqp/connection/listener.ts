@@ -4,7 +4,7 @@ import { AmqpConnection } from './connection.js';
 import type { AmqpSettings, ClientSocket } from './connection-settings.js';
 import { AmqpPorts, CLOSE_MS } from './server-sockets.js';
 
-/** The connections of AMQP clients. */
+/** Accepts and tracks the connections of AMQP clients. */
 export class AmqpListener {
   readonly connections = new Set<AmqpConnection>();
   readonly ports: AmqpPorts;
@@ -14,7 +14,7 @@ export class AmqpListener {
     this.ports = new AmqpPorts(settings.log, (socket, peer, name) => this.accept(socket, peer, name));
   }
 
-  /** @throws TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID; nothing listens then */
+  /** @throws TrunklineError ADDRESS_IN_USE or ADDRESS_INVALID. No port stays open after a failure. */
   static async listen(definition: AmqpDefinition, settings: AmqpSettings): Promise<AmqpListener> {
     const listener = new AmqpListener(settings);
     try {
@@ -30,12 +30,12 @@ export class AmqpListener {
     return this.ports.addresses;
   }
 
-  /** Connections whose sockets are read: the queues are behind with what the others have published. */
+  /** Number of connections that are not paused by backpressure. */
   get reading(): number {
     return [...this.connections].filter((connection) => !connection.paused).length;
   }
 
-  /** The configuration has changed: whoever is not known any more has to come in again. */
+  /** Closes the connections whose users lost access in a configuration reload. */
   review(): void {
     for (const connection of this.connections) connection.review();
   }
@@ -50,7 +50,7 @@ export class AmqpListener {
     return connection;
   }
 
-  /** Tells all clients, and waits until they are gone, but not for long. */
+  /** Gracefully closes all connections, and destroys any that are still open after `CLOSE_MS`. */
   async close(): Promise<void> {
     this.ports.close();
     if (this.connections.size === 0) return;

@@ -6,50 +6,53 @@ import { BASIC_CLASS, CONTENT } from '../codec/content.js';
 import { encodeMethod, type MethodArguments, type MethodName, methodId } from '../codec/methods.js';
 import { FRAME_END, FRAME_EXTRA, FRAME_HEAD, FRAME_TYPE } from './frames.js';
 
-/** What is written in one turn is gathered in pieces of this size, bytes. */
+/** Size of the buffers in which output is batched during one event-loop iteration, in bytes. */
 const PIECE = 64 * 1024;
-/** Pieces that wait to be used again, for all connections together. */
+/** Maximum number of pooled output buffers, shared by all connections. */
 const MAX_FREE = 64;
 const free: Uint8Array[] = [];
 const EMPTY = new Uint8Array(0);
 
-/** A part that is as short is copied faster by a loop than by a call that needs a view of it. */
+/** Up to this number of bytes, a loop copies faster than creating a view and calling `set`. */
 const SHORT = 64;
 
 const ACK = methodId('basic.ack');
 const NACK = methodId('basic.nack');
 const HEARTBEAT = Uint8Array.of(FRAME_TYPE.heartbeat, 0, 0, 0, 0, 0, 0, FRAME_END);
 
-/** What it writes to: a socket of Node. */
+/** The part of a Node.js socket that `FrameOutput` uses. */
 export interface OutputSocket {
   readonly writableLength: number;
   write(bytes: Uint8Array): boolean;
 }
 
-/** Gathers what a connection sends, and writes it when the turn is over or a piece is full. */
+/**
+ * Batches the outgoing frames of a connection, and writes them when the buffer is full or the event-loop iteration
+ * ends.
+ */
 export class FrameOutput implements Flushable {
-  /** Where frames are written to, by hand after `reserve`. */
+  /** The current output buffer. Callers write frames directly into it after calling `reserve`. */
   bytes: Uint8Array = EMPTY;
   private length = 0;
   private dirty = false;
-  /** Whether anything was sent since the flag was taken back: no heartbeat is needed then. */
+  /** Whether data was sent since this flag was last cleared, in which case no heartbeat is needed. */
   sent = false;
-  /** Nothing is written any more. */
+  /** Whether the socket is closed. Further output is discarded. */
   closed = false;
 
-  /** @param complete writes what was kept for the end of the turn */
+  /** @param complete Called before each flush to append frames that were held back, such as publisher confirms. */
   constructor(
     private readonly socket: OutputSocket,
     private readonly flusher: Flusher,
     private readonly complete: () => void,
   ) {}
 
-  /** Bytes that the peer has not taken yet. */
+  /** Number of bytes not yet passed to the operating system. */
   get waiting(): number {
     return this.socket.writableLength + this.length;
   }
 
-  /** Makes room for so many bytes, all of which have to be written. Returns where they begin in `bytes`. */
+  /** Reserves `length` bytes, which the caller must fill completely. Returns their offset in `bytes`. */
   reserve(length: number): number {
     if (this.length + length > this.bytes.length) this.renew(length);
     const at = this.length;
@@ -58,7 +61,7 @@ export class FrameOutput implements Flushable {
     return at;
   }
 
-  /** Has it write at the end of the turn. */
+  /** Schedules a flush at the end of the event-loop iteration. */
   wake(): void {
     if (this.dirty) return;
     this.dirty = true;
@@ -84,7 +87,7 @@ export class FrameOutput implements Flushable {
     this.sent = true;
     if (this.closed) return;
     socket.write(length === bytes.length ? bytes : bytes.subarray(0, length));
-    // mostly the system has taken everything when `write` returns
+    // The kernel usually accepts all data synchronously, in which case the buffer can be reused.
     if (socket.writableLength === 0 && bytes.length === PIECE && free.length < MAX_FREE) free.push(bytes);
   }
 
@@ -98,7 +101,7 @@ export class FrameOutput implements Flushable {
     this.bytes[at + FRAME_HEAD + payload.length] = FRAME_END;
   }
 
-  /** Writes what stands before a payload. Returns where the payload begins. */
+  /** Writes a frame header, and returns the offset of the payload. */
   head(at: number, type: number, channel: number, size: number): number {
     const { bytes } = this;
     bytes[at] = type;
@@ -112,7 +115,7 @@ export class FrameOutput implements Flushable {
     this.bytes.set(HEARTBEAT, at);
   }
 
-  /** `basic.ack` or `basic.nack` for publishes. */
+  /** Writes a publisher confirm: `basic.ack` or `basic.nack`. */
   confirm(channel: number, tag: number, multiple: boolean, taken: boolean): void {
     const at = this.head(this.reserve(FRAME_EXTRA + 13), FRAME_TYPE.method, channel, 13);
     const { bytes } = this;
@@ -123,14 +126,14 @@ export class FrameOutput implements Flushable {
   }
 
   /**
-   * Writes the frames of a message: its properties as they came, and its body in pieces that the peer takes. `at` has room for
-   * `contentLength`.
+   * Writes the content header frame and body frames of a message, splitting the body at `maxBody`. The caller must have
+   * reserved `contentLength` bytes at `at`.
    */
   content(at: number, channel: number, content: StoredContent, maxBody: number): void {
     const { bytes } = this;
     const { bytes: from, propertiesStart, bodyStart, bodyEnd } = content;
     let next = this.head(at, FRAME_TYPE.header, channel, CONTENT.flags + bodyStart - propertiesStart);
-    // class and weight
+    // Write the class ID and a weight of 0.
     writeU32BE(bytes, next, BASIC_CLASS << 16);
     writeU64BE(bytes, next + CONTENT.bodySize, bodyEnd - bodyStart);
     next = copyPart(from, propertiesStart, bodyStart, bytes, next + CONTENT.flags);
@@ -144,13 +147,13 @@ export class FrameOutput implements Flushable {
   }
 }
 
-/** Bytes that the frames of a message take. */
+/** Returns the total size of a message's content header frame and body frames, in bytes. */
 export function contentLength({ propertiesStart, bodyStart, bodyEnd }: StoredContent, maxBody: number): number {
   const body = bodyEnd - bodyStart;
   return FRAME_EXTRA + CONTENT.flags + bodyEnd - propertiesStart + Math.ceil(body / maxBody) * FRAME_EXTRA;
 }
 
-/** Copies a part of `from` to `at` of `target`, and returns where it ends. */
+/** Copies a range of `from` to offset `at` in `target`, and returns the end offset in `target`. */
 export function copyPart(from: Uint8Array, start: number, end: number, target: Uint8Array, at: number): number {
   if (end - start > SHORT) target.set(from.subarray(start, end), at);
   else for (let index = start, to = at; index < end; index++, to++) target[to] = from[index]!;

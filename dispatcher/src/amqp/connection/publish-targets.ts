@@ -2,24 +2,27 @@ import type { BrokerChannel, PublishTarget } from '../broker/ports.js';
 import { ByteReader } from '../codec/byte-reader.js';
 import { AmqpError } from '../codec/reply.js';
 
-/** Targets that are remembered by the bytes of `basic.publish`; a power of two. */
+/** Number of slots in the cache of `basic.publish` arguments. Must be a power of two. */
 const SLOTS = 256;
 
-/** `basic.publish` as it was read: the same bytes mean the same. */
+/** Parsed `basic.publish` arguments, with the raw bytes that serve as the cache key. */
 interface CachedPublish {
   readonly bytes: Uint8Array;
   readonly target: PublishTarget;
   readonly mandatory: boolean;
 }
 
-/** Finds out where a publish goes without making texts of it, if the same was said before. */
+/** Caches parsed `basic.publish` arguments by their raw bytes, so repeated publishes allocate no strings. */
 export class PublishTargets {
   private readonly slots: (CachedPublish | undefined)[] = [];
   private last: CachedPublish | undefined = undefined;
 
   constructor(private readonly broker: BrokerChannel) {}
 
-  /** Reads the arguments of `basic.publish`. @throws AmqpError */
+  /**
+   * Returns the parsed arguments of a `basic.publish`, from the cache if possible.
+   * @throws AmqpError
+   */
   find(bytes: Uint8Array, start: number, end: number): CachedPublish {
     const { last } = this;
     if (last !== undefined && isSame(last.bytes, bytes, start, end)) return last;

@@ -6,10 +6,10 @@ import { checkHeader, IncomingContent } from './incoming-content.js';
 import { PublishTargets } from './publish-targets.js';
 import type { Transaction } from './transaction.js';
 
-/** Bytes of class and method before the arguments. */
+/** Size of the class and method IDs that precede a method's arguments, in bytes. */
 const METHOD_ID = 4;
 
-/** The message that is handed to the broker; one object for all of a channel. */
+/** The message being passed to the broker. One instance is reused for all messages of a channel. */
 class CurrentContent implements PublishedContent {
   bytes: Uint8Array = new Uint8Array(0);
   headerStart = 0;
@@ -20,19 +20,19 @@ class CurrentContent implements PublishedContent {
   number = 0;
 }
 
-/** What a channel publishes. */
+/** Assembles the messages published on a channel and passes them to the broker. */
 export class Publishes {
   private readonly targets: PublishTargets;
   private readonly current = new CurrentContent();
-  /** A message whose frames come one by one. */
+  /** The incomplete message whose frames are arriving separately. */
   private incoming: IncomingContent | undefined = undefined;
-  /** Number of the last publish, once they are confirmed. */
+  /** Delivery tag of the last publish in confirm mode. */
   private number = 0;
   confirming = false;
   transaction: Transaction | undefined = undefined;
-  /** Whether anything was published. */
+  /** Whether the channel has published any message. */
   any = false;
-  /** Something was published that the broker was not asked to hand on yet. */
+  /** Whether messages were published since the last `flush`. */
   private unflushed = false;
 
   constructor(
@@ -42,20 +42,21 @@ export class Publishes {
     this.targets = new PublishTargets(broker);
   }
 
-  /** Whether a message has begun and is not complete. */
+  /** Whether a message has been started but is not complete. */
   get begun(): boolean {
     return this.incoming !== undefined;
   }
 
-  /** Whether frames of a body are expected. */
+  /** Whether the channel is expecting body frames. */
   get takesBody(): boolean {
     return this.incoming?.hasHeader === true;
   }
 
   /**
-   * Takes a message whose frames all stand behind each other in one buffer, up to `limit`: `basic.publish` from `at` to `end`, its
-   * header, and a body of one frame at most. Nothing is copied or made for it here. Returns where it ends, or 0 if its frames have
-   * to be taken one by one. @throws AmqpError
+   * Fast path for a message whose frames are contiguous in one buffer before `limit`: `basic.publish` from `at` to
+   * `end`, the content header, and at most one body frame. Neither copies nor allocates. Returns the offset after the
+   * message, or 0 if the frames must be handled individually.
+   * @throws AmqpError
    */
   whole(bytes: Uint8Array, at: number, end: number, limit: number): number {
     if (limit - end < FRAME_EXTRA || bytes[end] !== FRAME_TYPE.header || !isSameChannel(bytes, at, end)) return 0;
@@ -84,7 +85,10 @@ export class Publishes {
     return next;
   }
 
-  /** Takes `basic.publish` alone; its content follows. @throws AmqpError */
+  /**
+   * Handles a `basic.publish` whose content frames arrive later.
+   * @throws AmqpError
+   */
   begin(bytes: Uint8Array, start: number, end: number): void {
     const { target, mandatory } = this.targets.find(bytes, start + METHOD_ID, end);
     this.incoming = new IncomingContent(target, mandatory, this.maxMessage);
@@ -103,7 +107,10 @@ export class Publishes {
     this.finish(incoming);
   }
 
-  /** Takes a body frame or a part of one. @throws AmqpError */
+  /**
+   * Handles all or part of a body frame.
+   * @throws AmqpError
+   */
   body(bytes: Uint8Array, start: number, end: number): void {
     const { incoming } = this;
     if (incoming?.hasHeader !== true) {
@@ -139,7 +146,7 @@ export class Publishes {
     this.broker.publish(target, current);
   }
 
-  /** Hands on what was published. */
+  /** Makes the broker pass the buffered publishes to the queues. */
   flush(): void {
     if (!this.unflushed) return;
     this.unflushed = false;

@@ -5,27 +5,30 @@ import { type Log, TrunklineError } from '@trunkline/proto';
 import { admit, connectionLimit } from '@trunkline/proto/transport';
 import type { AmqpDefinition, AmqpTlsDefinition } from '../../table/service.js';
 
-/** How long connections may take to end when the ports close, ms. */
+/** Time that AMQP connections are given to close during shutdown, in milliseconds. */
 export const CLOSE_MS = 2000;
-/** How long a TLS handshake may take, ms. */
+/** TLS handshake timeout, in milliseconds. */
 const TLS_MS = 10_000;
 const keepAliveMs = 60_000;
 
-/** The ports for AMQP. */
+/** The TCP and TLS server sockets for AMQP. */
 export class AmqpPorts {
-  /** Where it listens, with real ports: `amqp://HOST:PORT` or `amqps://HOST:PORT`. */
+  /** Listen addresses with the actual port numbers, as `amqp://HOST:PORT` or `amqps://HOST:PORT`. */
   readonly addresses: string[] = [];
   private readonly servers: Server[] = [];
   private secure: SecureServer | undefined = undefined;
   private maxConnections: number | undefined = undefined;
 
-  /** @param onClient `certificateName` is the name in the certificate that it has shown; empty: none */
+  /**
+   * @param onClient Called for each new client. `certificateName` is the common name of a verified client certificate,
+   * or an empty string.
+   */
   constructor(
     private readonly log: Log,
     private readonly onClient: (socket: Socket, peer: string, certificateName: string) => void,
   ) {}
 
-  /** @throws TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID; nothing listens then */
+  /** @throws TrunklineError ADDRESS_IN_USE or ADDRESS_INVALID. No port stays open after a failure. */
   async listen({ address, tls, ifTaken }: AmqpDefinition): Promise<void> {
     this.maxConnections = await connectionLimit();
     try {
@@ -42,13 +45,13 @@ export class AmqpPorts {
     const clients = { requestCert: tls.clientCertificates !== undefined, rejectUnauthorized: false };
     const server = createSecureServer({ ...options, ...clients }, (socket) => this.accept(socket, nameOf(socket)));
     server.on('tlsClientError', (error) => {
-      this.log.warn({ error: error.message }, 'TLS handshake of an AMQP client refused');
+      this.log.warn({ error: error.message }, 'TLS handshake with an AMQP client failed');
     });
     this.secure = server;
     return server;
   }
 
-  /** Takes the certificate anew, for later connections. */
+  /** Replaces the TLS certificate for future connections. */
   renew({ tls }: AmqpDefinition): void {
     if (tls !== undefined) this.secure?.setSecureContext(secrets(tls));
   }
@@ -60,7 +63,7 @@ export class AmqpPorts {
     create: () => Server,
   ): Promise<void> {
     const [, name, digits] = /^(.*):(\d+)$/.exec(address)!;
-    // clients try the addresses of this name in the order of their system
+    // Listen on both loopback addresses, because clients may resolve localhost to either.
     const [host, ...others] = name === 'localhost' ? ['127.0.0.1', '::1'] : [hostOf(name!)];
     const server = create();
     let port = Number(digits);
@@ -70,7 +73,7 @@ export class AmqpPorts {
       const { code, message } = error as NodeJS.ErrnoException;
       if (code !== 'EADDRINUSE') throw new TrunklineError('ADDRESS_INVALID', `${scheme}://${address}: ${message}`);
       if (ifTaken === 'fail') {
-        throw new TrunklineError('ADDRESS_IN_USE', `something else listens at ${scheme}://${address}`);
+        throw new TrunklineError('ADDRESS_IN_USE', `${scheme}://${address} is already in use`);
       }
       port = await listenAt(server, host!, 0);
     }
@@ -78,7 +81,7 @@ export class AmqpPorts {
     this.addresses.push(`${scheme}://${name === '*' ? '0.0.0.0' : name}:${port}`);
     for (const other of others) {
       const second = create();
-      // a machine without IPv6 has one address only
+      // Ignore a failure here, because the machine may not have IPv6.
       await listenAt(second, other, port).then(
         () => this.opened(second),
         () => second.close(),
@@ -88,12 +91,12 @@ export class AmqpPorts {
 
   private opened(server: Server): void {
     this.servers.push(server);
-    server.on('error', (error) => this.log.warn({ error: error.message }, 'the AMQP port failed'));
+    server.on('error', (error) => this.log.warn({ error: error.message }, 'AMQP listener failed'));
   }
 
   private accept(socket: Socket, certificateName = ''): void {
     if (!admit(socket, this.maxConnections)) {
-      this.log.warn({ maxConnections: this.maxConnections }, 'an AMQP client was turned away');
+      this.log.warn({ maxConnections: this.maxConnections }, 'AMQP client rejected: connection limit reached');
       return;
     }
     this.onClient(socket, `${socket.remoteAddress ?? ''}:${socket.remotePort ?? ''}`, certificateName);
@@ -119,7 +122,7 @@ function secrets({ certificate, key, clientCertificates }: AmqpTlsDefinition) {
   return { cert: certificate, key, ...(clientCertificates === undefined ? {} : { ca: clientCertificates }) };
 }
 
-/** The common name in the certificate of a client, if it is one that is trusted. */
+/** Returns the common name of a verified client certificate, or an empty string if there is none. */
 function nameOf(socket: TLSSocket): string {
   if (!socket.authorized) return '';
   const name = socket.getPeerCertificate().subject?.CN;

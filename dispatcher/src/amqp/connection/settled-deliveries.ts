@@ -1,7 +1,7 @@
 import type { DeliveryOrigin } from '../broker/ports.js';
 import type { SettledSink } from './unacknowledged.js';
 
-/** Sequences from `first` to `last`; it grows while it is gathered. */
+/** An inclusive range of sequence numbers that is extended as acknowledgements arrive. */
 interface GrowingRange {
   first: number;
   last: number;
@@ -13,7 +13,7 @@ interface OriginRanges {
   ascending: boolean;
 }
 
-/** Gathers what is acknowledged, so that an origin hears of it once for all that one read of the socket brought. */
+/** Batches acknowledgements, so that each delivery origin is called once per socket read. */
 export class SettledDeliveries implements SettledSink {
   private origins: OriginRanges[] = [];
   private last: OriginRanges | undefined = undefined;
@@ -44,7 +44,7 @@ export class SettledDeliveries implements SettledSink {
     return this.last === undefined;
   }
 
-  /** Hands on what was gathered. */
+  /** Passes the batched ranges to `settle` in ascending order, once per origin. */
   flush(settle: (origin: DeliveryOrigin, ranges: readonly GrowingRange[]) => void): void {
     if (this.last === undefined) return;
     const { origins } = this;

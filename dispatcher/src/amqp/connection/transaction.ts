@@ -2,10 +2,10 @@ import type { BrokerChannel, PublishedContent, PublishTarget } from '../broker/p
 import { AmqpError } from '../codec/reply.js';
 import type { SettledRun, SettledSink } from './unacknowledged.js';
 
-/** Bytes of messages that wait for a commit at most, for each channel. */
+/** Maximum size of the uncommitted messages per channel, in bytes. */
 const MAX_WAITING = 256 * 1024 * 1024;
 
-/** What happens to deliveries at the commit. */
+/** Outcome with which a client settles a delivery. */
 export type SettleWay = 'ack' | 'requeue' | 'reject';
 
 interface WaitingSettlement {
@@ -13,26 +13,32 @@ interface WaitingSettlement {
   readonly runs: readonly SettledRun[];
 }
 
-/** `tx`: publishes and acknowledgements wait for the commit. */
+/** An AMQP transaction (`tx`), which buffers publishes and acknowledgements until the commit. */
 export class Transaction {
   private publishes: { readonly target: PublishTarget; readonly content: PublishedContent }[] = [];
   private settlements: WaitingSettlement[] = [];
   private bytes = 0;
-  /** Publishes of the commit that is under way and whose fate is not known yet. */
+  /** Number of publishes in the current commit that have not yet been stored or rejected. */
   private open = 0;
   private refused = false;
   private done: (taken: boolean) => void = () => {};
 
   constructor(private readonly broker: BrokerChannel) {}
 
-  /** Keeps a copy. @throws AmqpError */
+  /**
+   * Buffers a copy of a published message.
+   * @throws AmqpError
+   */
   publish(target: PublishTarget, content: PublishedContent): void {
     const { headerStart, headerEnd, bodyStart, bodyEnd, mandatory } = content;
     const header = headerEnd - headerStart;
     const length = header + bodyEnd - bodyStart;
     this.bytes += length;
     if (this.bytes > MAX_WAITING) {
-      throw new AmqpError('PRECONDITION_FAILED', `more than ${MAX_WAITING} bytes wait for a commit`);
+      throw new AmqpError(
+        'PRECONDITION_FAILED',
+        `the transaction has more than ${MAX_WAITING} bytes of uncommitted messages`,
+      );
     }
     const bytes = new Uint8Array(length);
     bytes.set(content.bytes.subarray(headerStart, headerEnd));
@@ -42,14 +48,17 @@ export class Transaction {
     this.publishes.push({ target, content: kept });
   }
 
-  /** Hears of deliveries that are settled at the commit. */
+  /** Returns a sink that collects the deliveries to settle at commit. */
   settle(way: SettleWay): SettledSink {
     const runs: SettledRun[] = [];
     this.settlements.push({ way, runs });
     return { settled: (origin, tag, first, last) => runs.push({ origin, tag, first, last }) };
   }
 
-  /** Resolves when all messages are stored: false if one of them was not taken. @throws AmqpError */
+  /**
+   * Commits the transaction. Resolves with true when all messages are stored, or with false if any was rejected.
+   * @throws AmqpError
+   */
   async commit(settle: (way: SettleWay, run: SettledRun) => void): Promise<boolean> {
     const { publishes, settlements } = this;
     this.clear();
@@ -65,14 +74,14 @@ export class Transaction {
     return known;
   }
 
-  /** The fate of publishes of a commit. */
+  /** Records whether `count` publishes of the current commit were stored or rejected. */
   known(count: number, taken: boolean): void {
     this.open -= count;
     if (!taken) this.refused = true;
     if (this.open === 0) this.done(!this.refused);
   }
 
-  /** Forgets what waits, and returns the deliveries that are not settled after all. */
+  /** Discards the buffered publishes and acknowledgements. Returns the deliveries that become unacknowledged again. */
   rollback(): SettledRun[] {
     const runs = this.settlements.flatMap((settlement) => settlement.runs);
     this.clear();

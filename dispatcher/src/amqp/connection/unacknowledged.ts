@@ -1,38 +1,38 @@
 import type { DeliveryOrigin } from '../broker/ports.js';
 
-/** Hears of deliveries that are settled, as runs of consecutive tags and sequences. */
+/** Receives settled deliveries as runs of consecutive delivery tags and sequence numbers. */
 export interface SettledSink {
-  /** @param tag of the first one; `first` and `last` are sequences of the origin */
+  /** @param tag Delivery tag of the first message. `first` and `last` are sequence numbers within the origin. */
   settled(origin: DeliveryOrigin, tag: number, first: number, last: number): void;
 }
 
-/** Consecutive deliveries of one origin: tag and sequence rise together. */
+/** Deliveries from one origin whose delivery tags and sequence numbers are both consecutive. */
 interface DeliveryRun {
   readonly origin: DeliveryOrigin;
   readonly tag: number;
-  /** Sequence of the first one. */
+  /** Sequence number of the first delivery. */
   readonly first: number;
   count: number;
-  /** So many at the beginning are settled. */
+  /** Number of settled deliveries at the start of the run. */
   from: number;
-  /** How many are not. */
+  /** Number of unsettled deliveries in the run. */
   left: number;
-  /** One byte for each delivery, once one was settled out of turn. */
+  /** One flag per delivery, allocated when the first delivery is settled out of order. */
   settled: Uint8Array | undefined;
 }
 
-/** The list is made anew when so many runs are settled, and they are half of it. */
+/** The run list is compacted when at least this many runs, and more than half of all runs, are fully settled. */
 const MIN_DEAD = 64;
 
 /**
- * What a channel has delivered and its client has not acknowledged. In turn an acknowledgement costs the same however many there
- * are; out of turn it is found by halves.
+ * Tracks the unacknowledged deliveries of a channel. In-order acknowledgements take constant time, and out-of-order
+ * acknowledgements use a binary search.
  */
 export class Unacknowledged {
-  /** By tag. Those before `head` are done with. */
+  /** Delivery runs, sorted by tag. Runs before `head` are fully settled. */
   private runs: DeliveryRun[] = [];
   private head = 0;
-  /** Settled runs behind `head`. */
+  /** Number of fully settled runs after `head`. */
   private dead = 0;
   size = 0;
 
@@ -52,7 +52,10 @@ export class Unacknowledged {
     } else this.runs.push({ origin, tag, first, count, from: 0, left: count, settled: undefined });
   }
 
-  /** Settles the delivery with this tag, or all up to it. False: there is none. */
+  /**
+   * Settles the delivery with this tag, or with `multiple` all deliveries up to it. Returns false if the tag is not
+   * outstanding.
+   */
   settle(tag: number, multiple: boolean, sink: SettledSink): boolean {
     const index = this.find(tag);
     const run = this.runs[index];
@@ -78,7 +81,7 @@ export class Unacknowledged {
     this.tidy();
   }
 
-  /** Takes back deliveries that were settled before, in any order. */
+  /** Marks settled deliveries as unacknowledged again, for a rollback. The runs may be in any order. */
   restore(deliveries: readonly SettledRun[]): void {
     const all: SettledRun[] = [...deliveries];
     this.settleAll({ settled: (origin, tag, first, last) => all.push({ origin, tag, first, last }) });
@@ -86,7 +89,7 @@ export class Unacknowledged {
     for (const { origin, tag, first, last } of all) this.add(origin, tag, first, last - first + 1);
   }
 
-  /** Index of the last run that begins with this tag or before it, or -1. */
+  /** Returns the index of the last run that starts at or before a delivery tag, or -1. */
   private find(tag: number): number {
     const { runs } = this;
     let low = this.head;
@@ -111,7 +114,7 @@ export class Unacknowledged {
     sink.settled(run.origin, run.tag + at, run.first + at, run.first + at);
   }
 
-  /** Settles what is left before `end`. */
+  /** Settles the remaining deliveries of a run before index `end`. */
   private settleUntil(run: DeliveryRun, end: number, sink: SettledSink): void {
     const { origin, tag, first, settled } = run;
     for (let at = run.from; at < end; ) {
@@ -135,7 +138,7 @@ export class Unacknowledged {
     if (run.left === 0) this.dead++;
   }
 
-  /** Lets go of what is done with. */
+  /** Discards fully settled runs. */
   private tidy(): void {
     const { runs } = this;
     while (this.head < runs.length && runs[this.head]!.left === 0) {
@@ -153,7 +156,7 @@ export class Unacknowledged {
   }
 }
 
-/** Deliveries that were settled together. */
+/** Consecutive deliveries that were settled together. */
 export interface SettledRun {
   readonly origin: DeliveryOrigin;
   readonly tag: number;

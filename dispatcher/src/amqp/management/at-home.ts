@@ -5,7 +5,7 @@ import type { ApiResponse, RemoteApi, RemoteLogin } from '../../http/management-
 import { failure, logInTool } from './management.js';
 import type { ManagementSubject } from './operation.js';
 
-/** A request of a tool, as the node where it came in passes it on. The home decides by its own roles. */
+/** A management API request forwarded to the home node, which authorizes the request against its own roles. */
 interface PassedRequest {
   readonly name: string;
   readonly password: string;
@@ -16,7 +16,7 @@ interface PassedRequest {
   readonly caller: Omit<Caller, 'principal'>;
 }
 
-/** The remote API of a node that has no broker: the home answers. */
+/** Creates the management API of a node without a broker. Requests are forwarded to the home node. */
 export function managementAt(subject: ManagementSubject, calls: NodeCalls, home: string): RemoteApi {
   const passwords = new WeakMap<RemoteLogin, string>();
   return {
@@ -38,7 +38,7 @@ export function managementAt(subject: ManagementSubject, calls: NodeCalls, home:
   };
 }
 
-/** At the home: answers what the other nodes pass on. */
+/** Makes the home node serve the management API requests that other nodes forward. */
 export function serveManagement(calls: NodeCalls, api: RemoteApi): void {
   calls.serveText('management', async (text) => {
     const { name, password, query, caller, ...rest } = JSON.parse(text) as PassedRequest;

@@ -17,14 +17,17 @@ const all = list(function* (request) {
   for (const host of hostsOf(request)) yield* rowsOf(host);
 });
 
-/** Bindings that lead to one queue or exchange, or come from one. */
+/** Lists the bindings to or from the queue or exchange named in the request path. */
 const ofOne = (matches: (row: ManagementRow, name: string) => boolean): ManagementOperation =>
   list(function* (request) {
     const name = exchangeIn(request.names[1]!);
     for (const host of hostsOf(request)) for (const row of rowsOf(host)) if (matches(row, name)) yield row;
   });
 
-/** @throws NothingThere */
+/**
+ * Yields the bindings between the source and destination named in the request path.
+ * @throws NotFoundError
+ */
 function* between({ broker, names }: ManagementRequest, kind: NamedKind): Generator<Binding> {
   const source = broker.vhosts.get(names[0]!)?.exchanges.get(exchangeIn(names[1]!));
   if (source === undefined) throw new NotFoundError();
@@ -51,7 +54,7 @@ const pair = (kind: NamedKind): RouteOperations => ({
 const one = (kind: NamedKind): RouteOperations => {
   const find = (request: ManagementRequest) => {
     for (const binding of between(request, kind)) {
-      // the name has come through a path, so it is written once more
+      // The properties key is percent-encoded, and clients may or may not encode it again in the path.
       if (decodeURIComponent(keyOf(binding)) === request.names[3] || keyOf(binding) === request.names[3])
         return binding;
     }

@@ -6,15 +6,20 @@ import { NamePattern } from '../broker/definitions/name-pattern.js';
 import { AmqpError } from '../codec/reply.js';
 import type { ManagementRow } from './rows.js';
 
-/** What tools ask of lists. Pages are there only for those that ask for one. */
+/** Query parameters of the list endpoints. Results are paginated only if `page` is given. */
 export const listingInputs = {
-  columns: { description: 'Members of the rows, separated by commas.', type: 'string', maxLength: 4096 },
-  sort: { description: 'Name of the member to sort by.', type: 'string', maxLength: 255 },
-  sort_reverse: { description: 'The greatest come first.', type: 'boolean', default: false },
-  page: { description: 'Number of the page, from 1 on.', type: 'integer', minimum: 1, maximum: 1_000_000 },
-  page_size: { description: 'Rows of a page.', type: 'integer', minimum: 1, maximum: 500, default: 100 },
-  name: { description: 'Only rows whose name has this.', type: 'string', maxLength: 1000, default: '' },
-  use_regex: { description: 'The name is a pattern.', type: 'boolean', default: false },
+  columns: { description: 'Comma-separated list of the fields to return.', type: 'string', maxLength: 4096 },
+  sort: { description: 'Name of the field to sort by.', type: 'string', maxLength: 255 },
+  sort_reverse: { description: 'Whether to sort in descending order.', type: 'boolean', default: false },
+  page: { description: 'Page number, starting at 1.', type: 'integer', minimum: 1, maximum: 1_000_000 },
+  page_size: { description: 'Number of rows per page.', type: 'integer', minimum: 1, maximum: 500, default: 100 },
+  name: {
+    description: 'Returns only the rows whose name contains this string.',
+    type: 'string',
+    maxLength: 1000,
+    default: '',
+  },
+  use_regex: { description: 'Whether the name parameter is a regular expression.', type: 'boolean', default: false },
 } as const satisfies Inputs;
 
 interface ListingTerms {
@@ -27,7 +32,10 @@ interface ListingTerms {
   readonly use_regex: boolean;
 }
 
-/** A list as JSON: made in short turns, so that live data does not wait for it. @throws AmqpError PRECONDITION_FAILED */
+/**
+ * Serializes a list as JSON. Runs in short time slices so that message delivery is not delayed.
+ * @throws AmqpError PRECONDITION_FAILED
+ */
 export async function listing(core: Core, rows: Iterable<ManagementRow>, fields: object): Promise<string> {
   const { columns, sort = '', sort_reverse: reverse, page, page_size: size, name, use_regex } = fields as ListingTerms;
   const pattern = use_regex && name !== '' ? new NamePattern(name) : undefined;
@@ -59,7 +67,7 @@ export async function listing(core: Core, rows: Iterable<ManagementRow>, fields:
   return `${writeJson(counts)!.slice(0, -1)},"items":[${items.join(',')}]}`;
 }
 
-/** A member, or with points between the names one inside of it. */
+/** Returns the field of a row at a dot-separated path. */
 function memberOf(row: ManagementRow, path: string): unknown {
   let value: unknown = row;
   for (const name of path.split('.')) {
@@ -69,7 +77,7 @@ function memberOf(row: ManagementRow, path: string): unknown {
   return value;
 }
 
-/** Only these members, each where it was. */
+/** Copies only the fields at the given paths, preserving their nesting. */
 export function chosen(row: ManagementRow, paths: readonly string[]): object {
   const result: Record<string, unknown> = Object.create(null);
   for (const path of paths) {

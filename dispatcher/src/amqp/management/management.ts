@@ -12,7 +12,7 @@ import { KnownUser, logIn } from '../login.js';
 import { type ManagementSubject, NotFoundError } from './operation.js';
 import { routes } from './routes.js';
 
-/** The remote API of RabbitMQ, as far as its tools need it. */
+/** Implements the subset of RabbitMQ's HTTP management API that its tools need. */
 export class ManagementApi implements RemoteApi {
   constructor(
     private readonly broker: Broker,
@@ -34,12 +34,12 @@ export class ManagementApi implements RemoteApi {
 
   private async run({ method, path, query, body, caller, login }: ApiRequest): Promise<ApiResponse> {
     const { broker, operator, subject } = this;
-    // RabbitMQ overlooks a slash at the end
+    // RabbitMQ ignores a trailing slash.
     const parts = (path.at(-1) === '' ? path.slice(0, -1) : path).map(decoded);
     const route = routes.find(({ parts: wanted }) => fits(wanted, parts));
     const operation = route?.methods[method === 'HEAD' ? 'GET' : method];
     if (route === undefined) throw new NotFoundError();
-    if (operation === undefined) return failure(405, 'method_not_allowed', `${method} is not supported here`);
+    if (operation === undefined) return failure(405, 'method_not_allowed', `${method} is not supported for this path`);
     const user = new KnownUser(login.name, login.principal, subject.authenticator);
     const names = parts.filter((_, index) => route.parts[index] === '*');
     const action = `${method} ${route.parts.join('/')}`;
@@ -66,7 +66,7 @@ export class ManagementApi implements RemoteApi {
   }
 }
 
-/** Undefined: it is not let in. */
+/** Authenticates a management API client. Resolves with undefined if authentication fails. */
 export async function logInTool(
   { authenticator, core }: ManagementSubject,
   user: string,
@@ -80,7 +80,7 @@ export async function logInTool(
 const fits = (wanted: readonly string[], parts: readonly string[]): boolean =>
   wanted.length === parts.length && wanted.every((part, index) => part === '*' || part === parts[index]);
 
-/** @throws AmqpError NOT_ALLOWED */
+/** @throws NotFoundError, or AmqpError ACCESS_REFUSED if the user has no access to the virtual host. */
 function enterAs(
   { vhosts }: Broker,
   user: AmqpUser,
@@ -98,7 +98,7 @@ function decoded(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {
-    throw new TrunklineError('PARAMS_INVALID', `${shown(part)} is no part of a path`);
+    throw new TrunklineError('PARAMS_INVALID', `the path segment ${shown(part)} has invalid percent-encoding`);
   }
 }
 
@@ -108,12 +108,12 @@ function objectOf(body: string): Fields {
     const value: unknown = JSON.parse(body);
     if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Fields;
   } catch {
-    // told below
+    // Invalid JSON gets the same error as a non-object, thrown below.
   }
-  throw new TrunklineError('PARAMS_INVALID', 'the body is no JSON object');
+  throw new TrunklineError('PARAMS_INVALID', 'the request body must be a JSON object');
 }
 
-/** Tools write numbers and "true" as texts. What is null was left out. */
+/** Coerces numbers and booleans that clients send as strings, and treats null fields as omitted. */
 function looseFields(inputs: Inputs, given: Fields): Fields {
   const fields: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(given)) {

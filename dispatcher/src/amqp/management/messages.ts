@@ -9,39 +9,45 @@ import { ByteReader } from '../codec/byte-reader.js';
 import { type ContentProperties, decodeProperties } from '../codec/content.js';
 import { AmqpError } from '../codec/reply.js';
 
-/** So many bytes of bodies are in one answer; those behind them stay where they are. */
+/** Limit on the total body size in one response, in bytes. Further messages stay in the queue. */
 const MAX_BYTES = 16 * 1024 * 1024;
 
 export const publishInputs = {
-  routing_key: { description: 'Routing key.', type: 'string', maxLength: 255, required: true },
-  payload: { description: 'The body.', type: 'string', required: true },
+  routing_key: { description: 'Routing key of the message.', type: 'string', maxLength: 255, required: true },
+  payload: { description: 'Body of the message.', type: 'string', required: true },
   payload_encoding: {
-    description: 'string or base64.',
+    description: 'Encoding of the payload: string or base64.',
     type: 'string',
     pattern: '^(string|base64)$',
     default: 'string',
   },
-  properties: { description: 'Properties, an object.', default: {} },
+  properties: { description: 'AMQP message properties, as a JSON object.', default: {} },
 } as const satisfies Inputs;
 
 export const getInputs = {
-  count: { description: 'Most messages.', type: 'integer', minimum: 1, maximum: 10_000, default: 1 },
+  count: {
+    description: 'Maximum number of messages to fetch.',
+    type: 'integer',
+    minimum: 1,
+    maximum: 10_000,
+    default: 1,
+  },
   ackmode: {
-    description: 'What becomes of them.',
+    description: 'Whether the fetched messages are acknowledged, rejected or requeued.',
     type: 'string',
     pattern: '^(ack|reject)_requeue_(true|false)$',
     default: 'ack_requeue_true',
   },
   encoding: {
-    description: 'auto: as text where they are one.',
+    description: 'Payload encoding. With auto, valid UTF-8 is returned as a string and other data as base64.',
     type: 'string',
     pattern: '^(auto|base64)$',
     default: 'auto',
   },
-  truncate: { description: 'So many bytes of each body.', type: 'integer', minimum: 0 },
+  truncate: { description: 'Maximum number of bytes returned from each message body.', type: 'integer', minimum: 0 },
 } as const satisfies Inputs;
 
-/** Properties in the words of the tools, and in ours. */
+/** Message property names in the management API and in `ContentProperties`, with their JSON types. */
 const names: readonly (readonly [theirs: string, ours: keyof ContentProperties, type: 'string' | 'number'])[] = [
   ['content_type', 'contentType', 'string'],
   ['content_encoding', 'contentEncoding', 'string'],
@@ -67,7 +73,10 @@ export async function publish(host: VirtualHost, exchange: string, user: string,
   }
   const properties = propertiesOf(given.properties);
   if (properties.userId !== undefined && properties.userId !== user) {
-    throw new AmqpError('PRECONDITION_FAILED', `user_id is '${properties.userId}' and the login '${user}'`);
+    throw new AmqpError(
+      'PRECONDITION_FAILED',
+      `user_id '${properties.userId}' does not match the authenticated user '${user}'`,
+    );
   }
   const body = Buffer.from(payload, encoding === 'base64' ? 'base64' : 'utf8');
   return { routed: (await publishOne(host, exchange, key, properties, body)).length > 0 };
@@ -75,9 +84,9 @@ export async function publish(host: VirtualHost, exchange: string, user: string,
 
 /** @throws AmqpError PRECONDITION_FAILED */
 function propertiesOf(given: unknown): ContentProperties {
-  // PHP writes an empty object as a list
+  // PHP encodes an empty object as an empty list.
   if (Array.isArray(given) && given.length === 0) return {};
-  if (!isObject(given)) throw new AmqpError('PRECONDITION_FAILED', 'properties are no object');
+  if (!isObject(given)) throw new AmqpError('PRECONDITION_FAILED', 'properties must be an object');
   const properties: Record<string, unknown> = {};
   for (const [theirs, ours, type] of names) {
     const value = given[theirs];
@@ -90,7 +99,7 @@ function propertiesOf(given: unknown): ContentProperties {
     properties[ours] = value;
   }
   if (given.headers !== undefined) {
-    if (!isObject(given.headers)) throw new AmqpError('PRECONDITION_FAILED', 'headers are no object');
+    if (!isObject(given.headers)) throw new AmqpError('PRECONDITION_FAILED', 'headers must be an object');
     properties.headers = tableOf(given.headers);
   }
   return properties;
@@ -100,7 +109,7 @@ function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** Takes messages out of a queue, and does with them what is asked for. */
+/** Fetches messages from a queue, and settles them according to `ackmode`. */
 export async function getMessages(queue: AmqpQueue, fields: object): Promise<object[]> {
   const { count, ackmode, encoding, truncate } = fields as {
     count: number;
@@ -132,7 +141,7 @@ export async function getMessages(queue: AmqpQueue, fields: object): Promise<obj
   return rows;
 }
 
-/** Moves to the message. */
+/** Advances the delivery's iterator to its message, and returns the body. */
 function bodyOf({ delivery: { content } }: GotMessage): Buffer {
   content.next();
   return Buffer.from(content.bytes.subarray(content.bodyStart, content.bodyEnd));
@@ -164,7 +173,7 @@ function payloadOf(body: Buffer, encoding: string): object {
     try {
       return { payload: strictUtf8.decode(body), payload_encoding: 'string' };
     } catch {
-      // no text
+      // The body is not valid UTF-8, so fall back to base64.
     }
   }
   return { payload: body.toString('base64'), payload_encoding: 'base64' };

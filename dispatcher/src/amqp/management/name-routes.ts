@@ -28,7 +28,10 @@ const queues = list(function* (request) {
   for (const host of hostsOf(request)) yield* mapped(host.queues.values(), queueRow);
 });
 
-/** The queue that the path names. @throws NothingThere */
+/**
+ * Returns the queue named in the request path.
+ * @throws NotFoundError
+ */
 function queueIn({ broker, names }: ManagementRequest) {
   const queue = broker.vhosts.get(names[0]!)?.queues.get(names[1]!);
   if (queue === undefined) throw new NotFoundError();
@@ -78,7 +81,7 @@ function policiesOf(byOperator: boolean): readonly [all: RouteOperations, one: R
 const [policies, policy] = policiesOf(false);
 const [operatorPolicies, operatorPolicy] = policiesOf(true);
 
-/** Virtual hosts, exchanges, queues and policies. */
+/** Management API routes for virtual hosts, exchanges, queues and policies. */
 export const nameRoutes: Readonly<Record<string, RouteOperations>> = {
   vhosts: { GET: list(({ broker }) => mapped(broker.vhosts.values(), vhostRow)) },
   'vhosts/*': {
@@ -136,7 +139,7 @@ export const nameRoutes: Readonly<Record<string, RouteOperations>> = {
     },
     DELETE: {
       right: 'queues',
-      inputs: { 'if-unused': booleanInput('Only if nothing is bound to it.', false) },
+      inputs: { 'if-unused': booleanInput('Deletes the exchange only if it has no bindings.', false) },
       run: async ({ enter, names, fields, broker }) => {
         const place = enter(names[0]!);
         checkName(place, 'configure', 'exchange', exchangeIn(names[1]!));
@@ -185,8 +188,8 @@ export const nameRoutes: Readonly<Record<string, RouteOperations>> = {
     DELETE: {
       right: 'queues',
       inputs: {
-        'if-unused': booleanInput('Only if it has no consumers.', false),
-        'if-empty': booleanInput('Only if it has no messages.', false),
+        'if-unused': booleanInput('Deletes the queue only if it has no consumers.', false),
+        'if-empty': booleanInput('Deletes the queue only if it has no messages.', false),
       },
       run: async ({ enter, names, fields, broker }) => {
         const place = enter(names[0]!);

@@ -9,7 +9,7 @@ import type { BrokerOperator } from '../broker/operator.js';
 import type { VirtualHost } from '../broker/virtual-host.js';
 import type { AmqpUser } from '../connection/connection-settings.js';
 
-/** What the remote API is about. */
+/** The dispatcher state that the management API uses. */
 export interface ManagementSubject {
   readonly authenticator: Authenticator;
   readonly core: Core;
@@ -18,34 +18,37 @@ export interface ManagementSubject {
   readonly startedAt: number;
 }
 
-/** One request of a tool, with what its route asks for. */
+/** A management API request, as passed to a route's operation. */
 export interface ManagementRequest {
   readonly broker: Broker;
   readonly operator: BrokerOperator;
   readonly subject: ManagementSubject;
-  /** The parts of the path that are names, in their order. */
+  /** The path segments matched by the route's `*` wildcards, in order. */
   readonly names: readonly string[];
-  /** Query and body, as the route describes them. */
+  /** Query parameters and body fields, validated against the operation's inputs. */
   readonly fields: Fields;
   readonly body: string;
   readonly user: AmqpUser;
   readonly caller: Caller;
-  /** A virtual host with what the user may do in it. @throws AmqpError */
+  /**
+   * Returns a virtual host and the user's permissions in it.
+   * @throws NotFoundError, AmqpError
+   */
   enter(vhost: string): { readonly host: VirtualHost; readonly user: BrokerUser };
 }
 
-/** Something that can be asked for by one method. Without an answer it is done, and there is nothing to tell. */
+/** The handler for one HTTP method of a management API route. */
 export interface ManagementOperation {
   readonly right: 'view' | 'queues' | 'kick';
   readonly inputs?: Inputs;
   run(request: ManagementRequest): ManagementResult | Promise<ManagementResult>;
 }
 
-/** What can be asked for at one path, by method. */
+/** The operations of one route, keyed by HTTP method. */
 export type RouteOperations = Readonly<Record<string, ManagementOperation>>;
 
-/** JSON, or a status with nothing to tell. */
+/** Result of an operation: a JSON body as text or object, or the status code of an empty response. */
 export type ManagementResult = string | object | 201 | 204;
 
-/** A thing that is not there, as tools expect to hear it. */
+/** Error for a missing resource, returned as RabbitMQ's 404 response. */
 export class NotFoundError extends Error {}

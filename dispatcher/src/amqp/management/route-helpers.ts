@@ -7,7 +7,7 @@ import { listing, listingInputs } from './listing.js';
 import { type ManagementOperation, type ManagementRequest, NotFoundError } from './operation.js';
 import type { ManagementRow } from './rows.js';
 
-/** A list that is answered in pages, or whole. */
+/** Creates an operation that returns a list, with optional pagination. */
 export const list = (rows: (request: ManagementRequest) => Iterable<ManagementRow>): ManagementOperation => ({
   right: 'view',
   inputs: listingInputs,
@@ -20,15 +20,15 @@ export function* mapped<T>(items: Iterable<T>, row: (item: T) => ManagementRow):
 
 /** @throws AmqpError PRECONDITION_FAILED */
 export function argumentsIn({ arguments: given }: { readonly arguments?: unknown }): FieldTable {
-  // PHP writes an empty object as a list
+  // PHP encodes an empty object as an empty list.
   if (typeof given === 'object' && given !== null && !(Array.isArray(given) && given.length > 0)) return tableOf(given);
-  throw new AmqpError('PRECONDITION_FAILED', 'arguments are no object');
+  throw new AmqpError('PRECONDITION_FAILED', 'arguments must be an object');
 }
 
-/** The default exchange has a name in paths. */
+/** Resolves an exchange name in a request path, where `amq.default` stands for the default exchange. */
 export const exchangeIn = (name: string): string => (name === 'amq.default' ? '' : name);
 
-/** What is in one virtual host, or in all. */
+/** Yields the virtual host named in the request path, or all virtual hosts if the path names none. */
 export function* hostsOf({ broker, names }: ManagementRequest) {
   const host = names[0] === undefined ? undefined : broker.vhosts.get(names[0]);
   if (names[0] !== undefined && host === undefined) throw new NotFoundError();
@@ -36,7 +36,10 @@ export function* hostsOf({ broker, names }: ManagementRequest) {
   else yield host;
 }
 
-/** @throws AmqpError ACCESS_REFUSED */
+/**
+ * Checks that the user has a permission on a queue or exchange, and that the queue or exchange exists.
+ * @throws AmqpError ACCESS_REFUSED, NotFoundError
+ */
 export function checkName(
   { host, user }: { readonly host: VirtualHost; readonly user: BrokerUser },
   right: 'read' | 'write' | 'configure',

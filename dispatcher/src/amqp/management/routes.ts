@@ -3,13 +3,13 @@ import { nameRoutes } from './name-routes.js';
 import type { ManagementOperation } from './operation.js';
 import { serverRoutes } from './server-routes.js';
 
-/** Operations by method at one path. `*` stands for a name. */
+/** A management API route with its operations per HTTP method. A `*` in the path matches one segment. */
 export interface ManagementRoute {
   readonly parts: readonly string[];
   readonly methods: Readonly<Record<string, ManagementOperation | undefined>>;
 }
 
-/** Everything that tools can ask for, by path behind `/api/`. */
+/** All management API routes, with paths relative to `/api/`. */
 export const routes: readonly ManagementRoute[] = Object.entries({
   ...serverRoutes,
   ...nameRoutes,

@@ -11,10 +11,10 @@ import type { QueueConsumer } from '../broker/queues/queue-consumer.js';
 import type { Binding, Exchange } from '../broker/routing/exchange.js';
 import type { VirtualHost } from '../broker/virtual-host.js';
 
-/** What the tools of RabbitMQ show and look at, in its words. */
+/** A resource in a management API response, with RabbitMQ's field names. */
 export type ManagementRow = Readonly<Record<string, unknown>>;
 
-/** The one node, under the name that tools expect to find. */
+/** Node name reported by the management API, in the format that RabbitMQ tools expect. */
 export const NODE = 'trunkline@localhost';
 
 const totals = (ready: number, unacknowledged: number) => ({
@@ -64,13 +64,13 @@ export function bindingRow(vhost: string, binding: Binding): ManagementRow {
   return { ...ends, routing_key: routingKey, arguments: plainTable(args), properties_key: keyOf(binding) };
 }
 
-/** Every queue is bound to the default exchange by its name. */
+/** Returns the row for a queue's implicit binding to the default exchange. */
 export function defaultBindingRow({ name, host }: AmqpQueue): ManagementRow {
   const ends = { source: '', vhost: host.name, destination: name, destination_type: 'queue' };
   return { ...ends, routing_key: name, arguments: {}, properties_key: quoted(name) };
 }
 
-/** Names a binding among those with the same ends. */
+/** Returns the `properties_key` that distinguishes a binding from others with the same source and destination. */
 export function keyOf({ routingKey, args }: Pick<Binding, 'routingKey' | 'args'>): string {
   if (args.size === 0) return routingKey === '' ? '~' : quoted(routingKey);
   return `${quoted(routingKey)}~${createHash('sha256').update(tableText(args)).digest('base64url').slice(0, 10)}`;
@@ -141,7 +141,7 @@ export function consumerRow(channel: BrokerChannelImpl, consumer: QueueConsumer)
   };
 }
 
-/** Every consumer with its channel. */
+/** Yields every consumer together with its channel. */
 export function* consumersOf({ connections }: Broker): Generator<readonly [BrokerChannelImpl, QueueConsumer]> {
   for (const { channels } of connections) {
     for (const channel of channels) for (const consumer of channel.consumers) yield [channel, consumer];

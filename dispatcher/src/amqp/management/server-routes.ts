@@ -13,9 +13,9 @@ const refused = (text: string): ManagementOperation => ({
     throw new TrunklineError('OPTION_INVALID', text);
   },
 });
-const users = refused('who may come in stands in "access" of the configuration');
-const rights = refused('what somebody may do stands in his role in "access" of the configuration');
-const parameters = refused('there are no such parameters');
+const users = refused('users are defined in the "access" section of the configuration');
+const rights = refused('permissions are defined by the roles in the "access" section of the configuration');
+const parameters = refused('runtime parameters and virtual host limits are not supported');
 const ok: ManagementOperation = { right: 'view', run: () => ({ status: 'ok' }) };
 
 function overview({ broker, subject }: ManagementRequest): object {
@@ -46,7 +46,10 @@ function nodeRow({ broker, subject }: ManagementRequest): ManagementRow {
   };
 }
 
-/** Those with a token of their own. The others are not known before they come. */
+/**
+ * Yields the users that have a configured token, plus the current user. Other users are unknown until they
+ * authenticate.
+ */
 function* userRows({ subject, user }: ManagementRequest): Generator<ManagementRow> {
   const tokens = subject.configuration.access?.tokens ?? [];
   for (const { name, role } of tokens) yield { name, tags: [role] };
@@ -71,7 +74,7 @@ function findConnection({ connections }: Broker, name: string) {
   throw new NotFoundError();
 }
 
-/** What is about the whole broker, its users and its clients. */
+/** Management API routes for the broker as a whole, its users and its client connections. */
 export const serverRoutes: Readonly<Record<string, RouteOperations>> = {
   overview: { GET: { right: 'view', run: overview } },
   'cluster-name': { GET: { right: 'view', run: () => ({ name: 'trunkline' }) } },
@@ -125,9 +128,12 @@ export const serverRoutes: Readonly<Record<string, RouteOperations>> = {
   },
 };
 
-/** The answer says what could not be taken; so does the log, as most tools show nobody the answer. */
+/**
+ * Imports definitions. Skipped definitions are logged as well as returned, because most tools do not display the
+ * response.
+ */
 async function takeDefinitions({ operator, subject, body }: ManagementRequest, vhost: string): Promise<object> {
   const report = await operator.takeDefinitions(body, vhost);
-  for (const text of report.left) subject.core.log.warn({ definition: text }, 'a definition is left out');
+  for (const text of report.left) subject.core.log.warn({ definition: text }, 'definition skipped during import');
   return report;
 }

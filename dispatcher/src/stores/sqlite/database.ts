@@ -3,11 +3,11 @@ import { TrunklineError } from '@trunkline/proto/errors';
 import { type Chunk, type Commit, type Damage, type StoreContents, StoreDamage } from '../../queues/storage/store.js';
 import { checkChunk } from '../check-chunk.js';
 import { recordSum } from './checksum.js';
+import { Note } from './commit-marker.js';
 import { makeDirectory } from './directory.js';
 import { faultOf, isCorrupt, isFlushFailure, isFull, isLocked } from './faults.js';
 import { type Database, readValue, type Statement } from './library.js';
 import type { Fault, SqliteOptions } from './messages.js';
-import { Note } from './commit-marker.js';
 import { QueueTable, tableName } from './queue-table.js';
 import { createTables, FORMAT, openDatabase } from './schema.js';
 import { defaultLogBytes, fileBytes, PAGE_BYTES, Space } from './space.js';
@@ -265,7 +265,8 @@ export class StoreDatabase {
   }
 
   private failed(error: unknown): void {
-    if (isFlushFailure(error)) this.broken = faultOf(error, 'flushing to disk failed, so writes are disabled until a restart');
+    if (isFlushFailure(error))
+      this.broken = faultOf(error, 'flushing to disk failed, so writes are disabled until a restart');
   }
 
   private checkpoint(): void {
@@ -340,7 +341,13 @@ export class StoreDatabase {
       const key = decoder.decode(name);
       this.no = Math.max(this.no, Number(no));
       if (recordSum(key, value) === Number(sum)) records.set(key, value);
-      else damages.push({ queue: undefined, first: 0, last: 0, message: `record ${JSON.stringify(key)} is corrupt (checksum mismatch)` });
+      else
+        damages.push({
+          queue: undefined,
+          first: 0,
+          last: 0,
+          message: `record ${JSON.stringify(key)} is corrupt (checksum mismatch)`,
+        });
     }
     return records;
   }
@@ -377,6 +384,7 @@ export function openingFault(error: unknown, directory: string): Fault {
   const doing = `opening the store in ${directory}`;
   const fault = faultOf(error, doing);
   if (isCorrupt(error)) return { ...fault, code: 'STORE_DAMAGED' };
-  if (isLocked(error)) return { ...fault, code: 'STORE_LOCKED', message: `${doing}: the store is locked by another process` };
+  if (isLocked(error))
+    return { ...fault, code: 'STORE_LOCKED', message: `${doing}: the store is locked by another process` };
   return fault;
 }

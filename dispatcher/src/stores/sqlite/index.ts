@@ -60,7 +60,9 @@ export class SqliteStore implements Store {
     this.worker = worker;
     this.over = undefined;
     worker.on('message', (reply: StoreReply) => this.onReply(reply));
-    worker.on('messageerror', (error) => this.end(`a reply from the worker thread could not be read: ${error.message}`));
+    worker.on('messageerror', (error) =>
+      this.end(`a reply from the worker thread could not be read: ${error.message}`),
+    );
     worker.on('error', (error) => this.end(`the worker thread failed: ${error.message}`));
     worker.on('exit', () => this.end('the worker thread exited'));
     try {
@@ -118,7 +120,11 @@ export class SqliteStore implements Store {
         this.worker?.postMessage({ ...request, id }, transfer);
       } catch (error) {
         this.asked.delete(id);
-        reject(new TrunklineError('STORE_FAILED', `sending the request to the worker thread: ${(error as Error).message}`, { cause: error }));
+        reject(
+          new TrunklineError('STORE_FAILED', `sending the request to the worker thread: ${(error as Error).message}`, {
+            cause: error,
+          }),
+        );
       }
     });
   }

@@ -250,7 +250,10 @@ export class QueueTable {
       throw new StoreDamage({ ...range, message });
     }
     if (bytes.byteLength === size && chunkSum(this.queue, first, last, bytes) === sum) return bytes;
-    throw new StoreDamage({ ...range, message: `queue ${this.queue}: messages ${first} to ${last} are corrupt (checksum mismatch)` });
+    throw new StoreDamage({
+      ...range,
+      message: `queue ${this.queue}: messages ${first} to ${last} are corrupt (checksum mismatch)`,
+    });
   }
 
   /** Calls `read`. If a page is corrupt, throws a `StoreDamage` with the affected sequence range. */

@@ -26,7 +26,8 @@ export function openDatabase(file: string, known: boolean, logBytes: number): Da
   const stat = statSync(file, { throwIfNoEntry: false });
   if (stat?.isDirectory()) throw new TrunklineError('STORE_FAILED', `${file} is a directory`);
   const bytes = stat?.size ?? 0;
-  if (bytes === 0 && known) throw damaged(`${file} is ${stat ? 'empty' : 'missing'}, but the directory previously contained a store`);
+  if (bytes === 0 && known)
+    throw damaged(`${file} is ${stat ? 'empty' : 'missing'}, but the directory previously contained a store`);
   if (bytes === 0 && fileBytes(`${file}-wal`) > 0) throw damaged(`${file} is missing, but its write-ahead log exists`);
   // Use an absolute path, because SQLite treats a path that starts with `file:` as a URI.
   const database = openFile(resolve(file));
@@ -77,7 +78,10 @@ export function createTables(database: Database, known: boolean): number {
   }
   if (application !== APPLICATION) throw damaged('the database is not a Trunkline store');
   if (typeof format !== 'number' || format < 1 || format > FORMAT) {
-    throw new TrunklineError('STORE_FAILED', `the store has format ${format}, but this version supports formats up to ${FORMAT}`);
+    throw new TrunklineError(
+      'STORE_FAILED',
+      `the store has format ${format}, but this version supports formats up to ${FORMAT}`,
+    );
   }
   return format;
 }

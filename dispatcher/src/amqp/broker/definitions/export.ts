@@ -9,9 +9,10 @@ type DefinitionKind = 'vhosts' | 'policies' | 'parameters' | 'exchanges' | 'queu
 type DefinitionRow = readonly [kind: DefinitionKind, entry: object];
 
 /**
- * What is durable, as RabbitMQ exports and takes it, as JSON.
- * @param versions members that say where it comes from
- * @param only one virtual host, whose name stands nowhere then: it can be taken into another one
+ * Exports the durable topology as JSON in RabbitMQ's definitions format.
+ * @param versions Fields that identify the exporting product and version.
+ * @param only Virtual host to export alone. Its name is omitted, so the result can be imported into another virtual
+ * host.
  */
 export async function exportDefinitions(
   { vhosts }: Broker,

@@ -9,22 +9,22 @@ import { type PolicyTerms, policyFault } from './policies.js';
 import { atOnce, DefinitionsReader, type Pace } from './reader.js';
 import { IMPORT_RECORD } from './records.js';
 
-/** What became of a file of definitions. */
+/** Result of importing a definitions file. */
 export interface DefinitionsReport {
-  /** How many of each kind are there now, whether they were there before or not. */
+  /** Number of imported definitions per kind, including definitions that already existed. */
   readonly taken: Readonly<Record<'vhosts' | 'exchanges' | 'queues' | 'bindings' | 'policies', number>>;
-  /** What could not be taken, each with the reason, for people. */
+  /** Human-readable descriptions of the skipped definitions, each with its reason. */
   readonly left: readonly string[];
 }
 
 export type DefinitionEntry = Readonly<Record<string, unknown>>;
 
-/** Names in a report: beyond so many the rest is only counted. */
+/** Maximum number of skipped definitions listed in a report. Additional definitions are only counted. */
 const MAX_LEFT = 1000;
-/** Every cluster of RabbitMQ has them, and nobody misses them. */
+/** Global parameters that every RabbitMQ cluster exports. They are skipped without being reported. */
 const OWN_PARAMETERS: readonly unknown[] = ['cluster_name', 'internal_cluster_id', 'cluster_tags'];
 
-/** Takes the definitions that RabbitMQ exports: virtual hosts, policies, exchanges, queues and bindings. */
+/** Imports definitions exported by RabbitMQ: virtual hosts, policies, exchanges, queues and bindings. */
 export class DefinitionsImport {
   private readonly taken = { vhosts: 0, exchanges: 0, queues: 0, bindings: 0, policies: 0 };
   private readonly left: string[] = [];
@@ -32,16 +32,16 @@ export class DefinitionsImport {
 
   constructor(
     private readonly broker: Broker,
-    /** For a file of one virtual host, whose entries name none. */
+    /** Virtual host for entries that name none, as in the export of a single virtual host. */
     private readonly vhost = '/',
     private readonly pace: Pace = atOnce,
   ) {}
 
   /**
-   * Takes what can be taken. What is there already and is the same counts as taken; what is there and is different stays. It is
-   * noted before, so a restart in between takes the rest.
-   * @param given an object, or the text of one
-   * @throws AmqpError PRECONDITION_FAILED: these are no definitions; RESOURCE_ERROR: the store takes nothing
+   * Imports all supported definitions. An identical existing definition counts as imported, and a conflicting existing
+   * definition is left unchanged. The input is stored first, so an interrupted import resumes after a restart.
+   * @param given The definitions, as an object or JSON text.
+   * @throws AmqpError PRECONDITION_FAILED if the input is malformed, or RESOURCE_ERROR if the store rejects writes.
    */
   async take(given: unknown): Promise<DefinitionsReport> {
     const { broker, vhost } = this;
@@ -59,22 +59,25 @@ export class DefinitionsImport {
     return this.report();
   }
 
-  /** As `take`, for what the configuration says at each start anyway. */
+  /**
+   * Imports the definitions from the configuration synchronously. The input is not stored, because it is applied at
+   * every startup.
+   */
   takeNow(definitions: unknown): DefinitionsReport {
     if (!isEntry(definitions)) throw noDefinitions();
     for (const _ of this.steps(definitions));
     return this.report();
   }
 
-  /** Goes on where the end of the process came in between. */
+  /** Resumes an import that was interrupted by a shutdown or crash. */
   static resume(broker: Broker, key: string, record: Uint8Array): void {
     const [vhost = '', ...lines] = new TextDecoder().decode(record).split('\n');
     try {
       const taking = new DefinitionsImport(broker, JSON.parse(vhost) as string);
       const { taken } = taking.takeNow(JSON.parse(lines.join('\n')));
-      broker.log.info({ taken }, 'definitions taken that a stop had interrupted');
+      broker.log.info({ taken }, 'interrupted definitions import completed');
     } catch (error) {
-      broker.log.error({ error: String(error) }, 'definitions that a stop had interrupted cannot be taken');
+      broker.log.error({ error: String(error) }, 'interrupted definitions import could not be resumed');
     }
     broker.record(key, null);
   }
@@ -94,7 +97,10 @@ export class DefinitionsImport {
     return { taken: this.taken, left: this.left };
   }
 
-  /** Each turn takes one entry. @throws AmqpError PRECONDITION_FAILED, before anything is taken */
+  /**
+   * Returns a generator that imports one entry per iteration.
+   * @throws AmqpError PRECONDITION_FAILED for malformed input, before anything is imported.
+   */
   private steps(definitions: DefinitionEntry): Generator<undefined> {
     const list = (kind: string) => entriesOf(definitions, kind);
     const parameters = list('parameters');
@@ -108,20 +114,21 @@ export class DefinitionsImport {
       [list('bindings'), (entry) => this.binding(entry)],
       [
         list('users'),
-        ({ name }) => this.add(`user ${shown(name)}: who may come in stands in "access" of the configuration`),
+        ({ name }) => this.add(`user ${shown(name)}: users are defined in the "access" section of the configuration`),
       ],
       [list('permissions'), (entry) => this.permission(entry)],
       [
         list('topic_permissions'),
-        ({ user }) => this.add(`topic permission of ${shown(user)}: rights for routing keys are not supported`),
+        ({ user }) => this.add(`topic permission of ${shown(user)}: topic permissions are not supported`),
       ],
       [
         parameters.filter((entry) => !isOperatorPolicy(entry)),
-        ({ component, name }) => this.add(`parameter ${shown(name)}: there is no ${String(component)}`),
+        ({ component, name }) =>
+          this.add(`parameter ${shown(name)}: the component ${String(component)} is not supported`),
       ],
       [
         list('global_parameters').filter(({ name }) => !OWN_PARAMETERS.includes(name)),
-        ({ name }) => this.add(`global parameter ${shown(name)}: there are none`),
+        ({ name }) => this.add(`global parameter ${shown(name)}: global parameters are not supported`),
       ],
     ]);
   }
@@ -154,16 +161,16 @@ export class DefinitionsImport {
         definition.delete(key);
         wrong.push(`${key} ${fault}`);
       }
-      // the rest of it is worth having
+      // Import the supported keys of the policy, and skip the policy only if none remain.
       if (definition.size === 0 && wrong.length > 0) throw new AmqpError('PRECONDITION_FAILED', wrong.join(', '));
       this.host(entry).setPolicy({ ...terms, definition });
-      if (wrong.length > 0) this.add(`${what}, a part of it: ${wrong.join(', ')}`);
+      if (wrong.length > 0) this.add(`${what}, partially imported: ${wrong.join(', ')}`);
     });
   }
 
   private exchange(entry: DefinitionEntry): void {
     const { name } = entry;
-    // every virtual host has them
+    // Every virtual host already has the default exchange and the `amq.` exchanges.
     if (name === '' || (typeof name === 'string' && name.startsWith('amq.'))) return;
     this.try('exchanges', `exchange ${shown(name)}`, () =>
       this.host(entry).declareExchange(
@@ -211,10 +218,12 @@ export class DefinitionsImport {
     );
   }
 
-  /** Says what the role has to have that stands for them. */
+  /** Reports a RabbitMQ permission as skipped, with the equivalent role configuration. */
   private permission({ user, vhost = this.vhost, configure, write, read }: DefinitionEntry): void {
     const role = writeJson({ amqp: { [String(vhost)]: { configure, write, read } } })!;
-    this.add(`permission of ${shown(user)}: its role in "access" of the configuration needs ${role.slice(1, -1)}`);
+    this.add(
+      `permission of ${shown(user)}: add ${role.slice(1, -1)} to the user's role in the "access" section of the configuration`,
+    );
   }
 
   private host({ vhost = this.vhost }: DefinitionEntry): VirtualHost {
@@ -240,13 +249,13 @@ export class DefinitionsImport {
 }
 
 function noDefinitions(): AmqpError {
-  return new AmqpError('PRECONDITION_FAILED', 'definitions are a JSON object');
+  return new AmqpError('PRECONDITION_FAILED', 'the definitions must be a JSON object');
 }
 
 function entriesOf(definitions: DefinitionEntry, kind: string): readonly DefinitionEntry[] {
   const list = definitions[kind] ?? [];
   if (Array.isArray(list) && list.every(isEntry)) return list;
-  throw new AmqpError('PRECONDITION_FAILED', `"${kind}" is no list of objects`);
+  throw new AmqpError('PRECONDITION_FAILED', `"${kind}" must be a list of objects`);
 }
 
 function isEntry(value: unknown): value is DefinitionEntry {
@@ -259,7 +268,7 @@ function shown(name: unknown): string {
 
 function textOf(value: unknown, field: string): string {
   if (typeof value === 'string') return value;
-  throw new AmqpError('PRECONDITION_FAILED', `"${field}" is no text`);
+  throw new AmqpError('PRECONDITION_FAILED', `"${field}" must be a string`);
 }
 
 function argumentsOf({ arguments: args = {} }: DefinitionEntry): FieldTable {
@@ -268,16 +277,19 @@ function argumentsOf({ arguments: args = {} }: DefinitionEntry): FieldTable {
 
 function objectOf(value: unknown, field: string): FieldTable {
   if (isEntry(value)) return tableOf(value);
-  // PHP writes an empty object as a list
+  // PHP encodes an empty object as an empty list.
   if (Array.isArray(value) && value.length === 0) return tableOf({});
-  throw new AmqpError('PRECONDITION_FAILED', `"${field}" is no object`);
+  throw new AmqpError('PRECONDITION_FAILED', `"${field}" must be an object`);
 }
 
-/** Reads a policy as RabbitMQ writes it. @throws AmqpError PRECONDITION_FAILED */
+/**
+ * Parses a policy in RabbitMQ's JSON format.
+ * @throws AmqpError PRECONDITION_FAILED
+ */
 export function policyOf(name: string, value: unknown, byOperator: boolean): PolicyTerms {
-  if (!isEntry(value)) throw new AmqpError('PRECONDITION_FAILED', 'a policy is an object');
+  if (!isEntry(value)) throw new AmqpError('PRECONDITION_FAILED', 'a policy must be an object');
   const { pattern, definition, priority = 0, 'apply-to': applyTo = 'all' } = value;
-  if (!Number.isSafeInteger(priority)) throw new AmqpError('PRECONDITION_FAILED', '"priority" is no whole number');
+  if (!Number.isSafeInteger(priority)) throw new AmqpError('PRECONDITION_FAILED', '"priority" must be an integer');
   return {
     name,
     byOperator,
@@ -288,7 +300,7 @@ export function policyOf(name: string, value: unknown, byOperator: boolean): Pol
   };
 }
 
-/** A policy as RabbitMQ writes it. */
+/** Converts a policy to RabbitMQ's JSON format. */
 export function plainPolicy({ pattern, applyTo, priority, definition }: PolicyTerms): object {
   return { pattern, 'apply-to': applyTo, definition: plainTable(definition), priority };
 }

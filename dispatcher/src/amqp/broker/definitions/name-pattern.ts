@@ -5,8 +5,9 @@ import { AmqpError } from '../../codec/reply.js';
 const EXCEPT = '^(?!';
 
 /**
- * A pattern for names, found anywhere in them. Patterns take time that is linear in the length of a name, and have nothing that
- * looks ahead. What policies look ahead for are names that begin otherwise, as in `^(?!amq\.).*`: that is a pattern of its own.
+ * An unanchored regular expression for queue and exchange names. The linear-time engine has no lookahead, but policies
+ * often exclude a prefix, as in `^(?!amq\.).*`. Such a leading negative lookahead is compiled as a separate exclusion
+ * pattern.
  */
 export class NamePattern {
   private readonly excluded: readonly Pattern[];
@@ -18,7 +19,7 @@ export class NamePattern {
     let rest = text;
     while (rest.startsWith(EXCEPT)) {
       const end = find(rest, EXCEPT.length, ')');
-      // the exception is for one of several choices only
+      // With a top-level `|`, the lookahead applies to only one alternative and cannot be split off.
       if (end < 0 || find(rest, end + 1, '|') >= 0) break;
       excluded.push(compile(`^(?:${rest.slice(EXCEPT.length, end)})`, text));
       rest = `^${rest.slice(end + 1)}`;
@@ -32,7 +33,10 @@ export class NamePattern {
   }
 }
 
-/** Where a character stands that is in no group which begins behind `from`; -1: nowhere. */
+/**
+ * Returns the index of the first `wanted` character at or after `from` that is outside nested groups and character
+ * classes, or -1.
+ */
 function find(text: string, from: number, wanted: string): number {
   let depth = 0;
   let inSet = false;
@@ -53,6 +57,6 @@ function compile(text: string, whole: string): Pattern {
     return new Pattern(text);
   } catch (error) {
     if (!(error instanceof PatternError)) throw error;
-    throw new AmqpError('PRECONDITION_FAILED', `the pattern ${JSON.stringify(whole)} cannot be used: ${error.message}`);
+    throw new AmqpError('PRECONDITION_FAILED', `invalid pattern ${JSON.stringify(whole)}: ${error.message}`);
   }
 }

@@ -5,7 +5,9 @@ import { faultOf, isSmallest } from '../queues/queue-arguments.js';
 import { ALTERNATE } from '../routing/exchange.js';
 import { NamePattern } from './name-pattern.js';
 
-/** What a policy is for. The kinds of queues are those of RabbitMQ 3.12 and later; all queues here are classic ones. */
+/**
+ * Supported `apply-to` values of a policy, as in RabbitMQ 3.12 and later. All Trunkline queues count as classic queues.
+ */
 const targets: Readonly<Record<string, readonly NamedKind[]>> = {
   all: ['queue', 'exchange'],
   queues: ['queue'],
@@ -13,7 +15,7 @@ const targets: Readonly<Record<string, readonly NamedKind[]>> = {
   exchanges: ['exchange'],
 };
 
-/** What a policy says of queues, without `x-` as in an argument, and of exchanges. */
+/** Policy keys that apply to queues. Each key is the name of a queue argument without the `x-` prefix. */
 const forQueues: ReadonlySet<string> = new Set([
   'expires',
   'message-ttl',
@@ -28,18 +30,18 @@ const forQueues: ReadonlySet<string> = new Set([
 
 export interface PolicyTerms {
   readonly name: string;
-  /** An operator's policy: together with a user's policy the smaller bounds count. */
+  /** Whether this is an operator policy. If a user policy also matches, the lower of the two limits applies. */
   readonly byOperator: boolean;
-  /** Looked for in names of queues and exchanges. */
+  /** Regular expression matched against queue and exchange names. */
   readonly pattern: string;
-  /** all, queues, classic_queues or exchanges. */
+  /** Kind of object that the policy applies to: all, queues, classic_queues or exchanges. */
   readonly applyTo: string;
-  /** Of several policies for a name the one with the highest counts. */
+  /** If several policies match a name, the policy with the highest priority applies. */
   readonly priority: number;
   readonly definition: FieldTable;
 }
 
-/** Gives arguments to all queues and exchanges whose names it fits. */
+/** A policy, which sets arguments on all queues and exchanges whose names match its pattern. */
 export class Policy implements PolicyTerms {
   readonly name: string;
   readonly byOperator: boolean;
@@ -60,10 +62,10 @@ export class Policy implements PolicyTerms {
     this.priority = priority;
     this.definition = definition;
     const kinds = Object.hasOwn(targets, applyTo) ? targets[applyTo] : undefined;
-    if (kinds === undefined) throw invalid(name, `it applies to ${JSON.stringify(applyTo)}, which is not there`);
+    if (kinds === undefined) throw invalid(name, `unsupported apply-to value ${JSON.stringify(applyTo)}`);
     this.kinds = kinds;
     this.names = new NamePattern(pattern);
-    if (definition.size === 0) throw invalid(name, 'its definition is empty');
+    if (definition.size === 0) throw invalid(name, 'the definition is empty');
     for (const [key, value] of definition) {
       const fault = policyFault(key, value);
       if (fault !== undefined) throw invalid(name, `${key} ${fault}`);
@@ -76,12 +78,12 @@ export class Policy implements PolicyTerms {
 }
 
 function invalid(name: string, text: string): AmqpError {
-  return new AmqpError('PRECONDITION_FAILED', `policy ${JSON.stringify(name)} cannot be taken: ${text}`);
+  return new AmqpError('PRECONDITION_FAILED', `invalid policy ${JSON.stringify(name)}: ${text}`);
 }
 
-/** Why a member of a definition cannot be taken; undefined: it can be. */
+/** Validates one key of a policy definition. Returns an error message, or undefined if the key and value are valid. */
 export function policyFault(key: string, value: FieldValue): string | undefined {
-  if (key === ALTERNATE) return value.type === 'S' ? undefined : 'is no name of an exchange';
+  if (key === ALTERNATE) return value.type === 'S' ? undefined : 'must be an exchange name';
   if (!forQueues.has(key)) return 'is not supported';
   const fault = faultOf(`x-${key}`, value);
   return fault === undefined ? undefined : `is not valid: ${fault}`;
@@ -89,7 +91,7 @@ export function policyFault(key: string, value: FieldValue): string | undefined 
 
 /** The policies of a virtual host. */
 export class Policies {
-  /** The highest priority stands first. */
+  /** User policies, sorted by descending priority. */
   private users: readonly Policy[] = [];
   private operators: readonly Policy[] = [];
 
@@ -110,10 +112,10 @@ export class Policies {
     return byOperator ? this.operators : this.users;
   }
 
-  /** Adds a policy in place of one with the same name. */
+  /** Adds a policy, replacing any policy with the same name. */
   put(policy: Policy): void {
     const policies = [...this.without(policy.name, policy.byOperator), policy];
-    // those with the same priority: always the same one, whatever was declared first
+    // Break ties by name, so that the result does not depend on declaration order.
     policies.sort((a, b) => b.priority - a.priority || (a.name < b.name ? -1 : 1));
     this.set(policy.byOperator, policies);
   }
@@ -131,12 +133,12 @@ export class Policies {
     else this.users = policies;
   }
 
-  /** The one that counts for a name. */
+  /** Returns the highest-priority policy that matches a name. */
   policyFor(kind: NamedKind, name: string, byOperator = false): Policy | undefined {
     return this.of(byOperator).find((policy) => policy.appliesTo(kind, name));
   }
 
-  /** What policies say of a name: that of the user and that of the operator together. */
+  /** Returns the effective policy definition for a name, merged from the matching user policy and operator policy. */
   definitionFor(kind: NamedKind, name: string): FieldTable {
     if (this.size === 0) return EMPTY_TABLE;
     const user = this.policyFor(kind, name)?.definition;

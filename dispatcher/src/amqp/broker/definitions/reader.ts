@@ -1,7 +1,7 @@
 import { readJson } from '@trunkline/proto';
 import { AmqpError } from '../../codec/reply.js';
 
-/** Does something for each item, with pauses for others or without. */
+/** Runs an iterator to completion, optionally yielding to the event loop between items. */
 export type Pace = (items: Iterator<unknown>) => Promise<void>;
 
 export const atOnce: Pace = async (items) => {
@@ -11,8 +11,8 @@ export const atOnce: Pace = async (items) => {
 const encoder = new TextEncoder();
 
 /**
- * Reads a JSON object whose members are long lists, entry by entry: a file of many megabytes would hold everything up for as long
- * as it is read. Each turn of the generator reads one entry; `result` has them all in the end.
+ * Incrementally parses a JSON object whose fields are long lists, so that a large definitions file does not block the
+ * event loop. Each iteration of `read` parses one list entry. When `read` finishes, `result` holds the whole object.
  */
 export class DefinitionsReader {
   readonly result: Record<string, unknown> = Object.create(null);
@@ -60,7 +60,7 @@ export class DefinitionsReader {
     }
   }
 
-  /** Moves behind a value: up to the comma or bracket that ends it. `JSON.parse` looks at what is between. */
+  /** Advances to the delimiter that ends the current value. The value itself is validated when it is parsed. */
   private skipValue(): void {
     const { text } = this;
     let depth = 0;
@@ -75,7 +75,7 @@ export class DefinitionsReader {
     }
   }
 
-  /** Moves to the quotation mark that ends a text. */
+  /** Advances to the closing quote of a string. */
   private skipText(): void {
     const { text } = this;
     for (this.at++; this.at < text.length && text[this.at] !== '"'; this.at++) if (text[this.at] === '\\') this.at++;
@@ -99,7 +99,7 @@ export class DefinitionsReader {
   private fault(): AmqpError {
     return new AmqpError(
       'PRECONDITION_FAILED',
-      `the definitions are no JSON object: character ${this.at + 1} is wrong`,
+      `the definitions are not a JSON object: syntax error at character ${this.at + 1}`,
     );
   }
 }

@@ -7,13 +7,16 @@ import type { ExchangeDefinition, ExchangeType } from '../routing/exchange.js';
 import type { PolicyTerms } from './policies.js';
 
 /*
- * What the store has of the broker beside queues and their messages. A record begins with the version of its form; names are
- * short strings, and arguments are tables as on the wire, so their types stay.
+ * Encoding of the broker's topology records in the store. A record starts with a format version. Names are AMQP short
+ * strings, and arguments are AMQP field tables, which preserves their types.
  */
 
 const VERSION = 1;
 
-/** Beginnings of the keys. The part behind it is no number: the queue engine would take it for that of a queue. */
+/**
+ * Prefix of all broker record keys. The text after the prefix must not be a number, or the queue engine would read it
+ * as a service code.
+ */
 export const RECORDS = 'amqp/';
 export const recordKinds = {
   vhost: 'amqp/vhost:',
@@ -23,7 +26,7 @@ export const recordKinds = {
   policy: 'amqp/policy:',
 };
 
-/** Definitions that are being taken: a restart takes them once more, so they are there whole or not at all. */
+/** Key prefix of a definitions import in progress. A restart repeats the import, which makes imports all-or-nothing. */
 export const IMPORT_RECORD = 'amqp/import:';
 
 export function vhostRecord(name: string): string {
@@ -34,7 +37,7 @@ export function exchangeRecord(vhost: string, name: string): string {
   return recordKinds.exchange + JSON.stringify([vhost, name]);
 }
 
-/** The record of what AMQP clients declared of a queue. */
+/** Returns the key of the record that holds a queue's AMQP declaration. */
 export function queueTermsRecord(code: number): string {
   return `${recordKinds.queue}${code}`;
 }
@@ -60,7 +63,7 @@ export interface StoredQueueTerms {
   readonly name: string;
   readonly autoDelete: boolean;
   readonly args: FieldTable;
-  /** Codes of the queues for priorities above 0, by priority. */
+  /** Service codes of the engine queues for priorities above 0, keyed by priority. */
   readonly levels: ReadonlyMap<number, number>;
 }
 
@@ -161,7 +164,10 @@ export function decodePolicy(bytes: Uint8Array): StoredPolicy {
   });
 }
 
-/** Beside the members of the definition, none of which begins so. */
+/**
+ * Keys under which a policy's pattern and priority are stored in its definition table. No real policy key starts with a
+ * dot.
+ */
 const PATTERN = '.pattern';
 const PRIORITY = '.priority';
 const text = (value: string): FieldValue => ({ type: 'S', value });
@@ -178,10 +184,10 @@ function decode<T>(bytes: Uint8Array, read: (reader: ByteReader) => T): T {
   try {
     const reader = new ByteReader(bytes);
     const version = reader.u8();
-    if (version !== VERSION) throw new AmqpError('SYNTAX_ERROR', `its version is ${version}`);
+    if (version !== VERSION) throw new AmqpError('SYNTAX_ERROR', `unsupported format version ${version}`);
     return read(reader);
   } catch (cause) {
     if (!(cause instanceof AmqpError)) throw cause;
-    throw new TrunklineError('STORE_DAMAGED', `a record of the AMQP broker cannot be read: ${cause.text}`, { cause });
+    throw new TrunklineError('STORE_DAMAGED', `an AMQP broker record cannot be read: ${cause.text}`, { cause });
   }
 }

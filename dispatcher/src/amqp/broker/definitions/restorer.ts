@@ -17,12 +17,12 @@ import {
 } from './records.js';
 
 /**
- * Restores virtual hosts, exchanges, queues and bindings from their records. A record that cannot be read, or whose ends are gone,
- * is left out and deleted; the others are restored all the same.
+ * Restores virtual hosts, policies, exchanges, queues and bindings from their records. Unreadable records are logged
+ * and skipped, and records that refer to missing objects are deleted.
  */
 export class BrokerRestorer {
   readonly vhosts: readonly string[];
-  /** The highest number of a binding's record. */
+  /** Highest binding record ID found in the store. */
   lastBinding = 0;
 
   constructor(
@@ -32,7 +32,7 @@ export class BrokerRestorer {
     this.vhosts = this.read(recordKinds.vhost, decodeVhost).map(([, name]) => name);
   }
 
-  /** Definitions that were being taken when the process ended. */
+  /** Definitions imports that were in progress when the process stopped. */
   get imports(): (readonly [key: string, record: Uint8Array])[] {
     return [...this.records].filter(([key]) => key.startsWith(IMPORT_RECORD));
   }
@@ -98,7 +98,7 @@ export class BrokerRestorer {
         read.push([key, decode(bytes)]);
       } catch (error) {
         if (!(error instanceof TrunklineError || error instanceof AmqpError)) throw error;
-        this.broker.log.error({ record: key, error: error.message }, 'a record of the AMQP broker is left out');
+        this.broker.log.error({ record: key, error: error.message }, 'unreadable AMQP broker record skipped');
       }
     }
     return read;

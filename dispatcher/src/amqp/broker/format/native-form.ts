@@ -21,19 +21,20 @@ import { plainValue } from './plain-table.js';
 import { StoredForm } from './stored-form.js';
 
 /*
- * Messages that cross between the two kinds of clients:
+ * Converts messages between the native format and AMQP:
  *
- *   native                        AMQP
- *   key                           routing key
- *   tag                           type
- *   contentType, JSON flag        content_type
- *   ttlMs                         expiration
- *   attrs                         headers, and properties that are texts: correlationId, replyTo, messageId, …
- *   originCode, originParams      x-trunkline-code, x-trunkline-params
+ * | native | AMQP |
+ * |---|---|
+ * | key | routing key |
+ * | tag | type |
+ * | contentType, JSON flag | content_type |
+ * | ttlMs | expiration |
+ * | attrs | headers, and string properties such as correlationId, replyTo and messageId |
+ * | originCode, originParams | x-trunkline-code, x-trunkline-params |
  */
 
 const JSON_TYPE = 'application/json';
-/** Attributes that are properties, where they are short texts. */
+/** Attributes that map to AMQP properties, provided that their values fit in a short string. */
 const TEXTS = ['correlationId', 'replyTo', 'messageId', 'appId', 'userId', 'contentEncoding'] as const;
 type TextProperty = (typeof TEXTS)[number];
 const renamed: readonly (readonly [attribute: string, header: string])[] = [
@@ -43,21 +44,21 @@ const renamed: readonly (readonly [attribute: string, header: string])[] = [
 const headerNames = new Map(renamed);
 const attributeNames = new Map(renamed.map(([attribute, header]) => [header, attribute]));
 const encoder = new TextEncoder();
-/** The longest short string, bytes. */
+/** Maximum length of an AMQP short string, in bytes. */
 const MAX_SHORT = 255;
 
-/** A message as AMQP clients get it. */
+/** A message in the form delivered to AMQP clients. */
 export interface AmqpForm {
   readonly routingKey: string;
   readonly headers: FieldTable;
-  /** Payload of the header frame. */
+  /** Payload of the content header frame. */
   readonly header: Uint8Array;
   readonly body: Uint8Array;
-  /** Where the next message begins. */
+  /** Offset of the next message in the source buffer. */
   readonly end: number;
 }
 
-/** The native message that begins at `at`, in AMQP's words. */
+/** Converts the native message at offset `at` to AMQP. */
 export function fromNative(bytes: Uint8Array, at: number): AmqpForm {
   const { tag, key, attrs, contentType, ttlMs } = readMeta(bytes, at);
   const headers = new Map<string, FieldValue>();
@@ -67,7 +68,7 @@ export function fromNative(bytes: Uint8Array, at: number): AmqpForm {
     if (text !== undefined && isShort(value)) texts[text] = value;
     else if (isShort(name)) headers.set(headerNames.get(name) ?? name, fieldOf(value));
   }
-  // what is too long for a short string is at least among the headers
+  // A key or tag that is too long for a short string is passed as a header instead.
   if (!isShort(key)) headers.set('x-trunkline-key', { type: 'S', value: key });
   if (!isShort(tag)) headers.set('x-trunkline-tag', { type: 'S', value: tag });
   const isJson = (bytes[at + OFFSET.flags]! & Flag.JSON) !== 0;
@@ -110,7 +111,9 @@ function fieldOf(value: AttributeValue): FieldValue {
   }
 }
 
-/** A message in native words: header with sequence and time, meta and body of the stored one that begins at `at`. */
+/**
+ * Converts the stored AMQP message at offset `at` to the native format, preserving its sequence number and timestamp.
+ */
 export function toNative(bytes: Uint8Array, at: number): Uint8Array {
   const content = new StoredForm();
   content.read(bytes, at);
@@ -133,7 +136,10 @@ export function toNative(bytes: Uint8Array, at: number): Uint8Array {
   return message;
 }
 
-/** Properties of a stored message. What cannot be read is as good as absent: nobody would get the message otherwise. */
+/**
+ * Decodes the properties of a stored message. Malformed properties are treated as absent, so that the message can still
+ * be delivered.
+ */
 export function readProperties({ bytes, propertiesStart, bodyStart }: StoredForm): ContentProperties {
   try {
     return decodeProperties(bytes, propertiesStart, bodyStart);
@@ -143,7 +149,7 @@ export function readProperties({ bytes, propertiesStart, bodyStart }: StoredForm
   }
 }
 
-/** Headers may be longer than a meta. Then the message goes on with the shorter meta. */
+/** Encodes message metadata. Falls back to `shorter` if the AMQP headers exceed the metadata size limit. */
 function encodeWithin(meta: Partial<Meta>, shorter: Partial<Meta>): Uint8Array {
   try {
     return encodeMeta(meta);
@@ -166,7 +172,7 @@ function attributesOf(properties: ContentProperties): Attributes {
   return attrs;
 }
 
-/** Tables and lists become JSON, as an attribute is a single value. */
+/** Converts an AMQP field to an attribute. Attributes are scalars, so tables and arrays become JSON strings. */
 function attributeOf(field: FieldValue): AttributeValue | undefined {
   switch (field.type) {
     case 'V':

@@ -1,6 +1,6 @@
 import type { FieldTable, FieldValue } from '../../codec/table.js';
 
-/** A table as JSON has it. Integers that a number does not hold, and bytes, are texts. */
+/** Converts an AMQP field table to a JSON-compatible object. Bigints and byte arrays become strings. */
 export function plainTable(table: FieldTable): Record<string, unknown> {
   const object: Record<string, unknown> = Object.create(null);
   for (const [name, value] of table) object[name] = plainValue(value);
@@ -22,7 +22,7 @@ export function plainValue(field: FieldValue): unknown {
   }
 }
 
-/** Makes a table of an object that was read from JSON, with the types that RabbitMQ gives to such values. */
+/** Converts a parsed JSON object to an AMQP field table, using the same field types as RabbitMQ. */
 export function tableOf(object: object): FieldTable {
   return new Map(Object.entries(object).map(([name, value]) => [name, fieldOf(value)]));
 }

@@ -6,7 +6,7 @@ import { encodeNames, encodeStored, StoredForm } from './stored-form.js';
 
 const NOTHING = new Uint8Array(0);
 
-/** Reads stored messages one after the other. Native ones are put into AMQP's words. */
+/** Iterates over stored messages in AMQP form, converting native messages as needed. */
 export class StoredMessages extends StoredForm implements StoredContent {
   private source: Uint8Array = NOTHING;
   private position = 0;
@@ -34,7 +34,7 @@ export class StoredMessages extends StoredForm implements StoredContent {
   }
 }
 
-/** A native message as one that was published to an exchange. */
+/** Converts a native message to the stored form of a message published to `exchange`. */
 export function exchangeForm(
   message: Uint8Array,
   exchange: string,

@@ -5,20 +5,23 @@ import { ByteWriter } from '../../codec/byte-writer.js';
 import { CONTENT } from '../../codec/content.js';
 
 /*
- * A message of an AMQP client as the queue engine keeps it:
+ * Layout of an AMQP message in the queue engine:
  *
- *   header with the flag AMQP_FORM     32 bytes; `code` is the length of flags and properties
- *   meta                               only where the message expires
- *   exchange, routing key              short strings
- *   flags, properties                  as in the header frame
- *   body
+ * 1. Native header with the AMQP_FORM flag (32 bytes). `code` holds the length of the property flags and properties.
+ * 2. Metadata, present only if the message expires.
+ * 3. Exchange and routing key, as short strings.
+ * 4. Property flags and properties, as in the content header frame.
+ * 5. Body.
  *
- * Where `code` is 0 the whole payload of the header frame stands in place of flags and properties: earlier versions stored that.
+ * If `code` is 0, part 4 is the entire payload of the content header frame, as stored by earlier versions.
  */
 
 const decoder = new TextDecoder();
 
-/** Exchange and routing key as short strings. @throws AmqpError SYNTAX_ERROR */
+/**
+ * Encodes an exchange name and routing key as short strings.
+ * @throws AmqpError SYNTAX_ERROR
+ */
 export function encodeNames(exchange: string, routingKey: string): Uint8Array {
   const writer = new ByteWriter();
   writer.shortText(exchange);
@@ -26,18 +29,18 @@ export function encodeNames(exchange: string, routingKey: string): Uint8Array {
   return writer.result();
 }
 
-/** The parts of a message in the form of the store. */
+/** The parts of a stored AMQP message. */
 export interface StoredParts {
-  /** Empty where the message does not expire. */
+  /** Encoded metadata. Empty if the message does not expire. */
   readonly meta: Uint8Array;
-  /** As `encodeNames` makes them. */
+  /** Exchange name and routing key, as encoded by `encodeNames`. */
   readonly names: Uint8Array;
-  /** Payload of the header frame. */
+  /** Payload of the content header frame. */
   readonly header: Uint8Array;
   readonly body: Uint8Array;
 }
 
-/** Puts one message together. Those that come from clients are written by `PublishRun`, many into one buffer. */
+/** Encodes a single message. Client publishes use `PublishRun` instead, which writes many messages into one buffer. */
 export function encodeStored({ meta, names, header, body }: StoredParts, flags = 0): Uint8Array {
   const properties = header.subarray(CONTENT.flags);
   const message = new Uint8Array(HEADER_BYTES + meta.length + names.length + properties.length + body.length);
@@ -51,7 +54,7 @@ export function encodeStored({ meta, names, header, body }: StoredParts, flags =
   return message;
 }
 
-/** Where the parts of a message begin. */
+/** Offsets of the parts of a stored AMQP message. */
 export class StoredForm {
   bytes: Uint8Array = new Uint8Array(0);
   routeStart = 0;
@@ -60,7 +63,7 @@ export class StoredForm {
   bodyStart = 0;
   bodyEnd = 0;
 
-  /** Looks at the message that begins at `at`, which has the flag AMQP_FORM. Returns where the next one begins. */
+  /** Locates the parts of the AMQP_FORM message at offset `at`. Returns the offset of the next message. */
   read(bytes: Uint8Array, at: number): number {
     this.bytes = bytes;
     this.routeStart = bodyStart(bytes, at);
@@ -90,7 +93,7 @@ export class StoredForm {
   }
 }
 
-/** The meta of the message that begins at `at`: it says when the message expires. */
+/** Returns the encoded metadata of the message at offset `at`, which holds its time to live. */
 export function metaBytes(bytes: Uint8Array, at: number): Uint8Array {
   return bytes.subarray(metaStart(bytes, at), bodyStart(bytes, at));
 }

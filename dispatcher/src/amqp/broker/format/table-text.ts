@@ -1,6 +1,9 @@
 import type { FieldTable, FieldValue } from '../../codec/table.js';
 
-/** Text that is the same for tables with the same names, types and values, in whatever order they are. */
+/**
+ * Returns a canonical string for a field table. Tables with the same names, types and values give the same string,
+ * regardless of field order.
+ */
 export function tableText(table: FieldTable): string {
   if (table.size === 0) return '';
   const fields = [...table].sort(([one], [other]) => (one < other ? -1 : one > other ? 1 : 0));

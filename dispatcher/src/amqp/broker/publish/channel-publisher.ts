@@ -10,25 +10,25 @@ import { PublishRun, storedSize } from './publish-run.js';
 import type { Target } from './publish-target.js';
 import { copiesIn, MEANINGFUL, PublishedProperties } from './published-properties.js';
 
-/** The largest body, as RabbitMQ has it. */
+/** Maximum size of a message body, the same as in RabbitMQ. */
 export const MAX_BODY = 128 * MIB;
-/** The reply code of `basic.return`. */
+/** Reply code of `basic.return` for an unroutable message. */
 const NO_ROUTE = 312;
 export const REPLY_TO = 'amq.rabbitmq.reply-to';
 
-/** What a channel knows of its connection and its user while it publishes. */
+/** The connection state and callbacks that a channel's publisher uses. */
 export interface PublisherTerms {
-  /** The login; `user_id` has to be the same. */
+  /** Login name of the user. The `user_id` property of a published message must match this name. */
   readonly user: string;
-  /** Name of the queue behind `amq.rabbitmq.reply-to`, if the channel reads replies. */
+  /** Name of the queue that `amq.rabbitmq.reply-to` resolves to, if the channel consumes direct replies. */
   readonly replyQueue: string | undefined;
-  /** Bytes that the queues have yet to take: more, or less again. */
+  /** Adjusts the number of published bytes that are waiting for the queues. */
   unconfirmed(change: number): void;
-  /** The store takes nothing. */
+  /** Called when the store rejects a write. */
   storeRefused(reason: PublishRefusal): void;
 }
 
-/** Takes the messages that a channel publishes, and hands them on to queues in runs. */
+/** Batches the messages published on a channel into runs, and passes each run to its destination queues. */
 export class ChannelPublisher {
   private readonly run = new PublishRun();
   private readonly properties = new PublishedProperties();
@@ -59,7 +59,7 @@ export class ChannelPublisher {
       const text = `user_id property set to '${userId}' but authenticated user was '${user}'`;
       throw new AmqpError('PRECONDITION_FAILED', text);
     }
-    // a message that expires at once is still for the consumer that waits for it
+    // An expiration of 0 becomes 1 ms, so that a waiting consumer still receives the message.
     const meta = timeToLive === undefined ? undefined : encodeMeta({ ttlMs: Math.max(1, timeToLive) });
     if (replyTo === REPLY_TO) {
       if (replyQueue === undefined) throw new AmqpError('PRECONDITION_FAILED', 'fast reply consumer does not exist');
@@ -82,7 +82,7 @@ export class ChannelPublisher {
     run.add(target, content, meta);
   }
 
-  /** Publishes a message with routing keys or properties that no other has. */
+  /** Publishes a message in its own run, because it has CC or BCC routing keys or its properties must be rewritten. */
   private addAlone(
     target: Target,
     content: PublishedContent,
@@ -100,7 +100,7 @@ export class ChannelPublisher {
     this.flush();
   }
 
-  /** Hands on what was published so far. */
+  /** Passes the current run of messages to its destination queues. */
   flush(): void {
     const { run } = this;
     if (run.count === 0) return;
@@ -115,7 +115,7 @@ export class ChannelPublisher {
     run.taken();
   }
 
-  /** Nobody wants the messages: those that are mandatory are returned, and all of them are done with. */
+  /** Handles a run that matches no queue: returns the messages if they are mandatory, and then confirms them. */
   private unroutable(): void {
     const { run, returned, port } = this;
     const { buffer, start, end, number, count } = run;
@@ -135,7 +135,7 @@ function withoutHidden(headers: FieldTable): FieldTable {
   return shown;
 }
 
-/** Tells a channel what became of a run of messages. */
+/** Reports to the channel whether a run of messages was stored or rejected. */
 class PublishOutcome implements Confirm {
   constructor(
     private readonly terms: PublisherTerms,
@@ -156,7 +156,7 @@ class PublishOutcome implements Confirm {
     const { code } = reason;
     if (code === 'STORE_FULL' || code === 'STORE_FAILED') this.terms.storeRefused(reason);
     if (this.confirms) {
-      // a queue that was deleted meanwhile wants nothing any more, which is no failure
+      // If the queue was deleted in the meantime, the messages count as unroutable and are confirmed.
       if (code === 'UNKNOWN_SERVICE') this.port.confirmed(number, count);
       else this.port.refused(number, count);
     }

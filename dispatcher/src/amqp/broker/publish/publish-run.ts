@@ -6,15 +6,15 @@ import type { AmqpQueue, PublishedMessages } from '../queues/amqp-queue.js';
 import type { Route } from '../routing/router.js';
 import type { Target } from './publish-target.js';
 
-/** Messages are put together in buffers of this size; a larger one gets its own. */
+/** Size of the buffers that published messages are packed into. A larger message gets a dedicated buffer. */
 const SLAB_BYTES = 65_536;
-/** Below this length a loop copies faster than a call into the runtime. */
+/** Up to this number of bytes, a loop copies faster than `Uint8Array.set`. */
 const SHORT = 48;
 const NOTHING = new Uint8Array(0);
 
 /**
- * Messages that go the same way, in the form of the store. Most clients publish many to one place: the queues then take them all at
- * once.
+ * Consecutive published messages with the same route, encoded in the stored format. Most clients publish many messages
+ * to one destination, so the queues can append a whole run at once.
  */
 export class PublishRun implements PublishedMessages {
   buffer: Uint8Array = NOTHING;
@@ -27,7 +27,7 @@ export class PublishRun implements PublishedMessages {
   target: Target | undefined = undefined;
   route: Route<AmqpQueue> = { queues: [], byHeaders: false, lasting: false };
 
-  /** Whether a message with these terms can be added behind the others. */
+  /** Whether a message can join this run. */
   fits(target: Target, { mandatory, number }: PublishedContent, priority: number): boolean {
     return (
       this.count > 0 &&
@@ -50,7 +50,10 @@ export class PublishRun implements PublishedMessages {
     return this.end + bytes <= this.buffer.length;
   }
 
-  /** Adds a message. @param header payload of its header frame, where it is another than the one that came */
+  /**
+   * Appends a message to the run.
+   * @param header Replacement payload for the content header frame, if the properties were rewritten.
+   */
   add({ encoded }: Target, content: PublishedContent, meta: Uint8Array = NOTHING, header?: Uint8Array): void {
     const { bytes, headerStart, headerEnd, bodyStart, bodyEnd } = content;
     const properties = (header?.length ?? headerEnd - headerStart) - CONTENT.flags;
@@ -70,7 +73,10 @@ export class PublishRun implements PublishedMessages {
     this.count++;
   }
 
-  /** The messages so far are taken: the queues still read them, and the next ones stand behind them. */
+  /**
+   * Starts a new run after the current one. The queues still read the current run, so its bytes must not be
+   * overwritten.
+   */
   taken(): void {
     this.start = this.end;
     this.count = 0;
@@ -84,14 +90,14 @@ export class PublishRun implements PublishedMessages {
   }
 }
 
-/** Returns where the copy ends. */
+/** Copies a byte range, and returns the end offset in the destination. */
 function copy(from: Uint8Array, start: number, end: number, to: Uint8Array, at: number): number {
   if (end - start > SHORT) to.set(from.subarray(start, end), at);
   else for (let index = start; index < end; index++) to[at + index - start] = from[index]!;
   return at + end - start;
 }
 
-/** How many bytes a message takes at most. */
+/** Returns an upper bound on the stored size of a message, in bytes. */
 export function storedSize(
   { encoded }: Target,
   { headerStart, headerEnd, bodyStart, bodyEnd }: PublishedContent,
@@ -99,5 +105,5 @@ export function storedSize(
   return HEADER_BYTES + encoded.length + headerEnd - headerStart + bodyEnd - bodyStart + META_BYTES;
 }
 
-/** Room for a meta that says when a message expires. */
+/** Bytes reserved for the metadata of a message that expires. */
 const META_BYTES = 16;

@@ -10,7 +10,7 @@ import type { VirtualHost } from '../virtual-host.js';
 
 /** An exchange and a routing key that a channel publishes to. */
 export class Target implements PublishTarget {
-  /** Exchange and routing key as each message has them. */
+  /** The exchange name and routing key, encoded as they are stored in each message. */
   readonly encoded: Uint8Array;
   private found: Exchange | undefined = undefined;
 
@@ -36,8 +36,9 @@ export class Target implements PublishTarget {
   }
 
   /**
-   * Where a message goes now. @param copies further routing keys
-   * @throws AmqpError NOT_FOUND: the exchange was deleted
+   * Returns the current route for a message.
+   * @param copies Additional routing keys from the CC and BCC headers.
+   * @throws AmqpError NOT_FOUND if the exchange was deleted.
    */
   route(headers?: FieldTable, copies: readonly string[] = []): Route<AmqpQueue> {
     const exchange = this.find();

@@ -4,17 +4,17 @@ import { AmqpError } from '../../codec/reply.js';
 import { decodeTable, EMPTY_TABLE, type FieldTable } from '../../codec/table.js';
 
 const LETTER_C = 67;
-/** Ten years, ms: RabbitMQ takes no longer times. */
+/** Maximum message expiration in milliseconds (ten years), the same as in RabbitMQ. */
 const MAX_TIME = 315_360_000_000;
 const decoder = new TextDecoder();
 
-/** Properties that mean something to the broker. Most messages have none of them. */
+/** Flags of the message properties that the broker acts on. Most messages have none of these properties. */
 export const MEANINGFUL =
   Property.headers | Property.priority | Property.replyTo | Property.expiration | Property.userId;
 
 /**
- * Reads the properties of a published message that the broker acts on. One object is used for all messages of a channel, and texts
- * and headers are only read where somebody asks.
+ * Reads the properties of a published message that the broker acts on. One instance is reused per channel, and strings
+ * and headers are decoded only on demand.
  */
 export class PublishedProperties {
   priority = 0;
@@ -24,7 +24,10 @@ export class PublishedProperties {
   private expirationAt = 0;
   private userIdAt = 0;
 
-  /** The caller knows that the properties end where the header frame ends. */
+  /**
+   * Locates the properties of a message. The caller must have verified that the properties fit the content header
+   * frame.
+   */
   read(bytes: Uint8Array, headerStart: number): void {
     this.bytes = bytes;
     this.priority = 0;
@@ -36,7 +39,7 @@ export class PublishedProperties {
     if ((flags & MEANINGFUL) !== 0) this.find(flags, headerStart + CONTENT.properties);
   }
 
-  /** Goes over the properties in the order of the wire, up to the last one of interest. */
+  /** Scans the properties in wire order, up to `user_id`, the last property that the broker needs. */
   private find(flags: number, start: number): void {
     const { bytes } = this;
     let at = start;
@@ -69,13 +72,18 @@ export class PublishedProperties {
     return this.text(this.userIdAt);
   }
 
-  /** Milliseconds until the message expires. @throws AmqpError PRECONDITION_FAILED */
+  /**
+   * Time to live of the message, in milliseconds.
+   * @throws AmqpError PRECONDITION_FAILED
+   */
   get timeToLive(): number | undefined {
     const given = this.text(this.expirationAt);
     if (given === undefined) return undefined;
     const time = /^[0-9]+$/.test(given) ? Number(given) : Number.NaN;
     if (time <= MAX_TIME) return time;
-    const why = Number.isNaN(time) ? 'it has to be a whole number of milliseconds as text' : 'it is too long';
+    const why = Number.isNaN(time)
+      ? 'expected a non-negative integer number of milliseconds'
+      : 'the maximum is ten years';
     throw new AmqpError('PRECONDITION_FAILED', `invalid expiration '${given}': ${why}`);
   }
 
@@ -85,7 +93,7 @@ export class PublishedProperties {
     return at === 0 ? EMPTY_TABLE : decodeTable(bytes.subarray(at + 4, at + 4 + readU32BE(bytes, at)));
   }
 
-  /** Whether there may be a header CC or BCC: only then the headers are worth reading. */
+  /** Fast check for a possible CC or BCC header, which avoids decoding the headers of most messages. */
   get mayHaveCopies(): boolean {
     const { bytes, headersAt } = this;
     if (headersAt === 0) return false;
@@ -95,16 +103,19 @@ export class PublishedProperties {
   }
 }
 
-/** Further routing keys of a message. @throws AmqpError PRECONDITION_FAILED */
+/**
+ * Returns the additional routing keys in a CC or BCC header.
+ * @throws AmqpError PRECONDITION_FAILED
+ */
 export function copiesIn(headers: FieldTable, name: 'CC' | 'BCC'): readonly string[] {
   const field = headers.get(name);
   if (field === undefined) return [];
   const values = field.type === 'A' ? field.value.map(({ value }) => value) : [undefined];
   if (values.every((value) => typeof value === 'string')) return values;
-  throw new AmqpError('PRECONDITION_FAILED', `invalid message: the header ${name} is no list of texts`);
+  throw new AmqpError('PRECONDITION_FAILED', `invalid message: the header ${name} must be an array of strings`);
 }
 
-/** The keys in CC of a message that was taken already. */
+/** Returns the routing keys in the CC header of a message that was already accepted, without validating them. */
 export function carbonCopies(headers: FieldTable): readonly string[] {
   const field = headers.get('CC');
   return field?.type === 'A' ? field.value.flatMap(({ value }) => (typeof value === 'string' ? [value] : [])) : [];

@@ -18,7 +18,7 @@ import { PriorityLevel } from './priority-level.js';
 import { inequivalent, QueueArguments } from './queue-arguments.js';
 import type { QueueConsumer } from './queue-consumer.js';
 
-/** The largest message that RabbitMQ takes unless it is told otherwise, and room for what stands around it. */
+/** Maximum stored message size: RabbitMQ's default limit of 128 MiB, plus 1 MiB for headers and properties. */
 const MAX_MESSAGE = 129 * MIB;
 
 export interface QueueProperties {
@@ -26,11 +26,11 @@ export interface QueueProperties {
   readonly durable: boolean;
   readonly autoDelete: boolean;
   readonly args: QueueArguments;
-  /** The connection that an exclusive queue belongs to. */
+  /** The connection that owns the queue, if the queue is exclusive. */
   readonly owner: QueueOwner | undefined;
 }
 
-/** Messages that go to a queue together, back to back as the store keeps them. */
+/** Consecutive messages in the stored format that are appended to a queue together. */
 export interface PublishedMessages {
   readonly buffer: Uint8Array;
   readonly start: number;
@@ -41,20 +41,20 @@ export interface PublishedMessages {
 }
 
 /**
- * A queue as AMQP clients know it: a name, rules and consumers before one queue of the engine, or before one for each priority
- * that was ever used.
+ * An AMQP queue with its name, arguments and consumers. Messages are held in one engine queue per priority that has
+ * been used.
  */
 export class AmqpQueue implements QueueDestination {
   readonly kind = 'queue';
   readonly name: string;
   readonly durable: boolean;
   readonly autoDelete: boolean;
-  /** What was declared, and what policies say beside it. */
+  /** The declared arguments, combined with the matching policies. */
   args: QueueArguments;
   readonly owner: QueueOwner | undefined = undefined;
   readonly bindings = new Set<Binding>();
   readonly consumers = new Set<QueueConsumer>();
-  /** The highest priority stands first. */
+  /** Priority levels, sorted by descending priority. */
   readonly levels: PriorityLevel[] = [];
   closed = false;
   private lastUse: number;
@@ -64,7 +64,10 @@ export class AmqpQueue implements QueueDestination {
   private constructor(
     readonly host: VirtualHost,
     { name, durable, autoDelete, args, owner }: QueueProperties,
-    /** Whether the configuration declares the queue. Clients use it as it is, and cannot delete it. */
+    /**
+     * Whether the queue is defined in the configuration. AMQP clients can use such a queue, but cannot change or delete
+     * it.
+     */
     readonly configured: boolean,
   ) {
     this.name = name;
@@ -86,7 +89,7 @@ export class AmqpQueue implements QueueDestination {
     return placeOf('queue', this.name, this.host.name);
   }
 
-  // ---- beginning and end ----
+  // ---- Lifecycle ----
 
   /** @throws AmqpError PRECONDITION_FAILED */
   static create(host: VirtualHost, properties: QueueProperties): AmqpQueue {
@@ -96,7 +99,7 @@ export class AmqpQueue implements QueueDestination {
     return queue;
   }
 
-  /** A queue that the store has, with what clients had declared of it. */
+  /** Restores a client-declared queue from the store. */
   static restore(
     host: VirtualHost,
     entry: QueueEntry,
@@ -112,7 +115,7 @@ export class AmqpQueue implements QueueDestination {
     return queue;
   }
 
-  /** A queue of the configuration that has a name in the virtual host. */
+  /** Exposes a configured queue under an AMQP name. */
   static adopt(host: VirtualHost, entry: QueueEntry, name: string): AmqpQueue {
     const durable = entry.declaration.options.storage === 'disk';
     const args = QueueArguments.read(EMPTY_TABLE, name);
@@ -126,7 +129,7 @@ export class AmqpQueue implements QueueDestination {
     const code = host.context.takeCode(this.place);
     const label = priority === 0 ? name : `${name} (priority ${priority})`;
     const amqp = priority === 0 ? { vhost: host.name, name } : undefined;
-    // without a data directory a durable queue is as durable as everything else
+    // Without a data directory, a durable queue is kept in memory like all other state.
     const storage = durable && this.engine.store !== undefined ? 'disk' : 'memory';
     this.engine.add({ code, name: label, options: this.optionsFor(storage), amqp });
     return this.attach(priority, this.engine.entry(code)!);
@@ -137,7 +140,10 @@ export class AmqpQueue implements QueueDestination {
     return { ...queueDefaults, storage, ackTimeout: 0, maxBytes: 0, maxMessage: MAX_MESSAGE, messageTtl };
   }
 
-  /** As the engine has it: 0 is none. A ttl of 0 still lets a consumer have the message that waits for it. */
+  /**
+   * Message TTL for the queue engine, where 0 means no TTL. An AMQP TTL of 0 becomes 1 ms, so that a waiting consumer
+   * still receives the message.
+   */
   get messageTtl(): number {
     const { messageTtl } = this.args;
     return messageTtl === undefined ? 0 : Math.max(1, messageTtl);
@@ -152,7 +158,7 @@ export class AmqpQueue implements QueueDestination {
     return level;
   }
 
-  /** Stores what clients declared. The engine stores the rest. */
+  /** Persists the AMQP declaration of the queue. The queue engine persists the messages and its own options. */
   private store(): void {
     const { levels, name, autoDelete, durable, args, host } = this;
     if (!durable || this.configured) return;
@@ -163,7 +169,7 @@ export class AmqpQueue implements QueueDestination {
     host.context.record(queueTermsRecord(main.code), encodeQueueTerms(terms));
   }
 
-  /** Deletes the messages and ends the consumers. The virtual host has forgotten the queue. */
+  /** Deletes the messages and cancels the consumers. Called after the queue is removed from its virtual host. */
   close(): void {
     this.closed = true;
     this.engine.timers.stop(this.expiry);
@@ -177,7 +183,10 @@ export class AmqpQueue implements QueueDestination {
     for (const consumer of [...this.consumers]) consumer.ended();
   }
 
-  /** An operator has deleted a queue of the engine. Without the main one there is nothing left. */
+  /**
+   * Called when an operator deletes one of the underlying engine queues. Deleting the priority 0 queue deletes the
+   * whole AMQP queue.
+   */
   lost(code: number): void {
     const at = this.levels.findIndex((level) => level.code === code);
     const [level] = at < 0 ? [] : this.levels.splice(at, 1);
@@ -186,9 +195,12 @@ export class AmqpQueue implements QueueDestination {
     else this.store();
   }
 
-  // ---- rules ----
+  // ---- Policies and declaration checks ----
 
-  /** The policies of the virtual host have changed. Those for a queue of the configuration stand there. */
+  /**
+   * Reapplies the virtual host's policies after they change. Policies do not affect queues defined in the
+   * configuration.
+   */
   applyPolicies(): void {
     const args = this.args.under(this.host.policies.definitionFor('queue', this.name));
     if (this.configured || args === this.args) return;
@@ -200,7 +212,7 @@ export class AmqpQueue implements QueueDestination {
     if (args.expires !== undefined) this.checkUse();
   }
 
-  /** @throws AmqpError RESOURCE_LOCKED: the queue belongs to another connection */
+  /** @throws AmqpError RESOURCE_LOCKED if the queue is exclusive to another connection. */
   checkAccess({ connection }: BrokerUser): void {
     if (this.owner !== undefined && this.owner !== connection) throw this.locked();
   }
@@ -211,7 +223,10 @@ export class AmqpQueue implements QueueDestination {
     return new AmqpError('RESOURCE_LOCKED', text);
   }
 
-  /** Whether another declaration is the same. @throws AmqpError PRECONDITION_FAILED, RESOURCE_LOCKED */
+  /**
+   * Checks that a redeclaration is equivalent to the existing queue.
+   * @throws AmqpError PRECONDITION_FAILED, RESOURCE_LOCKED
+   */
   checkSame(
     given: {
       readonly durable: boolean;
@@ -224,7 +239,7 @@ export class AmqpQueue implements QueueDestination {
     const { place, durable, autoDelete } = this;
     if (this.owner !== (given.exclusive ? connection : undefined)) throw this.locked();
     if (durable !== given.durable) throw inequivalent('durable', `'${durable}'`, `'${given.durable}'`, place);
-    // of a queue of the configuration clients know no more than the name
+    // Clients cannot know the arguments of a configured queue, so the remaining checks are skipped.
     if (this.configured) return;
     if (autoDelete !== given.autoDelete) {
       throw inequivalent('auto_delete', `'${autoDelete}'`, `'${given.autoDelete}'`, place);
@@ -232,9 +247,9 @@ export class AmqpQueue implements QueueDestination {
     this.args.checkSame(given.args, place);
   }
 
-  // ---- use, for x-expires ----
+  // ---- Expiry of unused queues (x-expires) ----
 
-  /** The queue is declared or read: it does not expire before its time is over again. */
+  /** Restarts the `x-expires` timeout. Called when the queue is redeclared or read. */
   touch(): void {
     if (this.args.expires !== undefined) this.lastUse = this.engine.clock.now();
   }
@@ -246,14 +261,14 @@ export class AmqpQueue implements QueueDestination {
     else this.engine.timers.start(this.expiry, Math.min(MAX_DELAY, left));
   }
 
-  // ---- messages ----
+  // ---- Messages ----
 
-  /** Ready ones. */
+  /** Number of messages ready for delivery. */
   get messageCount(): number {
     return this.levels.reduce((sum, { readyCount }) => sum + readyCount, 0);
   }
 
-  /** Those that consumers have and did not acknowledge. */
+  /** Number of delivered but unacknowledged messages. */
   get inFlightCount(): number {
     return this.levels.reduce((sum, { inFlightCount }) => sum + inFlightCount, 0);
   }
@@ -262,7 +277,7 @@ export class AmqpQueue implements QueueDestination {
     return this.main?.consumerCount ?? 0;
   }
 
-  /** Deletes the messages that wait for a consumer, and returns how many there were. */
+  /** Deletes all ready messages, and returns their number. */
   purge(): number {
     return this.levels.reduce((sum, level) => sum + level.drop(Number.POSITIVE_INFINITY, 'purged'), 0);
   }
@@ -280,7 +295,7 @@ export class AmqpQueue implements QueueDestination {
     return level;
   }
 
-  /** Whether a queue with a higher priority has something for consumers: lower ones wait for it. */
+  /** Whether a higher priority level has ready messages, which must be delivered before those of `level`. */
   isOutranked(level: PriorityLevel): boolean {
     for (const other of this.levels) {
       if (other === level) return false;
@@ -289,18 +304,18 @@ export class AmqpQueue implements QueueDestination {
     return false;
   }
 
-  /** Nothing waits any more with this priority: it is the turn of the lower ones. */
+  /** Wakes the lower priority levels after `level` runs out of ready messages. */
   drained(level: PriorityLevel): void {
     for (const other of this.levels) if (other.priority < level.priority) other.wake();
   }
 
-  // ---- consumers ----
+  // ---- Consumers ----
 
   private get main(): PriorityLevel | undefined {
     return this.levels.find(({ priority }) => priority === 0);
   }
 
-  /** Whether an operator has paused the queue's consumers: the main priority says it for all. */
+  /** Whether an operator has paused the queue's consumers. The state of priority level 0 applies to all levels. */
   get paused(): boolean {
     return this.main?.paused === true;
   }
@@ -313,7 +328,7 @@ export class AmqpQueue implements QueueDestination {
     }
   }
 
-  /** @throws AmqpError ACCESS_REFUSED: there is a consumer that wants to be the only one, or this one does */
+  /** @throws AmqpError ACCESS_REFUSED if the queue already has a consumer and either consumer is exclusive. */
   add(consumer: QueueConsumer): void {
     const { consumers } = this;
     const [first] = consumers;
@@ -324,7 +339,7 @@ export class AmqpQueue implements QueueDestination {
     for (const level of this.levels) consumer.join(level);
   }
 
-  /** The consumer was cancelled or is gone. A queue that deletes itself does so with its last one. */
+  /** Removes a cancelled or disconnected consumer. An auto-delete queue is deleted with its last consumer. */
   remove(consumer: QueueConsumer): void {
     const wasActive = this.args.singleActiveConsumer && this.isActive(consumer);
     if (!this.consumers.delete(consumer)) return;
@@ -334,7 +349,7 @@ export class AmqpQueue implements QueueDestination {
     else if (wasActive) for (const level of this.levels) level.wake();
   }
 
-  /** Whether the consumer gets messages at all: with `x-single-active-consumer` only the oldest one does. */
+  /** Whether a consumer may receive messages. With `x-single-active-consumer`, only the oldest consumer is active. */
   isActive(consumer: QueueConsumer): boolean {
     if (!this.args.singleActiveConsumer) return true;
     const [first] = this.consumers;

@@ -14,7 +14,7 @@ const NOTHING = new Uint8Array(0);
 interface Death {
   readonly reason: string;
   readonly queue: string;
-  /** Seconds since 1970. */
+  /** Time of dead-lettering, in seconds since the Unix epoch. */
   readonly time: number;
   readonly exchange: string;
   readonly routingKeys: readonly string[];
@@ -23,15 +23,18 @@ interface Death {
 
 const text = (value: string): FieldValue => ({ type: 'S', value });
 
-/** Brings what queues could not get done with to their dead letter exchanges. */
+/** Republishes dead-lettered messages to the dead letter exchange of their queue. */
 export class DeadLetters {
   constructor(
-    /** Milliseconds since 1970. */
+    /** Returns the time in milliseconds since the Unix epoch. */
     private readonly date: () => number,
     private readonly log: Log,
   ) {}
 
-  /** `confirm` is told when every queue that wants the message has it, or at once where none does. */
+  /**
+   * Dead-letters a message. `confirm` is called when all destination queues have stored the message, or immediately if
+   * there are none.
+   */
   send(queue: AmqpQueue, { bytes, at, reason: why }: DeadLetter, confirm: Confirm): void {
     const { host, name, args } = queue;
     const exchange = host.exchanges.get(args.deadLetterExchange ?? '');
@@ -61,7 +64,7 @@ export class DeadLetters {
       return;
     }
     const body = content.bytes.subarray(content.bodyStart, content.bodyEnd);
-    // with its expiration it would expire at once in the next queue, too
+    // Remove the expiration, or the message would also expire in the destination queue.
     const header = encodeHeader({ ...properties, headers: dead, expiration: undefined }, body.length);
     const names = encodeNames(exchange.name, keys[0]!);
     const buffer = encodeStored({ meta: NOTHING, names, header, body });
@@ -70,21 +73,27 @@ export class DeadLetters {
     for (const target of wanted) target.publish(messages, new DeadLetterConfirm(shared));
   }
 
-  /** Whether the message comes back to a queue without anybody having rejected it since: it would go round for ever. */
+  /**
+   * Detects a dead letter cycle, in which a message returns to a queue without having been rejected in between and
+   * would loop forever.
+   */
   private isCycle({ name, place }: AmqpQueue, headers: FieldTable): boolean {
     const deaths = headers.get(DEATHS);
     if (deaths?.type !== 'A') return false;
     for (const death of deaths.value) {
       if (death.type !== 'F' || death.value.get('reason')?.value === 'rejected') return false;
       if (death.value.get('queue')?.value !== name) continue;
-      this.log.debug({ queue: place }, 'a dead letter goes round in a circle and is dropped');
+      this.log.debug({ queue: place }, 'dead letter cycle detected, message dropped');
       return true;
     }
     return false;
   }
 }
 
-/** A queue that refuses a dead letter for good does not keep the others, and the queue that it comes from, waiting. */
+/**
+ * Treats a permanent rejection of a dead letter as success, so that one destination queue cannot stall the source queue
+ * or the other destinations.
+ */
 class DeadLetterConfirm implements Confirm {
   constructor(private readonly confirm: Confirm) {}
 
@@ -106,7 +115,7 @@ class DeadLetterConfirm implements Confirm {
   }
 }
 
-/** Headers with one more death: the newest first, one entry for each queue and reason. */
+/** Adds a death to the `x-death` header, which has one entry per queue and reason, newest first. */
 export function withDeath(headers: FieldTable, death: Death): FieldTable {
   const known = headers.get(DEATHS);
   const result = new Map(headers);
@@ -115,7 +124,7 @@ export function withDeath(headers: FieldTable, death: Death): FieldTable {
     result.set('x-first-death-queue', text(death.queue));
     result.set('x-first-death-exchange', text(death.exchange));
   }
-  // clients that publish a message again may have made something else of the header: it begins anew then
+  // A client that republishes a message may have changed the header's type. In that case, start a new list.
   const deaths = known?.type === 'A' ? known.value : [];
   const isSame = (entry: FieldValue) =>
     entry.type === 'F' &&

@@ -6,14 +6,14 @@ import type { QueueArguments } from './queue-arguments.js';
 
 const FULL: PublishRefusal = Object.freeze({
   code: 'QUEUE_FULL',
-  message: 'the queue is at its length',
+  message: 'the queue has reached its length limit',
   retryable: true,
 });
 const NOBODY: Confirm = { stored() {}, refused() {} };
 
 /**
- * Keeps `x-max-length` and `x-max-length-bytes` where the engine's own bounds do not: of queues that refuse what is too much, that
- * have priorities, or in which nothing may wait.
+ * Enforces `x-max-length` and `x-max-length-bytes` in the cases that the queue engine's own limits do not cover: queues
+ * that reject publishes on overflow, priority queues, and limits of 0.
  */
 export class LengthLimit {
   readonly dropsOldest: boolean;
@@ -28,7 +28,10 @@ export class LengthLimit {
     return overflow !== 'drop-head' || maxPriority > 0 || maxLength === 0 || maxLengthBytes === 0;
   }
 
-  /** Drops the first messages that wait until the others may. As with RabbitMQ, those with a high priority are the first. */
+  /**
+   * Drops ready messages from the head until the queue is within its limits. As in RabbitMQ, high-priority messages are
+   * dropped first.
+   */
   enforce(): void {
     if (this.enforcing) return;
     this.enforcing = true;
@@ -42,12 +45,12 @@ export class LengthLimit {
     this.enforcing = false;
   }
 
-  /** Bytes of the bodies that wait. */
+  /** Total body size of the ready messages, in bytes. */
   private get bytes(): number {
     return this.queue.levels.reduce((sum, { readyBytes }) => sum + readyBytes, 0);
   }
 
-  /** Takes those of the messages for which there is room, and refuses the others. */
+  /** Appends the messages that fit within the limits, and rejects the others. */
   publish(level: PriorityLevel, messages: PublishedMessages, confirm: Confirm): void {
     const { buffer, end } = messages;
     const { maxLength = Number.POSITIVE_INFINITY, maxLengthBytes = Number.POSITIVE_INFINITY } = this.queue.args;
@@ -55,7 +58,7 @@ export class LengthLimit {
     for (const each of this.queue.levels) room -= each.readyCount + each.queue.publishBuffer.count;
     let bytes = maxLengthBytes - (maxLengthBytes < Number.POSITIVE_INFINITY ? this.bytes : 0);
     let number = messages.number;
-    /** Where the messages begin that are taken together. */
+    /** Start offset of the current run of accepted messages. */
     let start = messages.start;
     let taken = 0;
     const take = (to: number) => {

@@ -3,26 +3,30 @@ import { type Confirm, type Group, type GroupRules, isAmqpForm, type Queue } fro
 import { StoredForm } from '../format/stored-form.js';
 import type { AmqpQueue, PublishedMessages } from './amqp-queue.js';
 
-/** The consumers of AMQP clients share this position. Native consumers that join it compete with them. */
+/**
+ * Name of the consumer group shared by all AMQP consumers of a queue. Native consumers that join this group compete
+ * with them.
+ */
 export const AMQP_GROUP = 'amqp';
 
-/** Messages of a queue that have the same priority: one queue of the engine, and its group of AMQP consumers. */
+/** One priority level of an AMQP queue, consisting of an engine queue and its AMQP consumer group. */
 export class PriorityLevel {
   private group: Group | undefined = undefined;
 
   constructor(
     private readonly owner: AmqpQueue,
     readonly priority: number,
-    /** Service code. */
+    /** Service code of the engine queue. */
     readonly code: number,
     readonly queue: Queue,
   ) {
     if (!owner.configured) this.applyToQueue();
-    // a queue of the configuration may have native groups only: then nothing is kept for AMQP clients
+    // A configured queue may have only native consumer groups. Do not create the AMQP group yet, because it would
+    // retain messages.
     if (!owner.configured || queue.groups.has(AMQP_GROUP)) this.consumers();
   }
 
-  /** The arguments of the queue are others now: a policy has changed. */
+  /** Applies the queue's new arguments after a policy change. */
   applyArguments(): void {
     this.applyToQueue();
     this.group = this.queue.groupSet.ensure(AMQP_GROUP, this.rules());
@@ -37,7 +41,7 @@ export class PriorityLevel {
     if (queue.options.messageTtl !== messageTtl) queue.reconfigure({ ...queue.options, messageTtl });
   }
 
-  /** The group, which begins with the oldest message. */
+  /** Returns the AMQP consumer group. The group is created on first use, starting at the oldest message. */
   consumers(): Group {
     if (this.group === undefined) {
       this.group = this.queue.groupSet.ensure(AMQP_GROUP, this.rules());
@@ -46,7 +50,7 @@ export class PriorityLevel {
     return this.group;
   }
 
-  /** Whether an operator has paused its consumers. */
+  /** Whether an operator has paused the consumers of this priority level. */
   get paused(): boolean {
     return this.group?.paused === true;
   }
@@ -58,7 +62,8 @@ export class PriorityLevel {
   private rules(): Partial<GroupRules> {
     const { owner } = this;
     const { maxLength = 0, maxLengthBytes = 0 } = owner.args;
-    // the engine knows bounds of one group, and none that lets nothing wait
+    // The engine's limits apply to a single group and cannot express 0, so they are used only if there is no
+    // `LengthLimit`.
     const bounds = owner.limit === undefined ? { maxReady: maxLength, maxReadyBytes: maxLengthBytes } : undefined;
     return {
       deal: 'turns',
@@ -75,7 +80,7 @@ export class PriorityLevel {
     return this.group?.waitingCount ?? this.queue.depth;
   }
 
-  /** Bytes of the bodies that wait, where they have a bound. */
+  /** Total body size of the ready messages, in bytes. Tracked only if the queue has a size limit. */
   get readyBytes(): number {
     return this.group?.readyMessages.bytes ?? 0;
   }
@@ -88,12 +93,12 @@ export class PriorityLevel {
     return this.group?.inFlightCount ?? 0;
   }
 
-  /** Has the consumers asked again whether they take messages. */
+  /** Tries to deliver ready messages to the consumers. */
   wake(): void {
     this.group?.pump();
   }
 
-  /** Drops the oldest messages that wait. Returns how many there were. */
+  /** Drops up to `count` of the oldest ready messages, and returns the number dropped. */
   drop(count: number, reason: 'purged' | 'maxlen'): number {
     return this.consumers().dropReady(count, reason);
   }
@@ -104,7 +109,7 @@ export class PriorityLevel {
   }
 }
 
-/** What counts for `x-max-length-bytes`: bodies only. */
+/** Returns the body size of a stored message. Only bodies count towards `x-max-length-bytes`. */
 export function bodySize(bytes: Uint8Array, at: number): number {
   if (!isAmqpForm(bytes, at)) return at + readU32(bytes, at) - bodyStart(bytes, at);
   const form = new StoredForm();

@@ -2,15 +2,15 @@ import { AmqpError } from '../../codec/reply.js';
 import { EMPTY_TABLE, type FieldTable, type FieldValue } from '../../codec/table.js';
 import { sameTable, sameValue } from '../routing/header-match.js';
 
-/** What happens when a queue is at its `x-max-length`. */
+/** Values of `x-overflow`, which sets the behaviour when a queue reaches its length limit. */
 const OVERFLOWS = ['drop-head', 'reject-publish', 'reject-publish-dlx'] as const;
 export type QueueOverflow = (typeof OVERFLOWS)[number];
 
 const MAX_PRIORITY = 255;
-/** Ten years, ms: RabbitMQ takes no longer times. */
+/** Maximum TTL or expiry in milliseconds (ten years), the same as in RabbitMQ. */
 const MAX_TIME = 315_360_000_000;
 
-/** Names that RabbitMQ's documents have for the types of fields. */
+/** RabbitMQ's names for the field types, used in error messages. */
 const typeNames: Readonly<Record<FieldValue['type'], string>> = {
   S: 'longstr',
   x: 'binary',
@@ -48,7 +48,7 @@ const oneOf =
   ({ type, value }) =>
     known.some((each) => each === value) ? undefined : `unsupported value '${type === 'F' ? 'table' : value}'`;
 
-/** The arguments that a queue knows. Others are ignored. */
+/** Validators for the supported queue arguments. Other arguments are ignored. */
 const checks: ReadonlyMap<string, ArgumentCheck> = new Map<string, ArgumentCheck>([
   ['x-expires', (field, args) => time(field, args) ?? (Number(field.value) === 0 ? '{value_zero,0}' : undefined)],
   ['x-message-ttl', time],
@@ -72,21 +72,24 @@ const checks: ReadonlyMap<string, ArgumentCheck> = new Map<string, ArgumentCheck
   ['x-single-active-consumer', ({ type }) => (type === 't' ? undefined : `{unacceptable_type,${typeNames[type]}}`)],
 ]);
 
-/** Arguments that a policy has, too: the smaller of both counts. Of all others the queue's own one does. */
+/**
+ * Arguments for which the lower value applies if both the queue and a policy set them. For other arguments, the queue's
+ * value wins.
+ */
 const smallest: ReadonlySet<string> = new Set(['x-expires', 'x-message-ttl', 'x-max-length', 'x-max-length-bytes']);
 
 export function isSmallest(name: string): boolean {
   return smallest.has(name);
 }
 
-/** What is wrong with an argument that a policy gives; undefined: nothing. */
+/** Validates a queue argument set by a policy. Returns an error message, or undefined if the value is valid. */
 export function faultOf(name: string, field: FieldValue): string | undefined {
-  // a policy may name the key alone, for queues that name the exchange
+  // A policy may set only the dead letter routing key, for queues that declare their own dead letter exchange.
   const args = name === 'x-dead-letter-routing-key' ? new Map([['x-dead-letter-exchange', field]]) : EMPTY_TABLE;
   return checks.get(name)?.(field, args);
 }
 
-/** What the arguments of `queue.declare`, and policies, ask for. Times are milliseconds. */
+/** The effective arguments of a queue, combined from `queue.declare` and policies. Durations are in milliseconds. */
 export class QueueArguments {
   readonly expires: number | undefined = undefined;
   readonly messageTtl: number | undefined = undefined;
@@ -95,14 +98,14 @@ export class QueueArguments {
   readonly overflow: QueueOverflow;
   readonly deadLetterExchange: string | undefined = undefined;
   readonly deadLetterRoutingKey: string | undefined = undefined;
-  /** 0: messages have no priority. */
+  /** Highest message priority, or 0 if the queue does not support priorities. */
   readonly maxPriority: number;
   readonly singleActiveConsumer: boolean;
 
   private constructor(
-    /** What was declared. */
+    /** The arguments given in `queue.declare`. */
     readonly table: FieldTable,
-    /** What policies say, by the names of arguments without `x-`. */
+    /** The effective policy definition, keyed by argument name without the `x-` prefix. */
     readonly policy: FieldTable,
   ) {
     const given = (name: string) => policy.get(name.slice(2))?.value;
@@ -123,7 +126,8 @@ export class QueueArguments {
   }
 
   /**
-   * @param queue as errors name it
+   * Validates declared arguments.
+   * @param queue Description of the queue for error messages.
    * @throws AmqpError PRECONDITION_FAILED
    */
   static read(table: FieldTable, queue: string): QueueArguments {
@@ -136,13 +140,14 @@ export class QueueArguments {
     return new QueueArguments(table, EMPTY_TABLE);
   }
 
-  /** The same declaration under other policies. */
+  /** Returns the same declared arguments combined with a different policy definition. */
   under(policy: FieldTable): QueueArguments {
     return sameTable(this.policy, policy) ? this : new QueueArguments(this.table, policy);
   }
 
   /**
-   * Compares the arguments that queues know with those of another declaration. @throws AmqpError PRECONDITION_FAILED
+   * Checks that a redeclaration has the same values for all supported arguments.
+   * @throws AmqpError PRECONDITION_FAILED
    */
   checkSame(given: FieldTable, queue: string): void {
     for (const name of checks.keys()) checkSameArgument(name, this.table.get(name), given.get(name), queue);
@@ -157,7 +162,7 @@ export function checkSameArgument(
   place: string,
 ): void {
   if (current === given || (current !== undefined && given !== undefined && sameValue(current, given))) return;
-  // a queue without a type is a classic one
+  // A missing `x-queue-type` is equivalent to "classic".
   if (name === 'x-queue-type' && (current ?? given)?.value === 'classic' && !(current && given)) return;
   const both = current !== undefined && given !== undefined;
   throw inequivalent(name, shown(current, both), shown(given, both), place);

@@ -5,17 +5,20 @@ import type { BrokerConsumer, ConsumerPort, DeliveryOrigin } from '../ports.js';
 import type { AmqpQueue } from './amqp-queue.js';
 import type { PriorityLevel } from './priority-level.js';
 
-/** Messages in flight without a limit of the client's own. What is acknowledged out of order takes room for each hole. */
+/**
+ * Maximum number of unacknowledged messages if the client sets no prefetch limit. The cap bounds the memory used to
+ * track out-of-order acknowledgements.
+ */
 export const UNLIMITED = 65_535;
 const MAX_SIZE = 2 ** 31;
 
-/** The channel of a consumer. */
+/** The channel that a consumer belongs to, which enforces the channel-wide prefetch limit. */
 export interface PrefetchLimiter {
-  /** How many messages more the channel takes in all. */
+  /** Number of additional unacknowledged messages that the channel's prefetch limit allows. */
   readonly room: number;
-  /** The socket takes nothing: the consumer is asked again when it does. */
+  /** Registers a consumer to be woken when the socket becomes writable. */
   waitsForSocket(consumer: QueueConsumer): void;
-  /** Messages that have to be acknowledged were delivered, or are acknowledged. */
+  /** Adjusts the channel's count of unacknowledged messages. */
   unacknowledged(change: number): void;
   ended(consumer: QueueConsumer): void;
 }
@@ -24,12 +27,12 @@ export interface QueueConsumerTerms {
   readonly tag: string;
   readonly noAck: boolean;
   readonly exclusive: boolean;
-  /** 0: no limit. */
+  /** Maximum number of unacknowledged messages for the consumer. 0 means unlimited. */
   readonly prefetch: number;
   readonly priority: number;
 }
 
-/** One consumer of a queue, with a member for each of the queue's priorities. */
+/** An AMQP consumer of a queue. The consumer has one consumer group member per priority level. */
 export class QueueConsumer implements BrokerConsumer {
   readonly tag: string;
   readonly exclusive: boolean;
@@ -47,7 +50,7 @@ export class QueueConsumer implements BrokerConsumer {
     this.exclusive = terms.exclusive;
   }
 
-  /** Takes part in one more priority. */
+  /** Adds the consumer to a priority level. */
   join(level: PriorityLevel): void {
     const member = new LevelMember(this, level);
     this.members.push(member);
@@ -59,7 +62,7 @@ export class QueueConsumer implements BrokerConsumer {
     for (const member of this.members) member.start();
   }
 
-  /** How many messages of a priority the consumer takes now. */
+  /** Returns the number of messages that the consumer can currently accept from a priority level. */
   roomFor(level: PriorityLevel): number {
     if (!this.started || this.over) return 0;
     const { port, channel, queue, terms } = this;
@@ -71,7 +74,7 @@ export class QueueConsumer implements BrokerConsumer {
     const room = terms.noAck ? UNLIMITED : channel.room;
     if (this.members.length === 1) return room;
     if (queue.isOutranked(level)) return 0;
-    // the members share one prefetch
+    // The prefetch limit is shared across all priority levels.
     const { prefetch, noAck } = terms;
     return noAck || prefetch === 0 ? room : Math.min(room, prefetch - this.inFlightCount);
   }
@@ -84,7 +87,7 @@ export class QueueConsumer implements BrokerConsumer {
     for (const member of this.members) member.wake();
   }
 
-  /** Messages of one priority are acknowledged: there is room for the others, too. */
+  /** Records acknowledgements, which free prefetch capacity for all priority levels. */
   acknowledged(count: number): void {
     this.channel.unacknowledged(-count);
     if (this.members.length > 1) this.wake();
@@ -95,7 +98,7 @@ export class QueueConsumer implements BrokerConsumer {
     await this.queue.host.context.stored();
   }
 
-  /** The consumer gets nothing more, and keeps what it has to acknowledge. */
+  /** Stops deliveries to the consumer. Messages already delivered can still be acknowledged. */
   private retire(): void {
     if (this.over) return;
     this.over = true;
@@ -103,20 +106,20 @@ export class QueueConsumer implements BrokerConsumer {
     this.queue.remove(this);
   }
 
-  /** A member is done with everything, after the consumer was cancelled. */
+  /** Called when a member of a cancelled consumer has no unacknowledged messages left. */
   released(member: LevelMember): void {
     this.members.splice(this.members.indexOf(member), 1);
     if (this.members.length === 0) this.channel.ended(this);
   }
 
-  /** The channel is closed: what is not acknowledged goes back to its place. */
+  /** Called when the channel closes. Requeues unacknowledged messages at their original positions. */
   leave(): void {
     for (const member of this.members.splice(0)) member.leave();
     this.channel.ended(this);
     this.retire();
   }
 
-  /** The queue is gone. */
+  /** Called when the queue is deleted. */
   ended(): void {
     if (this.over) return;
     this.over = true;
@@ -126,7 +129,7 @@ export class QueueConsumer implements BrokerConsumer {
   }
 }
 
-/** What a consumer has of one priority. */
+/** A consumer's membership in the consumer group of one priority level. */
 class LevelMember implements MemberPort, DeliveryOrigin {
   readonly maxMessage = MAX_SIZE;
   private readonly member: Member;
@@ -140,7 +143,8 @@ class LevelMember implements MemberPort, DeliveryOrigin {
     const { prefetch, priority, noAck } = consumer.terms;
     const group = level.consumers();
     this.member = group.join(this, { window: prefetch || UNLIMITED, priority, noAck });
-    // the commit that `consume` waits for reserves the messages of all priorities: none waits for one of its own later
+    // Reserve the messages of every priority level in the commit that `consume` awaits, so that no level must wait for
+    // a later commit.
     group.changed(false);
   }
 
@@ -160,10 +164,13 @@ class LevelMember implements MemberPort, DeliveryOrigin {
     consumer.port.deliver({ origin: this, first, count, redelivered, content });
   }
 
-  /** The client has the messages all the same, and acknowledges them later: then it is none of this member any more. */
+  /**
+   * AMQP cannot recall a delivery. The client keeps the messages and may acknowledge them after they have left this
+   * member.
+   */
   recall(): void {}
 
-  /** Clients hear nothing of messages that were dropped before anybody got them. */
+  /** AMQP clients are not notified of messages that were dropped before delivery. */
   lost(): void {}
 
   ended(): void {

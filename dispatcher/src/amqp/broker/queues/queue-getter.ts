@@ -5,7 +5,10 @@ import type { DeliveredMessages, DeliveryOrigin, GotMessage } from '../ports.js'
 import type { AmqpQueue } from './amqp-queue.js';
 import type { PriorityLevel } from './priority-level.js';
 
-/** Takes messages from a queue one by one, for `basic.get`. What is not acknowledged stays with it until the channel closes. */
+/**
+ * Fetches single messages from a queue for `basic.get`. Unacknowledged messages stay in flight until the channel
+ * closes.
+ */
 export class QueueGetter {
   private readonly members = new Map<PriorityLevel, GettingMember>();
 
@@ -70,7 +73,7 @@ class GettingMember implements MemberPort, DeliveryOrigin {
 
   lost(): void {}
 
-  /** The queue is gone: whoever waits for a message gets none. */
+  /** Called when the queue is deleted. A pending `basic.get` resolves without a message. */
   ended(): void {
     this.closed = true;
     this.end?.();

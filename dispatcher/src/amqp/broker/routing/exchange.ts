@@ -7,20 +7,20 @@ export const ALTERNATE = 'alternate-exchange';
 export const exchangeTypes = ['direct', 'fanout', 'topic', 'headers'] as const;
 export type ExchangeType = (typeof exchangeTypes)[number];
 
-/** What exchanges know of a queue. */
+/** A queue as a binding destination. */
 export interface QueueDestination {
   readonly kind: 'queue';
   readonly name: string;
   readonly durable: boolean;
-  /** Bindings that lead to it. */
+  /** Bindings whose destination is this queue. */
   readonly bindings: Set<Binding>;
 }
 
 export type Destination = QueueDestination | Exchange;
 
-/** Brings messages from an exchange to a queue or to another exchange. */
+/** A binding, which routes messages from an exchange to a queue or another exchange. */
 export class Binding {
-  /** Name of its record, if it has one. */
+  /** Key of the binding's record in the store, if the binding is persisted. */
   record: string | undefined = undefined;
 
   constructor(
@@ -30,13 +30,13 @@ export class Binding {
     readonly args: FieldTable,
   ) {}
 
-  /** Whether a restart keeps it: both of its ends are there again then. */
+  /** Whether the binding survives a restart, which requires a durable source and destination. */
   get durable(): boolean {
     return this.source.durable && this.destination.durable;
   }
 }
 
-/** Finds the bindings that a message takes. The same binding may be found more than once. */
+/** Finds the bindings that match a message. A binding may be reported more than once. */
 interface BindingIndex {
   add(binding: Binding): void;
   remove(binding: Binding): void;
@@ -127,7 +127,7 @@ export interface ExchangeDefinition {
   readonly args: FieldTable;
 }
 
-/** Takes messages and knows where they go. */
+/** An AMQP exchange with its bindings. */
 export class Exchange implements ExchangeDefinition {
   readonly kind = 'exchange';
   readonly name: string;
@@ -136,11 +136,11 @@ export class Exchange implements ExchangeDefinition {
   readonly autoDelete: boolean;
   readonly internal: boolean;
   readonly args: FieldTable;
-  /** Name of the exchange that gets what no binding takes. */
+  /** Name of the alternate exchange, which receives messages that match no binding. */
   alternate: string | undefined = undefined;
-  /** Bindings that lead to it. */
+  /** Bindings whose destination is this exchange. */
   readonly bindings = new Set<Binding>();
-  /** Bindings that lead from it, by their terms. */
+  /** Bindings whose source is this exchange, keyed by destination, routing key and arguments. */
   private readonly outgoing = new Map<string, Binding>();
   private readonly index: BindingIndex;
   deleted = false;
@@ -156,7 +156,7 @@ export class Exchange implements ExchangeDefinition {
     this.index = new indexes[type]();
   }
 
-  /** What its own arguments say counts more than what policies do. */
+  /** Applies a policy definition. The exchange's own arguments take precedence. */
   applyPolicy(policy: FieldTable): void {
     const alternate = (this.args.get(ALTERNATE) ?? policy.get(ALTERNATE))?.value;
     this.alternate = typeof alternate === 'string' ? alternate : undefined;
@@ -170,26 +170,26 @@ export class Exchange implements ExchangeDefinition {
     return this.outgoing.values();
   }
 
-  /** The binding with exactly these terms. */
+  /** Returns the binding with exactly this destination, routing key and arguments. */
   find(destination: Destination, routingKey: string, args: FieldTable): Binding | undefined {
     return this.outgoing.get(termsOf({ destination, routingKey, args }));
   }
 
-  /** Adds a binding at both of its ends. */
+  /** Adds a binding to this exchange and to its destination. */
   add(binding: Binding): void {
     this.outgoing.set(termsOf(binding), binding);
     binding.destination.bindings.add(binding);
     this.index.add(binding);
   }
 
-  /** Removes a binding at both of its ends. */
+  /** Removes a binding from this exchange and from its destination. */
   remove(binding: Binding): void {
     if (!this.outgoing.delete(termsOf(binding))) return;
     binding.destination.bindings.delete(binding);
     this.index.remove(binding);
   }
 
-  /** Finds the bindings that a message takes. The same one may be found more than once. */
+  /** Calls `found` for each binding that matches a message, possibly more than once per binding. */
   match(routingKey: string, headers: FieldTable, found: (binding: Binding) => void): void {
     this.index.match(routingKey, headers, found);
   }

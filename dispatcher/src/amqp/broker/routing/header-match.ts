@@ -4,7 +4,7 @@ import type { FieldTable, FieldValue } from '../../codec/table.js';
 
 const KINDS = ['all', 'any', 'all-with-x', 'any-with-x'] as const;
 
-/** What a binding of a headers exchange asks for. */
+/** The match condition of a binding on a headers exchange. */
 export class HeaderMatch {
   private readonly any: boolean;
   private readonly wanted: readonly (readonly [name: string, value: FieldValue])[];
@@ -28,7 +28,7 @@ export class HeaderMatch {
     const { any, wanted } = this;
     for (const [name, value] of wanted) {
       const header = headers.get(name);
-      // a value of the type "nothing" asks whether the header is there
+      // A binding argument of type void matches any value, as long as the header is present.
       const fits = header !== undefined && (value.type === 'V' || sameValue(value, header));
       if (fits === any) return any;
     }
@@ -36,7 +36,7 @@ export class HeaderMatch {
   }
 }
 
-/** Whether two values are equal. Numbers are compared by value, whatever their types are. */
+/** Whether two field values are equal. Numbers are compared by value, regardless of their field types. */
 export function sameValue(one: FieldValue, other: FieldValue): boolean {
   const { value: first } = one;
   const { value: second } = other;

@@ -2,37 +2,42 @@ import { EMPTY_TABLE, type FieldTable } from '../../codec/table.js';
 import type { Binding, Exchange, QueueDestination } from './exchange.js';
 
 /**
- * So many routing keys and queues behind them are remembered. Beyond it all are forgotten, and those in use are looked for
- * again.
+ * Capacity of the route cache, counted as routing keys plus their destination queues. The cache is cleared when it is
+ * full.
  */
 const MAX_REMEMBERED = 262_144;
 
-/** Where messages with a routing key go. */
+/** The destination queues for an exchange and routing key. */
 export interface Route<Q extends QueueDestination> {
-  /** Each queue once, whatever the number of ways that lead to it. */
+  /** The destination queues, without duplicates. */
   readonly queues: readonly Q[];
-  /** Whether another message with the same routing key may go elsewhere, because of its headers. */
+  /**
+   * Whether the route depends on message headers, so that it may differ for another message with the same routing key.
+   */
   readonly byHeaders: boolean;
-  /** Whether it holds until an exchange or a binding changes. Queues come and go more often. */
+  /**
+   * Whether the route stays valid until an exchange or binding changes. False for the default exchange, whose routes
+   * depend on which queues exist.
+   */
   readonly lasting: boolean;
 }
 
-/** What a router needs to know of its virtual host. */
+/** Name lookups that a router needs from its virtual host. */
 export interface RoutedNames<Q extends QueueDestination> {
   exchange(name: string): Exchange | undefined;
   queue(name: string): Q | undefined;
 }
 
-/** Finds the queues for messages, through exchanges, bindings and alternate exchanges. */
+/** Routes messages to queues through exchanges, bindings and alternate exchanges. */
 export class Router<Q extends QueueDestination> {
   private readonly remembered = new Map<Exchange, Map<string, Route<Q>>>();
   private size = 0;
-  /** Counts changes of exchanges and bindings: what was found before the last one does not hold any more. */
+  /** Number of exchange and binding changes so far. A route computed before the latest change is stale. */
   changes = 0;
 
   constructor(private readonly names: RoutedNames<Q>) {}
 
-  /** An exchange or a binding was added or removed. */
+  /** Invalidates the route cache. Call this method after adding or removing an exchange or binding. */
   changed(): void {
     this.changes++;
     this.forget();
@@ -64,7 +69,7 @@ export class Router<Q extends QueueDestination> {
 
   private search(start: Exchange, routingKey: string, headers: FieldTable): Route<Q> {
     const queues = new Set<Q>();
-    // exchanges may be bound in circles: each is visited once
+    // Exchange bindings may form cycles, so visit each exchange only once.
     const exchanges = new Set([start]);
     let byHeaders = false;
     let lasting = true;
@@ -77,7 +82,7 @@ export class Router<Q extends QueueDestination> {
       };
       if (exchange.type === 'headers') byHeaders = true;
       if (exchange.name === '') {
-        // every queue is bound to the default exchange by its name
+        // Every queue is implicitly bound to the default exchange by its name.
         lasting = false;
         const queue = this.names.queue(routingKey);
         if (queue !== undefined) {

@@ -1,12 +1,12 @@
-/** What stands behind one word of patterns: the words that follow, and the values of patterns that end here. */
+/** A node of the topic trie, with its child nodes and the values of the patterns that end at this node. */
 class TopicNode<T> {
   words: Map<string, TopicNode<T>> | undefined = undefined;
-  /** `*`: exactly one word. */
+  /** Child node for `*`, which matches exactly one word. */
   one: TopicNode<T> | undefined = undefined;
-  /** `#`: any number of words. */
+  /** Child node for `#`, which matches zero or more words. */
   many: TopicNode<T> | undefined = undefined;
   values: Set<T> | undefined = undefined;
-  /** The search and the word at which this node was last reached: it is looked at once for each word. */
+  /** Search step in which this node was last reached. Ensures that the node is visited at most once per word. */
   reached = 0;
 
   constructor(
@@ -44,11 +44,10 @@ class TopicNode<T> {
 }
 
 /**
- * Finds patterns that match a routing key. Words are separated by dots; `*` stands for one word and `#` for any number of
- * them. An empty key has no words, and an empty word is one, too.
+ * Finds the topic patterns that match a routing key. Words are separated by dots. `*` matches one word, and `#` matches
+ * zero or more. An empty key has no words, but an empty string between dots counts as a word.
  *
- * All patterns are followed at once, word by word. Whatever the patterns look like, a search looks at each node at most once
- * for each word.
+ * All patterns are matched in parallel, word by word, so a search visits each trie node at most once per word.
  */
 export class TopicIndex<T> {
   private readonly root = new TopicNode<T>(undefined, '');
@@ -78,7 +77,10 @@ export class TopicIndex<T> {
     return this.root.isUnused;
   }
 
-  /** Calls `found` for each value whose pattern matches; for one with several patterns that match several times. */
+  /**
+   * Calls `found` for each value whose pattern matches. A value added under several matching patterns is reported once
+   * per pattern.
+   */
   match(key: string, found: (value: T) => void): void {
     let nodes: TopicNode<T>[] = [];
     this.searches++;
@@ -96,7 +98,7 @@ export class TopicIndex<T> {
     for (const { values } of nodes) if (values !== undefined) for (const value of values) found(value);
   }
 
-  /** Adds a node, and what follows it without a further word. */
+  /** Adds a node to the active set, along with the `#` nodes that follow it, since they can match zero words. */
   private reach(from: TopicNode<T> | undefined, nodes: TopicNode<T>[]): void {
     for (let node = from; node !== undefined && node.reached !== this.searches; node = node.many) {
       node.reached = this.searches;
