@@ -49,7 +49,7 @@ export interface Claims {
 }
 
 /** A public key presented by a client, with proof that the client has the matching secret key. */
-export interface ShownKey {
+export interface PresentedKey {
   readonly key: Uint8Array;
   readonly proof: Uint8Array;
   readonly nonce: Uint8Array;
@@ -62,7 +62,7 @@ export interface CredentialTools {
   /** Encodes a public key in Z85, the format used in the configuration. */
   keyText(key: Uint8Array): string;
   /** Verifies that the client has the secret key that matches the presented public key. */
-  hasKey(shown: ShownKey): boolean;
+  hasKey(shown: PresentedKey): boolean;
   /** Verifies the signature, validity period, issuer and audience of a JWT. Rejects if the token is invalid. */
   verify(token: string, definition: JwtDefinition): Promise<Claims>;
 }
@@ -83,13 +83,13 @@ export interface Principal {
 /** Maximum token length, in characters. Longer tokens are rejected without being examined. */
 const MAX_TOKEN = 8192;
 /** Matches a JWT: three base64url parts, of which the first decodes to text starting with `{"`. */
-const SIGNED = /^eyJ[\w-]*\.[\w-]+\.[\w-]+$/;
+const JWT_PATTERN = /^eyJ[\w-]*\.[\w-]+\.[\w-]+$/;
 
 export const ANYBODY: Principal = { name: '', role: FULL_ROLE, by: 'nothing', proof: '', expires: undefined };
-const KNOWN_TEXT: Principal = { name: '', role: FULL_ROLE, by: 'text', proof: '', expires: undefined };
+const PLAIN_TOKEN_HOLDER: Principal = { name: '', role: FULL_ROLE, by: 'text', proof: '', expires: undefined };
 
 /** Principal of another cluster node. That node has already authenticated and authorized its own subscribers. */
-export const NODE: Principal = { ...KNOWN_TEXT };
+export const NODE: Principal = { ...PLAIN_TOKEN_HOLDER };
 
 /**
  * Maps credentials to principals and roles for all listeners. If neither `access` nor `tokens` is configured, every
@@ -102,7 +102,7 @@ export class Access {
 
   constructor(
     private readonly definition: AccessDefinition | undefined,
-    private readonly texts: readonly string[],
+    private readonly plainTokens: readonly string[],
     private readonly tools: CredentialTools | undefined,
   ) {
     this.roles = new Map(definition?.roles.map((role) => [role.name, new AccessRole(role)]));
@@ -112,7 +112,7 @@ export class Access {
 
   /** Whether authentication is disabled, so that every client has full access. */
   get open(): boolean {
-    return this.definition === undefined && this.texts.length === 0;
+    return this.definition === undefined && this.plainTokens.length === 0;
   }
 
   /**
@@ -120,29 +120,29 @@ export class Access {
    * returned error reveals only whether the token was rejected or has expired.
    * @param shown The client's public key, used only if there is no token.
    */
-  identify(token: string, shown?: ShownKey): Principal | TrunklineError | Promise<Principal | TrunklineError> {
+  identify(token: string, shown?: PresentedKey): Principal | TrunklineError | Promise<Principal | TrunklineError> {
     if (this.open) return ANYBODY;
-    if (token === '') return (shown && this.findKey(shown)) ?? this.anonymous ?? refused();
-    if (token.length > MAX_TOKEN) return refused();
-    if (this.texts.some((text) => sameText(token, text))) return KNOWN_TEXT;
+    if (token === '') return (shown && this.findKey(shown)) ?? this.anonymous ?? unauthenticated();
+    if (token.length > MAX_TOKEN) return unauthenticated();
+    if (this.plainTokens.some((text) => sameText(token, text))) return PLAIN_TOKEN_HOLDER;
     const known = this.hashes.size === 0 ? undefined : this.hashes.get(this.tools!.sha256(token));
     if (known !== undefined) return this.principal(known, 'hash', known.sha256);
     const { jwt } = this.definition ?? {};
-    return jwt !== undefined && SIGNED.test(token) ? this.verify(token, jwt) : refused();
+    return jwt !== undefined && JWT_PATTERN.test(token) ? this.verify(token, jwt) : unauthenticated();
   }
 
   /** Authenticates a public key. Returns undefined if the key is not listed in `access.keys`. */
-  private findKey(shown: ShownKey): Principal | TrunklineError | undefined {
+  private findKey(shown: PresentedKey): Principal | TrunklineError | undefined {
     const known = this.keys.size === 0 ? undefined : this.keys.get(this.tools!.keyText(shown.key));
     if (known === undefined) return undefined;
-    return this.tools!.hasKey(shown) ? this.principal(known, 'key', known.key) : refused();
+    return this.tools!.hasKey(shown) ? this.principal(known, 'key', known.key) : unauthenticated();
   }
 
   /** Authenticates a client by the common name of its certificate, which TLS has already verified. */
   identifyCertificate(name: string): Principal | TrunklineError {
     if (this.open) return { ...ANYBODY, name, by: 'certificate' };
     const role = this.roleOfCertificate(name);
-    return role === undefined ? refused() : { name, role, by: 'certificate', proof: '', expires: undefined };
+    return role === undefined ? unauthenticated() : { name, role, by: 'certificate', proof: '', expires: undefined };
   }
 
   private roleOfCertificate(name: string): AccessRole | undefined {
@@ -154,7 +154,7 @@ export class Access {
       const claims = await this.tools!.verify(token, jwt);
       return this.principal(claims, 'signature', '', claims.expires);
     } catch (error) {
-      return error instanceof TrunklineError ? error : refused();
+      return error instanceof TrunklineError ? error : unauthenticated();
     }
   }
 
@@ -165,7 +165,7 @@ export class Access {
     expires?: number,
   ): Principal | TrunklineError {
     const found = this.roles.get(role);
-    return found === undefined ? refused() : { name, role: found, by, proof, expires };
+    return found === undefined ? unauthenticated() : { name, role: found, by, proof, expires };
   }
 
   private get anonymous(): Principal | undefined {
@@ -177,7 +177,7 @@ export class Access {
    * Checks a principal against the reloaded configuration. Returns undefined if the client must authenticate again. A
    * client admitted by an entry of `tokens` stays authenticated until its session ends.
    */
-  again(principal: Principal): Principal | undefined {
+  recheck(principal: Principal): Principal | undefined {
     const { by, proof, role } = principal;
     if (by === 'text') return principal;
     if (by === 'nothing') return this.open ? ANYBODY : this.anonymous;
@@ -192,6 +192,6 @@ export class Access {
   }
 }
 
-function refused(): TrunklineError {
+function unauthenticated(): TrunklineError {
   return new TrunklineError('UNAUTHENTICATED');
 }

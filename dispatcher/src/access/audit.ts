@@ -1,7 +1,7 @@
 /** Number of recent entries kept for the audit view. */
 const MAX_ENTRIES = 1000;
 /** Time window in which consecutive identical entries are merged, in milliseconds. */
-const SAME = 1000;
+const MERGE_WINDOW_MS = 1000;
 
 /** The client that performed an action or was denied access. */
 export interface AuditSubject {
@@ -55,7 +55,7 @@ export class AuditTrail {
     }
     this.finish();
     const entry = { time: now, session, name, role, address, action, target, result, count: 1 };
-    this.last = { entry, until: now + SAME };
+    this.last = { entry, until: now + MERGE_WINDOW_MS };
     this.entries[this.next] = entry;
     this.next = (this.next + 1) % MAX_ENTRIES;
     this.write?.(`${JSON.stringify(entry)}\n`);

@@ -1,5 +1,12 @@
 import { type Log, sameText, TrunklineError } from '@trunkline/proto';
-import { Access, type AccessDefinition, type CredentialTools, NODE, type Principal, type ShownKey } from './access.js';
+import {
+  Access,
+  type AccessDefinition,
+  type CredentialTools,
+  NODE,
+  type PresentedKey,
+  type Principal,
+} from './access.js';
 import type { AuditTrail } from './audit.js';
 
 /** Prefix of the tokens that cluster nodes present to each other. */
@@ -9,7 +16,7 @@ export const NODE_TOKEN = 'node ';
 export type AuthResult = Principal | TrunklineError;
 
 /** The authentication settings of the configuration. */
-interface Admitted {
+interface AuthSettings {
   readonly access?: AccessDefinition | undefined;
   readonly tokens: readonly string[];
 }
@@ -24,13 +31,13 @@ export class Authenticator {
     private readonly log: Log,
     private readonly audit: AuditTrail,
     private readonly credentials: CredentialTools | undefined,
-    { access, tokens }: Admitted,
+    { access, tokens }: AuthSettings,
   ) {
     this.access = new Access(access, tokens, credentials);
   }
 
   /** Applies the authentication settings of a reloaded configuration. */
-  reload({ access, tokens }: Admitted): void {
+  reload({ access, tokens }: AuthSettings): void {
     this.access = new Access(access, tokens, this.credentials);
   }
 
@@ -39,14 +46,14 @@ export class Authenticator {
    * @param name The client's self-reported name.
    * @param shown The client's public key, used only if there is no token.
    */
-  identify(token: string, name: string, address: string, shown?: ShownKey): AuthResult | Promise<AuthResult> {
+  identify(token: string, name: string, address: string, shown?: PresentedKey): AuthResult | Promise<AuthResult> {
     const isNode = this.nodeKey !== undefined && token.startsWith(NODE_TOKEN);
     const found = isNode ? this.identifyNode(token) : this.access.identify(token, shown);
-    const noted = (result: AuthResult) => {
-      if (result instanceof TrunklineError) this.refused(result, name, address);
+    const audited = (result: AuthResult) => {
+      if (result instanceof TrunklineError) this.logFailure(result, name, address);
       return result;
     };
-    return found instanceof Promise ? found.then(noted) : noted(found);
+    return found instanceof Promise ? found.then(audited) : audited(found);
   }
 
   /** Whether a token authenticates another node of the cluster. */
@@ -65,16 +72,16 @@ export class Authenticator {
   /** Authenticates a client by the common name of its verified certificate. */
   identifyCertificate(name: string, address: string): AuthResult {
     const found = this.access.identifyCertificate(name);
-    if (found instanceof TrunklineError) this.refused(found, name, address);
+    if (found instanceof TrunklineError) this.logFailure(found, name, address);
     return found;
   }
 
   /** Checks a principal against the reloaded configuration. Returns undefined if the client must authenticate again. */
   identifyAgain(principal: Principal): Principal | undefined {
-    return this.access.again(principal);
+    return this.access.recheck(principal);
   }
 
-  private refused({ message, code }: TrunklineError, name: string, address: string): void {
+  private logFailure({ message, code }: TrunklineError, name: string, address: string): void {
     this.log.warn({ peer: name, address, reason: message }, 'authentication failed');
     this.audit.note({ session: 0, name: '', role: '', address }, 'enter', name, code);
   }

@@ -1,7 +1,7 @@
 import { createHash, createPublicKey, type KeyObject } from 'node:crypto';
 import { TrunklineError } from '@trunkline/proto';
 import { hasKey, z85 } from '@trunkline/proto/keys';
-import type { Claims, CredentialTools, JwtDefinition, ShownKey } from './access.js';
+import type { Claims, CredentialTools, JwtDefinition, PresentedKey } from './access.js';
 
 /** Allowed clock skew between the token issuer and the dispatcher, in seconds. */
 const CLOCK_TOLERANCE = 5;
@@ -80,7 +80,7 @@ export class Credentials implements CredentialTools {
     return key.length === KEY_BYTES ? z85(key) : '';
   }
 
-  hasKey(shown: ShownKey): boolean {
+  hasKey(shown: PresentedKey): boolean {
     return hasKey(this.secretKey, shown);
   }
 

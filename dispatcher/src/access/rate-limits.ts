@@ -9,11 +9,11 @@ export interface RateLimits {
  */
 export const BURST_SECONDS = 10;
 /** Maximum number of addresses and names tracked. Additional clients share a single quota. */
-const MAX_KNOWN = 200_000;
+const MAX_QUOTAS = 200_000;
 
 /** Token bucket that refills at `perSecond` and holds a ten-second burst. */
 export class TokenBucket {
-  private left = Number.POSITIVE_INFINITY;
+  private tokens = Number.POSITIVE_INFINITY;
   private at = 0;
 
   /**
@@ -22,10 +22,10 @@ export class TokenBucket {
    */
   take(perSecond: number, now: number): boolean {
     if (perSecond === Number.POSITIVE_INFINITY) return true;
-    this.left = Math.min(perSecond * BURST_SECONDS, this.left + ((now - this.at) * perSecond) / 1000);
+    this.tokens = Math.min(perSecond * BURST_SECONDS, this.tokens + ((now - this.at) * perSecond) / 1000);
     this.at = now;
-    if (this.left < 1) return false;
-    this.left--;
+    if (this.tokens < 1) return false;
+    this.tokens--;
     return true;
   }
 }
@@ -46,12 +46,12 @@ export class ClientQuota {
  * Tracks the quotas of recently seen clients. A quota unused for `BURST_SECONDS` is full again and can be discarded.
  */
 export class ClientQuotas {
-  private readonly known = new Map<string, ClientQuota>();
-  private readonly others = new ClientQuota('address');
-  private lookedAt = 0;
+  private readonly quotas = new Map<string, ClientQuota>();
+  private readonly overflow = new ClientQuota('address');
+  private sweptAt = 0;
 
   get size(): number {
-    return this.known.size;
+    return this.quotas.size;
   }
 
   /**
@@ -60,22 +60,22 @@ export class ClientQuotas {
    */
   find(what: 'address' | 'name', which: string, now: number): ClientQuota {
     const key = `${what} ${what === 'address' ? networkOf(which) : which}`;
-    let visitor = this.known.get(key);
-    if (visitor === undefined) {
-      this.forgetOld(now);
-      if (this.known.size >= MAX_KNOWN) return this.others;
-      visitor = new ClientQuota(what);
-      this.known.set(key, visitor);
+    let quota = this.quotas.get(key);
+    if (quota === undefined) {
+      this.evictIdle(now);
+      if (this.quotas.size >= MAX_QUOTAS) return this.overflow;
+      quota = new ClientQuota(what);
+      this.quotas.set(key, quota);
     }
-    visitor.lastSeen = now;
-    return visitor;
+    quota.lastSeen = now;
+    return quota;
   }
 
-  private forgetOld(now: number): void {
+  private evictIdle(now: number): void {
     const old = now - BURST_SECONDS * 1000;
-    if (this.lookedAt > old) return;
-    this.lookedAt = now;
-    for (const [key, { users, lastSeen }] of this.known) if (users === 0 && lastSeen <= old) this.known.delete(key);
+    if (this.sweptAt > old) return;
+    this.sweptAt = now;
+    for (const [key, { users, lastSeen }] of this.quotas) if (users === 0 && lastSeen <= old) this.quotas.delete(key);
   }
 }
 
@@ -86,7 +86,7 @@ export class ClientQuotas {
 export function networkOf(address: string): string {
   const plain = address.replace(/^::ffff:(?=\d+\.)/i, '');
   if (!plain.includes(':')) return plain;
-  const [before, behind] = plain.split('::').map((part) => (part === '' ? [] : part.split(':')));
-  const zeros = behind === undefined ? 0 : 8 - before!.length - behind.length;
-  return [...before!, ...Array<string>(Math.max(0, zeros)).fill('0'), ...(behind ?? [])].slice(0, 4).join(':');
+  const [before, after] = plain.split('::').map((part) => (part === '' ? [] : part.split(':')));
+  const zeros = after === undefined ? 0 : 8 - before!.length - after.length;
+  return [...before!, ...Array<string>(Math.max(0, zeros)).fill('0'), ...(after ?? [])].slice(0, 4).join(':');
 }

@@ -5,8 +5,8 @@ import type { RemoteApi } from '../http/management-api.js';
 import { HANDSHAKE_MS } from './connection/connection.js';
 import type { AmqpListener } from './connection/listener.js';
 import { AmqpPorts, CLOSE_MS } from './connection/server-sockets.js';
-import { managementAt } from './management/at-home.js';
-import type { ManagementSubject } from './management/operation.js';
+import { forwardingManagementApi } from './management/forwarding.js';
+import type { ManagementContext } from './management/operation.js';
 import { TunnelSocket } from './tunnel-socket.js';
 
 /** Client details that the accepting node sends to the home node when it opens a tunnel. */
@@ -17,7 +17,7 @@ interface ClientOrigin {
 }
 
 /** Minimum interval between log messages about rejected clients, in milliseconds. */
-const LOG_PAUSE = 10_000;
+const LOG_INTERVAL_MS = 10_000;
 
 /**
  * The AMQP listener of a cluster node that is not the home node. Tunnels each connection's bytes to the home node, so
@@ -30,16 +30,16 @@ export class AmqpGateway {
   private logged = Number.NEGATIVE_INFINITY;
 
   private constructor(
-    private readonly subject: ManagementSubject,
+    private readonly subject: ManagementContext,
     private readonly nodes: NodeServices,
     private readonly home: string,
   ) {
-    this.management = managementAt(subject, nodes.calls, home);
+    this.management = forwardingManagementApi(subject, nodes.calls, home);
     this.ports = new AmqpPorts(subject.core.log, (socket, peer, name) => this.accept(socket, peer, name));
   }
 
   /** @throws TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID */
-  static async open(subject: ManagementSubject, nodes: NodeServices, home: string): Promise<AmqpGateway> {
+  static async open(subject: ManagementContext, nodes: NodeServices, home: string): Promise<AmqpGateway> {
     const gateway = new AmqpGateway(subject, nodes, home);
     await gateway.ports.listen(subject.configuration.amqp!);
     subject.core.log.info({ amqp: gateway.addresses, home }, 'AMQP port open');
@@ -60,15 +60,15 @@ export class AmqpGateway {
     // Open the tunnel only when data arrives, so that TCP health checks do not reach the home node.
     socket.once('data', (first) => {
       socket.setTimeout(0).pause().unshift(first);
-      this.passOn(socket, { peer, certificateName, socket: local });
+      this.forward(socket, { peer, certificateName, socket: local });
     });
   }
 
-  private passOn(socket: Socket, origin: ClientOrigin): void {
-    const giveUp = this.nodes.tunnels.open(this.home, JSON.stringify(origin), (tunnel) => {
-      socket.off('close', giveUp);
+  private forward(socket: Socket, origin: ClientOrigin): void {
+    const cancel = this.nodes.tunnels.open(this.home, JSON.stringify(origin), (tunnel) => {
+      socket.off('close', cancel);
       if (tunnel === undefined) {
-        this.turnAway(socket);
+        this.reject(socket);
         return;
       }
       const home = new TunnelSocket(tunnel);
@@ -78,13 +78,13 @@ export class AmqpGateway {
       pipeline(socket, home, () => {});
       pipeline(home, socket, () => {});
     });
-    socket.once('close', giveUp);
+    socket.once('close', cancel);
   }
 
-  private turnAway(socket: Socket): void {
+  private reject(socket: Socket): void {
     const { core } = this.subject;
     socket.destroy();
-    if (core.now() - this.logged < LOG_PAUSE) return;
+    if (core.now() - this.logged < LOG_INTERVAL_MS) return;
     this.logged = core.now();
     core.log.warn({ home: this.home }, 'rejecting AMQP clients: the home node is unavailable');
   }

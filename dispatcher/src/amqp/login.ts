@@ -13,26 +13,30 @@ const GUEST = 'guest';
  * Authenticates an AMQP client. The password is a token, and the user name must be that token's name. The login
  * `guest`/`guest` is anonymous. Resolves with undefined if authentication fails.
  */
-export async function logIn(authenticator: Authenticator, log: Log, login: AmqpLogin): Promise<KnownUser | undefined> {
+export async function logIn(
+  authenticator: Authenticator,
+  log: Log,
+  login: AmqpLogin,
+): Promise<AuthenticatedUser | undefined> {
   const { mechanism, user, password, peer } = login;
   if (mechanism === 'EXTERNAL') return userOf(authenticator, user, authenticator.identifyCertificate(user, peer));
   const isGuest = user === GUEST && password === GUEST;
   const principal = await authenticator.identify(isGuest ? '' : password, user, peer);
   if (principal instanceof TrunklineError) return undefined;
-  const isSomebodyElse = principal.by === 'hash' && principal.name !== user;
-  if (isSomebodyElse || (principal.by === 'nothing' && !isGuest)) {
+  const nameMismatch = principal.by === 'hash' && principal.name !== user;
+  if (nameMismatch || (principal.by === 'nothing' && !isGuest)) {
     log.warn({ user, peer }, 'AMQP login rejected: no token has this name and password');
     return undefined;
   }
   return userOf(authenticator, user, principal);
 }
 
-function userOf(authenticator: Authenticator, name: string, found: AuthResult): KnownUser | undefined {
-  return found instanceof TrunklineError ? undefined : new KnownUser(name, found, authenticator);
+function userOf(authenticator: Authenticator, name: string, found: AuthResult): AuthenticatedUser | undefined {
+  return found instanceof TrunklineError ? undefined : new AuthenticatedUser(name, found, authenticator);
 }
 
 /** An authenticated AMQP user, with the virtual host permissions of its role. */
-export class KnownUser implements AmqpUser {
+export class AuthenticatedUser implements AmqpUser {
   private readonly patterns = new Map<string, Pattern>();
 
   constructor(

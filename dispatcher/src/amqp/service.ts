@@ -12,7 +12,7 @@ import { BrokerOperator } from './broker/operator.js';
 import { AmqpListener } from './connection/listener.js';
 import { acceptTunnels } from './gateway.js';
 import { logIn } from './login.js';
-import { serveManagement } from './management/at-home.js';
+import { serveManagement } from './management/forwarding.js';
 import { ManagementApi } from './management/management.js';
 
 /** Maximum size of a message body in bytes, the same as in RabbitMQ. */
@@ -58,7 +58,7 @@ export class AmqpService {
     const broker = new Broker({ queues, random: context.random, log, date, codes, isTaken });
     broker.open();
     if (definitions !== undefined) {
-      const { left } = new DefinitionsImport(broker).takeNow(definitions);
+      const { left } = new DefinitionsImport(broker).runSync(definitions);
       await broker.stored();
       for (const text of left) log.error({ definition: text }, 'definition in the configuration skipped');
     }

@@ -36,15 +36,15 @@ export function checkAccess(document: JsonDocument, options: RuleOptions, curve:
   const access = dictionary(root.access);
   const roles = dictionary(access.roles);
   for (const [name, role] of Object.entries(roles)) checkRole(document, ['access', 'roles', name], dictionary(role));
-  const named = (path: Path, role: unknown) => {
+  const checkRoleName = (path: Path, role: unknown) => {
     if (typeof role !== 'string' || role === '' || Object.hasOwn(roles, role)) return;
     document.report(path, `unknown role "${role}"${hint(role, Object.keys(roles))}`);
   };
-  named(['access', 'anonymous'], access.anonymous);
-  checkTokens(document, list(access.tokens), named);
-  checkKeys(document, list(access.keys), named, curve);
+  checkRoleName(['access', 'anonymous'], access.anonymous);
+  checkTokens(document, list(access.tokens), checkRoleName);
+  checkKeys(document, list(access.keys), checkRoleName, curve);
   for (const [index, certificate] of list(access.certificates).entries()) {
-    named(['access', 'certificates', index, 'role'], dictionary(certificate).role);
+    checkRoleName(['access', 'certificates', index, 'role'], dictionary(certificate).role);
   }
   return readKeys(document, dictionary(access.jwt).keysFile, options);
 }
@@ -85,13 +85,13 @@ function checkPattern(document: JsonDocument, at: Path, pattern: string): void {
 function checkTokens(
   document: JsonDocument,
   tokens: readonly unknown[],
-  named: (path: Path, role: unknown) => void,
+  checkRoleName: (path: Path, role: unknown) => void,
 ): void {
   const seen = new Map<string, Path>();
   for (const [index, token] of tokens.entries()) {
     const at = ['access', 'tokens', index];
     const { sha256, role } = dictionary(token);
-    named([...at, 'role'], role);
+    checkRoleName([...at, 'role'], role);
     if (typeof sha256 !== 'string') continue;
     const key = sha256.toLowerCase();
     const other = seen.get(key);
@@ -104,7 +104,7 @@ function checkTokens(
 function checkKeys(
   document: JsonDocument,
   keys: readonly unknown[],
-  named: (path: Path, role: unknown) => void,
+  checkRoleName: (path: Path, role: unknown) => void,
   curve: CurveDefinition | undefined,
 ): void {
   if (keys.length > 0 && !Object.hasOwn(dictionary(document.value), 'curve')) {
@@ -113,7 +113,7 @@ function checkKeys(
   const seen = new Map<string, Path>();
   for (const [index, entry] of keys.entries()) {
     const { key, role } = dictionary(entry);
-    named(['access', 'keys', index, 'role'], role);
+    checkRoleName(['access', 'keys', index, 'role'], role);
     if (typeof key !== 'string' || key === '') continue;
     const at = ['access', 'keys', index, 'key'];
     const other = seen.get(key);

@@ -3,7 +3,7 @@ import type { Address } from '@trunkline/proto/address';
 const everyInterface = new Set(['*', '0.0.0.0', '::']);
 
 /** Whether two listen addresses conflict. Host names other than localhost are not resolved. */
-export function clash(a: Address, b: Address): boolean {
+export function conflicts(a: Address, b: Address): boolean {
   if (a.scheme === 'ipc' || b.scheme === 'ipc') return a.scheme === b.scheme && pathOf(a) === pathOf(b);
   if (a.port === 0 || a.port !== b.port) return false;
   return everyInterface.has(a.host) || everyInterface.has(b.host) || sameHost(a.host, b.host);

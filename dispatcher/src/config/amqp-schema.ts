@@ -17,7 +17,7 @@ const name = (description: string): Schema => ({
   type: 'string',
   maxLength: 255,
 });
-const yes = (description: string, byDefault: boolean): Schema => ({
+const flag = (description: string, byDefault: boolean): Schema => ({
   title: 'true or false',
   description,
   type: 'boolean',
@@ -28,8 +28,8 @@ const common = {
   arguments: { description: 'Optional AMQP arguments, as a JSON object.', default: {} },
 } satisfies Record<string, Schema>;
 const flags = {
-  durable: yes('Whether the exchange or queue survives a restart.', true),
-  auto_delete: yes(
+  durable: flag('Whether the exchange or queue survives a restart.', true),
+  auto_delete: flag(
     'Whether the exchange or queue is deleted automatically when its last binding or consumer is removed.',
     false,
   ),
@@ -61,7 +61,7 @@ const definitions: Schema = {
         enum: ['direct', 'fanout', 'topic', 'headers'],
       },
       ...flags,
-      internal: yes(
+      internal: flag(
         'Whether the exchange is internal. An internal exchange accepts messages only from other exchanges.',
         false,
       ),

@@ -121,7 +121,7 @@ function buildAmqp(input: ConfigurationInput['amqp'], secrets: TlsDefinition | u
   return {
     address,
     ifTaken,
-    codes: known(parseCode(codes), codes),
+    codes: assertParsed(parseCode(codes), codes),
     tls: secrets && { address: tls?.address ?? secureAddress(address), ...secrets },
     ...(definitions && { definitions }),
   };
@@ -132,7 +132,7 @@ function buildService(service: ServiceInput, defaults: ServiceOptionsInput): Ser
     (service[name] ?? defaults[name] ?? serviceDefaults[name]) as ServiceOptions[Name];
   const limit = <Name extends keyof LimitsInput>(name: Name): LimitsInput[Name] =>
     service.limits?.[name] ?? defaults.limits?.[name] ?? serviceDefaults.limits[name];
-  const { from, to } = known(parseCode(service.code), service.code);
+  const { from, to } = assertParsed(parseCode(service.code), service.code);
   return {
     from,
     to,
@@ -203,11 +203,11 @@ function buildKeep(keep: KeepInput): Keep {
   return 'ring' in keep ? { mode: 'ring', size: keep.ring } : { mode: 'lastPerKey', max: keep.lastPerKey };
 }
 
-const milliseconds = (text: string): number => known(parseDuration(text), text);
-const bytes = (value: SizeInput): number => known(parseSize(value), value);
+const milliseconds = (text: string): number => assertParsed(parseDuration(text), text);
+const bytes = (value: SizeInput): number => assertParsed(parseSize(value), value);
 
 /** Asserts that a value was parsed. The schema has already accepted the text, so a failure is a bug in this package. */
-function known<T>(value: T | undefined, text: unknown): T {
+function assertParsed<T>(value: T | undefined, text: unknown): T {
   if (value === undefined) throw new TrunklineError('CONFIG_INVALID', `cannot parse ${JSON.stringify(text)}`);
   return value;
 }

@@ -25,7 +25,7 @@ export function checkSchema(document: JsonDocument): boolean {
   const errors = validate.errors ?? [];
   const unions = errors.filter((error) => error.keyword === 'anyOf');
   for (const error of errors) {
-    if (unions.some((union) => isIdle(error, union))) continue;
+    if (unions.some((union) => isIrrelevant(error, union))) continue;
     const path = pathOf(error, document.value);
     if (error.keyword === 'additionalProperties') {
       const key = String(error.params.additionalProperty);
@@ -54,12 +54,12 @@ export function checkSchema(document: JsonDocument): boolean {
  * branches. Only the errors of the branch with the value's type are reported, or the union's own error if no branch has
  * that type.
  */
-function isIdle(error: ErrorObject, union: ErrorObject): boolean {
+function isIrrelevant(error: ErrorObject, union: ErrorObject): boolean {
   const branches = union.schema as readonly Schema[];
-  const meant = branches.findIndex(({ type }) => hasType(union.data, type));
-  if (error === union) return meant >= 0;
+  const matchingBranch = branches.findIndex(({ type }) => hasType(union.data, type));
+  if (error === union) return matchingBranch >= 0;
   if (error.instancePath !== union.instancePath || !error.schemaPath.startsWith(`${union.schemaPath}/`)) return false;
-  return meant < 0 || !error.schemaPath.startsWith(`${union.schemaPath}/${meant}/`);
+  return matchingBranch < 0 || !error.schemaPath.startsWith(`${union.schemaPath}/${matchingBranch}/`);
 }
 
 function hasType(value: unknown, type: string | undefined): boolean {

@@ -11,7 +11,7 @@ import { maxDuration, parseDuration } from './units.js';
  * Minimum lease, in heartbeats. A provider drops a dispatcher after three missed heartbeats, and may need one more to
  * notice. Only then may another node open the same upstream subscriptions.
  */
-const HEARTBEATS = 4;
+const MIN_LEASE_HEARTBEATS = 4;
 
 const dictionary = (value: unknown): Dictionary =>
   typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Dictionary) : {};
@@ -40,16 +40,16 @@ export function checkCluster(document: JsonDocument, root: Dictionary, options: 
 
 /** Checks that every queue has a home node, and that queues written in the same commit share their home node. */
 function checkHomes(document: JsonDocument, cluster: Dictionary, root: Dictionary): void {
-  const mend = 'set "cluster.home" to the same node name on all nodes';
+  const remedy = 'set "cluster.home" to the same node name on all nodes';
   if (Object.hasOwn(root, 'amqp') && cluster.home === undefined) {
-    document.report(['amqp'], `AMQP queues need a home node: ${mend}`, 'key');
+    document.report(['amqp'], `AMQP queues need a home node: ${remedy}`, 'key');
   }
   const queues = [...list(root.services).map(dictionary).entries()].filter(([, { kind }]) => kind === 'queue');
   const homes = new Map(queues.map(([, { code, home }]) => [code, home ?? cluster.home]));
   for (const [index, { home = cluster.home, deadLetter, amqp }] of queues) {
     const at = ['services', index];
     const other = homes.get(deadLetter) ?? home;
-    if (home === undefined) document.report(at, `this queue needs a home node: set its "home", or ${mend}`);
+    if (home === undefined) document.report(at, `this queue needs a home node: set its "home", or ${remedy}`);
     else if (other !== home) {
       document.report(
         [...at, 'deadLetter'],
@@ -68,8 +68,8 @@ function checkTimes(document: JsonDocument, cluster: Dictionary, session: Dictio
   const at = ['cluster', Object.hasOwn(cluster, 'lease') ? 'lease' : 'name'];
   if (lease === undefined) return;
   if (lease > maxDuration) document.report(at, `${leaseText} is too long; the maximum is ${maxDuration}ms, about 596h`);
-  if (heartbeat !== undefined && lease < heartbeat * HEARTBEATS) {
-    const min = `${HEARTBEATS} times session.heartbeat (${beatText})`;
+  if (heartbeat !== undefined && lease < heartbeat * MIN_LEASE_HEARTBEATS) {
+    const min = `${MIN_LEASE_HEARTBEATS} times session.heartbeat (${beatText})`;
     document.report(at, `the lease (${leaseText}) must be at least ${min} to prevent duplicate upstream subscriptions`);
   }
   if (grace !== undefined && grace >= lease) {

@@ -1,5 +1,5 @@
 /** Converts a file system error to a human-readable reason. */
-export function reasonOf(error: unknown): string {
+export function describeFileError(error: unknown): string {
   const { code, message } = error as NodeJS.ErrnoException;
   const reasons: Readonly<Record<string, string>> = {
     ENOENT: 'the file does not exist',

@@ -4,7 +4,7 @@ import { curveKeyBytes, type KeyFault, parseKey, parseKeys, publicKeyOf } from '
 import type { CurveDefinition } from '../table/service.js';
 import type { Dictionary } from './dictionary.js';
 import type { JsonDocument } from './document.js';
-import { reasonOf } from './file-errors.js';
+import { describeFileError } from './file-errors.js';
 import type { ProviderInput } from './input.js';
 import type { RuleOptions } from './rules.js';
 import { decodeText } from './text.js';
@@ -32,7 +32,7 @@ function readRegular(path: string): Uint8Array {
     if (stat.size > maxKeyFile) throw new Error(`larger than ${maxKeyFile} bytes`);
     return readFileSync(path);
   } catch (error) {
-    throw new Error(reasonOf(error));
+    throw new Error(describeFileError(error));
   }
 }
 

@@ -1,6 +1,6 @@
 import { TrunklineError } from '@trunkline/proto';
 import { type Address, parseAddress } from '@trunkline/proto/address';
-import { clash, isLoopback } from './address-rules.js';
+import { conflicts, isLoopback } from './address-rules.js';
 import type { Dictionary } from './dictionary.js';
 import type { JsonDocument } from './document.js';
 import { amqpDefaults } from './input.js';
@@ -46,8 +46,8 @@ export function checkListen(document: JsonDocument, root: Dictionary): Listening
     const address = addressAt(document, path, value, 'listen');
     if (address === undefined) continue;
     checkWeb(document, root, { at, address, entry: dictionary(entry) });
-    warnOfOpenDoor(document, root, at, address);
-    const other = listening.find((one) => clash(one.address, address));
+    warnIfUnauthenticated(document, root, at, address);
+    const other = listening.find((one) => conflicts(one.address, address));
     if (other !== undefined) document.report(at, `this address is already used by ${document.placeOf(other.at)}`);
     listening.push({ address, at });
   }
@@ -58,7 +58,7 @@ export function checkListen(document: JsonDocument, root: Dictionary): Listening
  * Warns about a TCP listener that other machines can reach without authentication. For other kinds of listener this is
  * an error, but plain TCP stays allowed for backward compatibility.
  */
-function warnOfOpenDoor(document: JsonDocument, root: Dictionary, at: Path, address: Address): void {
+function warnIfUnauthenticated(document: JsonDocument, root: Dictionary, at: Path, address: Address): void {
   if (address.scheme !== 'tcp' || isLoopback(address.host)) return;
   if (list(own(root, 'tokens')).length > 0 || ['access', 'curve'].some((key) => own(root, key) !== undefined)) return;
   document.warn(
@@ -104,7 +104,7 @@ function checkPort(document: JsonDocument, root: Dictionary, listening: Listenin
   if (typeof value !== 'string' || !new RegExp(patterns.hostAndPort).test(value)) return;
   const address = addressAt(document, at, `tcp://${value}`, 'listen');
   if (address === undefined) return;
-  const other = listening.find((one) => clash(one.address, address));
+  const other = listening.find((one) => conflicts(one.address, address));
   if (other !== undefined) document.report(at, `this address is already used by ${document.placeOf(other.at)}`);
   listening.push({ address, at });
   if (address.scheme !== 'tcp' || isLoopback(address.host)) return;

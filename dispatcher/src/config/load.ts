@@ -6,7 +6,7 @@ import { checkAccess } from './access.js';
 import { buildConfiguration } from './build.js';
 import { checkSchema } from './check-schema.js';
 import { JsonDocument } from './document.js';
-import { reasonOf } from './file-errors.js';
+import { describeFileError } from './file-errors.js';
 import type { ConfigurationInput } from './input.js';
 import { loadCurve, readKeyFile } from './key-files.js';
 import { ConfigurationError, type ConfigurationProblem } from './problems.js';
@@ -75,7 +75,7 @@ async function readBytes(file: string): Promise<Uint8Array> {
     if (length > maxFileBytes) throw fileError(file, `the file is larger than ${maxFileBytes} bytes`);
     return Buffer.concat(parts, length);
   } catch (error) {
-    throw error instanceof ConfigurationError ? error : fileError(file, reasonOf(error));
+    throw error instanceof ConfigurationError ? error : fileError(file, describeFileError(error));
   } finally {
     await handle?.close();
   }

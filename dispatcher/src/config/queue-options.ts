@@ -18,7 +18,7 @@ export function readQueueOptions(given: unknown): QueueOptions {
   const check = (name: string, valid: (value: unknown) => boolean, what: string) => {
     if (options[name] !== undefined && !valid(options[name])) invalid(`${name} must be ${what}`);
   };
-  const among = (min: number, max: number) => (value: unknown) =>
+  const integerBetween = (min: number, max: number) => (value: unknown) =>
     Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max;
   check('storage', (value) => value === 'disk' || value === 'memory', '"disk" or "memory"');
   check('full', (value) => value === 'refuse' || value === 'dropOldest', '"refuse" or "dropOldest"');
@@ -28,9 +28,9 @@ export function readQueueOptions(given: unknown): QueueOptions {
   const size = (max: number) => (value: unknown) => (parseSize(value) ?? Number.NaN) <= max;
   check('maxBytes', size(maxQueueSize), 'a size such as "64MiB"');
   check('maxMessage', size(maxSize), 'a size such as "64MiB"');
-  check('maxMessages', among(1, 1_000_000_000), 'an integer from 1 to 1000000000');
-  check('maxDeliveries', among(0, 1_000_000), 'an integer from 0 to 1000000');
-  check('deadLetter', among(1, maxCode), 'a service code');
+  check('maxMessages', integerBetween(1, 1_000_000_000), 'an integer from 1 to 1000000000');
+  check('maxDeliveries', integerBetween(0, 1_000_000), 'an integer from 0 to 1000000');
+  check('deadLetter', integerBetween(1, maxCode), 'a service code');
   const set = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
   return buildQueueOptions(set);
 }

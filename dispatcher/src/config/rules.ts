@@ -61,7 +61,7 @@ export function checkRules(document: JsonDocument, options: RuleOptions): void {
   for (const owner of [defaults, ...owners]) {
     checkHandlers(document, owner, dictionary(root.modules));
     checkProviders(document, owner, listen, serverKeys, relayTokens);
-    checkBounds(document, owner);
+    checkLimits(document, owner);
   }
   checkSession(document, root);
   checkQueues(document, root, owners);
@@ -212,10 +212,10 @@ function checkProviders(
     const [path, value] =
       typeof entry === 'string' ? [whole, entry] : [[...whole, 'address'], dictionary(entry).address];
     const address = addressAt(document, path, value, 'dial');
-    const twin = seen.get(value);
+    const duplicate = seen.get(value);
     // Identical entries are reported by the schema check.
-    if (twin !== undefined && writeJson(twin.entry) !== writeJson(entry)) {
-      document.report(path, `duplicate address; first defined at ${document.placeOf(twin.at)}`);
+    if (duplicate !== undefined && writeJson(duplicate.entry) !== writeJson(entry)) {
+      document.report(path, `duplicate address; first defined at ${document.placeOf(duplicate.at)}`);
     }
     seen.set(value, { entry, at: path });
     if (address === undefined) continue;
@@ -233,8 +233,8 @@ function checkHandlers(document: JsonDocument, { at, options }: Owner, modules: 
   const names = (kind: string): string[] => Object.keys(dictionary(own(modules, kind)));
   const check = (path: Path, value: unknown, what: string, known: readonly string[]): void => {
     if (typeof value !== 'string' || value === '' || known.includes(value)) return;
-    const there = known.length === 0 ? 'none is configured' : `available: ${[...new Set(known)].join(', ')}`;
-    document.report([...at, ...path], `unknown ${what} "${value}"; ${there}${hint(value, known)}`);
+    const available = known.length === 0 ? 'none is configured' : `available: ${[...new Set(known)].join(', ')}`;
+    document.report([...at, ...path], `unknown ${what} "${value}"; ${available}${hint(value, known)}`);
   };
   check(['sendHandler'], own(options, 'sendHandler'), 'send handler', [
     ...builtInSendHandlers,
@@ -247,7 +247,7 @@ function checkHandlers(document: JsonDocument, { at, options }: Owner, modules: 
   check(['onProbe'], own(options, 'onProbe'), 'onProbe module', names('onProbe'));
 }
 
-function checkBounds(document: JsonDocument, { at, options }: Owner): void {
+function checkLimits(document: JsonDocument, { at, options }: Owner): void {
   for (const name of ['resendAfter', 'resendCap', 'probeAfter', 'linger']) {
     checkDuration(document, [...at, name], own(options, name));
   }

@@ -30,7 +30,7 @@ const limits = object('Resource limits per service. A request that exceeds a lim
   ),
 });
 
-const kept = { title: 'a whole number from 1 to 1000000', type: 'integer', minimum: 1, maximum: 1_000_000 };
+const retainedCount = { title: 'a whole number from 1 to 1000000', type: 'integer', minimum: 1, maximum: 1_000_000 };
 const keepText = '"none", "last", "lastPerKey", {"lastPerKey": NUMBER} or {"ring": NUMBER}';
 const keep: Schema = {
   title: keepText,
@@ -46,11 +46,11 @@ const keep: Schema = {
       maxProperties: 1,
       properties: {
         lastPerKey: {
-          ...kept,
+          ...retainedCount,
           description:
             'Retains the last response per key, for at most this number of keys. The least recently updated key is evicted first.',
         },
-        ring: { ...kept, description: 'Number of recent responses to retain for late subscribers.' },
+        ring: { ...retainedCount, description: 'Number of recent responses to retain for late subscribers.' },
       },
     },
   ],

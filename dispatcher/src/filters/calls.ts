@@ -1,11 +1,11 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
 import { lengthCost } from './arithmetic.js';
-import { countNodes, FilterRefusal } from './environment.js';
+import { countNodes, FilterCompileError } from './environment.js';
 import { binary, type Evaluate, type Frame, iterable, type Scope, unary } from './evaluate.js';
 import { functions, methods, textTests } from './functions.js';
 import { Pattern } from './pattern.js';
 import { PatternError } from './pattern-parser.js';
-import { placeInLiteral } from './source.js';
+import { offsetInLiteral } from './source.js';
 import { FAILED, failed, type Value } from './values.js';
 
 /** Maximum nesting depth of macros such as `all` and `map` in a filter. */
@@ -25,7 +25,7 @@ export function compileCall(node: Extract<ASTNode, { op: 'call' }>, scope: Scope
   }
   if (name === 'matches' && args.length === 2) return matches(compile(args[0]!, scope), args[1]!);
   const apply = Object.hasOwn(functions, name) && args.length === 1 ? functions[name] : undefined;
-  if (apply === undefined) throw new FilterRefusal(`${name}() is not available in filters`, node.pos);
+  if (apply === undefined) throw new FilterCompileError(`${name}() is not available in filters`, node.pos);
   return unary(compile(args[0]!, scope), apply);
 }
 
@@ -44,25 +44,25 @@ export function compileMethod(node: Extract<ASTNode, { op: 'rcall' }>, scope: Sc
     const macro = third === undefined ? macros[name] : name === 'map' ? filterAndMap : undefined;
     if (macro !== undefined && Object.hasOwn(macros, name)) {
       if (inner === undefined)
-        throw new FilterRefusal(`macros may be nested at most ${MAX_NESTED_MACROS} deep`, node.pos);
+        throw new FilterCompileError(`macros may be nested at most ${MAX_NESTED_MACROS} deep`, node.pos);
       const parts = args.slice(1).map((arg) => compile(arg, inner));
       const cost = args.slice(1).reduce((sum, arg) => sum + countNodes(arg), 1);
       return comprehension(compile(receiver, scope), scope.length, cost, macro(parts[0]!, parts[1]));
     }
   }
-  throw new FilterRefusal(`.${name}() is not available in filters`, node.pos);
+  throw new FilterCompileError(`.${name}() is not available in filters`, node.pos);
 }
 
 function matches(text: Evaluate, argument: ASTNode): Evaluate {
   if (argument.op !== 'value' || typeof argument.args !== 'string') {
-    throw new FilterRefusal('the pattern of matches() must be a string literal', argument.pos);
+    throw new FilterCompileError('the pattern of matches() must be a string literal', argument.pos);
   }
   let pattern: Pattern;
   try {
     pattern = new Pattern(argument.args);
   } catch (error) {
     if (error instanceof PatternError)
-      throw new FilterRefusal(`pattern: ${error.message}`, placeInLiteral(argument, error.offset));
+      throw new FilterCompileError(`pattern: ${error.message}`, offsetInLiteral(argument, error.offset));
     throw error;
   }
   return unary(text, (value, frame) => {
@@ -86,26 +86,26 @@ function textTest(text: Evaluate, part: Evaluate, test: (text: string, part: str
 interface ElementLoop {
   start(): Value;
   /** Processes one element and returns the new state. The loop ends if `stop` returns true for that state. */
-  turn(state: Value, element: Value, frame: Frame): Value;
+  step(state: Value, element: Value, frame: Frame): Value;
   stop(state: Value): boolean;
   end(state: Value): Value;
 }
 
-function comprehension(range: Evaluate, slot: number, cost: number, turns: ElementLoop): Evaluate {
+function comprehension(range: Evaluate, slot: number, cost: number, loop: ElementLoop): Evaluate {
   return (frame) => {
     const value = range(frame);
     if (failed(value)) return value;
     const elements = iterable(value);
     if (elements === undefined) return FAILED;
-    let state = turns.start();
+    let state = loop.start();
     for (const element of elements) {
       frame.spend(cost);
       frame.locals[slot] = element;
-      state = turns.turn(state, element, frame);
-      if (turns.stop(state)) break;
+      state = loop.step(state, element, frame);
+      if (loop.stop(state)) break;
     }
     frame.locals[slot] = undefined;
-    return turns.end(state);
+    return loop.end(state);
   };
 }
 
@@ -115,7 +115,7 @@ const same = (state: Value) => state;
 function quantifier(start: boolean): (test: Evaluate) => ElementLoop {
   return (test) => ({
     start: () => start,
-    turn: (state, _element, frame) => {
+    step: (state, _element, frame) => {
       const value = test(frame);
       if (typeof value === 'boolean') return value === start ? state : value;
       return value === undefined && state !== FAILED ? undefined : FAILED;
@@ -128,7 +128,7 @@ function quantifier(start: boolean): (test: Evaluate) => ElementLoop {
 function exactlyOne(test: Evaluate): ElementLoop {
   return {
     start: () => 0,
-    turn: (state, _element, frame) => {
+    step: (state, _element, frame) => {
       const value = test(frame);
       if (typeof value === 'boolean') return value ? (state as number) + 1 : state;
       return value === undefined ? undefined : FAILED;
@@ -138,10 +138,10 @@ function exactlyOne(test: Evaluate): ElementLoop {
   };
 }
 
-function collect(turn: (list: Value[], element: Value, frame: Frame) => Value): ElementLoop {
+function collect(step: (list: Value[], element: Value, frame: Frame) => Value): ElementLoop {
   return {
     start: () => [],
-    turn: (state, element, frame) => turn(state as Value[], element, frame),
+    step: (state, element, frame) => step(state as Value[], element, frame),
     stop: failed,
     end: same,
   };
@@ -168,7 +168,7 @@ function filterAndMap(test: Evaluate, transform: Evaluate | undefined): ElementL
   const mapped = mapElements(transform!);
   return collect((list, element, frame) => {
     const value = test(frame);
-    if (value === true) return mapped.turn(list, element, frame);
+    if (value === true) return mapped.step(list, element, frame);
     return value === false ? list : value === undefined ? undefined : FAILED;
   });
 }

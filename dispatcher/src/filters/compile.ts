@@ -2,7 +2,7 @@ import type { ASTNode } from '@marcbachmann/cel-js';
 import { UnsignedInt } from '@marcbachmann/cel-js/evaluator';
 import { type ArithmeticOperator, arithmetic, lengthCost, negate } from './arithmetic.js';
 import { compileCall, compileMethod } from './calls.js';
-import { FilterRefusal } from './environment.js';
+import { FilterCompileError } from './environment.js';
 import { binary, type Evaluate, Frame, type Scope, unary } from './evaluate.js';
 import {
   compare,
@@ -24,7 +24,7 @@ import {
 
 /**
  * Compiles a type-checked syntax tree to closures.
- * @throws FilterRefusal
+ * @throws FilterCompileError
  */
 export function compile(node: ASTNode, scope: Scope): Evaluate {
   switch (node.op) {
@@ -72,7 +72,7 @@ export function compile(node: ASTNode, scope: Scope): Evaluate {
     case '%':
       return calculate(node.args, node.op, scope);
     default:
-      throw new FilterRefusal(`${node.op} is not available in filters`, node.pos);
+      throw new FilterCompileError(`${node.op} is not available in filters`, node.pos);
   }
 }
 
@@ -94,11 +94,11 @@ function constant(value: Value): Evaluate {
 function literal(value: unknown, pos: number, negated: boolean): Value {
   if (typeof value === 'bigint') {
     const exact = negated ? -value : value;
-    if (exact < MIN_INT || exact > MAX_INT) throw new FilterRefusal('the integer does not fit in 64 bits', pos);
+    if (exact < MIN_INT || exact > MAX_INT) throw new FilterCompileError('the integer does not fit in 64 bits', pos);
     return int(exact);
   }
   if (typeof value === 'number') return double(negated ? -value : value);
-  if (negated) throw new FilterRefusal('only an int or double can be negated', pos);
+  if (negated) throw new FilterCompileError('only an int or double can be negated', pos);
   return value instanceof UnsignedInt ? uint(value.valueOf()) : value;
 }
 
@@ -116,7 +116,7 @@ function variable(name: string, pos: number, scope: Scope): Evaluate {
       return (frame) => frame.input.body;
   }
   const type = typeNames.get(name);
-  if (type === undefined) throw new FilterRefusal(`${name} is not available in filters`, pos);
+  if (type === undefined) throw new FilterCompileError(`${name} is not available in filters`, pos);
   return constant(type);
 }
 

@@ -1,7 +1,7 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
 import { TrunklineError } from '@trunkline/proto';
 import { compile } from './compile.js';
-import { children, FilterRefusal, parseFilter } from './environment.js';
+import { children, FilterCompileError, parseFilter } from './environment.js';
 import { type Evaluate, Frame } from './evaluate.js';
 import { DEFAULT_MAX_FILTER_LENGTH } from './filter.js';
 import { FilterSource } from './source.js';
@@ -34,7 +34,7 @@ export class Condition {
       this.names = namesIn(root).filter((name) => Object.hasOwn(types, name));
       this.evaluate = compile(root, this.names);
     } catch (error) {
-      if (!(error instanceof FilterRefusal)) throw error;
+      if (!(error instanceof FilterCompileError)) throw error;
       const position = source.offsetOf(error.offset) + 1;
       const known = error.message.endsWith('is not available in filters')
         ? `; available names: ${Object.keys(types).join(', ')}`

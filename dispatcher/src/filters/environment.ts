@@ -1,7 +1,7 @@
 import { type ASTNode, Environment } from '@marcbachmann/cel-js';
 
 /** A filter compilation error, with its 0-based offset in the filter text. */
-export class FilterRefusal extends Error {
+export class FilterCompileError extends Error {
   constructor(
     reason: string,
     readonly offset: number,
@@ -26,7 +26,7 @@ const environment = new Environment({
 
 /**
  * Parses a filter into a syntax tree.
- * @throws FilterRefusal if the syntax is invalid.
+ * @throws FilterCompileError if the syntax is invalid.
  */
 export function parseFilter(text: string): ASTNode {
   try {
@@ -34,15 +34,15 @@ export function parseFilter(text: string): ASTNode {
     checkDepth(ast);
     return ast;
   } catch (error) {
-    throw toRefusal(error);
+    throw toCompileError(error);
   }
 }
 
-function toRefusal(error: unknown): FilterRefusal {
-  if (error instanceof FilterRefusal) return error;
-  if (error instanceof RangeError) return new FilterRefusal('nested too deeply', 0);
+function toCompileError(error: unknown): FilterCompileError {
+  if (error instanceof FilterCompileError) return error;
+  if (error instanceof RangeError) return new FilterCompileError('nested too deeply', 0);
   const { summary, message, range } = error as { summary?: string; message: string; range?: { start: number } };
-  return new FilterRefusal(inPlainWords(summary ?? message), range?.start ?? 0);
+  return new FilterCompileError(humanizeParseError(summary ?? message), range?.start ?? 0);
 }
 
 /** Human-readable names for the CEL library's token and limit names, used in error messages. */
@@ -86,7 +86,7 @@ const words: Readonly<Record<string, string>> = {
   maxCallArguments: 'function arguments',
 };
 
-function inPlainWords(summary: string): string {
+function humanizeParseError(summary: string): string {
   return summary
     .replace(
       /^(\w+)\(.* invalid predicate iteration variable$/,
@@ -105,7 +105,7 @@ function checkDepth(root: ASTNode): void {
   const open: { node: ASTNode; depth: number }[] = [{ node: root, depth: 0 }];
   for (let item = open.pop(); item !== undefined; item = open.pop()) {
     const { node, depth } = item;
-    if (depth > MAX_DEPTH * 2) throw new FilterRefusal(`nested more than ${MAX_DEPTH * 2} levels deep`, node.pos);
+    if (depth > MAX_DEPTH * 2) throw new FilterCompileError(`nested more than ${MAX_DEPTH * 2} levels deep`, node.pos);
     const chained = node.op === '&&' || node.op === '||';
     for (const child of children(node)) {
       open.push({ node: child, depth: chained && child.op === node.op ? depth : depth + 1 });

@@ -1,11 +1,11 @@
 import type { Filter, FilterInput, Predicate } from './filter.js';
 
 /** Placeholder for an item that was removed while `match` was iterating over its list. */
-const GONE = Symbol('gone');
+const REMOVED = Symbol('gone');
 
 /** The items that share one filter, so that the filter is evaluated once for all of them. */
 class IndexEntry<T> {
-  readonly items: (T | typeof GONE)[] = [];
+  readonly items: (T | typeof REMOVED)[] = [];
   readonly positions = new Map<T, number>();
   /** Position of this entry in its bucket. */
   place = 0;
@@ -32,8 +32,8 @@ class Bucket<T> {
   refresh(): void {
     const [entry] = this.entries;
     const alone = this.entries.length === 1 && entry!.residual === undefined && entry!.items.length === 1;
-    const item = alone ? entry!.items[0]! : GONE;
-    this.only = item === GONE ? undefined : (item as T);
+    const item = alone ? entry!.items[0]! : REMOVED;
+    this.only = item === REMOVED ? undefined : (item as T);
   }
 }
 
@@ -80,7 +80,7 @@ export class FilterIndex<T> {
     entry.positions.delete(item);
     this.#size--;
     if (this.#matching > 0) {
-      entry.items[position] = GONE;
+      entry.items[position] = REMOVED;
       entry.bucket.refresh();
       this.#untidy.add(entry);
       return;
@@ -138,7 +138,7 @@ export class FilterIndex<T> {
     for (const entry of this.#untidy) {
       let count = 0;
       for (const item of entry.items) {
-        if (item === GONE) continue;
+        if (item === REMOVED) continue;
         entry.items[count] = item;
         entry.positions.set(item, count++);
       }
@@ -172,7 +172,7 @@ function visitBucket<T>(bucket: Bucket<T>, input: FilterInput, visit: (item: T) 
     if (residual !== undefined && !residual(input)) continue;
     for (let j = 0, count = items.length; j < count; j++) {
       const item = items[j]!;
-      if (item !== GONE) visit(item as T);
+      if (item !== REMOVED) visit(item as T);
     }
   }
 }

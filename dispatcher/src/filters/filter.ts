@@ -1,7 +1,7 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
 import { TrunklineError } from '@trunkline/proto';
 import { chain, compile, every } from './compile.js';
-import { children, FilterRefusal, parseFilter } from './environment.js';
+import { children, FilterCompileError, parseFilter } from './environment.js';
 import { type Evaluate, type FilterInput, Frame, NO_INPUT } from './evaluate.js';
 import { FilterSource } from './source.js';
 import { checkTypes } from './types.js';
@@ -129,7 +129,7 @@ export class FilterCompiler {
       this.#held.set(trimmed, { filter, holders: 1 });
       return filter;
     } catch (error) {
-      if (!(error instanceof FilterRefusal)) throw error;
+      if (!(error instanceof FilterCompileError)) throw error;
       const position = text.length - text.trimStart().length + error.offset + 1;
       throw new TrunklineError('FILTER_INVALID', `filter, character ${position}: ${error.message}`, { position });
     }
@@ -153,7 +153,7 @@ function compileFilter(text: string, onError: (text: string) => void): Filter {
   try {
     return compileTree(text, parseFilter(source.text), onError);
   } catch (error) {
-    if (error instanceof FilterRefusal) throw new FilterRefusal(error.message, source.offsetOf(error.offset));
+    if (error instanceof FilterCompileError) throw new FilterCompileError(error.message, source.offsetOf(error.offset));
     throw error;
   }
 }

@@ -61,7 +61,7 @@ function escaped(text: string): string {
 }
 
 /** Maps an index in the value of a string literal to the corresponding offset in the parsed source text. */
-export function placeInLiteral({ input, start, end }: ASTNode, index: number): number {
+export function offsetInLiteral({ input, start, end }: ASTNode, index: number): number {
   const written = input.slice(start, end);
   const [opening, prefix] = /^(r?)(?:"""|'''|["'])/i.exec(written) as unknown as [string, string];
   if (prefix !== '') return start + opening.length + index;

@@ -1,6 +1,6 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
 import { chain, isLiteral } from './compile.js';
-import { FilterRefusal } from './environment.js';
+import { FilterCompileError } from './environment.js';
 import { type Kind, typeNames } from './values.js';
 
 export type TypeKind = Kind | 'dyn';
@@ -59,12 +59,12 @@ const textMethods: Readonly<Record<string, readonly [args: number, gives: Type]>
  * Type-checks a filter, rejecting operators and functions that are not defined for their operands. Unknown functions
  * are reported later by `compile`.
  * @param names Variables to use instead of the message fields.
- * @throws FilterRefusal
+ * @throws FilterCompileError
  */
 export function checkTypes(root: ASTNode, names?: Readonly<Record<string, TypeKind>>): void {
   const scope = names === undefined ? variables : scopeOf(names);
   const { kind } = typeOf(root, scope);
-  if (kind !== 'bool' && kind !== 'dyn') throw new FilterRefusal(`a filter must evaluate to bool, not ${kind}`, 0);
+  if (kind !== 'bool' && kind !== 'dyn') throw new FilterCompileError(`a filter must evaluate to bool, not ${kind}`, 0);
 }
 
 function scopeOf(names: Readonly<Record<string, TypeKind>>): TypeScope {
@@ -94,17 +94,17 @@ function typeOf(node: ASTNode, scope: TypeScope): Type {
         values: join(node.args.map(([, value]) => typeOf(value, scope))),
       };
     case '?:':
-      demand(node.args[0], ['bool'], scope, '?:');
+      expectType(node.args[0], ['bool'], scope, '?:');
       return choiceType(typeOf(node.args[1], scope), typeOf(node.args[2], scope), node.pos);
     case '&&':
     case '||':
-      for (const part of chain(node, node.op)) demand(part, ['bool'], scope, node.op);
+      for (const part of chain(node, node.op)) expectType(part, ['bool'], scope, node.op);
       return BOOL;
     case '!_':
-      return demand(node.args, ['bool'], scope, '!');
+      return expectType(node.args, ['bool'], scope, '!');
     case '-_':
       // Invalid negated literals are reported by `compile`.
-      return isLiteral(node) ? typeOf(node.args, scope) : demand(node.args, ['int', 'double'], scope, '-');
+      return isLiteral(node) ? typeOf(node.args, scope) : expectType(node.args, ['int', 'double'], scope, '-');
     case '.?':
     case '[?]':
       return DYN;
@@ -114,7 +114,7 @@ function typeOf(node: ASTNode, scope: TypeScope): Type {
 }
 
 function unknown(name: string, pos: number): never {
-  throw new FilterRefusal(`${name} is not available in filters`, pos);
+  throw new FilterCompileError(`${name} is not available in filters`, pos);
 }
 
 function literalType(value: unknown): Type {
@@ -142,36 +142,39 @@ function describe({ kind, keys, values }: Type): string {
 
 /**
  * Returns the type of a syntax node, which must be one of `kinds` or `dyn`.
- * @throws FilterRefusal
+ * @throws FilterCompileError
  */
-function demand(node: ASTNode, kinds: readonly TypeKind[], scope: TypeScope, user: string): Type {
+function expectType(node: ASTNode, kinds: readonly TypeKind[], scope: TypeScope, user: string): Type {
   const type = typeOf(node, scope);
   if (type.kind === 'dyn' || kinds.includes(type.kind)) return type;
-  throw new FilterRefusal(`${user} takes ${kinds.join(' or ')}, not ${describe(type)}`, node.pos);
+  throw new FilterCompileError(`${user} takes ${kinds.join(' or ')}, not ${describe(type)}`, node.pos);
 }
 
 function choiceType(yes: Type, no: Type, pos: number): Type {
   if (yes.kind === no.kind || yes.kind === 'dyn' || no.kind === 'dyn') return join([yes, no]);
-  throw new FilterRefusal(`both branches of ?: must have the same type, not ${describe(yes)} and ${describe(no)}`, pos);
+  throw new FilterCompileError(
+    `both branches of ?: must have the same type, not ${describe(yes)} and ${describe(no)}`,
+    pos,
+  );
 }
 
 function fieldType(container: Type, pos: number): Type {
   // The types uint, bytes and type have no fields, but field access on them is accepted for backward compatibility.
   if (['dyn', 'uint', 'bytes', 'type'].includes(container.kind)) return DYN;
   if (container.kind === 'map') return container.values ?? DYN;
-  throw new FilterRefusal(`${describe(container)} has no fields`, pos);
+  throw new FilterCompileError(`${describe(container)} has no fields`, pos);
 }
 
 function elementType(container: Type, index: Type, pos: number): Type {
   if (container.kind !== 'list') return fieldType(container, pos);
   if (index.kind === 'int' || index.kind === 'dyn') return container.values ?? DYN;
-  throw new FilterRefusal(`a list index must be an int, not ${describe(index)}`, pos);
+  throw new FilterCompileError(`a list index must be an int, not ${describe(index)}`, pos);
 }
 
 function operatorType(operator: string, left: Type, right: Type, pos: number): Type {
   const result = resultOf(operator, left, right);
   if (result !== undefined) return result;
-  throw new FilterRefusal(`unsupported operation: ${describe(left)} ${operator} ${describe(right)}`, pos);
+  throw new FilterCompileError(`unsupported operation: ${describe(left)} ${operator} ${describe(right)}`, pos);
 }
 
 /** Returns the result type of a binary operator, or undefined if the operator is not defined for the operand types. */
@@ -230,10 +233,10 @@ function callType(name: string, args: readonly ASTNode[], pos: number, scope: Ty
   }
   if (first === undefined || second !== undefined) return DYN;
   if (name === 'has' && first.op !== '.')
-    throw new FilterRefusal('has() takes a field selection, such as has(attrs.x)', first.pos);
+    throw new FilterCompileError('has() takes a field selection, such as has(attrs.x)', first.pos);
   if (Object.hasOwn(functions, name)) {
     const [takes, gives] = functions[name]!;
-    demand(first, takes, scope, `${name}()`);
+    expectType(first, takes, scope, `${name}()`);
     return gives;
   }
   if (name !== 'has' && name !== 'exists' && name !== 'dyn' && name !== 'type') return DYN;
@@ -244,9 +247,9 @@ function callType(name: string, args: readonly ASTNode[], pos: number, scope: Ty
 function methodType(name: string, receiver: ASTNode, args: readonly ASTNode[], pos: number, scope: TypeScope): Type {
   if (name === 'size' && args.length === 0) return callType(name, [receiver], pos, scope);
   if (Object.hasOwn(textMethods, name) && args.length === textMethods[name]![0]) {
-    const { kind } = demand(receiver, ['string'], scope, `${name}()`);
+    const { kind } = expectType(receiver, ['string'], scope, `${name}()`);
     // For backward compatibility, a `dyn` receiver accepts arguments of any type.
-    for (const text of args) kind === 'dyn' ? typeOf(text, scope) : demand(text, ['string'], scope, `${name}()`);
+    for (const text of args) kind === 'dyn' ? typeOf(text, scope) : expectType(text, ['string'], scope, `${name}()`);
     return textMethods[name]![1];
   }
   const [variable, ...parts] = args;
@@ -262,11 +265,11 @@ function macroType(
   scope: TypeScope,
 ): Type {
   if (!['all', 'exists', 'exists_one', 'filter', 'map'].includes(name)) return DYN;
-  const range = demand(receiver, ['list', 'map'], scope, `${name}()`);
+  const range = expectType(receiver, ['list', 'map'], scope, `${name}()`);
   const element = (range.kind === 'map' ? range.keys : range.values) ?? DYN;
   const inner = new Map([...scope, [variable, element]]);
   const transform = name === 'map' ? parts.at(-1) : undefined;
-  for (const part of parts) if (part !== transform) demand(part, ['bool'], inner, `${name}()`);
+  for (const part of parts) if (part !== transform) expectType(part, ['bool'], inner, `${name}()`);
   if (transform !== undefined) return { kind: 'list', values: typeOf(transform, inner) };
   return name === 'filter' ? { kind: 'list', values: element } : BOOL;
 }

@@ -14,7 +14,7 @@ import { DefinitionsImport } from './definitions/import.js';
 import { encodeVhost, RECORDS, vhostRecord } from './definitions/records.js';
 import { BrokerRestorer } from './definitions/restorer.js';
 import { exchangeForm } from './format/stored-content.js';
-import { cleanName, placeOf } from './names.js';
+import { cleanName, describeResource } from './names.js';
 import type { BrokerConnection, BrokerPort, ConnectionPort, ConnectionTerms } from './ports.js';
 import { AmqpQueue } from './queues/amqp-queue.js';
 import { DeadLetters } from './queues/dead-letters.js';
@@ -57,7 +57,7 @@ export class Broker implements BrokerPort, BrokerContext {
   /** The pending commit that contains the latest records. */
   private commit: Promise<void> | undefined = undefined;
   private recordsDue = false;
-  private readonly probe = new Timer({ onTimer: () => void this.tryStore() });
+  private readonly probe = new Timer({ onTimer: () => void this.probeStore() });
 
   constructor(private readonly options: BrokerOptions) {
     const { queues, random, log, date, limits } = options;
@@ -157,7 +157,7 @@ export class Broker implements BrokerPort, BrokerContext {
     const host = this.vhosts.get(vhost);
     const exchange = host?.exchanges.get(name);
     if (host === undefined || exchange === undefined) {
-      const text = `no ${placeOf('exchange', name, vhost)}`;
+      const text = `no ${describeResource('exchange', name, vhost)}`;
       confirm.refused(0, 1, { code: 'UNKNOWN_SERVICE', message: text, retryable: false });
       return;
     }
@@ -206,7 +206,7 @@ export class Broker implements BrokerPort, BrokerContext {
   }
 
   /** Writes a probe record to test whether the store accepts writes again, and unblocks the publishers if it does. */
-  private async tryStore(): Promise<void> {
+  private async probeStore(): Promise<void> {
     const { committer, timers } = this.queues;
     try {
       if (this.queues.refusal() !== undefined) throw new TrunklineError('STORE_FULL');

@@ -2,7 +2,7 @@ import type { PublishRefusal } from '../../queues/index.js';
 import { AmqpError } from '../codec/reply.js';
 import type { FieldTable } from '../codec/table.js';
 import type { BrokerConnectionImpl } from './connection.js';
-import { cleanName, type NamedKind, placeOf, randomName } from './names.js';
+import { cleanName, describeResource, type NamedKind, randomName } from './names.js';
 import type {
   BindingTerms,
   BrokerChannel,
@@ -226,14 +226,14 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     return getter.get(noAck);
   }
 
-  get room(): number {
+  get capacity(): number {
     return this.limit === 0 ? UNLIMITED : Math.max(0, this.limit - this.unacked);
   }
 
   unacknowledged(change: number): void {
-    const wasFull = this.room === 0;
+    const wasFull = this.capacity === 0;
     this.unacked += change;
-    if (wasFull && this.room > 0) for (const consumer of this.consumers) consumer.wake();
+    if (wasFull && this.capacity > 0) for (const consumer of this.consumers) consumer.wake();
   }
 
   waitsForSocket(consumer: QueueConsumer): void {
@@ -264,6 +264,6 @@ function priorityOf(args: FieldTable, { name, host }: AmqpQueue): number {
   const value = args.get('x-priority')?.value;
   if (value === undefined) return 0;
   if (Number.isInteger(value)) return value as number;
-  const place = placeOf('queue', name, host.name);
+  const place = describeResource('queue', name, host.name);
   throw new AmqpError('PRECONDITION_FAILED', `invalid arg 'x-priority' for ${place}: expected integer`);
 }

@@ -20,8 +20,8 @@ export function* connectionRows({ connections }: Broker): Generator<AmqpConnecti
 
 /** Returns the product name and version that the client reported, if any. */
 function clientOf({ terms }: BrokerConnectionImpl): string {
-  const said = ['product', 'version'].map((name) => terms.details?.client.get(name)?.value);
-  return said.filter((text) => typeof text === 'string').join(' ');
+  const reported = ['product', 'version'].map((name) => terms.details?.client.get(name)?.value);
+  return reported.filter((text) => typeof text === 'string').join(' ');
 }
 
 export function* channelRows({ connections }: Broker): Generator<AmqpChannelRow> {

@@ -30,7 +30,7 @@ export const OPERATOR: BrokerUser = Object.freeze({ name: '', connection: undefi
 /**
  * Describes a queue or exchange in the wording of RabbitMQ's error messages, which clients and their tests match on.
  */
-export function placeOf(kind: NamedKind, name: string, vhost: string): string {
+export function describeResource(kind: NamedKind, name: string, vhost: string): string {
   return `${kind} '${name}' in vhost '${vhost}'`;
 }
 

@@ -104,9 +104,9 @@ export class BrokerOperator implements OperatedBroker {
   deleteExchange(vhost: string, name: string): Promise<boolean> {
     return this.change(() => {
       const host = this.host(vhost);
-      const isThere = host.exchanges.has(name);
+      const existed = host.exchanges.has(name);
       host.deleteExchange(name, false, OPERATOR);
-      return isThere;
+      return existed;
     });
   }
 
@@ -118,9 +118,9 @@ export class BrokerOperator implements OperatedBroker {
   deleteQueue(vhost: string, name: string): Promise<boolean> {
     return this.change(() => {
       const host = this.host(vhost);
-      const isThere = host.queues.has(name);
+      const existed = host.queues.has(name);
       host.deleteQueue(name, { ifUnused: false, ifEmpty: false }, OPERATOR);
-      return isThere;
+      return existed;
     });
   }
 
@@ -146,7 +146,7 @@ export class BrokerOperator implements OperatedBroker {
   }
 
   route(vhost: string, exchange: string, key: string, headers: object): readonly string[] {
-    return this.known(() => {
+    return this.query(() => {
       const host = this.host(vhost);
       return host.router.find(host.exchange(exchange), key, tableOf(headers)).queues.map(({ name }) => name);
     });
@@ -168,7 +168,7 @@ export class BrokerOperator implements OperatedBroker {
   }
 
   takeDefinitions(definitions: unknown, vhost: string): Promise<DefinitionsReport> {
-    return this.change(() => new DefinitionsImport(this.broker, vhost, this.pace).take(definitions));
+    return this.change(() => new DefinitionsImport(this.broker, vhost, this.pace).run(definitions));
   }
 
   private host(name: string): VirtualHost {
@@ -187,20 +187,20 @@ export class BrokerOperator implements OperatedBroker {
       await this.broker.stored();
       return result;
     } catch (error) {
-      throw shownError(error);
+      throw toAdminError(error);
     }
   }
 
-  private known<T>(find: () => T): T {
+  private query<T>(find: () => T): T {
     try {
       return find();
     } catch (error) {
-      throw shownError(error);
+      throw toAdminError(error);
     }
   }
 }
 
-function shownError(error: unknown): unknown {
+function toAdminError(error: unknown): unknown {
   return error instanceof AmqpError ? new TrunklineError('OPTION_INVALID', error.text, { cause: error }) : error;
 }
 

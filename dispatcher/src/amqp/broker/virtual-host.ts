@@ -10,7 +10,7 @@ import {
   exchangeRecord,
   policyRecord,
 } from './definitions/records.js';
-import { type BrokerUser, checkReserved, cleanName, type NamedKind, placeOf, randomName } from './names.js';
+import { type BrokerUser, checkReserved, cleanName, describeResource, type NamedKind, randomName } from './names.js';
 import type { BindingTerms, ExchangeTerms, QueueTerms, VirtualHostRight } from './ports.js';
 import { AmqpQueue, type QueueProperties } from './queues/amqp-queue.js';
 import { checkSameArgument, inequivalent, QueueArguments } from './queues/queue-arguments.js';
@@ -72,12 +72,12 @@ export class VirtualHost {
     const definition = { name, type, durable, autoDelete, internal, args };
     const existing = this.exchanges.get(name);
     if (existing !== undefined) {
-      checkSameExchange(existing, definition, placeOf('exchange', name, this.name));
+      checkSameExchange(existing, definition, describeResource('exchange', name, this.name));
       return existing;
     }
     checkReserved('exchange', name);
     this.checkOtherExchange(ALTERNATE, args, 'exchange', name, user);
-    this.context.limit('exchanges', this.exchanges.size, placeOf('exchange', name, this.name));
+    this.context.limit('exchanges', this.exchanges.size, describeResource('exchange', name, this.name));
     return this.addExchange(definition);
   }
 
@@ -109,7 +109,7 @@ export class VirtualHost {
     const other = args.get(argument);
     if (other === undefined) return;
     if (typeof other.value !== 'string') {
-      const place = placeOf(kind, name, this.name);
+      const place = describeResource(kind, name, this.name);
       throw new AmqpError('PRECONDITION_FAILED', `invalid type '${other.type}' for arg '${argument}' in ${place}`);
     }
     this.checkRight(user, 'read', kind, name);
@@ -129,7 +129,7 @@ export class VirtualHost {
    */
   exchange(name: string): Exchange {
     const exchange = this.exchanges.get(name);
-    if (exchange === undefined) throw notFound(placeOf('exchange', name, this.name));
+    if (exchange === undefined) throw notFound(describeResource('exchange', name, this.name));
     return exchange;
   }
 
@@ -137,13 +137,16 @@ export class VirtualHost {
     const name = cleanName(given);
     checkNotDefault(name);
     if (name.startsWith('amq.')) {
-      throw new AmqpError('ACCESS_REFUSED', `deletion of system ${placeOf('exchange', name, this.name)} not allowed`);
+      throw new AmqpError(
+        'ACCESS_REFUSED',
+        `deletion of system ${describeResource('exchange', name, this.name)} not allowed`,
+      );
     }
     this.checkRight(user, 'configure', 'exchange', name);
     const exchange = this.exchanges.get(name);
     if (exchange === undefined) return;
     if (ifUnused && exchange.bindingCount > 0) {
-      throw new AmqpError('PRECONDITION_FAILED', `${placeOf('exchange', name, this.name)} in use`);
+      throw new AmqpError('PRECONDITION_FAILED', `${describeResource('exchange', name, this.name)} in use`);
     }
     this.deleteUnused(this.removeExchange(exchange));
   }
@@ -176,12 +179,12 @@ export class VirtualHost {
     const { source: sourceName, destination: name } = this.checkBinding(kind, terms, user);
     const source = this.exchange(sourceName);
     const destination = this.destination(kind, name);
-    if (destination === undefined) throw notFound(placeOf(kind, name, this.name));
+    if (destination === undefined) throw notFound(describeResource(kind, name, this.name));
     if (source.type === 'headers') HeaderMatch.check(terms.arguments);
     if (destination.kind === 'queue') (destination as AmqpQueue).checkAccess(user);
     const { routingKey, arguments: args } = terms;
     if (source.find(destination, routingKey, args) !== undefined) return;
-    this.context.limit('bindings', this.bindingCount, placeOf('exchange', sourceName, this.name));
+    this.context.limit('bindings', this.bindingCount, describeResource('exchange', sourceName, this.name));
     this.addBinding(new Binding(source, destination, routingKey, args));
   }
 
@@ -243,7 +246,7 @@ export class VirtualHost {
     const given = cleanName(terms.name);
     checkReserved('queue', given);
     const name = given === '' ? randomName('amq.gen-', this.context.random) : given;
-    const place = placeOf('queue', name, this.name);
+    const place = describeResource('queue', name, this.name);
     this.checkRight(user, 'configure', 'queue', name);
     const { exclusive, autoDelete, arguments: table } = terms;
     // An exclusive queue is deleted with its connection, so it cannot be durable.
@@ -261,7 +264,7 @@ export class VirtualHost {
 
   /** Adds a queue that does not exist yet. */
   addQueue(properties: QueueProperties): AmqpQueue {
-    this.context.limit('queues', this.queues.size, placeOf('queue', properties.name, this.name));
+    this.context.limit('queues', this.queues.size, describeResource('queue', properties.name, this.name));
     const queue = AmqpQueue.create(this, properties);
     this.queues.set(queue.name, queue);
     return queue;
@@ -273,7 +276,7 @@ export class VirtualHost {
    */
   queue(name: string, user: BrokerUser): AmqpQueue {
     const queue = this.queues.get(name);
-    if (queue === undefined) throw notFound(placeOf('queue', name, this.name));
+    if (queue === undefined) throw notFound(describeResource('queue', name, this.name));
     queue.checkAccess(user);
     return queue;
   }
@@ -289,7 +292,7 @@ export class VirtualHost {
     const queue = this.queues.get(name);
     if (queue === undefined) return 0;
     queue.checkAccess(user);
-    const place = placeOf('queue', name, this.name);
+    const place = describeResource('queue', name, this.name);
     if (options.ifUnused && queue.consumerCount > 0) throw new AmqpError('PRECONDITION_FAILED', `${place} in use`);
     if (options.ifEmpty && queue.messageCount > 0) throw new AmqpError('PRECONDITION_FAILED', `${place} not empty`);
     if (queue.configured) {
@@ -373,7 +376,7 @@ export class VirtualHost {
 
   checkRight({ name: user, allows }: BrokerUser, right: VirtualHostRight, kind: NamedKind, name: string): void {
     if (allows === undefined || allows(right, name === '' ? 'amq.default' : name)) return;
-    const place = placeOf(kind, name === '' ? 'amq.default' : name, this.name);
+    const place = describeResource(kind, name === '' ? 'amq.default' : name, this.name);
     throw new AmqpError('ACCESS_REFUSED', `${right} access to ${place} refused for user '${user}'`);
   }
 }
@@ -393,8 +396,8 @@ function checkSameExchange(current: Exchange, given: ExchangeDefinition, place: 
     ['auto_delete', current.autoDelete, given.autoDelete],
     ['internal', current.internal, given.internal],
   ] as const;
-  for (const [field, now, asked] of fields) {
-    if (now !== asked) throw inequivalent(field, `'${now}'`, `'${asked}'`, place);
+  for (const [field, now, requested] of fields) {
+    if (now !== requested) throw inequivalent(field, `'${now}'`, `'${requested}'`, place);
   }
   checkSameArgument(ALTERNATE, current.args.get(ALTERNATE), given.args.get(ALTERNATE), place);
 }

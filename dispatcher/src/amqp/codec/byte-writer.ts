@@ -84,7 +84,7 @@ export class ByteWriter {
   }
 
   /** Writes the output of `write`, prefixed with its length as a u32. */
-  counted(write: () => void): void {
+  lengthPrefixed(write: () => void): void {
     const at = this.grow(4);
     write();
     this.view.setUint32(at, this.length - at - 4);

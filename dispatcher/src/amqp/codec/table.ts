@@ -135,7 +135,7 @@ export function encodeTable(table: FieldTable): Uint8Array {
 
 /** Writes a length-prefixed field table. */
 export function writeTable(writer: ByteWriter, table: FieldTable): void {
-  writer.counted(() => writeFields(writer, table));
+  writer.lengthPrefixed(() => writeFields(writer, table));
 }
 
 function writeFields(writer: ByteWriter, table: FieldTable): void {
@@ -162,7 +162,7 @@ export function writeValue(writer: ByteWriter, field: FieldValue): void {
       writeTable(writer, field.value);
       return;
     case 'A':
-      writer.counted(() => {
+      writer.lengthPrefixed(() => {
         for (const value of field.value) writeValue(writer, value);
       });
       return;

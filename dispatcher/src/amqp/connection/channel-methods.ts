@@ -34,7 +34,7 @@ export function handleMethod(channel: AmqpChannel, method: Method): Promise<void
 
     case 'exchange.declare': {
       const { exchange, passive, noWait, ...terms } = method.args;
-      const reply = () => answer(channel, noWait, 'exchange.declare-ok', {});
+      const reply = () => replyUnlessNoWait(channel, noWait, 'exchange.declare-ok', {});
       if (!passive) return broker.declareExchange({ name: exchange, ...terms }).then(reply);
       broker.checkExchange(exchange);
       reply();
@@ -44,15 +44,15 @@ export function handleMethod(channel: AmqpChannel, method: Method): Promise<void
       const { exchange, ifUnused, noWait } = method.args;
       return broker
         .deleteExchange(exchange, { ifUnused })
-        .then(() => answer(channel, noWait, 'exchange.delete-ok', {}));
+        .then(() => replyUnlessNoWait(channel, noWait, 'exchange.delete-ok', {}));
     }
     case 'exchange.bind': {
       const { noWait, ...binding } = method.args;
-      return broker.bindExchange(binding).then(() => answer(channel, noWait, 'exchange.bind-ok', {}));
+      return broker.bindExchange(binding).then(() => replyUnlessNoWait(channel, noWait, 'exchange.bind-ok', {}));
     }
     case 'exchange.unbind': {
       const { noWait, ...binding } = method.args;
-      return broker.unbindExchange(binding).then(() => answer(channel, noWait, 'exchange.unbind-ok', {}));
+      return broker.unbindExchange(binding).then(() => replyUnlessNoWait(channel, noWait, 'exchange.unbind-ok', {}));
     }
 
     case 'queue.declare':
@@ -61,7 +61,7 @@ export function handleMethod(channel: AmqpChannel, method: Method): Promise<void
       const { queue, exchange, noWait, ...binding } = method.args;
       return broker
         .bindQueue({ source: exchange, destination: queue, ...binding })
-        .then(() => answer(channel, noWait, 'queue.bind-ok', {}));
+        .then(() => replyUnlessNoWait(channel, noWait, 'queue.bind-ok', {}));
     }
     case 'queue.unbind': {
       const { queue, exchange, ...binding } = method.args;
@@ -73,13 +73,13 @@ export function handleMethod(channel: AmqpChannel, method: Method): Promise<void
       const { queue, noWait } = method.args;
       return broker
         .purgeQueue(queue)
-        .then((messageCount) => answer(channel, noWait, 'queue.purge-ok', { messageCount }));
+        .then((messageCount) => replyUnlessNoWait(channel, noWait, 'queue.purge-ok', { messageCount }));
     }
     case 'queue.delete': {
       const { queue, ifUnused, ifEmpty, noWait } = method.args;
       return broker
         .deleteQueue(queue, { ifUnused, ifEmpty })
-        .then((messageCount) => answer(channel, noWait, 'queue.delete-ok', { messageCount }));
+        .then((messageCount) => replyUnlessNoWait(channel, noWait, 'queue.delete-ok', { messageCount }));
     }
 
     case 'basic.qos': {
@@ -95,7 +95,7 @@ export function handleMethod(channel: AmqpChannel, method: Method): Promise<void
       return cancel(channel, method.args);
     case 'basic.get': {
       const { queue, noAck } = method.args;
-      return broker.get(queue, { noAck }).then((message) => answerGet(channel, message, noAck));
+      return broker.get(queue, { noAck }).then((message) => replyToGet(channel, message, noAck));
     }
     case 'basic.recover':
     case 'basic.recover-async':
@@ -110,7 +110,7 @@ export function handleMethod(channel: AmqpChannel, method: Method): Promise<void
         throw new AmqpError('PRECONDITION_FAILED', 'cannot switch from tx to confirm mode');
       }
       channel.publishes.confirming = true;
-      answer(channel, method.args.noWait, 'confirm.select-ok', {});
+      replyUnlessNoWait(channel, method.args.noWait, 'confirm.select-ok', {});
       return undefined;
     case 'tx.select':
       if (channel.publishes.confirming) {
@@ -133,7 +133,7 @@ export function handleMethod(channel: AmqpChannel, method: Method): Promise<void
   }
 }
 
-type AnswerName =
+type ReplyMethod =
   | 'exchange.declare-ok'
   | 'exchange.delete-ok'
   | 'exchange.bind-ok'
@@ -144,7 +144,7 @@ type AnswerName =
   | 'confirm.select-ok';
 
 /** Sends a reply method, unless the client set `no-wait` or the channel has closed. */
-function answer<Name extends AnswerName>(
+function replyUnlessNoWait<Name extends ReplyMethod>(
   channel: AmqpChannel,
   noWait: boolean,
   name: Name,
@@ -195,7 +195,7 @@ async function cancel(channel: AmqpChannel, { consumerTag, noWait }: MethodArgum
   if (!noWait && channel.isOpen) channel.reply('basic.cancel-ok', { consumerTag });
 }
 
-function answerGet(channel: AmqpChannel, message: GotMessage | undefined, noAck: boolean): void {
+function replyToGet(channel: AmqpChannel, message: GotMessage | undefined, noAck: boolean): void {
   if (!channel.isOpen) return;
   if (message === undefined) {
     channel.reply('basic.get-empty', {});

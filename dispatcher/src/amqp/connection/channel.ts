@@ -17,7 +17,7 @@ import { FRAME_END, FRAME_EXTRA, FRAME_HEAD, FRAME_TYPE } from './frames.js';
 import { contentLength, copyPart, type FrameOutput } from './output.js';
 import { Publishes } from './publishes.js';
 import { SettledDeliveries } from './settled-deliveries.js';
-import { type SettleWay, Transaction } from './transaction.js';
+import { type SettleOutcome, Transaction } from './transaction.js';
 import { type SettledRun, type SettledSink, Unacknowledged } from './unacknowledged.js';
 
 /** The connection state and callbacks that a channel uses. */
@@ -192,7 +192,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
   private other(id: number, payload: Uint8Array): void {
     const method = decodeMethod(payload);
     // Pass buffered publishes and acknowledgements to the broker first, to preserve ordering.
-    this.handOn();
+    this.flushInput();
     this.busy = true;
     let work: Promise<void> | undefined;
     try {
@@ -232,7 +232,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     // If another method is now pending, the remaining frames stay deferred in their original order.
     this.waiting = waiting.slice(next);
     if (this.busy) return;
-    this.handOn();
+    this.flushInput();
     this.owner.wentIdle();
   }
 
@@ -252,7 +252,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
    * Passes buffered publishes and acknowledgements to the broker.
    * @throws AmqpError
    */
-  handOn(): void {
+  flushInput(): void {
     this.hasInput = false;
     if (this.state !== 'open') return;
     this.publishes.flush();
@@ -262,15 +262,15 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
   // ---- Acknowledgements ----
 
   /** @throws AmqpError */
-  private settle(way: SettleWay, tag: number, multiple: boolean): void {
+  private settle(outcome: SettleOutcome, tag: number, multiple: boolean): void {
     const { transaction } = this.publishes;
-    const settlements = way === 'ack' ? this.acks : new SettledDeliveries();
-    const sink: SettledSink = transaction?.settle(way) ?? settlements;
+    const settlements = outcome === 'ack' ? this.acks : new SettledDeliveries();
+    const sink: SettledSink = transaction?.settle(outcome) ?? settlements;
     if (tag === 0 && multiple) this.unacknowledged.settleAll(sink);
     else if (!this.unacknowledged.settle(tag, multiple, sink)) {
       throw new AmqpError('PRECONDITION_FAILED', `unknown delivery tag ${tag}`);
     }
-    if (way !== 'ack') settlements.flush((origin, ranges) => origin.nack(ranges, way === 'requeue'));
+    if (outcome !== 'ack') settlements.flush((origin, ranges) => origin.nack(ranges, outcome === 'requeue'));
   }
 
   /** Implements `basic.recover`, which requeues all unacknowledged messages. */
@@ -312,7 +312,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
 
   private published(first: number, count: number, taken: boolean): void {
     const { transaction } = this.publishes;
-    if (transaction !== undefined) transaction.known(count, taken);
+    if (transaction !== undefined) transaction.recordOutcome(count, taken);
     else if (this.state === 'open' && this.confirms.add(first, count, taken)) this.owner.hasConfirms(this);
   }
 
@@ -356,7 +356,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
 
   /** @throws AmqpError */
   async commit(): Promise<void> {
-    const taken = await this.publishes.transaction!.commit((way, run) => applySettled(way, run));
+    const taken = await this.publishes.transaction!.commit((outcome, run) => applySettled(outcome, run));
     if (!taken) throw new AmqpError('PRECONDITION_FAILED', 'a queue rejected a message of the transaction');
   }
 
@@ -379,7 +379,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
   }
 
   /** Marks the channel as closed when its connection ends. The connection itself notifies the broker. */
-  over(): void {
+  connectionClosed(): void {
     this.state = 'closed';
     this.consumers.clear();
     this.waiting = [];
@@ -389,7 +389,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
   end(state: 'closing' | 'closed'): void {
     if (this.state === 'open') {
       // Publishes and acknowledgements received before the close still take effect.
-      this.handOn();
+      this.flushInput();
       this.writeConfirms();
       this.state = state;
       this.consumers.clear();
@@ -403,9 +403,9 @@ const NOTHING = new Uint8Array(0);
 
 const ack = (origin: DeliveryOrigin, ranges: Parameters<DeliveryOrigin['ack']>[0]) => origin.ack(ranges);
 
-function applySettled(way: SettleWay, { origin, first, last }: SettledRun): void {
-  if (way === 'ack') origin.ack([{ first, last }]);
-  else origin.nack([{ first, last }], way === 'requeue');
+function applySettled(outcome: SettleOutcome, { origin, first, last }: SettledRun): void {
+  if (outcome === 'ack') origin.ack([{ first, last }]);
+  else origin.nack([{ first, last }], outcome === 'requeue');
 }
 
 /** Returns the method ID of a frame for error replies, or 0 if the frame is not a method frame. */

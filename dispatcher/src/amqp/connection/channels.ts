@@ -118,12 +118,12 @@ export class Channels implements ChannelOwner {
   }
 
   /** Passes the publishes and acknowledgements from one socket read to the broker. */
-  handOn(): void {
+  flushInput(): void {
     const { input } = this;
     for (let index = 0; index < input.length; index++) {
       const channel = input[index]!;
       try {
-        channel.handOn();
+        channel.flushInput();
       } catch (error) {
         this.failedAt(channel, error, 0);
       }
@@ -156,10 +156,10 @@ export class Channels implements ChannelOwner {
   }
 
   wentIdle(): void {
-    if (!this.busy) this.giveUp();
+    if (!this.busy) this.abortIdleWait();
   }
 
-  giveUp(): void {
+  abortIdleWait(): void {
     this.idle?.();
   }
 
@@ -169,8 +169,8 @@ export class Channels implements ChannelOwner {
 
   /** Closes all channels when the connection ends. */
   end(): void {
-    this.handOn();
-    for (const channel of this) channel.over();
+    this.flushInput();
+    for (const channel of this) channel.connectionClosed();
     this.channels.length = 0;
     this.confirms.length = 0;
     this.count = 0;

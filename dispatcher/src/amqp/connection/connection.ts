@@ -30,7 +30,7 @@ import { FrameOutput } from './output.js';
  */
 export type ConnectionPhase = 'header' | 'start' | 'login' | 'tune' | 'open' | 'running' | 'closing' | 'closed';
 
-const moves: Readonly<Record<ConnectionPhase, readonly ConnectionPhase[]>> = {
+const transitions: Readonly<Record<ConnectionPhase, readonly ConnectionPhase[]>> = {
   header: ['start', 'closed'],
   start: ['login', 'closing', 'closed'],
   login: ['tune', 'closing', 'closed'],
@@ -61,7 +61,7 @@ const MAX_DEFERRED = 1024 * 1024;
 const MISSED_HEARTBEATS = 2;
 
 /** Timer kinds, which distinguish the connection's timers in `onTimer`. */
-const LIMIT = 0;
+const TIMEOUT = 0;
 const HEARTBEAT = 1;
 const EXPIRY = 2;
 
@@ -77,13 +77,13 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
   channelMax: number = TUNE.channelMax;
   wantsCancel = false;
   private capabilities: ReadonlySet<string> = new Set();
-  private readonly cutter = new FrameDecoder(this, MIN_FRAME);
+  private readonly decoder = new FrameDecoder(this, MIN_FRAME);
   private opened: BrokerConnection | undefined = undefined;
   private header: Uint8Array | undefined = new Uint8Array(0);
   private mechanism = '';
   /** Negotiated heartbeat interval in milliseconds, or 0 if heartbeats are disabled. */
   private heartbeat = 0;
-  private readonly limit = new Timer(this, LIMIT);
+  private readonly timeout = new Timer(this, TIMEOUT);
   private readonly heartbeats = new Timer(this, HEARTBEAT);
   private readonly expiry = new Timer(this, EXPIRY);
   private lastReceived: number;
@@ -110,11 +110,11 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     const { flusher, timers, clock } = settings.context;
     this.output = new FrameOutput(socket, flusher, () => this.channels.writeConfirms());
     this.lastReceived = clock.now();
-    timers.start(this.limit, HANDSHAKE_MS);
+    timers.start(this.timeout, HANDSHAKE_MS);
     socket.on('data', (chunk) => this.receive(chunk));
     socket.on('drain', () => this.drained());
     socket.on('error', () => socket.destroy());
-    socket.on('close', () => void this.gone());
+    socket.on('close', () => void this.socketClosed());
   }
 
   get maxMessage(): number {
@@ -138,8 +138,8 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     return `amq.ctag-${random}${++this.tags}`;
   }
 
-  private move(phase: ConnectionPhase): void {
-    if (!moves[this.phase].includes(phase))
+  private transition(phase: ConnectionPhase): void {
+    if (!transitions[this.phase].includes(phase))
       throw new Error(`invalid connection phase transition from ${this.phase} to ${phase}`);
     this.phase = phase;
   }
@@ -151,13 +151,13 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     this.lastReceived = this.settings.context.clock.now();
     try {
       const rest = this.header === undefined ? chunk : this.readHeader(this.header, chunk);
-      if (rest.length > 0) this.cutter.read(rest);
+      if (rest.length > 0) this.decoder.read(rest);
     } catch (error) {
       this.fail(error, 0);
     }
-    this.channels.handOn();
+    this.channels.flushInput();
     this.checkReading();
-    if (this.opened?.blockedReason !== undefined) this.tellBlocked(this.opened.blockedReason);
+    if (this.opened?.blockedReason !== undefined) this.notifyBlocked(this.opened.blockedReason);
   }
 
   /** Reads the 8-byte protocol header, and returns the bytes that follow it. */
@@ -171,10 +171,10 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     if (!isProtocolHeader(bytes)) {
       // Reply with the supported protocol version before closing.
       this.socket.end(PROTOCOL_HEADER);
-      this.move('closed');
+      this.transition('closed');
       return bytes.subarray(bytes.length);
     }
-    this.move('start');
+    this.transition('start');
     this.output.method(0, 'connection.start', {
       versionMajor: 0,
       versionMinor: 9,
@@ -241,7 +241,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     this.capabilities = capabilitiesOf(clientProperties);
     this.wantsCancel = this.capabilities.has('consumer_cancel_notify');
     this.mechanism = mechanism;
-    this.move('login');
+    this.transition('login');
     const isExternal = mechanism === 'EXTERNAL' && this.certificateName !== '';
     if (!isExternal && mechanism !== 'PLAIN' && mechanism !== 'AMQPLAIN') {
       throw new AmqpError('COMMAND_INVALID', `unknown authentication mechanism '${mechanism}'`);
@@ -260,14 +260,14 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     }
     this.user = found;
     this.watchExpiry();
-    this.move('tune');
+    this.transition('tune');
     this.output.method(0, 'connection.tune', TUNE);
   }
 
   private refuse(): void {
     const text = `Login was refused using authentication mechanism ${this.mechanism}. For details see the broker logfile.`;
     if (this.capabilities.has('authentication_failure_close')) this.close(new AmqpError('ACCESS_REFUSED', text), 0);
-    else this.settings.context.timers.start(this.limit, REFUSED_MS);
+    else this.settings.context.timers.start(this.timeout, REFUSED_MS);
   }
 
   private tuned(choice: MethodArguments<'connection.tune-ok'>): void {
@@ -275,10 +275,10 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     const { channelMax, frameMax, heartbeat } = choice;
     this.channelMax = channelMax;
     this.maxBody = frameMax - FRAME_EXTRA;
-    this.cutter.maxFrame = frameMax;
+    this.decoder.maxFrame = frameMax;
     this.heartbeat = heartbeat * 1000;
     if (heartbeat > 0) this.settings.context.timers.start(this.heartbeats, this.heartbeat / 2);
-    this.move('open');
+    this.transition('open');
   }
 
   private open(vhost: string): void {
@@ -290,8 +290,8 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     }
     this.opened = broker.connect({ vhost, user: user.name, peer: this.peer, allows, details: this.details() }, this);
     this.vhost = vhost;
-    context.timers.stop(this.limit);
-    this.move('running');
+    context.timers.stop(this.timeout);
+    this.transition('running');
     this.output.method(0, 'connection.open-ok', {});
     log.info({ peer: this.peer, user: user.name, vhost }, 'AMQP connection open');
   }
@@ -378,11 +378,11 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
   }
 
   blocked(reason: string): void {
-    this.tellBlocked(reason);
+    this.notifyBlocked(reason);
   }
 
   /** Sends `connection.blocked`, but only to clients that support it and have published. */
-  private tellBlocked(reason: string): void {
+  private notifyBlocked(reason: string): void {
     if (this.notifiedBlocked || this.phase !== 'running' || !this.capabilities.has('connection.blocked')) return;
     if (![...this.channels].some(({ publishes }) => publishes.any)) return;
     this.notifiedBlocked = true;
@@ -396,8 +396,8 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
 
   onTimer({ kind }: Timer): void {
     if (kind === EXPIRY) this.close(new AmqpError('CONNECTION_FORCED', 'the token has expired'), 0);
-    else if (kind === LIMIT) {
-      this.channels.giveUp();
+    else if (kind === TIMEOUT) {
+      this.channels.abortIdleWait();
       this.socket.destroy();
     } else this.beat();
   }
@@ -452,7 +452,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
       classId: method >>> 16,
       methodId: method & 0xffff,
     });
-    context.timers.start(this.limit, CLOSE_MS);
+    context.timers.start(this.timeout, CLOSE_MS);
     // After a malformed frame, the rest of the input cannot be parsed, so do not wait for `close-ok`.
     if (error.reply !== 'FRAME_ERROR') return;
     this.output.flush();
@@ -475,7 +475,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
   }
 
   private async leaveNow(): Promise<void> {
-    this.settings.context.timers.start(this.limit, CLOSE_MS);
+    this.settings.context.timers.start(this.timeout, CLOSE_MS);
     await this.channels.whenIdle();
     // The dispatcher may have closed the connection during the wait.
     if (this.phase !== 'closing') await this.finish();
@@ -484,7 +484,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
   /** Closes the channels and releases the connection's resources in the broker. */
   private finish(): Promise<void> | undefined {
     this.channels.end();
-    this.move('closing');
+    this.transition('closing');
     this.checkReading();
     return this.opened?.close();
   }
@@ -494,14 +494,14 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     this.socket.destroy();
   }
 
-  private async gone(): Promise<void> {
+  private async socketClosed(): Promise<void> {
     const { timers } = this.settings.context;
     this.output.closed = true;
     timers.stop(this.heartbeats);
     timers.stop(this.expiry);
     if (this.phase === 'running') await this.leave();
-    timers.stop(this.limit);
-    if (this.phase !== 'closed') this.move('closed');
+    timers.stop(this.timeout);
+    if (this.phase !== 'closed') this.transition('closed');
     this.over(this);
   }
 }

@@ -7,7 +7,7 @@ import { AmqpError } from '../codec/reply.js';
  * Initial buffer size for a large message body, in bytes. The buffer grows as data arrives, so a declared size alone
  * cannot exhaust memory.
  */
-const FIRST_ROOM = 256 * 1024;
+const INITIAL_CAPACITY = 256 * 1024;
 
 /**
  * Validates the payload of a content header frame, and returns the body size.
@@ -57,7 +57,7 @@ export class IncomingContent {
     const size = checkHeader(bytes, start, end, this.maxMessage);
     this.headerEnd = end - start;
     this.end = this.headerEnd + size;
-    this.bytes = new Uint8Array(this.headerEnd + Math.min(size, FIRST_ROOM));
+    this.bytes = new Uint8Array(this.headerEnd + Math.min(size, INITIAL_CAPACITY));
     this.add(bytes, start, end);
   }
 

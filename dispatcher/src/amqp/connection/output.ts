@@ -7,7 +7,7 @@ import { encodeMethod, type MethodArguments, type MethodName, methodId } from '.
 import { FRAME_END, FRAME_EXTRA, FRAME_HEAD, FRAME_TYPE } from './frames.js';
 
 /** Size of the buffers in which output is batched during one event-loop iteration, in bytes. */
-const PIECE = 64 * 1024;
+const BUFFER_BYTES = 64 * 1024;
 /** Maximum number of pooled output buffers, shared by all connections. */
 const MAX_FREE = 64;
 const free: Uint8Array[] = [];
@@ -70,7 +70,8 @@ export class FrameOutput implements Flushable {
 
   private renew(length: number): void {
     this.write();
-    this.bytes = length > PIECE ? Buffer.allocUnsafeSlow(length) : (free.pop() ?? Buffer.allocUnsafeSlow(PIECE));
+    this.bytes =
+      length > BUFFER_BYTES ? Buffer.allocUnsafeSlow(length) : (free.pop() ?? Buffer.allocUnsafeSlow(BUFFER_BYTES));
   }
 
   flush(): void {
@@ -88,7 +89,7 @@ export class FrameOutput implements Flushable {
     if (this.closed) return;
     socket.write(length === bytes.length ? bytes : bytes.subarray(0, length));
     // The kernel usually accepts all data synchronously, in which case the buffer can be reused.
-    if (socket.writableLength === 0 && bytes.length === PIECE && free.length < MAX_FREE) free.push(bytes);
+    if (socket.writableLength === 0 && bytes.length === BUFFER_BYTES && free.length < MAX_FREE) free.push(bytes);
   }
 
   method<Name extends MethodName>(channel: number, name: Name, args: MethodArguments<Name>): void {

@@ -6,10 +6,10 @@ import type { SettledRun, SettledSink } from './unacknowledged.js';
 const MAX_WAITING = 256 * 1024 * 1024;
 
 /** Outcome with which a client settles a delivery. */
-export type SettleWay = 'ack' | 'requeue' | 'reject';
+export type SettleOutcome = 'ack' | 'requeue' | 'reject';
 
 interface WaitingSettlement {
-  readonly way: SettleWay;
+  readonly outcome: SettleOutcome;
   readonly runs: readonly SettledRun[];
 }
 
@@ -49,9 +49,9 @@ export class Transaction {
   }
 
   /** Returns a sink that collects the deliveries to settle at commit. */
-  settle(way: SettleWay): SettledSink {
+  settle(outcome: SettleOutcome): SettledSink {
     const runs: SettledRun[] = [];
-    this.settlements.push({ way, runs });
+    this.settlements.push({ outcome, runs });
     return { settled: (origin, tag, first, last) => runs.push({ origin, tag, first, last }) };
   }
 
@@ -59,12 +59,12 @@ export class Transaction {
    * Commits the transaction. Resolves with true when all messages are stored, or with false if any was rejected.
    * @throws AmqpError
    */
-  async commit(settle: (way: SettleWay, run: SettledRun) => void): Promise<boolean> {
+  async commit(settle: (outcome: SettleOutcome, run: SettledRun) => void): Promise<boolean> {
     const { publishes, settlements } = this;
     this.clear();
     this.open = publishes.length;
     this.refused = false;
-    for (const { way, runs } of settlements) for (const run of runs) settle(way, run);
+    for (const { outcome: way, runs } of settlements) for (const run of runs) settle(way, run);
     if (publishes.length === 0) return true;
     const known = new Promise<boolean>((resolve) => {
       this.done = resolve;
@@ -75,7 +75,7 @@ export class Transaction {
   }
 
   /** Records whether `count` publishes of the current commit were stored or rejected. */
-  known(count: number, taken: boolean): void {
+  recordOutcome(count: number, taken: boolean): void {
     this.open -= count;
     if (!taken) this.refused = true;
     if (this.open === 0) this.done(!this.refused);

@@ -39,14 +39,14 @@ export class Unacknowledged {
   add(origin: DeliveryOrigin, tag: number, first: number, count: number): void {
     this.size += count;
     const last = this.runs[this.runs.length - 1];
-    const goesOn =
+    const continuesRun =
       last !== undefined &&
       last.left > 0 &&
       last.origin === origin &&
       last.settled === undefined &&
       last.tag + last.count === tag &&
       last.first + last.count === first;
-    if (goesOn) {
+    if (continuesRun) {
       last.count += count;
       last.left += count;
     } else this.runs.push({ origin, tag, first, count, from: 0, left: count, settled: undefined });
@@ -69,7 +69,7 @@ export class Unacknowledged {
       }
       this.settleUntil(run, at + 1, sink);
     } else this.settleOne(run, at, sink);
-    this.tidy();
+    this.compact();
     return true;
   }
 
@@ -78,7 +78,7 @@ export class Unacknowledged {
       const run = this.runs[index]!;
       this.settleUntil(run, run.count, sink);
     }
-    this.tidy();
+    this.compact();
   }
 
   /** Marks settled deliveries as unacknowledged again, for a rollback. The runs may be in any order. */
@@ -139,7 +139,7 @@ export class Unacknowledged {
   }
 
   /** Discards fully settled runs. */
-  private tidy(): void {
+  private compact(): void {
     const { runs } = this;
     while (this.head < runs.length && runs[this.head]!.left === 0) {
       this.head++;

@@ -44,7 +44,7 @@ export async function listing(core: Core, rows: Iterable<ManagementRow>, fields:
   await core.background.each(rows[Symbol.iterator](), (row) => {
     all++;
     const own = String(row.name ?? '');
-    if (pattern === undefined ? own.includes(name) : pattern.matches(own)) selection.add(row, memberOf(row, sort));
+    if (pattern === undefined ? own.includes(name) : pattern.matches(own)) selection.add(row, fieldAt(row, sort));
     return undefined;
   });
   const skipped = page === undefined ? 0 : (page - 1) * size;
@@ -56,7 +56,7 @@ export async function listing(core: Core, rows: Iterable<ManagementRow>, fields:
   const items: string[] = [];
   await core.background.each(found.values(), (each) => {
     const row = selection.key(each) as ManagementRow;
-    items.push(writeJson(names === undefined ? row : chosen(row, names))!);
+    items.push(writeJson(names === undefined ? row : pickFields(row, names))!);
     return undefined;
   });
   if (page === undefined) return `[${items.join(',')}]`;
@@ -68,7 +68,7 @@ export async function listing(core: Core, rows: Iterable<ManagementRow>, fields:
 }
 
 /** Returns the field of a row at a dot-separated path. */
-function memberOf(row: ManagementRow, path: string): unknown {
+function fieldAt(row: ManagementRow, path: string): unknown {
   let value: unknown = row;
   for (const name of path.split('.')) {
     if (typeof value !== 'object' || value === null || !Object.hasOwn(value, name)) return undefined;
@@ -78,10 +78,10 @@ function memberOf(row: ManagementRow, path: string): unknown {
 }
 
 /** Copies only the fields at the given paths, preserving their nesting. */
-export function chosen(row: ManagementRow, paths: readonly string[]): object {
+export function pickFields(row: ManagementRow, paths: readonly string[]): object {
   const result: Record<string, unknown> = Object.create(null);
   for (const path of paths) {
-    const value = memberOf(row, path);
+    const value = fieldAt(row, path);
     if (value === undefined) continue;
     const names = path.split('.');
     let place = result;

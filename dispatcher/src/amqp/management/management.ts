@@ -8,8 +8,8 @@ import type { BrokerOperator } from '../broker/operator.js';
 import type { VirtualHost } from '../broker/virtual-host.js';
 import { AmqpError } from '../codec/reply.js';
 import type { AmqpUser } from '../connection/connection-settings.js';
-import { KnownUser, logIn } from '../login.js';
-import { type ManagementSubject, NotFoundError } from './operation.js';
+import { AuthenticatedUser, logIn } from '../login.js';
+import { type ManagementContext, NotFoundError } from './operation.js';
 import { routes } from './routes.js';
 
 /** Implements the subset of RabbitMQ's HTTP management API that its tools need. */
@@ -17,18 +17,18 @@ export class ManagementApi implements RemoteApi {
   constructor(
     private readonly broker: Broker,
     private readonly operator: BrokerOperator,
-    private readonly subject: ManagementSubject,
+    private readonly subject: ManagementContext,
   ) {}
 
   logIn(user: string, password: string, peer: string): Promise<RemoteLogin | undefined> {
-    return logInTool(this.subject, user, password, peer);
+    return logInManagementClient(this.subject, user, password, peer);
   }
 
-  async answer(question: ApiRequest): Promise<ApiResponse> {
+  async answer(request: ApiRequest): Promise<ApiResponse> {
     try {
-      return await this.run(question);
+      return await this.run(request);
     } catch (error) {
-      return refusal(error);
+      return errorResponse(error);
     }
   }
 
@@ -40,7 +40,7 @@ export class ManagementApi implements RemoteApi {
     const operation = route?.methods[method === 'HEAD' ? 'GET' : method];
     if (route === undefined) throw new NotFoundError();
     if (operation === undefined) return failure(405, 'method_not_allowed', `${method} is not supported for this path`);
-    const user = new KnownUser(login.name, login.principal, subject.authenticator);
+    const user = new AuthenticatedUser(login.name, login.principal, subject.authenticator);
     const names = parts.filter((_, index) => route.parts[index] === '*');
     const action = `${method} ${route.parts.join('/')}`;
     const note = (result: string) => {
@@ -53,7 +53,7 @@ export class ManagementApi implements RemoteApi {
       const isText = route.parts[0] === 'definitions';
       const given = { ...Object.fromEntries(query), ...(isText || body === '' ? {} : objectOf(body)) };
       const inputs = operation.inputs ?? {};
-      const fields = readInputs(inputs, looseFields(inputs, given));
+      const fields = readInputs(inputs, coerceFields(inputs, given));
       const enter = (vhost: string) => enterAs(broker, user, vhost);
       const result = await operation.run({ broker, operator, subject, names, fields, body, user, caller, enter });
       note('ok');
@@ -67,8 +67,8 @@ export class ManagementApi implements RemoteApi {
 }
 
 /** Authenticates a management API client. Resolves with undefined if authentication fails. */
-export async function logInTool(
-  { authenticator, core }: ManagementSubject,
+export async function logInManagementClient(
+  { authenticator, core }: ManagementContext,
   user: string,
   password: string,
   peer: string,
@@ -114,7 +114,7 @@ function objectOf(body: string): Fields {
 }
 
 /** Coerces numbers and booleans that clients send as strings, and treats null fields as omitted. */
-function looseFields(inputs: Inputs, given: Fields): Fields {
+function coerceFields(inputs: Inputs, given: Fields): Fields {
   const fields: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(given)) {
     const type = Object.hasOwn(inputs, name) ? inputs[name]!.type : undefined;
@@ -127,7 +127,7 @@ function looseFields(inputs: Inputs, given: Fields): Fields {
   return fields;
 }
 
-function refusal(error: unknown): ApiResponse {
+function errorResponse(error: unknown): ApiResponse {
   if (error instanceof NotFoundError) return failure(404, 'Object Not Found', 'Not Found');
   if (error instanceof AmqpError) {
     const reason = `${error.code} ${error.message}`;
@@ -137,8 +137,8 @@ function refusal(error: unknown): ApiResponse {
   }
   if (!(error instanceof TrunklineError)) throw error;
   const { code, message } = error;
-  const isRight = code === 'UNAUTHENTICATED' || code === 'FORBIDDEN';
-  return isRight ? failure(401, 'not_authorised', message) : failure(400, 'bad_request', message);
+  const isAuthError = code === 'UNAUTHENTICATED' || code === 'FORBIDDEN';
+  return isAuthError ? failure(401, 'not_authorised', message) : failure(400, 'bad_request', message);
 }
 
 export function failure(status: number, error: string, reason: string): ApiResponse {

@@ -10,7 +10,7 @@ import type { VirtualHost } from '../broker/virtual-host.js';
 import type { AmqpUser } from '../connection/connection-settings.js';
 
 /** The dispatcher state that the management API uses. */
-export interface ManagementSubject {
+export interface ManagementContext {
   readonly authenticator: Authenticator;
   readonly core: Core;
   readonly configuration: Configuration;
@@ -22,7 +22,7 @@ export interface ManagementSubject {
 export interface ManagementRequest {
   readonly broker: Broker;
   readonly operator: BrokerOperator;
-  readonly subject: ManagementSubject;
+  readonly subject: ManagementContext;
   /** The path segments matched by the route's `*` wildcards, in order. */
   readonly names: readonly string[];
   /** Query parameters and body fields, validated against the operation's inputs. */

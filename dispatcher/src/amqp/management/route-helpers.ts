@@ -1,5 +1,5 @@
 import { tableOf } from '../broker/format/plain-table.js';
-import { type BrokerUser, placeOf } from '../broker/names.js';
+import { type BrokerUser, describeResource } from '../broker/names.js';
 import type { VirtualHost } from '../broker/virtual-host.js';
 import { AmqpError } from '../codec/reply.js';
 import type { FieldTable } from '../codec/table.js';
@@ -48,5 +48,5 @@ export function checkName(
 ): void {
   host.checkRight(user, right, kind, name);
   if (kind === 'queue' ? !host.queues.has(name) : !host.exchanges.has(name))
-    throw new NotFoundError(placeOf(kind, name, host.name));
+    throw new NotFoundError(describeResource(kind, name, host.name));
 }

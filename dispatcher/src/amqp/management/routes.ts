@@ -1,7 +1,7 @@
 import { bindingRoutes } from './binding-routes.js';
-import { nameRoutes } from './name-routes.js';
 import type { ManagementOperation } from './operation.js';
 import { serverRoutes } from './server-routes.js';
+import { topologyRoutes } from './topology-routes.js';
 
 /** A management API route with its operations per HTTP method. A `*` in the path matches one segment. */
 export interface ManagementRoute {
@@ -12,6 +12,6 @@ export interface ManagementRoute {
 /** All management API routes, with paths relative to `/api/`. */
 export const routes: readonly ManagementRoute[] = Object.entries({
   ...serverRoutes,
-  ...nameRoutes,
+  ...topologyRoutes,
   ...bindingRoutes,
 }).map(([path, methods]) => ({ parts: path.split('/'), methods }));

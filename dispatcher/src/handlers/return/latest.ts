@@ -7,7 +7,7 @@ import type { LaneDelivery, LaneView, ReturnHandler } from '../handlers.js';
 const MAX_KEYS = 100_000;
 const MAX_PENDING_BYTES = 16 * 1024 * 1024;
 /** Maximum number of idle keys evicted per timer callback. */
-const MAX_FORGOTTEN = 5000;
+const MAX_EVICTIONS = 5000;
 
 /**
  * Conflates responses: delivers the newest response per key at most `rate` times per second, and drops superseded
@@ -74,12 +74,12 @@ class Latest implements LaneDelivery {
   private sent(name: string, now: number): void {
     this.keys.delete(name);
     this.keys.set(name, { due: now + this.interval, pending: undefined });
-    if (this.keys.size > MAX_KEYS) this.forgetOldest();
+    if (this.keys.size > MAX_KEYS) this.evictOldest();
     // A key may never recur, so a timer must evict the key after its interval.
     if (this.wakeAt === Number.POSITIVE_INFINITY) this.wake(now + this.interval, now);
   }
 
-  private forgetOldest(): void {
+  private evictOldest(): void {
     const [name, { pending }] = this.keys.entries().next().value!;
     this.keys.delete(name);
     if (pending !== undefined) this.sendPending(pending);
@@ -92,12 +92,12 @@ class Latest implements LaneDelivery {
 
   onTimer(): void {
     const now = this.lane.now();
-    let forgotten = 0;
+    let evicted = 0;
     this.wakeAt = Number.POSITIVE_INFINITY;
     for (const [name, key] of this.keys) {
-      if (key.due > now || (forgotten === MAX_FORGOTTEN && this.pendingCount === 0)) {
+      if (key.due > now || (evicted === MAX_EVICTIONS && this.pendingCount === 0)) {
         // Evicting idle keys is not urgent, so evictions are batched once per interval.
-        const next = this.pendingCount > 0 ? key.due : now + (forgotten === MAX_FORGOTTEN ? 1 : this.interval);
+        const next = this.pendingCount > 0 ? key.due : now + (evicted === MAX_EVICTIONS ? 1 : this.interval);
         this.wake(next, now);
         return;
       }
@@ -107,7 +107,7 @@ class Latest implements LaneDelivery {
       }
       // A key that is already due and has no delayed response needs no entry.
       this.keys.delete(name);
-      forgotten++;
+      evicted++;
     }
   }
 

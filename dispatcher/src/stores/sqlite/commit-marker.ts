@@ -17,7 +17,7 @@ const LENGTH = 16;
  * | 4 | f64 | latest commit number |
  * | 12 | u32 | CRC-32 of the preceding 12 bytes |
  */
-export class Note {
+export class CommitMarker {
   private readonly bytes = Buffer.alloc(LENGTH);
   private file: number | undefined = undefined;
   private readonly path: string;

@@ -3,14 +3,14 @@ import { TrunklineError } from '@trunkline/proto/errors';
 import { type Chunk, type Commit, type Damage, type StoreContents, StoreDamage } from '../../queues/storage/store.js';
 import { checkChunk } from '../check-chunk.js';
 import { recordSum } from './checksum.js';
-import { Note } from './commit-marker.js';
+import { CommitMarker } from './commit-marker.js';
 import { makeDirectory } from './directory.js';
 import { faultOf, isCorrupt, isFlushFailure, isFull, isLocked } from './faults.js';
 import { type Database, readValue, type Statement } from './library.js';
 import type { Fault, SqliteOptions } from './messages.js';
 import { QueueTable, tableName } from './queue-table.js';
 import { createTables, FORMAT, openDatabase } from './schema.js';
-import { defaultLogBytes, fileBytes, PAGE_BYTES, Space } from './space.js';
+import { DiskSpace, defaultLogBytes, fileBytes, PAGE_BYTES } from './space.js';
 
 /** Number of rows of a dropped queue deleted per housekeeping step. */
 const STEP = 16;
@@ -26,8 +26,8 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 /** The synchronous part of the SQLite store, which runs in the worker thread. */
 export class StoreDatabase {
   private readonly database: Database;
-  private readonly space: Space;
-  private readonly note: Note;
+  private readonly space: DiskSpace;
+  private readonly marker: CommitMarker;
   private readonly logBytes: number;
   private readonly queues = new Map<number, QueueTable>();
   /** IDs of the tables of dropped queues that still have rows to delete. */
@@ -51,14 +51,14 @@ export class StoreDatabase {
 
   constructor(options: SqliteOptions) {
     makeDirectory(options.directory);
-    this.note = new Note(options.directory);
+    this.marker = new CommitMarker(options.directory);
     this.logBytes = options.logBytes ?? defaultLogBytes(options.directory);
-    this.database = openDatabase(join(options.directory, 'queues.db'), this.note.found, this.logBytes);
+    this.database = openDatabase(join(options.directory, 'queues.db'), this.marker.found, this.logBytes);
     // A killed process may have left a write-ahead log behind.
     this.logged = fileBytes(join(options.directory, 'queues.db-wal'));
     try {
-      this.format = createTables(this.database, this.note.found);
-      this.space = new Space(options.directory, this.database, options.reserveBytes ?? this.logBytes + 1024 * 1024);
+      this.format = createTables(this.database, this.marker.found);
+      this.space = new DiskSpace(options.directory, this.database, options.reserveBytes ?? this.logBytes + 1024 * 1024);
       this.begin = this.database.prepare('BEGIN IMMEDIATE');
       this.end = this.database.prepare('COMMIT');
       this.writeRecord = this.database.prepare(
@@ -80,11 +80,11 @@ export class StoreDatabase {
     const damages: Damage[] = [];
     const records = this.loadRecords(damages);
     const queues = this.loadQueues(damages);
-    if (this.no < this.note.commit) {
-      const message = `the last ${this.note.commit - this.no} commits are missing: the write-ahead log was truncated, deleted or replaced`;
+    if (this.no < this.marker.commit) {
+      const message = `the last ${this.marker.commit - this.no} commits are missing: the write-ahead log was truncated, deleted or replaced`;
       damages.push({ queue: undefined, first: 0, last: 0, message });
     }
-    this.note.start(directory, this.no);
+    this.marker.start(directory, this.no);
     this.space.hold();
     return { records, queues, damages };
   }
@@ -102,7 +102,7 @@ export class StoreDatabase {
     }
     this.no++;
     this.logged += bytes + (2 * commit.append.length + commit.put.size + commit.trim.length + 4) * PAGE_BYTES;
-    this.note.write(this.no);
+    this.marker.write(this.no);
   }
 
   /** Runs a checkpoint if the write-ahead log is large enough. Call this after replying to a commit. */
@@ -122,7 +122,7 @@ export class StoreDatabase {
    * Performs one small housekeeping step, and returns whether more work may remain. `quiet` means that the store is
    * idle.
    */
-  tidy(quiet: boolean): boolean {
+  housekeep(quiet: boolean): boolean {
     if (this.broken !== undefined) return false;
     try {
       if (this.reclaim() || this.vacuum()) return true;
@@ -140,7 +140,7 @@ export class StoreDatabase {
     try {
       this.database.close();
     } finally {
-      this.note.close();
+      this.marker.close();
     }
   }
 
@@ -283,7 +283,7 @@ export class StoreDatabase {
 
   private reclaim(): boolean {
     for (const id of this.dropped) {
-      this.tidily(
+      this.transactOrSkip(
         () => {
           const some = `SELECT first FROM ${tableName(id)} LIMIT ${STEP}`;
           const { changes } = this.database.prepare(`DELETE FROM ${tableName(id)} WHERE first IN (${some})`).run();
@@ -298,7 +298,7 @@ export class StoreDatabase {
     }
     for (const table of this.queues.values()) {
       if (!table.leftovers || table.stuck) continue;
-      this.tidily(
+      this.transactOrSkip(
         () => {
           this.undo.push(table.save());
           table.reclaim();
@@ -315,12 +315,12 @@ export class StoreDatabase {
    * Runs a housekeeping transaction, and calls `giveUp` if a page is corrupt. Rows on a corrupt page cannot be deleted
    * and occupy space until the store is recreated.
    */
-  private tidily(run: () => void, giveUp: () => void): void {
+  private transactOrSkip(run: () => void, onCorrupt: () => void): void {
     try {
       this.transact(run);
     } catch (error) {
       if (!isCorrupt(error)) throw error;
-      giveUp();
+      onCorrupt();
     }
   }
 

@@ -6,7 +6,7 @@ import type { SqliteOptions, StoreReply, StoreRequest } from './messages.js';
 
 export type { SqliteOptions } from './messages.js';
 
-interface Asked {
+interface PendingRequest {
   readonly resolve: (value: never) => void;
   readonly reject: (error: Error) => void;
 }
@@ -33,11 +33,11 @@ function portable(bytes: Uint8Array, transfer: ArrayBuffer[]): Uint8Array {
  */
 export class SqliteStore implements Store {
   private worker: Worker | undefined = undefined;
-  private readonly asked = new Map<number, Asked>();
+  private readonly pending = new Map<number, PendingRequest>();
   private lastId = 0;
   private failures = 0;
   /** Reason why the store rejects requests, or undefined while the store is open. */
-  private over: string | undefined = 'the store is not open';
+  private closedReason: string | undefined = 'the store is not open';
   private closing: Promise<void> | undefined = undefined;
 
   /** @param script Alternative worker script, used to test worker failures. */
@@ -58,7 +58,7 @@ export class SqliteStore implements Store {
       ...(typed ? { execArgv: [] } : {}),
     });
     this.worker = worker;
-    this.over = undefined;
+    this.closedReason = undefined;
     worker.on('message', (reply: StoreReply) => this.onReply(reply));
     worker.on('messageerror', (error) =>
       this.end(`a reply from the worker thread could not be read: ${error.message}`),
@@ -66,7 +66,7 @@ export class SqliteStore implements Store {
     worker.on('error', (error) => this.end(`the worker thread failed: ${error.message}`));
     worker.on('exit', () => this.end('the worker thread exited'));
     try {
-      return await this.ask<StoreContents>({ kind: 'open' });
+      return await this.request<StoreContents>({ kind: 'open' });
     } catch (error) {
       await this.close();
       throw error;
@@ -86,40 +86,43 @@ export class SqliteStore implements Store {
     // buffer.
     for (const [key, value] of commit.put) put.set(key, value === null ? null : new Uint8Array(value));
     const { trim, drop, free = [] } = commit;
-    return this.ask({ kind: 'commit', failures: this.failures, commit: { append, put, trim, drop, free } }, transfer);
+    return this.request(
+      { kind: 'commit', failures: this.failures, commit: { append, put, trim, drop, free } },
+      transfer,
+    );
   }
 
   read(queue: number, from: number, maxBytes: number): Promise<readonly Chunk[]> {
-    return this.ask({ kind: 'read', queue, from, max: maxBytes });
+    return this.request({ kind: 'read', queue, from, max: maxBytes });
   }
 
   usage(): Promise<{ readonly bytes: number; readonly free: number | undefined }> {
-    return this.ask({ kind: 'usage' });
+    return this.request({ kind: 'usage' });
   }
 
   close(): Promise<void> {
-    this.closing ??= this.shut();
+    this.closing ??= this.shutDown();
     return this.closing;
   }
 
-  private async shut(): Promise<void> {
-    if (this.over === undefined) {
-      const closed = this.ask({ kind: 'close' });
-      this.over = 'the store was closed';
+  private async shutDown(): Promise<void> {
+    if (this.closedReason === undefined) {
+      const closed = this.request({ kind: 'close' });
+      this.closedReason = 'the store was closed';
       await closed.catch(() => undefined);
     }
     await this.worker?.terminate();
   }
 
-  private ask<T>(request: Bare<StoreRequest>, transfer: ArrayBuffer[] = []): Promise<T> {
-    if (this.over !== undefined) return Promise.reject(new TrunklineError('STORE_FAILED', this.over));
+  private request<T>(request: Bare<StoreRequest>, transfer: ArrayBuffer[] = []): Promise<T> {
+    if (this.closedReason !== undefined) return Promise.reject(new TrunklineError('STORE_FAILED', this.closedReason));
     const id = ++this.lastId;
     return new Promise<T>((resolve, reject) => {
-      this.asked.set(id, { resolve, reject });
+      this.pending.set(id, { resolve, reject });
       try {
         this.worker?.postMessage({ ...request, id }, transfer);
       } catch (error) {
-        this.asked.delete(id);
+        this.pending.delete(id);
         reject(
           new TrunklineError('STORE_FAILED', `sending the request to the worker thread: ${(error as Error).message}`, {
             cause: error,
@@ -130,21 +133,21 @@ export class SqliteStore implements Store {
   }
 
   private onReply(reply: StoreReply): void {
-    const asked = this.asked.get(reply.id);
-    if (asked === undefined) return;
-    this.asked.delete(reply.id);
+    const pending = this.pending.get(reply.id);
+    if (pending === undefined) return;
+    this.pending.delete(reply.id);
     if (!('fault' in reply)) {
-      asked.resolve(reply.value as never);
+      pending.resolve(reply.value as never);
       return;
     }
     this.failures = reply.failures ?? this.failures;
-    asked.reject(errorOf(reply.fault));
+    pending.reject(errorOf(reply.fault));
   }
 
   private end(reason: string): void {
-    this.over ??= `the store has stopped: ${reason}`;
-    const waiting = [...this.asked.values()];
-    this.asked.clear();
-    for (const { reject } of waiting) reject(new TrunklineError('STORE_FAILED', this.over));
+    this.closedReason ??= `the store has stopped: ${reason}`;
+    const waiting = [...this.pending.values()];
+    this.pending.clear();
+    for (const { reject } of waiting) reject(new TrunklineError('STORE_FAILED', this.closedReason));
   }
 }

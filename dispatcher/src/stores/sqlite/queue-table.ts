@@ -262,14 +262,14 @@ export class QueueTable {
       return read();
     } catch (error) {
       if (!isCorrupt(error)) throw error;
-      const last = this.badUntil(from);
+      const last = this.findCorruptEnd(from);
       const message = `queue ${this.queue}: messages ${from} to ${last} cannot be read (${(error as Error).message})`;
       throw new StoreDamage({ queue: this.queue, first: from, last, message });
     }
   }
 
   /** Finds the end of the unreadable sequence range that starts at `from`, using an exponential search. */
-  private badUntil(from: number): number {
+  private findCorruptEnd(from: number): number {
     const max = this.end ?? Number.MAX_SAFE_INTEGER;
     let low = from;
     let high = from;

@@ -33,7 +33,7 @@ export interface WriteAheadLog {
  * and for a reserve file. When the disk is full, the reserve file is deleted so that trims and record updates can
  * continue. New chunks are accepted again once the reserve file has been recreated.
  */
-export class Space {
+export class DiskSpace {
   private readonly reserve: string;
   private readonly files: { readonly database: string; readonly log: string };
   /** Bytes that may be accepted before free disk space is checked again. */

@@ -20,7 +20,7 @@ let commits = 0;
 let commitsAtStep = 0;
 let next: NodeJS.Timeout | undefined;
 
-function answer(reply: StoreReply, transfer: ArrayBuffer[] = []): void {
+function sendReply(reply: StoreReply, transfer: ArrayBuffer[] = []): void {
   port.postMessage(reply, transfer);
 }
 
@@ -34,8 +34,8 @@ function buffersOf(chunks: readonly Chunk[]): ArrayBuffer[] {
 function open(id: number): void {
   try {
     database = new StoreDatabase(options);
-    answer({ id, value: database.load(options.directory) });
-    tidyLater();
+    sendReply({ id, value: database.load(options.directory) });
+    scheduleHousekeeping();
   } catch (error) {
     const fault = openingFault(error, options.directory);
     try {
@@ -44,7 +44,7 @@ function open(id: number): void {
       // Ignore the close error and report the original failure.
     }
     database = undefined;
-    answer({ id, fault });
+    sendReply({ id, fault });
   }
 }
 
@@ -57,10 +57,10 @@ function commit(request: StoreRequest & { kind: 'commit' }): void {
     lastFault = faultOf(error, 'storing');
   }
   if (request.failures !== failures) {
-    answer({ id, fault: lastFault!, failures });
+    sendReply({ id, fault: lastFault!, failures });
     return;
   }
-  answer({ id, value: undefined });
+  sendReply({ id, value: undefined });
   // Free the chunk buffers now. This thread collects garbage so rarely that tens of megabytes would otherwise
   // accumulate.
   nowhere.postMessage(undefined, buffersOf(request.commit.append));
@@ -73,41 +73,41 @@ function opened(): StoreDatabase {
   return database;
 }
 
-function ask(id: number, doing: string, run: () => unknown): void {
+function respond(id: number, doing: string, run: () => unknown): void {
   try {
     const value = run();
-    answer({ id, value }, Array.isArray(value) ? buffersOf(value) : []);
+    sendReply({ id, value }, Array.isArray(value) ? buffersOf(value) : []);
   } catch (error) {
-    answer({ id, fault: faultOf(error, doing) });
+    sendReply({ id, fault: faultOf(error, doing) });
   }
 }
 
 /**
  * Schedules housekeeping, which runs in small steps: periodically while commits arrive, and continuously while idle.
  */
-function tidyLater(): void {
-  next ??= setTimeout(tidy, STEP_EVERY);
+function scheduleHousekeeping(): void {
+  next ??= setTimeout(housekeep, STEP_EVERY);
 }
 
-function tidy(): void {
+function housekeep(): void {
   const quiet = commits === commitsAtStep;
   commitsAtStep = commits;
-  const more = database?.tidy(quiet) ?? false;
-  next = more || !quiet ? setTimeout(tidy, quiet ? 0 : STEP_EVERY) : undefined;
+  const more = database?.housekeep(quiet) ?? false;
+  next = more || !quiet ? setTimeout(housekeep, quiet ? 0 : STEP_EVERY) : undefined;
 }
 
 port.on('message', (request: StoreRequest) => {
   if (request.kind === 'commit') commit(request);
   else if (request.kind === 'read') {
-    ask(request.id, 'reading', () => opened().read(request.queue, request.from, request.max));
-  } else if (request.kind === 'usage') ask(request.id, 'checking disk usage', () => opened().usage());
+    respond(request.id, 'reading', () => opened().read(request.queue, request.from, request.max));
+  } else if (request.kind === 'usage') respond(request.id, 'checking disk usage', () => opened().usage());
   else if (request.kind === 'open') open(request.id);
   else {
     clearTimeout(next);
-    ask(request.id, 'closing', () => database?.close());
+    respond(request.id, 'closing', () => database?.close());
     database = undefined;
     port.close();
     return;
   }
-  tidyLater();
+  scheduleHousekeeping();
 });

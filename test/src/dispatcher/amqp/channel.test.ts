@@ -72,7 +72,7 @@ test('a message is handed on with its last byte, wherever the stream is cut', as
     const cutter = new FrameDecoder(connection!, 4096);
     for (const part of [bytes.subarray(0, cut), bytes.subarray(cut)]) {
       cutter.read(part);
-      connection!.channels.handOn();
+      connection!.channels.flushInput();
     }
     assert.equal((await deliveries(client, 1))[0]!.body, 'a body', `cut at ${cut}`);
   }

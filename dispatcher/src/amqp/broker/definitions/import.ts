@@ -5,7 +5,7 @@ import type { Broker } from '../broker.js';
 import { plainTable, tableOf } from '../format/plain-table.js';
 import { OPERATOR, randomName } from '../names.js';
 import type { VirtualHost } from '../virtual-host.js';
-import { type PolicyTerms, policyFault } from './policies.js';
+import { type PolicyTerms, policyKeyError } from './policies.js';
 import { atOnce, DefinitionsReader, type Pace } from './reader.js';
 import { IMPORT_RECORD } from './records.js';
 
@@ -20,7 +20,7 @@ export interface DefinitionsReport {
 export type DefinitionEntry = Readonly<Record<string, unknown>>;
 
 /** Maximum number of skipped definitions listed in a report. Additional definitions are only counted. */
-const MAX_LEFT = 1000;
+const MAX_REPORTED_SKIPS = 1000;
 /** Global parameters that every RabbitMQ cluster exports. They are skipped without being reported. */
 const OWN_PARAMETERS: readonly unknown[] = ['cluster_name', 'internal_cluster_id', 'cluster_tags'];
 
@@ -43,7 +43,7 @@ export class DefinitionsImport {
    * @param given The definitions, as an object or JSON text.
    * @throws AmqpError PRECONDITION_FAILED if the input is malformed, or RESOURCE_ERROR if the store rejects writes.
    */
-  async take(given: unknown): Promise<DefinitionsReport> {
+  async run(given: unknown): Promise<DefinitionsReport> {
     const { broker, vhost } = this;
     const definitions = await this.read(given);
     const steps = this.steps(definitions);
@@ -63,7 +63,7 @@ export class DefinitionsImport {
    * Imports the definitions from the configuration synchronously. The input is not stored, because it is applied at
    * every startup.
    */
-  takeNow(definitions: unknown): DefinitionsReport {
+  runSync(definitions: unknown): DefinitionsReport {
     if (!isEntry(definitions)) throw noDefinitions();
     for (const _ of this.steps(definitions));
     return this.report();
@@ -74,7 +74,7 @@ export class DefinitionsImport {
     const [vhost = '', ...lines] = new TextDecoder().decode(record).split('\n');
     try {
       const taking = new DefinitionsImport(broker, JSON.parse(vhost) as string);
-      const { taken } = taking.takeNow(JSON.parse(lines.join('\n')));
+      const { taken } = taking.runSync(JSON.parse(lines.join('\n')));
       broker.log.info({ taken }, 'interrupted definitions import completed');
     } catch (error) {
       broker.log.error({ error: String(error) }, 'interrupted definitions import could not be resumed');
@@ -114,21 +114,22 @@ export class DefinitionsImport {
       [list('bindings'), (entry) => this.binding(entry)],
       [
         list('users'),
-        ({ name }) => this.add(`user ${shown(name)}: users are defined in the "access" section of the configuration`),
+        ({ name }) =>
+          this.reportSkipped(`user ${shown(name)}: users are defined in the "access" section of the configuration`),
       ],
       [list('permissions'), (entry) => this.permission(entry)],
       [
         list('topic_permissions'),
-        ({ user }) => this.add(`topic permission of ${shown(user)}: topic permissions are not supported`),
+        ({ user }) => this.reportSkipped(`topic permission of ${shown(user)}: topic permissions are not supported`),
       ],
       [
         parameters.filter((entry) => !isOperatorPolicy(entry)),
         ({ component, name }) =>
-          this.add(`parameter ${shown(name)}: the component ${String(component)} is not supported`),
+          this.reportSkipped(`parameter ${shown(name)}: the component ${String(component)} is not supported`),
       ],
       [
         list('global_parameters').filter(({ name }) => !OWN_PARAMETERS.includes(name)),
-        ({ name }) => this.add(`global parameter ${shown(name)}: global parameters are not supported`),
+        ({ name }) => this.reportSkipped(`global parameter ${shown(name)}: global parameters are not supported`),
       ],
     ]);
   }
@@ -156,7 +157,7 @@ export class DefinitionsImport {
       const definition = new Map(terms.definition);
       const wrong: string[] = [];
       for (const [key, field] of terms.definition) {
-        const fault = policyFault(key, field);
+        const fault = policyKeyError(key, field);
         if (fault === undefined) continue;
         definition.delete(key);
         wrong.push(`${key} ${fault}`);
@@ -164,7 +165,7 @@ export class DefinitionsImport {
       // Import the supported keys of the policy, and skip the policy only if none remain.
       if (definition.size === 0 && wrong.length > 0) throw new AmqpError('PRECONDITION_FAILED', wrong.join(', '));
       this.host(entry).setPolicy({ ...terms, definition });
-      if (wrong.length > 0) this.add(`${what}, partially imported: ${wrong.join(', ')}`);
+      if (wrong.length > 0) this.reportSkipped(`${what}, partially imported: ${wrong.join(', ')}`);
     });
   }
 
@@ -221,7 +222,7 @@ export class DefinitionsImport {
   /** Reports a RabbitMQ permission as skipped, with the equivalent role configuration. */
   private permission({ user, vhost = this.vhost, configure, write, read }: DefinitionEntry): void {
     const role = writeJson({ amqp: { [String(vhost)]: { configure, write, read } } })!;
-    this.add(
+    this.reportSkipped(
       `permission of ${shown(user)}: add ${role.slice(1, -1)} to the user's role in the "access" section of the configuration`,
     );
   }
@@ -238,12 +239,12 @@ export class DefinitionsImport {
       this.taken[kind]++;
     } catch (error) {
       if (!(error instanceof AmqpError)) throw error;
-      this.add(`${what}: ${error.text}`);
+      this.reportSkipped(`${what}: ${error.text}`);
     }
   }
 
-  private add(line: string): void {
-    if (this.left.length < MAX_LEFT) this.left.push(line);
+  private reportSkipped(line: string): void {
+    if (this.left.length < MAX_REPORTED_SKIPS) this.left.push(line);
     else this.leftOut++;
   }
 }

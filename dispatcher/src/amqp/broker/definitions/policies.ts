@@ -1,7 +1,7 @@
 import { AmqpError } from '../../codec/reply.js';
 import { EMPTY_TABLE, type FieldTable, type FieldValue } from '../../codec/table.js';
 import type { NamedKind } from '../names.js';
-import { faultOf, isSmallest } from '../queues/queue-arguments.js';
+import { argumentError, lowerValueWins } from '../queues/queue-arguments.js';
 import { ALTERNATE } from '../routing/exchange.js';
 import { NamePattern } from './name-pattern.js';
 
@@ -67,7 +67,7 @@ export class Policy implements PolicyTerms {
     this.names = new NamePattern(pattern);
     if (definition.size === 0) throw invalid(name, 'the definition is empty');
     for (const [key, value] of definition) {
-      const fault = policyFault(key, value);
+      const fault = policyKeyError(key, value);
       if (fault !== undefined) throw invalid(name, `${key} ${fault}`);
     }
   }
@@ -82,10 +82,10 @@ function invalid(name: string, text: string): AmqpError {
 }
 
 /** Validates one key of a policy definition. Returns an error message, or undefined if the key and value are valid. */
-export function policyFault(key: string, value: FieldValue): string | undefined {
+export function policyKeyError(key: string, value: FieldValue): string | undefined {
   if (key === ALTERNATE) return value.type === 'S' ? undefined : 'must be an exchange name';
   if (!forQueues.has(key)) return 'is not supported';
-  const fault = faultOf(`x-${key}`, value);
+  const fault = argumentError(`x-${key}`, value);
   return fault === undefined ? undefined : `is not valid: ${fault}`;
 }
 
@@ -147,7 +147,7 @@ export class Policies {
     const merged = new Map(user);
     for (const [key, value] of operator) {
       const own = user.get(key);
-      if (own === undefined || !isSmallest(`x-${key}`) || Number(value.value) < Number(own.value))
+      if (own === undefined || !lowerValueWins(`x-${key}`) || Number(value.value) < Number(own.value))
         merged.set(key, value);
     }
     return merged;

@@ -8,7 +8,7 @@ import { StoredMessages } from '../format/stored-content.js';
 import type { ChannelPort, PublishedContent } from '../ports.js';
 import { PublishRun, storedSize } from './publish-run.js';
 import type { Target } from './publish-target.js';
-import { copiesIn, MEANINGFUL, PublishedProperties } from './published-properties.js';
+import { BROKER_PROPERTIES, copiesIn, PublishedProperties } from './published-properties.js';
 
 /** Maximum size of a message body, the same as in RabbitMQ. */
 export const MAX_BODY = 128 * MIB;
@@ -46,7 +46,8 @@ export class ChannelPublisher {
       const text = `message size ${bodyEnd - bodyStart} is larger than max size ${MAX_BODY}`;
       throw new AmqpError('PRECONDITION_FAILED', text);
     }
-    if ((readU16BE(bytes, headerStart + CONTENT.flags) & MEANINGFUL) !== 0) this.publishWithProperties(target, content);
+    if ((readU16BE(bytes, headerStart + CONTENT.flags) & BROKER_PROPERTIES) !== 0)
+      this.publishWithProperties(target, content);
     else this.add(target, content, 0, undefined);
   }
 
@@ -70,7 +71,7 @@ export class ChannelPublisher {
 
   private add(target: Target, content: PublishedContent, priority: number, meta: Uint8Array | undefined): void {
     const { run } = this;
-    if (!run.fits(target, content, priority) || run.route.byHeaders || !run.hasRoom(storedSize(target, content))) {
+    if (!run.fits(target, content, priority) || run.route.byHeaders || !run.hasCapacity(storedSize(target, content))) {
       this.flush();
       let route = target.route();
       if (route.byHeaders) {

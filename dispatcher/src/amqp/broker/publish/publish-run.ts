@@ -46,7 +46,7 @@ export class PublishRun implements PublishedMessages {
     this.mandatory = mandatory;
   }
 
-  hasRoom(bytes: number): boolean {
+  hasCapacity(bytes: number): boolean {
     return this.end + bytes <= this.buffer.length;
   }
 
@@ -58,7 +58,7 @@ export class PublishRun implements PublishedMessages {
     const { bytes, headerStart, headerEnd, bodyStart, bodyEnd } = content;
     const properties = (header?.length ?? headerEnd - headerStart) - CONTENT.flags;
     const length = HEADER_BYTES + meta.length + encoded.length + properties + bodyEnd - bodyStart;
-    if (!this.hasRoom(length)) this.takeSlab(length);
+    if (!this.hasCapacity(length)) this.takeSlab(length);
     const { buffer } = this;
     let at = this.end;
     const flags = meta.length === 0 ? AMQP_FORM : AMQP_FORM | Flag.TIMED;

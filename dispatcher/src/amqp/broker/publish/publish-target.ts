@@ -1,7 +1,7 @@
 import { AmqpError } from '../../codec/reply.js';
 import type { FieldTable } from '../../codec/table.js';
 import { encodeNames } from '../format/stored-form.js';
-import { placeOf } from '../names.js';
+import { describeResource } from '../names.js';
 import type { PublishTarget } from '../ports.js';
 import type { AmqpQueue } from '../queues/amqp-queue.js';
 import type { Exchange } from '../routing/exchange.js';
@@ -28,7 +28,7 @@ export class Target implements PublishTarget {
     if (this.found !== undefined && !this.found.deleted) return this.found;
     const exchange = this.host.exchange(this.exchange);
     if (exchange.internal) {
-      const place = placeOf('exchange', exchange.name, this.host.name);
+      const place = describeResource('exchange', exchange.name, this.host.name);
       throw new AmqpError('ACCESS_REFUSED', `cannot publish to internal ${place}`);
     }
     this.found = exchange;

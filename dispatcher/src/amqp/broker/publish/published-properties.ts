@@ -9,7 +9,7 @@ const MAX_TIME = 315_360_000_000;
 const decoder = new TextDecoder();
 
 /** Flags of the message properties that the broker acts on. Most messages have none of these properties. */
-export const MEANINGFUL =
+export const BROKER_PROPERTIES =
   Property.headers | Property.priority | Property.replyTo | Property.expiration | Property.userId;
 
 /**
@@ -36,7 +36,7 @@ export class PublishedProperties {
     this.expirationAt = 0;
     this.userIdAt = 0;
     const flags = readU16BE(bytes, headerStart + CONTENT.flags);
-    if ((flags & MEANINGFUL) !== 0) this.find(flags, headerStart + CONTENT.properties);
+    if ((flags & BROKER_PROPERTIES) !== 0) this.find(flags, headerStart + CONTENT.properties);
   }
 
   /** Scans the properties in wire order, up to `user_id`, the last property that the broker needs. */

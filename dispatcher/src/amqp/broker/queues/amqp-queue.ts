@@ -10,7 +10,7 @@ import {
 import { AmqpError } from '../../codec/reply.js';
 import { EMPTY_TABLE, type FieldTable } from '../../codec/table.js';
 import { encodeQueueTerms, queueTermsRecord, type StoredQueueTerms } from '../definitions/records.js';
-import { type BrokerUser, placeOf, type QueueOwner } from '../names.js';
+import { type BrokerUser, describeResource, type QueueOwner } from '../names.js';
 import type { Binding, QueueDestination } from '../routing/exchange.js';
 import type { VirtualHost } from '../virtual-host.js';
 import { LengthLimit } from './length-limit.js';
@@ -86,7 +86,7 @@ export class AmqpQueue implements QueueDestination {
   }
 
   get place(): string {
-    return placeOf('queue', this.name, this.host.name);
+    return describeResource('queue', this.name, this.host.name);
   }
 
   // ---- Lifecycle ----

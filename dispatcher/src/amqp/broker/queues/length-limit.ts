@@ -9,7 +9,7 @@ const FULL: PublishRefusal = Object.freeze({
   message: 'the queue has reached its length limit',
   retryable: true,
 });
-const NOBODY: Confirm = { stored() {}, refused() {} };
+const IGNORE_CONFIRM: Confirm = { stored() {}, refused() {} };
 
 /**
  * Enforces `x-max-length` and `x-max-length-bytes` in the cases that the queue engine's own limits do not cover: queues
@@ -54,8 +54,8 @@ export class LengthLimit {
   publish(level: PriorityLevel, messages: PublishedMessages, confirm: Confirm): void {
     const { buffer, end } = messages;
     const { maxLength = Number.POSITIVE_INFINITY, maxLengthBytes = Number.POSITIVE_INFINITY } = this.queue.args;
-    let room = maxLength;
-    for (const each of this.queue.levels) room -= each.readyCount + each.queue.publishBuffer.count;
+    let capacity = maxLength;
+    for (const each of this.queue.levels) capacity -= each.readyCount + each.queue.publishBuffer.count;
     let bytes = maxLengthBytes - (maxLengthBytes < Number.POSITIVE_INFINITY ? this.bytes : 0);
     let number = messages.number;
     /** Start offset of the current run of accepted messages. */
@@ -67,10 +67,10 @@ export class LengthLimit {
     };
     for (let at = start; at < end; at += readU32(buffer, at), number++) {
       const size = bodySize(buffer, at);
-      if (room > 0 && size <= bytes) {
+      if (capacity > 0 && size <= bytes) {
         if (taken === 0) start = at;
         taken++;
-        room--;
+        capacity--;
         bytes -= size;
         continue;
       }
@@ -85,6 +85,6 @@ export class LengthLimit {
     const { queue } = this;
     if (queue.args.overflow !== 'reject-publish-dlx' || queue.args.deadLetterExchange === undefined) return;
     const dead = { bytes, at, group: '', sequence: 0, count: 0, reason: 'maxlen' };
-    queue.host.context.deadLetters.send(queue, dead, NOBODY);
+    queue.host.context.deadLetters.send(queue, dead, IGNORE_CONFIRM);
   }
 }

@@ -76,14 +76,19 @@ const checks: ReadonlyMap<string, ArgumentCheck> = new Map<string, ArgumentCheck
  * Arguments for which the lower value applies if both the queue and a policy set them. For other arguments, the queue's
  * value wins.
  */
-const smallest: ReadonlySet<string> = new Set(['x-expires', 'x-message-ttl', 'x-max-length', 'x-max-length-bytes']);
+const limitArguments: ReadonlySet<string> = new Set([
+  'x-expires',
+  'x-message-ttl',
+  'x-max-length',
+  'x-max-length-bytes',
+]);
 
-export function isSmallest(name: string): boolean {
-  return smallest.has(name);
+export function lowerValueWins(name: string): boolean {
+  return limitArguments.has(name);
 }
 
 /** Validates a queue argument set by a policy. Returns an error message, or undefined if the value is valid. */
-export function faultOf(name: string, field: FieldValue): string | undefined {
+export function argumentError(name: string, field: FieldValue): string | undefined {
   // A policy may set only the dead letter routing key, for queues that declare their own dead letter exchange.
   const args = name === 'x-dead-letter-routing-key' ? new Map([['x-dead-letter-exchange', field]]) : EMPTY_TABLE;
   return checks.get(name)?.(field, args);

@@ -15,7 +15,7 @@ const MAX_SIZE = 2 ** 31;
 /** The channel that a consumer belongs to, which enforces the channel-wide prefetch limit. */
 export interface PrefetchLimiter {
   /** Number of additional unacknowledged messages that the channel's prefetch limit allows. */
-  readonly room: number;
+  readonly capacity: number;
   /** Registers a consumer to be woken when the socket becomes writable. */
   waitsForSocket(consumer: QueueConsumer): void;
   /** Adjusts the channel's count of unacknowledged messages. */
@@ -38,7 +38,7 @@ export class QueueConsumer implements BrokerConsumer {
   readonly exclusive: boolean;
   private readonly members: LevelMember[] = [];
   private started = false;
-  private over = false;
+  private stopped = false;
 
   constructor(
     readonly queue: AmqpQueue,
@@ -63,15 +63,15 @@ export class QueueConsumer implements BrokerConsumer {
   }
 
   /** Returns the number of messages that the consumer can currently accept from a priority level. */
-  roomFor(level: PriorityLevel): number {
-    if (!this.started || this.over) return 0;
+  capacityFor(level: PriorityLevel): number {
+    if (!this.started || this.stopped) return 0;
     const { port, channel, queue, terms } = this;
     if (!port.ready) {
       channel.waitsForSocket(this);
       return 0;
     }
     if (!queue.isActive(this)) return 0;
-    const room = terms.noAck ? UNLIMITED : channel.room;
+    const room = terms.noAck ? UNLIMITED : channel.capacity;
     if (this.members.length === 1) return room;
     if (queue.isOutranked(level)) return 0;
     // The prefetch limit is shared across all priority levels.
@@ -100,8 +100,8 @@ export class QueueConsumer implements BrokerConsumer {
 
   /** Stops deliveries to the consumer. Messages already delivered can still be acknowledged. */
   private retire(): void {
-    if (this.over) return;
-    this.over = true;
+    if (this.stopped) return;
+    this.stopped = true;
     for (const member of [...this.members]) member.retire();
     this.queue.remove(this);
   }
@@ -121,8 +121,8 @@ export class QueueConsumer implements BrokerConsumer {
 
   /** Called when the queue is deleted. */
   ended(): void {
-    if (this.over) return;
-    this.over = true;
+    if (this.stopped) return;
+    this.stopped = true;
     this.queue.remove(this);
     this.channel.ended(this);
     this.port.cancelled();
@@ -149,7 +149,7 @@ class LevelMember implements MemberPort, DeliveryOrigin {
   }
 
   get room(): number {
-    return this.consumer.roomFor(this.level);
+    return this.consumer.capacityFor(this.level);
   }
 
   get size(): number {

@@ -5,7 +5,7 @@ import type { Binding, Exchange, QueueDestination } from './exchange.js';
  * Capacity of the route cache, counted as routing keys plus their destination queues. The cache is cleared when it is
  * full.
  */
-const MAX_REMEMBERED = 262_144;
+const MAX_CACHED = 262_144;
 
 /** The destination queues for an exchange and routing key. */
 export interface Route<Q extends QueueDestination> {
@@ -30,7 +30,7 @@ export interface RoutedNames<Q extends QueueDestination> {
 
 /** Routes messages to queues through exchanges, bindings and alternate exchanges. */
 export class Router<Q extends QueueDestination> {
-  private readonly remembered = new Map<Exchange, Map<string, Route<Q>>>();
+  private readonly cache = new Map<Exchange, Map<string, Route<Q>>>();
   private size = 0;
   /** Number of exchange and binding changes so far. A route computed before the latest change is stale. */
   changes = 0;
@@ -40,30 +40,30 @@ export class Router<Q extends QueueDestination> {
   /** Invalidates the route cache. Call this method after adding or removing an exchange or binding. */
   changed(): void {
     this.changes++;
-    this.forget();
+    this.clearCache();
   }
 
-  private forget(): void {
-    this.remembered.clear();
+  private clearCache(): void {
+    this.cache.clear();
     this.size = 0;
   }
 
   find(exchange: Exchange, routingKey: string, headers: FieldTable = EMPTY_TABLE): Route<Q> {
-    const keys = this.remembered.get(exchange);
+    const keys = this.cache.get(exchange);
     const known = keys?.get(routingKey);
     if (known !== undefined) return known;
     const route = this.search(exchange, routingKey, headers);
-    if (route.lasting && !route.byHeaders) this.remember(exchange, routingKey, route);
+    if (route.lasting && !route.byHeaders) this.addToCache(exchange, routingKey, route);
     return route;
   }
 
-  private remember(exchange: Exchange, routingKey: string, route: Route<Q>): void {
+  private addToCache(exchange: Exchange, routingKey: string, route: Route<Q>): void {
     const size = 1 + route.queues.length;
-    if (size > MAX_REMEMBERED) return;
-    if (this.size + size > MAX_REMEMBERED) this.forget();
-    const keys = this.remembered.get(exchange) ?? new Map<string, Route<Q>>();
+    if (size > MAX_CACHED) return;
+    if (this.size + size > MAX_CACHED) this.clearCache();
+    const keys = this.cache.get(exchange) ?? new Map<string, Route<Q>>();
     keys.set(routingKey, route);
-    this.remembered.set(exchange, keys);
+    this.cache.set(exchange, keys);
     this.size += size;
   }
 

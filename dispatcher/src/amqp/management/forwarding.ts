@@ -2,11 +2,11 @@ import { TrunklineError } from '@trunkline/proto';
 import type { Caller } from '../../admin/index.js';
 import type { NodeCalls } from '../../cluster/rpc/node-calls.js';
 import type { ApiResponse, RemoteApi, RemoteLogin } from '../../http/management-api.js';
-import { failure, logInTool } from './management.js';
-import type { ManagementSubject } from './operation.js';
+import { failure, logInManagementClient } from './management.js';
+import type { ManagementContext } from './operation.js';
 
 /** A management API request forwarded to the home node, which authorizes the request against its own roles. */
-interface PassedRequest {
+interface ForwardedRequest {
   readonly name: string;
   readonly password: string;
   readonly method: string;
@@ -17,17 +17,17 @@ interface PassedRequest {
 }
 
 /** Creates the management API of a node without a broker. Requests are forwarded to the home node. */
-export function managementAt(subject: ManagementSubject, calls: NodeCalls, home: string): RemoteApi {
+export function forwardingManagementApi(subject: ManagementContext, calls: NodeCalls, home: string): RemoteApi {
   const passwords = new WeakMap<RemoteLogin, string>();
   return {
     async logIn(name, password, address) {
-      const login = await logInTool(subject, name, password, address);
+      const login = await logInManagementClient(subject, name, password, address);
       if (login !== undefined) passwords.set(login, password);
       return login;
     },
     async answer({ login, query, caller: { principal: _, ...caller }, ...rest }) {
       const shown = { name: login.name, password: passwords.get(login)! };
-      const request: PassedRequest = { ...rest, ...shown, query: String(query), caller };
+      const request: ForwardedRequest = { ...rest, ...shown, query: String(query), caller };
       try {
         return JSON.parse(await calls.callWithText(home, 'management', JSON.stringify(request))) as ApiResponse;
       } catch (error) {
@@ -41,7 +41,7 @@ export function managementAt(subject: ManagementSubject, calls: NodeCalls, home:
 /** Makes the home node serve the management API requests that other nodes forward. */
 export function serveManagement(calls: NodeCalls, api: RemoteApi): void {
   calls.serveText('management', async (text) => {
-    const { name, password, query, caller, ...rest } = JSON.parse(text) as PassedRequest;
+    const { name, password, query, caller, ...rest } = JSON.parse(text) as ForwardedRequest;
     const login = await api.logIn(name, password, caller.address ?? '');
     if (login === undefined) return JSON.stringify(failure(401, 'not_authorised', 'Login failed'));
     const who = { login, caller: { ...caller, principal: login.principal } };

@@ -82,7 +82,7 @@ const [policies, policy] = policiesOf(false);
 const [operatorPolicies, operatorPolicy] = policiesOf(true);
 
 /** Management API routes for virtual hosts, exchanges, queues and policies. */
-export const nameRoutes: Readonly<Record<string, RouteOperations>> = {
+export const topologyRoutes: Readonly<Record<string, RouteOperations>> = {
   vhosts: { GET: list(({ broker }) => mapped(broker.vhosts.values(), vhostRow)) },
   'vhosts/*': {
     GET: {
