@@ -1,4 +1,4 @@
-// Compiles schemas/*.proto into static code under src/generated (not committed), if the schemas are newer.
+// Compiles schemas/*.proto into src/generated (not committed) when the schemas are newer than the output.
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -34,14 +34,14 @@ if (![types, distOutput, distFields].every((file) => existsSync(file)) || statSy
   copyFileSync(fields, distFields);
 }
 
-/** For `small-codec.ts`: of each message its fields in the order of their numbers, each as `name:type:rule`. */
+/** Builds the field tables for `small-codec.ts`: each message's fields in field-number order, as `name:type:rule`. */
 function tablesOf(json) {
   const messages = Object.entries(JSON.parse(json).nested.trunkline.nested).filter(([, { fields }]) => fields);
   return Object.fromEntries(
     messages.map(([message, { fields, oneofs, nested = {} }]) => {
       const members = Object.values(oneofs ?? {}).flatMap(({ oneof }) => oneof);
       const texts = Object.entries(fields).map(([name, { id, type, rule, keyType, options }], index) => {
-        if (id !== index + 1) throw new Error(`${message}.${name}: the small codec wants fields without holes`);
+        if (id !== index + 1) throw new Error(`${message}.${name}: the small codec requires consecutive field numbers`);
         const always = members.includes(name) || options?.proto3_optional ? 'always' : undefined;
         return [name, type in nested ? 'int32' : type, keyType ? 'map' : (rule ?? always)].filter(Boolean).join(':');
       });

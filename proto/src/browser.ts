@@ -9,11 +9,11 @@ import { Turns } from './sessions/turns.js';
 import { type Alarm, MAX_DELAY, Timers } from './timers.js';
 import { PageTransport } from './transports/ws/page.js';
 
-// What `connect.ts` and `node.ts` give to programs, for pages and their workers: no module of Node is reached from here.
+// Browser and web worker counterpart of `connect.ts` and `node.ts`. This file must not import any Node.js module.
 
 export type { ConnectCurve, ConnectOptions, ConnectTarget } from './connect-options.js';
 
-/** What is used of the browser beside what Node has, too. A worker has no document. */
+/** The browser globals used here that Node.js lacks. A web worker has no `document`. */
 interface PageGlobals {
   readonly document?: { readonly visibilityState: string };
   addEventListener?(name: string, listener: () => void, capture: boolean): void;
@@ -21,7 +21,9 @@ interface PageGlobals {
 }
 const page = globalThis as unknown as PageGlobals;
 
-/** Events after which a page may have slept; all of them pass the window when they are captured. */
+/**
+ * Events that indicate that the page may have been suspended. A capturing listener on the window receives all of them.
+ */
 const WAKING = ['visibilitychange', 'pageshow', 'resume', 'online'];
 
 const clock: Clock = { now: () => performance.now() };
@@ -31,17 +33,23 @@ const random: Random = {
   bytes: (length) => crypto.getRandomValues(new Uint8Array(length)),
 };
 
-/** The log of a client or provider that is given none: what nobody listens to must not vanish. */
+/**
+ * Default logger of clients and providers. It writes warnings and errors to the console, so that unhandled events stay
+ * visible.
+ */
 export const consoleLog: Log = {
   ...silentLog,
   warn: (fields, message) => console.warn(`trunkline: ${message}`, fields),
   error: (fields, message) => console.error(`trunkline: ${message}`, fields),
 };
 
-/** In a page there is nothing to do: this is for processes of Node.js. */
+/** Does nothing in a browser. In Node.js, this function tunes garbage collection for high throughput. */
 export function collectGarbageEarly(): void {}
 
-/** Calls `advance` at the deadline. What is due now does not wait for `setTimeout`, which browsers hold back. */
+/**
+ * Calls `advance` at the deadline. A deadline that is already due uses a MessageChannel, because browsers throttle
+ * `setTimeout`.
+ */
 class PageAlarm implements Alarm {
   private timeout: ReturnType<typeof setTimeout> | undefined = undefined;
   private at = 0;
@@ -87,7 +95,7 @@ function contextOf({ name = 'browser', limits }: ConnectOptions, timers: Timers)
     clock,
     timers,
     random,
-    // called as a function of its own: browsers refuse it as a method of something else
+    // Browsers throw if `queueMicrotask` is called as a method of another object, so wrap it.
     flusher: new Flusher((run) => queueMicrotask(run)),
     turns: new Turns(clock, timers),
     identity: { instance, name: text('name', name) },
@@ -95,10 +103,11 @@ function contextOf({ name = 'browser', limits }: ConnectOptions, timers: Timers)
   };
 }
 
-/** Timers and transport of one connection, which drive each other. */
+/** The timers and transport of one browser connection. */
 class PageRuntime {
   readonly timers: Timers = new Timers(clock, new PageAlarm(() => this.timers.advance()));
-  // what comes drives the timers, too: those of a hidden page run once a minute, and its session would be given up
+  // Incoming data also advances the timers. A hidden page's own timers fire only once a minute, which would time out
+  // the session.
   private readonly transport = new PageTransport(() => this.timers.advance());
   connection: Connection | undefined = undefined;
 
@@ -120,8 +129,8 @@ class PageRuntime {
   }
 
   /**
-   * The page may have slept, and the network may have forgotten its connection without a word. So a connection that has been
-   * silent for too long gets one more heartbeat's time to show that it stands.
+   * Checks the connection after the page may have been suspended, since the network may have dropped it silently. A
+   * connection that has been idle for too long gets one more heartbeat interval to respond before it is replaced.
    */
   private woken(): void {
     const { transport, connection } = this;
@@ -139,10 +148,16 @@ class PageRuntime {
   }
 }
 
-/** A connection by the browser's WebSocket, or the given one. @throws TrunklineError ADDRESS_INVALID, OPTION_INVALID */
+/**
+ * Opens a connection over the browser's WebSocket, or returns `target` if it is already a connection.
+ * @throws TrunklineError ADDRESS_INVALID or OPTION_INVALID.
+ */
 export function openConnection(target: ConnectTarget, options: ConnectOptions = {}): Connection {
   if (options.curve !== undefined) {
-    throw new TrunklineError('OPTION_INVALID', 'curve is for programs: a page is encrypted by wss://');
+    throw new TrunklineError(
+      'OPTION_INVALID',
+      'curve is not supported in browsers: use a wss:// address for encryption',
+    );
   }
   let runtime: PageRuntime | undefined;
   const made = () => {

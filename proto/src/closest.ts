@@ -1,10 +1,10 @@
 const MIN_BEGINNING = 3;
 
-/** The known word that a mistyped one was probably meant to be. */
+/** Returns the known word that is closest to a misspelled one, for "did you mean" hints. */
 export function closest(word: string, known: Iterable<string>): string | undefined {
   if (word.length > 64) return undefined;
   let best: string | undefined;
-  // A word may have one slip in four letters, and three at most.
+  // Allow one typo per four letters, up to three.
   let bound = Math.min(3, Math.max(1, Math.floor(word.length / 4)));
   for (const candidate of known) {
     const distance = editDistance(word.toLowerCase(), candidate.toLowerCase());
@@ -16,13 +16,13 @@ export function closest(word: string, known: Iterable<string>): string | undefin
   return best ?? begunBy(word, known);
 }
 
-/** The one known word that begins with this: `timeout` is short for `timeoutMs`. */
+/** Returns the only known word that starts with `word`, such as `timeoutMs` for `timeout`. */
 function begunBy(word: string, known: Iterable<string>): string | undefined {
   const begun = [...known].filter((candidate) => candidate !== word && candidate.startsWith(word));
   return word.length >= MIN_BEGINNING && begun.length === 1 ? begun[0] : undefined;
 }
 
-/** Insertions, deletions, replacements and swaps of neighbours that turn one word into the other. */
+/** Returns the edit distance between two words, counting insertions, deletions, substitutions and adjacent swaps. */
 function editDistance(a: string, b: string): number {
   let beforeLast: number[] = [];
   let last = Array.from({ length: b.length + 1 }, (_, index) => index);

@@ -11,40 +11,50 @@ import {
 } from './sessions/session-types.js';
 import { MAX_DELAY } from './timers.js';
 
-// What `connect` takes, in a program as in a page.
+// Options of `connect`, shared by Node.js and browsers.
 
-/** Keys of a dialling process, in Z85 (40 characters). */
+/** ZeroMQ CURVE keys for an outgoing connection. Each key is 40 characters of Z85. */
 export interface ConnectCurve {
-  /** The public key that the peer must have; a function when it depends on the address. */
+  /** Public key of the dispatcher, or a function that returns the key for an address. */
   readonly serverKey: string | ((address: string) => string);
-  /** The own pair, for a peer that lists who may come in. Default: a new pair, known to nobody. */
+  /** Public key of this client, for a dispatcher that allows only listed keys. Default: a newly generated key pair. */
   readonly publicKey?: string;
+  /** Secret key of this client. Required if `publicKey` is set. */
   readonly secretKey?: string;
 }
 
+/** Options of `connect()`. */
 export interface ConnectOptions {
-  /** Shown to operators; never identity. Default: `process.title` and pid. */
+  /**
+   * Display name shown to operators. It is never used for authentication. Default: `node-<pid>`, or `browser` in a
+   * browser.
+   */
   readonly name?: string;
-  /** Credentials, if the peer asks for them. A function is asked anew for each session: tokens may expire. */
+  /** Authentication token. A function is called for every new session, so it can refresh a token that expires. */
   readonly token?: string | (() => string | Promise<string>);
-  /** Gives up waiting for the first session. */
+  /** Aborting this signal cancels the wait for the first session, and `connect` rejects with ABORTED. */
   readonly signal?: AbortSignal;
-  /** How long to wait for the first session, ms, 1..2^31-1; then TIMEOUT says what is missing. Default: for ever. */
+  /**
+   * Timeout for the first session, in milliseconds (1..2^31-1). On expiry, `connect` rejects with a TIMEOUT that states
+   * the cause. Default: no timeout.
+   */
   readonly timeoutMs?: number;
   /**
-   * Called when there is no session for a second, with what is missing and why; also after a lost connection. The same
-   * as a listener for the event `waiting`, which cannot be there before `connect` resolves. Without one it is logged.
+   * Listener for the `waiting` event that is registered before `connect` resolves. It is called with the cause when
+   * there has been no session for one second, at startup or after a disconnect. Default: the event is logged.
    */
   readonly onWaiting?: (waiting: WaitingEvent) => void;
+  /** Logger. Default: warnings and errors are written to the console. */
   readonly log?: Log;
+  /** Overrides for session limits such as the heartbeat interval and the receive window. */
   readonly limits?: Partial<SessionLimits>;
-  /** How long one of several addresses is tried before the next, ms. Default 2,000. */
+  /** Time to try one address before failing over to the next, in milliseconds. Default: 2,000. */
   readonly attemptMs?: number;
-  /** Tries several addresses in an order by chance, so that clients spread over the nodes of a cluster. Default: as they stand. */
+  /** Tries the addresses in random order, which spreads clients over the nodes of a cluster. Default: false. */
   readonly shuffle?: boolean;
-  /** Encrypts, and proves who both ends are (ZeroMQ's CURVE); docs/security.md. Default: neither. */
+  /** Enables encryption and mutual authentication with ZeroMQ CURVE (see docs/security.md). Default: no encryption. */
   readonly curve?: ConnectCurve;
-  /** Another transport than the scheme of the address stands for, closed with the connection. */
+  /** Custom transport to use instead of the one that the address scheme selects. It is closed with the connection. */
   readonly transport?: Transport & { close(): Promise<void> };
 }
 
@@ -62,10 +72,13 @@ const known = new KnownOptions<ConnectOptions>('connect', {
   transport: true,
 });
 
-/** Where to connect: an address, several that are tried in order, or a connection that another role of this process has. */
+/**
+ * Where to connect: an address, a list of addresses that are tried in order, or the connection of another client or
+ * provider to share.
+ */
 export type ConnectTarget = string | readonly string[] | Connection;
 
-/** Least value of each limit; 0 would mean at once, without end. */
+/** Minimum value of each session limit. An interval of 0 would cause a busy loop. */
 const minLimits: Required<SessionLimits> = {
   heartbeat: 1,
   livenessFactor: 2,
@@ -76,7 +89,10 @@ const minLimits: Required<SessionLimits> = {
   helloCap: 1,
 };
 
-/** The limits completed from the defaults. @throws TrunklineError OPTION_INVALID: not a whole number in its range */
+/**
+ * Validates session limits and fills in the defaults.
+ * @throws TrunklineError OPTION_INVALID if a limit is not an integer within its range.
+ */
 export function sessionLimits(given: Partial<SessionLimits> = {}): SessionLimits {
   const limits = { ...defaultSessionLimits };
   for (const name of Object.keys(limits) as (keyof SessionLimits)[]) {
@@ -89,10 +105,7 @@ export function sessionLimits(given: Partial<SessionLimits> = {}): SessionLimits
 
 function between(name: string, value: unknown, low: number, high: number): number {
   if (Number.isInteger(value) && (value as number) >= low && (value as number) <= high) return value as number;
-  throw new TrunklineError(
-    'OPTION_INVALID',
-    `${name} must be a whole number from ${low} to ${high}, not ${shown(value)}`,
-  );
+  throw new TrunklineError('OPTION_INVALID', `${name} must be an integer from ${low} to ${high}, not ${shown(value)}`);
 }
 
 function shuffled(addresses: readonly string[], random: Random): string[] {
@@ -100,7 +113,7 @@ function shuffled(addresses: readonly string[], random: Random): string[] {
   return addresses.flatMap(() => left.splice(Math.floor(random.next() * left.length), 1));
 }
 
-/** What a connection is made with. */
+/** The platform-specific dependencies of a connection. */
 export interface ConnectionParts {
   readonly log: Log;
   context(): SessionContext;
@@ -108,7 +121,10 @@ export interface ConnectionParts {
   readonly prove?: ConnectionOptions['prove'];
 }
 
-/** A new connection, or the given one. @throws TrunklineError ADDRESS_INVALID, OPTION_INVALID */
+/**
+ * Creates a connection, or returns `target` if it is already a connection.
+ * @throws TrunklineError ADDRESS_INVALID or OPTION_INVALID.
+ */
 export function connectionOf(target: ConnectTarget, options: ConnectOptions, parts: ConnectionParts): Connection {
   const { attemptMs, timeoutMs, onWaiting, token } = options;
   const { log } = parts;

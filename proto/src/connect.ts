@@ -23,8 +23,8 @@ const lineOf = (fields: object, message: string) =>
   printableLines(format('trunkline: %s', printableMessage(message), fields));
 
 /**
- * The log of a client or provider that is given none: what nobody listens to must not vanish. The console belongs to the
- * program, which may have replaced it.
+ * Default logger of clients and providers. It writes warnings and errors to the console, so that unhandled events stay
+ * visible. It uses `console` instead of stderr, because the application may have replaced the console.
  */
 export const consoleLog: Log = {
   ...silentLog,
@@ -34,13 +34,17 @@ export const consoleLog: Log = {
 
 const instance = systemRandom.bytes(16);
 
-/** Who this process is, for every session it has. @throws TrunklineError OPTION_INVALID */
+/**
+ * Returns the identity that this process presents in all of its sessions.
+ * @throws TrunklineError OPTION_INVALID
+ */
 export function processIdentity(name: string = `node-${process.pid}`): Identity {
   return { instance, name: text('name', name) };
 }
 
 /**
- * The real clock, timers and random numbers, and limits. With `onFault` no fault of the core ends the process.
+ * Creates a session context with the system clock, timers and random source. If `onFault` is given, internal errors are
+ * passed to it instead of crashing the process.
  * @throws TrunklineError OPTION_INVALID
  */
 export function nodeContext(
@@ -62,7 +66,10 @@ export function nodeContext(
   };
 }
 
-/** A connection to the first address that answers, or the given one. @throws TrunklineError ADDRESS_INVALID, OPTION_INVALID */
+/**
+ * Opens a connection to the first address that responds, or returns `target` if it is already a connection.
+ * @throws TrunklineError ADDRESS_INVALID or OPTION_INVALID.
+ */
 export function openConnection(target: ConnectTarget, options: ConnectOptions = {}): Connection {
   return connectionOf(target, options, {
     log: options.log ?? consoleLog,
@@ -72,7 +79,10 @@ export function openConnection(target: ConnectTarget, options: ConnectOptions = 
   });
 }
 
-/** Whoever has a pair of its own shows it where the connection is encrypted with it: the dispatcher may know the key by name. */
+/**
+ * Returns the option that proves ownership of the client's CURVE key in HELLO, so that the dispatcher can map the key
+ * to a user. The proof is sent only on connections encrypted with that key.
+ */
 export function proverOf({
   curve,
   transport,
@@ -95,13 +105,14 @@ export function proverOf({
 
 function transportOf({ transport, curve }: ConnectOptions): Transport & { close(): Promise<void> } {
   if (curve === undefined) return transport ?? openTransport();
-  if (transport !== undefined) throw new TrunklineError('OPTION_INVALID', 'curve goes with ZeroMQ, not with transport');
+  if (transport !== undefined)
+    throw new TrunklineError('OPTION_INVALID', 'the options curve and transport cannot be combined');
   const { serverKey, publicKey, secretKey } = curve;
   if ((publicKey === undefined) !== (secretKey === undefined)) {
-    throw new TrunklineError('OPTION_INVALID', 'curve.publicKey and curve.secretKey go together');
+    throw new TrunklineError('OPTION_INVALID', 'curve.publicKey and curve.secretKey must be set together');
   }
   const pair = publicKey === undefined || secretKey === undefined ? curveKeyPair() : { publicKey, secretKey };
-  // a function that knows no key must not mean plain text
+  // If the function returns no key, fail with an invalid key instead of falling back to plaintext.
   const keyFor = typeof serverKey === 'function' ? (address: string) => serverKey(address) ?? '' : serverKey;
   return openTransport({ curve: { ...pair, serverKey: keyFor } });
 }

@@ -1,10 +1,10 @@
-/** Names of events and what their listeners get. */
+/** Maps event names to the argument lists of their listeners. */
 export type EventMap<Events> = { [Name in keyof Events]: readonly unknown[] };
 type EventHandler<Args extends readonly unknown[]> = (...args: Args) => unknown;
 
 /**
- * Typed events. `emit` never throws: a listener that throws or rejects is handed to `onFailure`, and the others are
- * called all the same.
+ * Typed event emitter whose `emit` never throws. If a listener throws or rejects, the error goes to `onFailure` and the
+ * remaining listeners are still called.
  */
 export class Emitter<Events extends EventMap<Events>> {
   readonly #listeners = new Map<keyof Events, EventHandler<never>[]>();
@@ -14,10 +14,10 @@ export class Emitter<Events extends EventMap<Events>> {
     this.#onFailure = onFailure;
   }
 
-  /** Returns the way to take the listener away again. */
+  /** Adds an event listener and returns a function that removes it. */
   on<Name extends keyof Events>(name: Name, listener: EventHandler<Events[Name]>): () => void {
     const listeners = this.#listeners.get(name);
-    // a new list each time, so that one being called stays as it is
+    // Copy the listener list, so that an `emit` in progress is not affected.
     this.#listeners.set(name, listeners === undefined ? [listener] : [...listeners, listener]);
     return () => this.off(name, listener);
   }
@@ -32,7 +32,7 @@ export class Emitter<Events extends EventMap<Events>> {
     return (this.#listeners.get(name)?.length ?? 0) > 0;
   }
 
-  /** Returns whether anybody listened. */
+  /** Emits an event. Returns false if the event has no listener. */
   emit<Name extends keyof Events>(name: Name, ...args: Events[Name]): boolean {
     const listeners = this.#listeners.get(name);
     if (listeners === undefined || listeners.length === 0) return false;
@@ -40,7 +40,7 @@ export class Emitter<Events extends EventMap<Events>> {
     return true;
   }
 
-  /** What all listeners returned, once it has settled; undefined when none returned a promise. */
+  /** Emits an event and returns a promise for its asynchronous listeners, or undefined if there are none. */
   settle<Name extends keyof Events>(name: Name, ...args: Events[Name]): Promise<unknown> | undefined {
     const pending: Promise<unknown>[] = [];
     for (const listener of this.#listeners.get(name) ?? []) {

@@ -1,61 +1,67 @@
-/** Every code an error of Trunkline may carry; PROTOCOL.md §8 says what each means to a peer. */
+/** All error codes with their default messages. PROTOCOL.md §8 specifies how a peer handles each code. */
 export const errorCodes = {
-  // on the wire
-  UNKNOWN_SERVICE: 'no service has this code',
-  NOT_PROVIDED: 'the provider has no handler for this code (yet)',
-  REFUSED: 'the provider refuses the request',
-  SERVICE_REMOVED: 'the service was taken out of the forwarding table',
-  FILTER_INVALID: 'the filter does not compile',
+  // Codes that are sent to peers.
+  UNKNOWN_SERVICE: 'no service is configured with this code',
+  NOT_PROVIDED: 'the provider has no handler for this service code',
+  REFUSED: 'the provider refused the request',
+  SERVICE_REMOVED: 'the service was removed from the forwarding table',
+  FILTER_INVALID: 'the filter expression is invalid',
   RETURN_HANDLER_NOT_ALLOWED: 'the service does not allow this return handler or its options',
   OVERFLOW_NOT_ALLOWED: 'the service does not allow this overflow policy',
-  LIMIT_EXCEEDED: 'a configured limit is reached',
-  REQUEST_INVALID: 'the request itself is malformed or its id is in use',
-  UNAUTHENTICATED: 'the credentials were refused',
-  FORBIDDEN: 'the session may not do this',
-  VERSION_UNSUPPORTED: 'the peer speaks another protocol version',
-  SLOW_CONSUMER: 'the subscriber fell behind and asked to be disconnected then',
-  SHUTTING_DOWN: 'the peer is stopping',
+  LIMIT_EXCEEDED: 'a configured limit was reached',
+  REQUEST_INVALID: 'the request is malformed or its ID is already in use',
+  UNAUTHENTICATED: 'authentication failed',
+  FORBIDDEN: 'the session does not have permission for this operation',
+  VERSION_UNSUPPORTED: 'the peer uses an unsupported protocol version',
+  SLOW_CONSUMER: 'the subscriber fell behind and its overflow policy is disconnect',
+  SHUTTING_DOWN: 'the peer is shutting down',
   KICKED: 'an operator ended the session',
-  SESSION_LOST: 'the peer was not heard in time, or batches were lost',
+  SESSION_LOST: 'the peer timed out, or batches were lost',
   HANDLER_FAILED: 'the handler threw or rejected',
-  COMPLETED: 'the stream came to its end',
-  EXITED: 'the command behind the stream ended',
-  NOT_HELD: 'the consumer does not hold the message (any more)',
-  QUEUE_FULL: 'the queue is at its bound',
-  STORE_FULL: 'the device of the store is full',
-  STORE_FAILED: 'the store cannot be written or read',
-  // local
-  STORE_DAMAGED: 'a part of the store cannot be read any more',
-  STORE_LOCKED: 'another process has the store',
+  COMPLETED: 'the stream completed',
+  EXITED: "the provider's command exited",
+  NOT_HELD: 'the message is not held by this consumer',
+  QUEUE_FULL: 'the queue is full',
+  STORE_FULL: 'the disk that holds the store is full',
+  STORE_FAILED: 'the store cannot be read or written',
+  // Codes that are raised locally.
+  STORE_DAMAGED: 'part of the store is corrupted and cannot be read',
+  STORE_LOCKED: 'the store is locked by another process',
   BATCH_INVALID: 'a batch could not be decoded',
-  MESSAGE_TOO_LARGE: 'the message is larger than the peer takes',
-  META_INVALID: 'tag, key or attributes cannot be encoded or decoded',
+  MESSAGE_TOO_LARGE: "the message exceeds the peer's size limit",
+  META_INVALID: 'the tag, key or attributes cannot be encoded or decoded',
   BODY_INVALID: 'the body cannot be encoded or decoded',
   PARAMS_INVALID: 'the params cannot be encoded',
-  OPTION_INVALID: 'an option has a wrong type or is out of range',
-  ADDRESS_INVALID: 'the address is malformed or its scheme unknown',
-  ADDRESS_IN_USE: 'something else listens at the address',
-  CONFIG_INVALID: 'the configuration is wrong',
+  OPTION_INVALID: 'an option has the wrong type or is out of range',
+  ADDRESS_INVALID: 'the address is malformed or has an unknown scheme',
+  ADDRESS_IN_USE: 'the address is already in use',
+  CONFIG_INVALID: 'the configuration is invalid',
   HANDSHAKE_REFUSED: 'the secure handshake was refused',
   DISCONNECTED: 'there is no session with the peer',
-  TIMEOUT: 'no answer came in time',
-  ABORTED: 'the caller gave up',
-  CLOSED: 'it is closed',
+  TIMEOUT: 'the operation timed out',
+  ABORTED: 'the operation was aborted',
+  CLOSED: 'the connection or resource is closed',
   NOT_SUBSCRIBED: 'the subscription has already ended',
-  HANDLER_EXISTS: 'a handler for this code is registered already',
-  STATE_INVALID: 'a state machine was asked for a move it does not have',
+  HANDLER_EXISTS: 'a handler for this service code is already registered',
+  STATE_INVALID: 'the operation is not allowed in the current state',
 } as const;
 
+/** Machine-readable code of a `TrunklineError`. */
 export type ErrorCode = keyof typeof errorCodes;
 
-/** The one error type: `code` is for programs, `message` for people, `retryable` says whether the same call may work later. */
+/**
+ * The error type of all Trunkline packages. Branch on `code` and `retryable`, because `message` is meant for humans and
+ * may change.
+ */
 export class TrunklineError extends Error {
   override readonly name = 'TrunklineError';
+  /** Machine-readable error code, such as `QUEUE_FULL`. */
   readonly code: ErrorCode;
+  /** Whether retrying the same call later may succeed. */
   readonly retryable: boolean;
-  /** 1-based offset into the filter, where the error is about one. */
+  /** 1-based offset of the error in the filter expression, for FILTER_INVALID. */
   readonly position: number | undefined = undefined;
-  /** Exit code of the command behind the stream, where there was one. */
+  /** Exit code of the provider's command, if the provider ran one. */
   readonly exit: number | undefined = undefined;
 
   constructor(
@@ -71,7 +77,7 @@ export class TrunklineError extends Error {
   }
 }
 
-/** A code as a peer sent it; one this version does not know reads as `fallback`. */
+/** Validates an error code received from a peer. Returns `fallback` for a code that this version does not know. */
 export function knownCode(code: string, fallback: ErrorCode): ErrorCode {
   return Object.hasOwn(errorCodes, code) ? (code as ErrorCode) : fallback;
 }

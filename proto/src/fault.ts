@@ -1,9 +1,9 @@
-/** Hears of a fault of this program itself: an illegal move of a state machine, an exception where none may come from. */
+/** Callback for internal errors (bugs), such as an invalid state transition or an unexpected exception. */
 export type FaultListener = (error: unknown) => void;
 
 /**
- * A process that has to go on counts such a fault and takes the safe way out; where nobody listens (tests, simulation)
- * it is thrown.
+ * Passes an internal error to the listener, so that a long-running process can count it and recover. Without a
+ * listener, as in tests and the simulator, the error is thrown.
  */
 export function reportFault(listener: FaultListener | undefined, error: unknown): void {
   if (listener === undefined) throw error;

@@ -1,12 +1,12 @@
-/** A ring that is empty and has more places than this gives them back. */
+/** An empty ring buffer with more slots than this releases its memory. */
 const MAX_IDLE_PLACES = 1024;
 const FIRST_PLACES = 8;
 
 /**
- * First in, first out. The places are a ring: what is taken leaves its place to what comes later, so that nothing is
- * moved, and a queue that is filled and emptied again and again takes no new memory.
+ * FIFO queue backed by a ring buffer. Slots are reused, so `shift` moves no items and a queue that is repeatedly filled
+ * and emptied allocates no memory.
  *
- *     places  | f | g |   |   | a | b | c | d | e |
+ *     slots   | f | g |   |   | a | b | c | d | e |
  *                       ↑       ↑
  *           the next push       head: the next shift
  */
@@ -25,7 +25,7 @@ export class Fifo<Item> {
     this.count++;
   }
 
-  /** The number of places is a power of two, so that a mask finds the place of an item. */
+  /** Doubles the capacity. The capacity is a power of two, so that a bit mask can wrap an index. */
   private grow(): void {
     const places: (Item | undefined)[] = this.values();
     places.length = Math.max(FIRST_PLACES, places.length * 2);
@@ -33,7 +33,7 @@ export class Fifo<Item> {
     this.head = 0;
   }
 
-  /** The item that is `index` places behind the first one. */
+  /** Returns the item at `index`, counted from the front of the queue. */
   at(index: number): Item | undefined {
     if (index < 0 || index >= this.count) return undefined;
     return this.places[(this.head + index) & (this.places.length - 1)];
@@ -53,7 +53,7 @@ export class Fifo<Item> {
     return item;
   }
 
-  /** Takes out `count` items from `index` on. Those on the shorter side of them move. */
+  /** Removes `count` items starting at `index`. The items on the shorter side are moved to close the hole. */
   remove(index: number, count: number): void {
     if (count <= 0) return;
     const behind = this.count - index - count;
@@ -72,7 +72,7 @@ export class Fifo<Item> {
     places[(head + to) & (places.length - 1)] = places[(head + from) & (places.length - 1)];
   }
 
-  /** Everything that waited, in order; nothing is left. */
+  /** Removes and returns all items, in order. */
   take(): Item[] {
     const items = this.values();
     this.places = [];
@@ -81,7 +81,7 @@ export class Fifo<Item> {
     return items;
   }
 
-  /** Keeps only what is wanted, in its order. */
+  /** Removes the items for which `wanted` returns false, preserving the order. */
   retain(wanted: (item: Item) => boolean): void {
     for (const item of this.take()) if (wanted(item)) this.push(item);
   }

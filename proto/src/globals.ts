@@ -1,7 +1,8 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
-// The declarations of these packages name a few types that a program has only with `lib` "dom", `lib` "esnext.disposable" or
-// `@types/node`. Declaring them here lets it compile without; where they are there already, both declarations are one.
+// The public declarations use a few global types that otherwise require `lib` "dom", `lib` "esnext.disposable" or
+// `@types/node`. Declaring them here lets applications compile without those. If the types already exist, the
+// declarations merge.
 declare global {
   interface AbortSignal {
     readonly aborted: boolean;

@@ -2,21 +2,20 @@ const BITS = 5;
 const PLACES = 1 << BITS;
 const MASK = PLACES - 1;
 
-/** The values of neighbouring ids. */
+/** Holds the values of a block of consecutive IDs. */
 class Block<T extends object> {
   readonly items: (T | undefined)[] = new Array<T | undefined>(PLACES).fill(undefined);
   count = 0;
 }
 
 /**
- * Values by ids (u32) that are mostly given out one after the other, by the hundred thousand: `PLACES` of them share
- * one place of a Map, which is that much smaller then, and so mostly in the processor's cache. Ids far apart cost a
- * block each. Iterates block by block, in the order in which the blocks began.
+ * A map for hundreds of thousands of mostly consecutive u32 IDs. Each block of 32 IDs shares one Map entry, which keeps
+ * the Map small enough for the CPU cache. Sparse IDs cost a block each. Iteration visits the blocks in creation order.
  */
 export class IdMap<T extends object> {
   private readonly blocks = new Map<number, Block<T>>();
   size = 0;
-  /** The block that was used last: neighbours mostly follow each other. */
+  /** Caches the most recently used block, because consecutive IDs are usually accessed together. */
   private last: Block<T> | undefined = undefined;
   private lastIndex = -1;
 

@@ -1,18 +1,18 @@
 import { closest } from './closest.js';
 import type { Log } from './ports.js';
 
-/** Unknown names that are remembered for a log; a program that passes ever new ones is not listened to for ever. */
+/** Maximum number of unknown option names to warn about per logger, which limits memory use. */
 const MAX_NAMES = 100;
 
 /**
- * The options that a function knows. One that it does not know brings a warning, once for each name and log, because it is
- * most likely misspelt. It is no error: programs that pass such options run.
+ * Warns about unknown options, which are usually typos, once per name and logger. Unknown options are not errors, so
+ * existing applications keep working.
  */
 export class KnownOptions<Options extends object> {
   private readonly names: ReadonlySet<string>;
   private readonly warned = new WeakMap<Log, Set<string>>();
 
-  /** @param known every option of the interface, so that the compiler finds one that is missing here */
+  /** @param known Every option of the interface. The type makes the compiler report an option that is missing. */
   constructor(
     private readonly method: string,
     known: Readonly<Record<keyof Options, true>>,
@@ -20,7 +20,7 @@ export class KnownOptions<Options extends object> {
     this.names = new Set(Object.keys(known));
   }
 
-  /** What is no object is for the caller to refuse. */
+  /** Logs a warning for each unknown option. The caller must reject `options` that is not an object. */
   check(options: Options, log: Log): void {
     for (const name in options) if (!this.names.has(name)) this.warn(name, log);
   }

@@ -1,43 +1,43 @@
 import { Buffer } from 'node:buffer';
 import { constants, fstatSync, openSync, write, writeSync } from 'node:fs';
 
-/** What may wait for a reader that does not read, bytes. */
+/** Maximum amount of log output buffered for a stalled reader, in bytes. */
 const MAX_WAITING = 1024 * 1024;
-/** How soon a full pipe is tried again, and a device that refuses what it is given, ms. */
+/** Retry delay after writing to a full pipe, in milliseconds. */
 const FULL_PAUSE = 20;
 const FAILED_PAUSE = 1000;
-/** How long one write may take before it counts as stuck, ms. */
+/** Time after which a pending write counts as stuck, in milliseconds. */
 const PATIENCE = 200;
 const NOTHING = Buffer.alloc(0);
 
-/** Where lines go, and whether writing there can wait for somebody else. */
+/** The file descriptor that log lines are written to, and whether writing to it can block. */
 interface Place {
   readonly fd: number;
   readonly waits: boolean;
 }
 
 /**
- * Lines for people, on standard error. No call waits: a reader that hangs, a stopped terminal or a disk that is full or gone
- * must not stop the process that has something to say. What does not fit is dropped and counted.
+ * Writes log lines to standard error without ever blocking, so that a stalled reader, a stopped terminal or a full or
+ * missing disk cannot stall the process. Lines that exceed the buffer are dropped and counted.
  *
- * Pipes, sockets and terminals are written at once through a non-blocking descriptor, so that a line is out before a process
- * can end. Nothing makes a file non-blocking: it is written in one of Node's threads.
+ * Pipes, sockets and terminals are written synchronously through a non-blocking descriptor, so a line is out before the
+ * process can exit. Files cannot be non-blocking and are written in the Node.js thread pool.
  */
 export class LogOutput {
-  /** Called for each line that is dropped, to count it. */
+  /** Called for each dropped line. */
   onDropped: () => void = () => {};
   private untold = 0;
   private place: Place | undefined = undefined;
   private waiting: Buffer[] = [];
   private waitingBytes = 0;
-  /** What is being written now, or was not taken whole. */
+  /** The bytes being written, or the remainder of a partial write. */
   private current: Buffer = NOTHING;
-  /** Since when a thread has been writing, ms. */
+  /** Start time of the pending thread-pool write, in milliseconds. */
   private writingSince: number | undefined = undefined;
   private retry: NodeJS.Timeout | undefined = undefined;
   private ended: (() => void) | undefined = undefined;
 
-  /** @param onRoom called when there is room again, with the number of lines that were dropped meanwhile */
+  /** @param onRoom Called with the number of dropped lines once the buffer has drained. */
   constructor(
     private readonly onRoom: (dropped: number) => void,
     private readonly fd = 2,
@@ -45,7 +45,7 @@ export class LogOutput {
     process.on('exit', () => this.finish());
   }
 
-  /** Takes one or more whole lines. */
+  /** Queues one or more complete lines. */
   write(text: string): void {
     const bytes = Buffer.from(text);
     if (this.waitingBytes + bytes.length > MAX_WAITING) {
@@ -58,12 +58,15 @@ export class LogOutput {
     this.next();
   }
 
-  /** A thread of Node's waits in a write. `process.exit` would wait for it; only a signal ends such a process. */
+  /**
+   * Whether a thread-pool write is blocked. `process.exit` would wait for that write, so only a signal can end the
+   * process.
+   */
   get stuck(): boolean {
     return this.writingSince !== undefined && performance.now() - this.writingSince >= PATIENCE;
   }
 
-  /** Resolves when everything is written, or after a moment, and says whether it is. */
+  /** Waits briefly for the buffered lines to be written. Resolves with false if some remain. */
   async end(): Promise<boolean> {
     if (this.idle) return true;
     await new Promise<void>((resolve) => {
@@ -99,7 +102,7 @@ export class LogOutput {
     if (this.idle) this.ended?.();
   }
 
-  /** Returns whether there is something to write. */
+  /** Moves the buffered lines into the current write. Returns false if there is nothing to write. */
   private fill(): boolean {
     if (this.current.length > 0) return true;
     this.current = this.waiting.length === 1 ? this.waiting[0]! : Buffer.concat(this.waiting);
@@ -125,14 +128,17 @@ export class LogOutput {
     this.waitingBytes -= bytes;
   }
 
-  /** Whatever it is may pass: a pipe is read, a disk gets room, a log is turned over. */
+  /**
+   * Schedules a retry. Any write error may be temporary: a pipe drains, disk space is freed, or the log file is
+   * rotated.
+   */
   private failed(error: unknown): void {
     const pause = (error as NodeJS.ErrnoException).code === 'EAGAIN' ? FULL_PAUSE : FAILED_PAUSE;
     this.retry = setTimeout(() => {
       this.retry = undefined;
       this.next();
     }, pause);
-    // lines that nobody takes keep no process alive
+    // Unwritten log lines must not keep the process alive.
     this.retry.unref();
   }
 
@@ -143,7 +149,7 @@ export class LogOutput {
     this.onRoom(untold);
   }
 
-  /** The process ends now: what can be written without waiting is. */
+  /** Runs at process exit and writes as much of the buffer as possible without blocking. */
   private finish(): void {
     if (this.stuck || this.place === undefined) return;
     try {
@@ -151,11 +157,11 @@ export class LogOutput {
         this.written(writeSync(this.place.fd, this.current));
       }
     } catch {
-      // there is nobody left who could be told
+      // There is nowhere left to report a failure to write the log.
     }
   }
 
-  /** The thread that writes it now ends with its write. */
+  /** Skips the buffer that the thread pool is already writing, and moves on to the remaining lines. */
   private skipCurrent(): boolean {
     this.writingSince = undefined;
     this.current = NOTHING;
@@ -164,8 +170,9 @@ export class LogOutput {
 }
 
 /**
- * A pipe or a terminal is opened anew, because a descriptor that other processes share would become non-blocking for them,
- * too, and one of them could take it back. Where that is not possible Node's own stream makes pipes and sockets non-blocking.
+ * Chooses how to write to `fd`. A pipe or terminal is reopened, because the non-blocking flag of a shared descriptor
+ * would affect other processes, which could also clear it. If reopening fails, `process.stderr` is used, which makes
+ * pipes and sockets non-blocking.
  */
 function placeOf(fd: number): Place {
   const kind = fstatSync(fd);
@@ -175,7 +182,7 @@ function placeOf(fd: number): Place {
       const flags = constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY;
       return { fd: openSync(`/proc/self/fd/${fd}`, flags), waits: false };
     } catch {
-      // another system than Linux, or a pipe of another user
+      // Reopening fails on systems other than Linux, and for a pipe owned by another user.
     }
   }
   return { fd: process.stderr.fd, waits: kind.isCharacterDevice() };

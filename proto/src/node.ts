@@ -7,14 +7,15 @@ import type { Clock, Random, Uptime } from './ports.js';
 import { type Alarm, MAX_DELAY, Timers } from './timers.js';
 import { collectYoung } from './transports/collect-young.js';
 
-/** Milliseconds since the process began; setting the date does not move it. */
+/** Monotonic clock in milliseconds since process start. Changes to the system date do not affect it. */
 export const systemClock: Clock = { now: () => performance.now() };
 
 let run: string | undefined;
 
 export function systemUptime(): Uptime {
   run ??= runOfMachine();
-  // in some containers the first one begins with the container; the second one stands still while the machine sleeps
+  // Use the larger value: `os.uptime` restarts with some containers, and `process.hrtime` pauses while the machine
+  // sleeps.
   const ms = Math.max(os.uptime() * 1000, process.platform === 'linux' ? process.hrtime()[0] * 1000 : 0);
   return { ms, run };
 }
@@ -23,7 +24,7 @@ function runOfMachine(): string {
   try {
     return readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim();
   } catch {
-    // only Linux has it
+    // Only Linux provides a boot ID.
     return '';
   }
 }
@@ -33,23 +34,24 @@ export const systemRandom: Random = {
   bytes: (length) => Uint8Array.from(randomBytes(length)),
 };
 
-/** A plain array, not a Buffer, of bytes as they come: zeroing them takes as long as writing them. */
+/** Allocates an uninitialized plain Uint8Array (not a Buffer). Zeroing the memory would take as long as filling it. */
 export function allocate(bytes: number): Uint8Array {
   collectYoung(bytes);
   return new Uint8Array(Buffer.allocUnsafeSlow(bytes).buffer);
 }
 
 export interface NodeAlarmOptions {
-  /** Whether an active timer keeps the process alive; true unless given. */
+  /** Whether an active timer keeps the process alive. Default: true. */
   readonly ref?: boolean;
-  /** The clock of the timers that it drives; `systemClock` unless given. */
+  /** Clock of the timers that the alarm drives. Default: `systemClock`. */
   readonly clock?: Clock;
-  /** Hears what `advance` throws; without it that is an uncaught exception. */
+  /** Callback for exceptions thrown by `advance`. Without it, they become uncaught exceptions. */
   readonly onFault?: FaultListener | undefined;
 }
 
 /**
- * Calls `advance` at the deadline by one setTimeout, whatever the number of timers. With no timer active there is none.
+ * Drives any number of timers with a single `setTimeout` that calls `advance`. No timeout is pending while no timer is
+ * active.
  */
 export class NodeAlarm implements Alarm {
   readonly #advance: () => void;
@@ -57,7 +59,9 @@ export class NodeAlarm implements Alarm {
   readonly #clock: Clock;
   readonly #onFault: FaultListener | undefined;
   #timeout: NodeJS.Timeout | undefined;
-  /** When the timeout comes; not later than the deadline, and earlier when that is far away. */
+  /**
+   * Time at which the pending timeout fires. It is earlier than the deadline if the deadline exceeds the maximum delay.
+   */
   #at = 0;
 
   constructor(advance: () => void, options: NodeAlarmOptions = {}) {
@@ -69,7 +73,7 @@ export class NodeAlarm implements Alarm {
 
   set(deadline: number): void {
     if (this.#timeout !== undefined) {
-      // an early call of `advance` costs less than a new timeout at every set
+      // Keep an earlier timeout, because a spurious `advance` call is cheaper than rescheduling on every `set`.
       if (this.#at <= deadline) return;
       clearTimeout(this.#timeout);
     }
@@ -95,7 +99,7 @@ export class NodeAlarm implements Alarm {
   };
 }
 
-/** Timers on the system clock, driven by themselves. */
+/** Creates timers that run automatically on the system clock. */
 export function createNodeTimers(options: Omit<NodeAlarmOptions, 'clock'> = {}): Timers {
   const timers: Timers = new Timers(systemClock, new NodeAlarm(() => timers.advance(), options));
   return timers;

@@ -1,16 +1,16 @@
 import { TrunklineError } from './errors.js';
 
-/** What is to be done for each signal that somebody listens to. */
+/** The registered callbacks of each abort signal. */
 const listeners = new WeakMap<AbortSignal, Set<() => void>>();
 
-/** The error of what a signal gave up. */
+/** Creates the ABORTED error for an aborted signal. */
 export function aborted(signal: AbortSignal): TrunklineError {
   return new TrunklineError('ABORTED', undefined, { cause: signal.reason });
 }
 
 /**
- * Calls `run` when the signal aborts. However many calls one signal ends, it has one listener: Node warns of a leak where
- * there are more than ten. Returns what takes `run` away again.
+ * Calls `run` when the signal aborts, and returns a function that unregisters `run`. All callbacks of a signal share
+ * one event listener, because Node.js warns of a leak above ten listeners.
  */
 export function onAbort(signal: AbortSignal, run: () => void): () => void {
   let all = listeners.get(signal);
@@ -19,7 +19,7 @@ export function onAbort(signal: AbortSignal, run: () => void): () => void {
     listeners.set(signal, all);
   }
   const runs = all;
-  // The same function may be given twice.
+  // Wrap the callback, so that the same function can be registered twice.
   const entry = () => run();
   if (runs.size === 0) signal.addEventListener('abort', runAll);
   runs.add(entry);

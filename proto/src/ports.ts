@@ -1,95 +1,112 @@
 /**
- * What the core needs from the world outside. The daemon and the SDKs give real ones, the simulator simulated ones;
- * the core itself reads no clock, opens no socket and draws no random number.
+ * Interfaces through which the core reaches the outside world. The daemon and the SDKs supply real implementations, and
+ * the simulator supplies simulated ones. The core never uses the clock, sockets or random numbers directly.
  */
 
-/** Monotonic time in milliseconds; never goes back and knows nothing of the date. */
+/** Monotonic clock in milliseconds, independent of the system date. */
 export interface Clock {
   now(): number;
 }
 
-/** How long the machine has been running. Setting the date does not change it, and the time in which it slept counts. */
+/** Time since the machine booted. It includes time spent asleep and is not affected by changes to the system date. */
 export interface Uptime {
   readonly ms: number;
-  /** Names this run of the machine; empty where the system does not tell. */
+  /** Boot ID of the machine. Empty if the operating system provides none. */
   readonly run: string;
 }
 
-/** Source of random numbers: jitter, instance ids, epochs. */
+/** Source of random numbers for jitter, instance IDs and epochs. */
 export interface Random {
-  /** Uniform in [0, 1). */
+  /** Returns a uniformly distributed number in [0, 1). */
   next(): number;
   bytes(length: number): Uint8Array;
 }
 
 /**
- * One peer at the other end of a transport. A link keeps the order of its batches. It may lose the batches under way
- * when its connection breaks, and only then.
+ * A transport-level channel to one peer. A link preserves the order of batches, and loses batches in flight only when
+ * its connection breaks.
  */
 export interface Link {
-  /** For logs: the address, and who at that address. */
+  /** Identifies the link in logs by its address and peer. */
   readonly label: string;
   /**
-   * Of an accepted link: the IP address of the peer, or `ipc` for one of this machine that came by a file. Undefined where the
-   * transport cannot tell.
+   * IP address of the peer of an accepted link, or `ipc` for a Unix domain socket. Undefined if the transport does not
+   * know the address.
    */
   readonly remoteAddress?: string | undefined;
-  /** Of an accepted link: nobody else hears what comes over it, and the peer has shown a key (CURVE). */
+  /** Whether an accepted link is encrypted and its peer has authenticated with a key (CURVE). */
   readonly encrypted?: boolean;
-  /** Why a dialled link is not up, for people, such as `ECONNREFUSED`. */
+  /** Human-readable reason why an outgoing link is down, such as `ECONNREFUSED`. */
   readonly trouble?: string;
   /**
-   * Hands one batch to the transport, without waiting. The bytes belong to the link from now on: they are never
-   * written again. A link that is down drops them.
+   * Sends one batch without blocking. The link takes ownership of the bytes, so the caller must not modify them
+   * afterwards. A link that is down drops the batch.
    */
   send(batch: Uint8Array): void;
-  /** Forgets the peer. No event comes after it. */
+  /** Closes the link. No event is emitted afterwards. */
   close(): void;
   /**
-   * How long ago a part of a batch came that is not complete yet, ms: a long one may take longer than the peer may be silent.
-   * Infinity if none came.
+   * Returns the milliseconds since part of an incomplete batch last arrived, or Infinity if none did. Receiving a large
+   * batch can take longer than the liveness timeout.
    */
   partSilence?(): number;
-  /** Bytes that were sent and that the system has not taken yet. */
+  /** Number of bytes passed to `send` that the operating system has not accepted yet. */
   readonly unsent?: number;
-  /** Of an accepted link: ends the connection at once, with what waits to be sent, as nobody reads it. */
+  /**
+   * Destroys the connection of an accepted link immediately and discards unsent data. Used when the peer has stopped
+   * reading.
+   */
   abandon?(): void;
 }
 
-/** The reason of `onDown` when the peer is there and will not have us: waiting does not mend that. */
+/** Reason passed to `onDown` when the peer is reachable but rejects the handshake. Retrying is unlikely to help. */
 export const HANDSHAKE_REFUSED = 'handshake refused';
 
-/** Who hears of a link. All calls are synchronous; none may throw. */
+/** Callbacks for link events. They are called synchronously and must not throw. */
 export interface LinkEvents {
-  /** The batch is a plain Uint8Array, of no class of its own whose `slice` may be a view. */
+  /**
+   * A batch arrived. It is always a plain Uint8Array, never a Buffer, whose `slice` would return a view instead of a
+   * copy.
+   */
   onBatch(link: Link, batch: Uint8Array): void;
-  /** A dialled link has (again) a connection. Accepted links begin with their first batch instead. */
+  /** An outgoing link connected or reconnected. An accepted link starts with its first batch instead. */
   onUp?(link: Link): void;
-  /** A dialled link lost its connection (the transport dials again by itself); an accepted link is gone for good. */
+  /**
+   * The link lost its connection. An outgoing link reconnects automatically, but an accepted link is closed
+   * permanently.
+   */
   onDown?(link: Link, reason: string): void;
-  /** Some accepted peer's connection closed and the transport cannot tell whose: whoever is sent to now finds out. */
+  /**
+   * An accepted connection closed, but the transport cannot tell which. Sending on each link reveals the closed one.
+   */
   onSuspect?(): void;
-  /** The end of one bounded step of receiving: the time to flush what it caused. */
+  /** A receive step (a limited number of batches) has ended, so output produced during the step should be flushed. */
   onStepEnd?(): void;
 }
 
 export interface Listener {
-  /** Where it listens, with the port the system chose in place of 0 or `*`. */
+  /** The listening address, with the port that the system chose in place of 0 or `*`. */
   readonly address: string;
   close(): Promise<void>;
 }
 
-/** Moves batches between addresses and knows nothing else. */
+/** Carries batches between addresses without interpreting them. */
 export interface Transport {
-  /** Totals by name, for operators. */
+  /** Named counters for monitoring. */
   readonly counters?: object;
-  /** @throws TrunklineError ADDRESS_INVALID, ADDRESS_IN_USE */
+  /**
+   * Starts listening on an address.
+   * @throws TrunklineError ADDRESS_INVALID or ADDRESS_IN_USE.
+   */
   listen(address: string, events: LinkEvents): Promise<Listener>;
-  /** Never fails for a peer that is not there: the link comes up when it is. @throws TrunklineError ADDRESS_INVALID */
+  /**
+   * Opens an outgoing link. An unreachable peer is not an error, because the link keeps retrying.
+   * @throws TrunklineError ADDRESS_INVALID
+   */
   dial(address: string, events: LinkEvents): Link;
 }
 
-/** What has happened, for people: one line per change of state, never one per message. */
+/** Structured logger with pino's calling convention. Trunkline logs state changes, never individual messages. */
 export interface Log {
   debug(fields: object, message: string): void;
   info(fields: object, message: string): void;

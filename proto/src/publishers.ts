@@ -1,8 +1,8 @@
 let publishers = 0;
 
 /**
- * A number for each publisher of this process. It stands here, beside the instance id, because both together are the
- * name by which a queue knows a publisher: another copy of a package must not count from the beginning again.
+ * Returns a process-wide unique publisher number. A queue identifies a publisher by instance ID and number, so the
+ * counter lives in the same package as the instance ID. A second copy of the SDK then cannot reuse a number.
  */
 export function nextPublisher(): number {
   publishers++;

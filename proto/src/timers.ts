@@ -1,24 +1,24 @@
 import { TrunklineError } from './errors.js';
 import type { Clock } from './ports.js';
 
-/** Longest delay of a timer, in milliseconds: 2^31-1, a little under 25 days. */
+/** Maximum timer delay in milliseconds: 2^31-1, just under 25 days. */
 export const MAX_DELAY = 2147483647;
 
-/** Hears of its timers. An owner may start and stop any timer from inside the call. */
+/** Receives timer callbacks. `onTimer` may start and stop any timer. */
 export interface TimerOwner {
   onTimer(timer: Timer): void;
 }
 
 /**
- * One timer. Intrusive: made once by its owner, started and stopped many times without allocation. It belongs to one
- * `Timers` for as long as it is active. `kind` is the owner's own, to tell its timers apart.
+ * A reusable timer that can be started and stopped without allocation. While active, it belongs to one `Timers`
+ * instance. The owner can use `kind` to distinguish its timers.
  */
 export class Timer {
   readonly owner: TimerOwner;
   readonly kind: number;
-  /** When it is due, in whole milliseconds of the clock; of an inactive timer: when it was due last. */
+  /** Deadline in whole milliseconds of the clock. An inactive timer keeps its last deadline. */
   deadline = 0;
-  /** @internal Its neighbours in a slot's ring; itself while it is in none. */
+  /** @internal Next timer in the slot's circular list. An inactive timer points to itself. */
   next: Timer = this;
   /** @internal */
   previous: Timer = this;
@@ -33,47 +33,49 @@ export class Timer {
   }
 }
 
-/** Tells the driver when to call `advance` next. The driver may call late; called early, `advance` sets it again. */
+/**
+ * Schedules the next call of `advance`. A late call is allowed, and after an early call `advance` sets the alarm again.
+ */
 export interface Alarm {
   set(deadline: number): void;
   clear(): void;
 }
 
 /*
- * A hierarchical wheel over ticks of 1 ms, counted from the first moment. A tick is read as eleven digits of five
- * bits. A timer stands at the level of the highest digit in which its tick differs from the cursor, in the slot of its
- * own digit there. So all timers of one tick are always in one slot in the order they were started, the lowest
- * occupied slot of the lowest occupied level holds the earliest, and nothing ever wraps.
- * A tick is kept as two halves of 30 and 23 bits, because bit operations work on 32.
+ * A hierarchical timing wheel with 1 ms ticks, counted from its creation. A tick is treated as eleven 5-bit digits. A
+ * timer's level is the highest digit in which its tick differs from the cursor, and its slot is the value of that
+ * digit. As a result, timers of one tick share a slot in start order, the lowest occupied slot of the lowest occupied
+ * level holds the earliest timer, and the wheel never wraps.
+ * Ticks are stored as two halves of 30 and 23 bits, because bitwise operators work on 32 bits.
  */
 const DIGIT_BITS = 5;
 const SLOTS = 1 << DIGIT_BITS;
 const HALF_LEVELS = 6;
 const HALF = 2 ** (HALF_LEVELS * DIGIT_BITS);
 const LEVELS = 11;
-/** The ring of timers that were started during `advance` and are due already. */
+/** Index of the extra slot for timers that are started during `advance` and are already due. */
 const FRESH = LEVELS * SLOTS;
 
 const nobody: TimerOwner = { onTimer() {} };
 
-/** All timers of a process part in one structure: start and stop cost the same however many there are. */
+/** A timing wheel that starts and stops timers in constant time. */
 export class Timers {
   readonly #clock: Clock;
   readonly #alarm: Alarm | undefined;
   /** Clock value of tick 0. */
   readonly #origin: number;
-  /** Heads of the slots' rings; `kind` of a head is its index. */
+  /** Sentinel node of each slot's circular list. A sentinel's `kind` is its slot index. */
   readonly #heads: Timer[] = [];
-  /** One bit for each slot of a level that is not empty. */
+  /** Bitmap of the non-empty slots on each level. */
   readonly #occupied = new Int32Array(LEVELS + 1);
-  /** Per slot: no timer in it has an earlier tick. Exact, unless the earliest was stopped. */
+  /** Lower bound on the ticks in each slot. It is exact unless the slot's earliest timer was stopped. */
   readonly #earliest = new Float64Array(FRESH + 1);
-  /** Everything before the cursor has fired. */
+  /** Low half of the cursor. All timers before the cursor have fired. */
   #cursorLow = 0;
   #cursorHigh = 0;
   #size = 0;
   #alarmAt = Number.POSITIVE_INFINITY;
-  /** The tick up to which `advance` is firing; -1 outside it. */
+  /** The tick up to which `advance` is firing timers, or -1 outside `advance`. */
   #target = -1;
 
   constructor(clock: Clock, alarm?: Alarm) {
@@ -83,17 +85,16 @@ export class Timers {
     for (let index = 0; index <= FRESH; index++) this.#heads.push(new Timer(nobody, index));
   }
 
-  /** How many timers are active. */
+  /** Number of active timers. */
   get size(): number {
     return this.#size;
   }
 
   /**
-   * Starts the timer, or starts it anew when it is active. Timers fire in the order of their deadlines, those of one
-   * deadline in the order they were started, and never early: deadlines are rounded up to whole milliseconds. A delay
-   * of 0 is due at the next `advance`.
-   * @param delay milliseconds, 0..MAX_DELAY
-   * @throws TrunklineError OPTION_INVALID; the timer is as it was then
+   * Starts or restarts a timer. Timers fire in deadline order, and in start order for equal deadlines. They never fire
+   * early, because deadlines are rounded up to whole milliseconds. A delay of 0 fires at the next `advance`.
+   * @param delay Milliseconds, 0..MAX_DELAY.
+   * @throws TrunklineError OPTION_INVALID, leaving the timer unchanged.
    */
   start(timer: Timer, delay: number): void {
     if (!Number.isFinite(delay) || delay < 0 || delay > MAX_DELAY)
@@ -112,7 +113,7 @@ export class Timers {
     }
   }
 
-  /** Does nothing to an inactive timer. */
+  /** Stops a timer. Does nothing if the timer is inactive. */
   stop(timer: Timer): void {
     if (!timer.active) return;
     this.#unlink(timer);
@@ -121,9 +122,9 @@ export class Timers {
   }
 
   /**
-   * Fires what is due. A timer started meanwhile fires in the next `advance` at the earliest; called from an owner
-   * it does nothing.
-   * @throws what an owner threw (AggregateError for several), after all others have fired
+   * Fires all due timers. A timer started during this call fires in a later call. A nested call from a callback does
+   * nothing.
+   * @throws The exception of a callback (an AggregateError for several), after all other timers have fired.
    */
   advance(): void {
     if (this.#target >= 0) return;
@@ -140,12 +141,12 @@ export class Timers {
     this.#replace(FRESH);
     this.#arm();
     if (errors.length === 1) throw errors[0];
-    if (errors.length > 1) throw new AggregateError(errors, `${errors.length} timer owners failed`);
+    if (errors.length > 1) throw new AggregateError(errors, `${errors.length} timer callbacks failed`);
   }
 
   /**
-   * When `advance` has something to do next, in milliseconds of the clock; undefined when no timer is active. Never
-   * later than the earliest deadline; earlier only when the timer that was the earliest has been stopped.
+   * Returns the clock time at which `advance` should run next, or undefined if no timer is active. The result is the
+   * earliest deadline, or an earlier time if the earliest timer has been stopped.
    */
   nextDeadline(): number | undefined {
     if (this.#size === 0) return undefined;
@@ -181,7 +182,7 @@ export class Timers {
     return Number.POSITIVE_INFINITY;
   }
 
-  /** No timer may be due before `tick`. What stands in the slot that the cursor enters goes to lower levels. */
+  /** Moves the cursor to `tick` and cascades the entered slot to lower levels. No timer may be due before `tick`. */
   #moveTo(tick: number): void {
     const entered = this.#slotOf(tick);
     this.#cursorHigh = Math.floor(tick / HALF);
@@ -233,7 +234,7 @@ export class Timers {
     next.previous = previous;
     timer.next = timer;
     timer.previous = timer;
-    // the only one of its ring: both neighbours were the head
+    // If both neighbours are the sentinel, the slot is now empty.
     if (next === previous) this.#occupied[next.kind >>> DIGIT_BITS]! &= ~(1 << (next.kind & (SLOTS - 1)));
   }
 }

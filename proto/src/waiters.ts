@@ -7,15 +7,15 @@ interface Waiter<Value> {
   reject(error: TrunklineError): void;
 }
 
-/** How long somebody waits at most. */
+/** Timeout for `Waiters.wait`. */
 export interface WaitLimit {
   readonly timers: Timers;
   readonly ms: number;
-  /** The error of who waited in vain, made when the time is over: by then it is known what is missing. */
+  /** Creates the timeout error. It is called on expiry, so that the message can state the current cause. */
   readonly error: () => TrunklineError;
 }
 
-/** Promises that wait for the same event. Each of them may give up before: by a signal, or when its time is over. */
+/** A set of promises that wait for the same event. Each can be cancelled separately by an abort signal or a timeout. */
 export class Waiters<Value = void> {
   private readonly waiting = new Set<Waiter<Value>>();
 
@@ -23,7 +23,10 @@ export class Waiters<Value = void> {
     return this.waiting.size;
   }
 
-  /** @throws TrunklineError ABORTED, the error of the limit, or what `reject` is given */
+  /**
+   * Waits for `resolve` or `reject`.
+   * @throws TrunklineError ABORTED, the timeout error, or the error passed to `reject`.
+   */
   wait(signal?: AbortSignal, limit?: WaitLimit): Promise<Value> {
     if (signal?.aborted) return Promise.reject(aborted(signal));
     return new Promise((resolve, reject) => {

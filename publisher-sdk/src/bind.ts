@@ -12,21 +12,24 @@ import { consoleLog, nodeContext } from '@trunkline/proto/connect';
 import { type CurveOptions, openTransport } from '@trunkline/proto/transport';
 import { Provider } from './provider.js';
 
+/** Options of `bind()`. */
 export interface BindOptions {
-  /** Shown to operators; never identity. */
+  /** Display name shown to operators. It is never used for authentication. Default: `node-<pid>`. */
   readonly name?: string;
-  /** What a dispatcher must give as its credentials. Default: anybody may dial. */
+  /** Token that a dispatcher must present to connect. Default: no authentication. */
   readonly token?: string;
+  /** Logger. Default: warnings and errors are written to the console. */
   readonly log?: Log;
+  /** Overrides for session limits such as the heartbeat interval and the maximum message size. */
   readonly limits?: Partial<SessionLimits>;
-  /** Most dispatchers at one time. Default 64. */
+  /** Maximum number of connected dispatchers. Default: 64. */
   readonly maxSessions?: number;
   /**
-   * Own pair of keys, and the public keys of the dispatchers that may dial (ZeroMQ's CURVE); docs/security.md. Without
-   * the list whoever knows the public key. Default: anybody, in plain text.
+   * Enables ZeroMQ CURVE encryption with this key pair (see docs/security.md). `allowedKeys` lists the dispatchers that
+   * may connect. Without that list, any dispatcher that knows the public key may connect. Default: no encryption.
    */
   readonly curve?: Omit<CurveOptions, 'serverKey'>;
-  /** Another transport than ZeroMQ, closed with the provider. */
+  /** Custom transport to use instead of the built-in ones. It is closed with the provider. */
   readonly transport?: Transport & { close(): Promise<void> };
 }
 
@@ -41,9 +44,9 @@ const known = new KnownOptions<BindOptions>('bind', {
 });
 
 /**
- * Listens at a static address, for dispatchers whose forwarding table names it. `provider.address` tells the real
- * one where the port is `0` or `*`.
- * @throws TrunklineError ADDRESS_INVALID, ADDRESS_IN_USE, OPTION_INVALID
+ * Creates a provider that listens on a static address, to which dispatchers connect as their forwarding table
+ * specifies. If the port is `0` or `*`, `provider.address` contains the port that the system chose.
+ * @throws TrunklineError ADDRESS_INVALID, ADDRESS_IN_USE or OPTION_INVALID.
  */
 export async function bind(address: string, options: BindOptions = {}): Promise<Provider> {
   const { token, maxSessions } = options;
@@ -54,7 +57,7 @@ export async function bind(address: string, options: BindOptions = {}): Promise<
   }
   const { curve } = options;
   if (curve !== undefined && options.transport !== undefined) {
-    throw new TrunklineError('OPTION_INVALID', 'curve goes with ZeroMQ, not with transport');
+    throw new TrunklineError('OPTION_INVALID', 'the options curve and transport cannot be combined');
   }
   const log = options.log ?? consoleLog;
   known.check(options, log);

@@ -1,4 +1,4 @@
-// The entry for bundlers and pages: it exports what `index.ts` does, and reaches no module of Node.
+// Entry point for browsers and bundlers. It has the same exports as `index.ts` and imports no Node.js module.
 export { DataMessage, type ErrorCode } from '@trunkline/proto';
 export {
   type ConnectCurve,
@@ -15,12 +15,23 @@ import type { Provider } from './provider.js';
 
 export { TrunklineError };
 
-/** As `connect` of programs, by the WebSocket of the browser: `wss://trunkline.example.com`. */
+/**
+ * Connects to a dispatcher over the browser's WebSocket and resolves with a provider once the first session is open.
+ * The provider then reconnects automatically.
+ * @param target A WebSocket address such as `wss://trunkline.example.com`, a list of addresses, or a connection to
+ * share.
+ * @throws TrunklineError ADDRESS_INVALID, OPTION_INVALID, TIMEOUT, ABORTED, or the non-retryable error with which the
+ * dispatcher rejected the session.
+ */
 export async function connect(target: ConnectTarget, options: ConnectOptions & OfferOptions = {}): Promise<Provider> {
   return openedProvider<ConnectOptions>(openConnection, target, options, options.log ?? consoleLog);
 }
 
-/** There for programs that run in both worlds. @throws TrunklineError OPTION_INVALID: a page cannot listen */
+/**
+ * Always rejects, because a browser cannot listen. The export exists for code that is shared between Node.js and
+ * browsers.
+ * @throws TrunklineError OPTION_INVALID
+ */
 export async function bind(address: string): Promise<Provider> {
-  throw new TrunklineError('OPTION_INVALID', `a page cannot listen at "${address}": it dials by connect`);
+  throw new TrunklineError('OPTION_INVALID', `a browser cannot listen on "${address}": use connect instead`);
 }

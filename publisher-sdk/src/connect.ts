@@ -3,10 +3,12 @@ import { type OfferOptions, openedProvider } from './opened.js';
 import type { Provider } from './provider.js';
 
 /**
- * Dials in to a dispatcher and resolves with the first session. The target is an address, several that are tried in
- * order, or a connection that a subscriber of this process has (`client.connection`, rule 13). From then on the
- * provider reconnects by itself (rule 11).
- * @throws TrunklineError ADDRESS_INVALID, OPTION_INVALID, TIMEOUT, ABORTED, or why the dispatcher will not have it
+ * Connects to a dispatcher and resolves with a provider once the first session is open. The provider then reconnects
+ * automatically (rule 11).
+ * @param target An address such as `tcp://127.0.0.1:7400`, a list of addresses that are retried in order, or an
+ * existing connection to share, such as `client.connection` (rule 13).
+ * @throws TrunklineError ADDRESS_INVALID, OPTION_INVALID, TIMEOUT, ABORTED, or the non-retryable error with which the
+ * dispatcher rejected the session.
  */
 export async function connect(target: ConnectTarget, options: ConnectOptions & OfferOptions = {}): Promise<Provider> {
   return openedProvider<ConnectOptions>(openConnection, target, options, options.log ?? consoleLog);

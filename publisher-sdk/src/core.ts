@@ -1,4 +1,4 @@
-/** The provider without any runtime: give it a connection, or its host to a transport. */
+/** The exports that do not depend on Node.js. The caller supplies the provider's connection or transport. */
 
 export type { OfferOptions } from './opened.js';
 export * from './provider.js';

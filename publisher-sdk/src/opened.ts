@@ -1,16 +1,16 @@
 import { type Connection, type Log, TrunklineError, type WaitingEvent } from '@trunkline/proto';
 import { Provider } from './provider.js';
 
-/** What `connect` of a provider takes beside the options of a connection. */
+/** Provider options that `connect` accepts in addition to the connection options. */
 export interface OfferOptions {
   /**
-   * Connects to all addresses at once, which are nodes of one cluster: one of them asks for each request, and when that one is
-   * lost the next has the provider already. Default: to one at a time.
+   * Connects to all addresses at once. They must be nodes of one cluster. Each request comes from one node, and if that
+   * node fails, the next one already has the provider. Default: false (one address at a time).
    */
   readonly everywhere?: boolean;
 }
 
-/** How long to wait for the first session, and who is told meanwhile. */
+/** Options that control the wait for the first session. */
 interface ProviderOpening {
   readonly signal?: AbortSignal;
   readonly timeoutMs?: number;
@@ -20,7 +20,9 @@ interface ProviderOpening {
 
 type ProviderTarget = string | readonly string[] | Connection;
 
-/** A provider, once it has a session. @throws what `Connection.ready` throws; nothing is left then */
+/**
+ * Creates a provider and waits for its first session. If `Connection.ready` rejects, closes the provider and rethrows.
+ */
 export async function openedProvider<Options extends ProviderOpening>(
   open: (target: ProviderTarget, options: Options) => Connection,
   target: ProviderTarget,
@@ -34,7 +36,7 @@ export async function openedProvider<Options extends ProviderOpening>(
   if (others.length > 0 && transport !== undefined) {
     throw new TrunklineError(
       'OPTION_INVALID',
-      'everywhere does not go with transport, which is that of one connection',
+      'the options everywhere and transport cannot be combined: a custom transport serves only one connection',
     );
   }
   const provider = new Provider({ log });
@@ -46,7 +48,7 @@ export async function openedProvider<Options extends ProviderOpening>(
       connections.push(open(address, options));
       provider.offerAt(connections.at(-1)!);
     }
-    // who is sent away by one node for good leaves the others
+    // If one node rejects the provider permanently, disconnect from the other nodes too.
     if (others.length > 0) provider.on('state', (state) => state === 'closed' && provider.close());
     await Promise.any(connections.map((connection) => connection.ready(signal, timeoutMs)));
   } catch (error) {

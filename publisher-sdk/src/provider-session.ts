@@ -22,44 +22,50 @@ import {
 import type { Registration } from './registrations.js';
 import { ProviderSubscription } from './subscription.js';
 
-/** Sends an answer of the same type, code and line. Returns false when it was not taken. */
+/**
+ * Replies to an application-defined message with the same type, service code and line ID. Returns false if the reply
+ * was not sent because of backpressure or a closed session.
+ */
 export type Reply = (body?: unknown, meta?: Partial<Meta>) => boolean;
 
-/** What a session needs of its provider. */
+/** The parts of the provider that a `ProviderSession` depends on. */
 export interface ProviderSide {
   find(code: number): Registration | undefined;
   report(error: TrunklineError): void;
   waiting(waiting: WaitingEvent): void;
   known(message: string): void;
-  /** A subscription of `code` came or went. */
+  /** Called when a subscription to `code` starts (1) or ends (-1). */
   counted(code: number, change: 1 | -1): void;
-  /** Whether the application wants its own messages here. */
+  /** Whether the provider has a listener for application-defined messages. */
   readonly listening: boolean;
-  /** What the application makes of one of its own messages; undefined when that is done already. */
+  /** Passes an application-defined message to the listeners. Returns a promise if any listener is asynchronous. */
   application(message: DataMessage, reply: Reply): Promise<unknown> | undefined;
 }
 
-/** What a message is about, for its header. */
+/** The header fields that address a message. */
 interface Addressed {
   readonly code: number;
   readonly line: number;
   readonly generation: number;
 }
 
-/** Lines whose end is remembered, so that a REQUEST which crossed with the end does not start them again. */
+/**
+ * Maximum number of ended lines to remember, so that a REQUEST that crossed with the end does not restart the
+ * subscription.
+ */
 const REMEMBERED = 1024;
-/** Entries of one OFFER. */
+/** Maximum number of entries in one OFFER. */
 const OFFERED_AT_ONCE = 1000;
 
 const encoder = new MessageEncoder();
 
-/** @internal The provider in one session: what the dispatcher at its other end has asked for. */
+/** @internal A provider's state for one session: the subscriptions that this dispatcher has requested. */
 export class ProviderSession {
   readonly subscriptions = new IdMap<ProviderSubscription>();
   readonly waiting = new Set<ProviderSubscription>();
-  /** Written anew for each data message: the hot path makes no object. */
+  /** Reused for every data message, to avoid an allocation on the hot path. */
   private readonly header = { type: 0, flags: 0, code: 0, line: 0, generation: 0, metaLength: 0 };
-  /** Line and generation. */
+  /** Generation of each recently ended subscription, by line ID. */
   private readonly ended = new Map<number, number>();
 
   constructor(
@@ -67,7 +73,7 @@ export class ProviderSession {
     private readonly side: ProviderSide,
   ) {}
 
-  // ---- towards the dispatcher ----
+  // ---- Messages to the dispatcher ----
 
   offer(registrations: readonly Registration[], type: number = Type.OFFER): void {
     for (let first = 0; first < registrations.length; first += OFFERED_AT_ONCE) {
@@ -85,7 +91,7 @@ export class ProviderSession {
     this.session.send({ type, code, line, generation }, bytes);
   }
 
-  /** Everything that there is of it was sent. */
+  /** Notifies the dispatcher that the subscription's initial set of keys is complete. */
   loaded({ code, line, generation }: ProviderSubscription): void {
     if (!this.session.peerFeatures.includes('keys')) return;
     const flags = Flag.SNAPSHOT | Flag.SNAPSHOT_END;
@@ -96,7 +102,10 @@ export class ProviderSession {
     return this.session.credit > 0;
   }
 
-  /** @throws TrunklineError BODY_INVALID, META_INVALID, MESSAGE_TOO_LARGE */
+  /**
+   * Checks that a message can be encoded and fits the peer's size limit.
+   * @throws TrunklineError BODY_INVALID, META_INVALID or MESSAGE_TOO_LARGE.
+   */
   check(body: unknown, meta: Partial<Meta>): void {
     this.fit(HEADER_BYTES + encoder.encode(body, meta));
   }
@@ -104,15 +113,18 @@ export class ProviderSession {
   private fit(length: number): void {
     const max = this.session.peerMaxMessage;
     if (length > max) {
-      throw new TrunklineError('MESSAGE_TOO_LARGE', `message of ${length} bytes, the peer takes at most ${max}`);
+      throw new TrunklineError(
+        'MESSAGE_TOO_LARGE',
+        `the message is ${length} bytes, but the peer accepts at most ${max}`,
+      );
     }
   }
 
-  /** Writes a data message where the session sends it from; false when there is no room. */
+  /** Encodes a data message directly into the session's send buffer. Returns false if there is no credit. */
   write(type: number, about: Addressed, flags: number, body: unknown, meta: Partial<Meta>): boolean {
     const { session, header } = this;
     if (session.credit <= 0) {
-      // An empty reservation takes nothing, but makes the session call `onCredit` when there is credit again.
+      // An empty reservation makes the session call `onCredit` when credit is available again.
       session.reserveData(0);
       return false;
     }
@@ -120,7 +132,7 @@ export class ProviderSession {
     this.fit(length);
     const at = session.reserveData(length);
     if (at < 0) return false;
-    // The header is filled only now: encoding the body may run the application's code, which may send something itself.
+    // Fill the shared header only after encoding, because encoding can run application code that sends another message.
     header.type = type;
     header.flags = flags | encoder.flags;
     header.code = about.code;
@@ -133,7 +145,7 @@ export class ProviderSession {
     return true;
   }
 
-  /** Returns whether anybody has waited for it. */
+  /** Wakes the subscriptions that are waiting for credit. Returns whether there were any. */
   onCredit(): boolean {
     const waiting = [...this.waiting];
     this.waiting.clear();
@@ -141,9 +153,9 @@ export class ProviderSession {
     return waiting.length > 0;
   }
 
-  // ---- from the dispatcher ----
+  // ---- Messages from the dispatcher ----
 
-  /** Returns whether the message is a provider's business. */
+  /** Handles a control message. Returns false if the message is not for the provider. */
   onControl(type: number, batch: Uint8Array, at: number): boolean {
     switch (type) {
       case Type.REQUEST:
@@ -168,7 +180,7 @@ export class ProviderSession {
     }
   }
 
-  /** The subscription that the header means, if it is this very generation. */
+  /** Returns the subscription that matches both the line ID and the generation in the header. */
   private known(batch: Uint8Array, at: number): ProviderSubscription | undefined {
     const subscription = this.subscriptions.get(readU32(batch, at + OFFSET.line));
     return subscription?.generation === readU32(batch, at + OFFSET.generation) ? subscription : undefined;
@@ -189,7 +201,7 @@ export class ProviderSession {
     const request = this.session.decode(payload.upstreamKey, batch, at);
     if (request === undefined) return;
     const code = readU32(batch, at + OFFSET.code);
-    before?.finish(new TrunklineError('ABORTED', 'the dispatcher asked anew'));
+    before?.finish(new TrunklineError('ABORTED', 'the dispatcher resubscribed'));
     const registration = this.side.find(code);
     if (registration === undefined) {
       this.notProvided({ code, line, generation });
@@ -209,7 +221,7 @@ export class ProviderSession {
     subscription.finish(new TrunklineError('ABORTED', 'the last subscriber left'));
   }
 
-  /** An OFFER was refused: nobody else is answered REFUSED without a request of its own. */
+  /** Handles the refusal of an OFFER, which is the only REFUSED message without a request ID. */
   private receiveRefused(batch: Uint8Array, at: number): boolean {
     const refused = this.session.decode(payload.refused, batch, at);
     if (refused === undefined || refused.request !== 0) return false;
@@ -218,7 +230,10 @@ export class ProviderSession {
     return true;
   }
 
-  /** The dispatcher will not ask for some of what is offered. One with a code in its header is a subscriber's. */
+  /**
+   * Handles a NOTICE about offered codes that the dispatcher does not route. A NOTICE with a service code in its header
+   * is for the subscriber instead.
+   */
   private receiveNotice(batch: Uint8Array, at: number): boolean {
     if (readU32(batch, at + OFFSET.code) !== 0) return false;
     const notice = this.session.decode(payload.notice, batch, at);
@@ -228,13 +243,13 @@ export class ProviderSession {
       this.side.known(message);
       return true;
     }
-    // DISCONNECTED is about what it publishes
-    const text = code === 'DISCONNECTED' ? message : `provided and not asked for: ${message}`;
+    // A DISCONNECTED notice concerns publishes, not offers.
+    const text = code === 'DISCONNECTED' ? message : `offered but not routed: ${message}`;
     this.side.waiting({ code: knownCode(code, 'UNKNOWN_SERVICE'), message: text });
     return true;
   }
 
-  /** Returns whether the messages are a provider's business; it consumes them then. */
+  /** Delivers a run of application-defined messages. Returns false if the run is not for the provider. */
   onData(batch: Uint8Array, start: number, end: number): boolean {
     if (batch[start + OFFSET.type]! < FIRST_APPLICATION_TYPE || !this.side.listening) return false;
     for (let at = start; at < end; at += readU32(batch, at)) {
@@ -249,7 +264,7 @@ export class ProviderSession {
     return true;
   }
 
-  // ---- the end of things ----
+  // ---- Teardown ----
 
   forget(subscription: ProviderSubscription): void {
     const { code, line } = subscription;
@@ -258,21 +273,21 @@ export class ProviderSession {
     this.side.counted(code, -1);
   }
 
-  /** The provider itself ended it. */
+  /** Remembers a subscription that the provider ended, so that a late REQUEST does not restart it. */
   remember({ line, generation }: ProviderSubscription): void {
     this.ended.delete(line);
     this.ended.set(line, generation);
     if (this.ended.size > REMEMBERED) this.ended.delete(this.ended.keys().next().value!);
   }
 
-  /** Ends all subscriptions. */
+  /** Ends all subscriptions of this session. */
   finish(reason: TrunklineError): void {
     for (const subscription of [...this.subscriptions.values()]) subscription.finish(reason);
   }
 
   /**
-   * Takes one offer back. A dispatcher that has another reason to ask here (a wider range, a static address) is notified
-   * that nothing more will come for each of its streams, and asks again.
+   * Withdraws one registration and ends its subscriptions with NOT_PROVIDED. A dispatcher that still routes the code
+   * here (through a wider range or a static address) then resubscribes.
    */
   withdraw(registration: Registration, reason: TrunklineError): void {
     this.offer([registration], Type.WITHDRAW);
@@ -284,7 +299,11 @@ export class ProviderSession {
   }
 
   private notProvided({ code, line, generation }: Addressed): void {
-    const bytes = payload.refused.encode({ code: 'NOT_PROVIDED', message: `no handler for ${code}`, retryable: true });
+    const bytes = payload.refused.encode({
+      code: 'NOT_PROVIDED',
+      message: `no handler for service ${code}`,
+      retryable: true,
+    });
     this.session.send({ type: Type.REFUSED, code, line, generation }, bytes);
   }
 

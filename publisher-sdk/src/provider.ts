@@ -23,6 +23,7 @@ import { Publishing } from './publishing.js';
 import { type Codes, type Registration, Registrations } from './registrations.js';
 import type { Handler } from './subscription.js';
 
+/** Connection state of a provider. It is `connected` while it has at least one session, and `closed` is final. */
 export type ProviderState = 'disconnected' | 'connected' | 'closed';
 const moves: Record<ProviderState, readonly ProviderState[]> = {
   disconnected: ['connected', 'closed'],
@@ -30,64 +31,81 @@ const moves: Record<ProviderState, readonly ProviderState[]> = {
   closed: [],
 };
 
+/** Events of a `Provider`, with the arguments that their listeners receive. */
 export interface ProviderEvents {
+  /** The connection state changed. */
   state: [state: ProviderState];
-  /** A handler or listener failed, or an offer was refused. Where nobody listens it is logged. */
+  /**
+   * A handler or listener failed, or the dispatcher refused an offer or the session. Without a listener, the error is
+   * logged.
+   */
   error: [error: TrunklineError];
   /**
-   * Something is missing: there has been no session with a dispatcher for a second, or a dispatcher has no use for codes
-   * that are provided. Where nobody listens it is logged.
+   * The provider has had no session with a dispatcher for one second, or a dispatcher does not route some of the
+   * provided codes. Without a listener, the event is logged.
    */
   waiting: [waiting: WaitingEvent];
   /**
-   * A dispatcher has read its configuration anew and asks for provided codes that it had no use for before. The message names
-   * them. Where nobody listens it is logged.
+   * A dispatcher reloaded its configuration and now routes provided codes that it did not route before. The message
+   * lists the codes. Without a listener, the event is logged.
    */
   known: [message: string];
-  /** A message of one of the application's own types, 128..255. It counts as consumed when all listeners are done. */
+  /**
+   * An application-defined message (type 128..255) arrived. Its flow-control credit is returned when all listeners have
+   * finished.
+   */
   application: [message: DataMessage, reply: Reply];
 }
 
+/** Options of the `Provider` constructor. */
 export interface ProviderOptions {
+  /** Logger for unhandled events. Default: no logging. */
   readonly log?: Log;
-  /** Gives back what was made for this provider alone. */
+  /** Called when the provider closes, to release resources that only this provider uses. */
   readonly dispose?: () => Promise<void>;
 }
 
+/** Options of `provider.host()`. */
 export interface HostOptions {
-  /** Most dispatchers at one time. Default 64. */
+  /** Maximum number of connected dispatchers. Default: 64. */
   readonly maxSessions?: number;
-  /** Says why a HELLO is refused, or undefined. */
+  /** Authenticates a dispatcher. Returns an error to reject its HELLO, or undefined to accept it. */
   readonly authenticate?: (hello: payload.Hello) => TrunklineError | undefined;
 }
 
-/** What `provide` returns. */
+/** A handler registration, returned by `provider.provide()`. Disposing of it withdraws the handler. */
 export interface Provided extends AsyncDisposable {
+  /** First service code of the registered range. */
   readonly from: number;
+  /** Last service code of the registered range. Equal to `from` for a single code. */
   readonly to: number;
   /**
-   * Takes the offer back and ends what the handler has running; the functions it gave for that are called before this
-   * returns, what they wait for is not awaited. Does nothing the second time.
+   * Withdraws the handler and ends its active subscriptions. Their cleanup functions are called before this method
+   * returns, but are not awaited. Further calls have no effect.
    */
   withdraw(): Promise<void>;
 }
 
-/** Connections that have a provider: a second one would never be asked for anything. */
+/** Connections that already have a provider. A second provider would never receive a request. */
 const taken = new WeakSet<Connection>();
 
 /**
- * Answers requests for service codes. Free of any runtime: it is given a connection (`attach`) or makes a host for
- * links that dispatchers open (`host`).
+ * Serves requests for service codes and publishes to queues. Create a provider with `connect` or `bind`. The class does
+ * no I/O itself: it uses an outgoing connection (`attach`) or accepts connections from dispatchers (`host`).
  */
 export class Provider implements AsyncDisposable {
+  /** Current connection state. */
   state: ProviderState = 'disconnected';
-  /** Why it is closed. */
+  /** Reason why the provider closed. Undefined until then. */
   closedBy: TrunklineError | undefined = undefined;
-  /** What a provider that dials in shares with other roles of the process (rule 13). */
+  /**
+   * The outgoing connection. Pass it to `connect` of the subscriber SDK to subscribe over it too (rule 13). Undefined
+   * for a provider created with `bind`.
+   */
   connection: Connection | undefined = undefined;
-  /** Where a bound provider listens. */
+  /** The address on which a provider created with `bind` listens. */
   address: string | undefined = undefined;
-  /** Subscriptions that run now, of all codes. */
+  /** Number of active subscriptions across all service codes. */
   subscriptions = 0;
 
   private readonly registrations = new Registrations();
@@ -100,6 +118,7 @@ export class Provider implements AsyncDisposable {
   private readonly disposals: (() => Promise<void>)[] = [];
   private closing: Promise<void> | undefined = undefined;
 
+  /** Creates a provider without a connection. Most applications call `connect` or `bind` instead. */
   constructor(options: ProviderOptions = {}) {
     this.log = options.log ?? silentLog;
     if (options.dispose !== undefined) this.disposals.push(options.dispose);
@@ -122,11 +141,13 @@ export class Provider implements AsyncDisposable {
     };
   }
 
-  // ---- what it offers ----
+  // ---- Services ----
 
   /**
-   * Offers a code, or a range of codes, to every dispatcher that is there or comes. The narrowest range wins.
-   * @throws TrunklineError OPTION_INVALID, HANDLER_EXISTS, CLOSED
+   * Registers a handler for a service code or a range of codes, and offers it to every current and future dispatcher.
+   * If ranges are nested, the narrowest one that contains a code handles it.
+   * @throws TrunklineError HANDLER_EXISTS if the codes duplicate or partly overlap another registration, OPTION_INVALID
+   * or CLOSED.
    */
   provide(codes: Codes, handler: Handler): Provided {
     if (this.state === 'closed') throw new TrunklineError('CLOSED', 'the provider is closed');
@@ -143,7 +164,7 @@ export class Provider implements AsyncDisposable {
     for (const session of this.sessions.values()) session.withdraw(registration, reason);
   }
 
-  /** Subscriptions of one code that run now. */
+  /** Returns the number of active subscriptions to one service code. */
   subscriptionsOf(code: number): number {
     return this.counts.get(code) ?? 0;
   }
@@ -155,16 +176,19 @@ export class Provider implements AsyncDisposable {
     else this.counts.set(code, count);
   }
 
-  // ---- queues ----
+  // ---- Queues ----
 
   /**
-   * Publishes into a queue. Resolves with the message's sequence once it is stored: on disk, flushed. May be called in
-   * every state but closed; what is not confirmed when a session ends is sent again in the next one and stored once.
-   * @param body nothing, bytes, a string (UTF-8) or anything else (JSON)
-   * @throws TrunklineError the code the queue refused it with (QUEUE_FULL, STORE_FULL, MESSAGE_TOO_LARGE,
-   * UNKNOWN_SERVICE …: not stored); TIMEOUT, ABORTED, DISCONNECTED: it may have been stored, the message says;
-   * LIMIT_EXCEEDED: 65,536 messages or 64 MiB are unconfirmed, wait for `drained`; META_INVALID, BODY_INVALID,
-   * OPTION_INVALID, CLOSED: it was not taken
+   * Publishes a message to a queue and resolves with its sequence once it is stored (for a disk queue, flushed to
+   * disk). May be called while disconnected. Unconfirmed messages are resent after a reconnect, and the queue
+   * deduplicates them.
+   * @param code Service code of the queue.
+   * @param body Undefined (empty), bytes, a string (sent as UTF-8) or any other value (sent as JSON).
+   * @throws TrunklineError The code shows whether the message was stored:
+   * - QUEUE_FULL, STORE_FULL, MESSAGE_TOO_LARGE, UNKNOWN_SERVICE and other refusals: not stored.
+   * - TIMEOUT, ABORTED, DISCONNECTED: possibly stored, unless the error message says that it was not sent.
+   * - LIMIT_EXCEEDED: not sent, because 65,536 messages or 64 MiB are unconfirmed. Await `drained()` first.
+   * - META_INVALID, BODY_INVALID, OPTION_INVALID, CLOSED: not sent.
    */
   publish(code: number, body?: unknown, options: PublishOptions = {}): Promise<number> {
     try {
@@ -172,17 +196,18 @@ export class Provider implements AsyncDisposable {
       knownToPublish.check(options, this.log);
       return this.publishing.publish(code, body, options);
     } catch (error) {
-      // The method is not `async`, because a second promise around the first one costs too much in a storm of publishes.
+      // `publish` is not an async method, because the extra promise would be too costly at high publish rates.
       return Promise.reject(error);
     }
   }
 
   /**
-   * Publishes several messages, one behind the other; resolves with their sequences once all are stored. However many
-   * there are, they are taken as there is room, and `publish` has none until they are. `options` hold for all, what a
-   * message says itself goes first.
-   * @throws TrunklineError as `publish`, then none was taken; PublishManyError: some were not stored, with the
-   * sequences of the others
+   * Publishes several messages in order and resolves with their sequences once all are stored. The list may have any
+   * length, because messages are sent as earlier ones are confirmed. Until all are sent, `publish` rejects with
+   * LIMIT_EXCEEDED.
+   * @param options Defaults for all messages. A field set on a message takes precedence.
+   * @throws TrunklineError The same validation errors as `publish`, in which case no message was sent.
+   * @throws PublishManyError Some messages were not confirmed. The error has the sequences of the stored ones.
    */
   async publishMany(
     code: number,
@@ -195,16 +220,17 @@ export class Provider implements AsyncDisposable {
   }
 
   /**
-   * Resolves when `publish` has room: at once while it has, otherwise when half of what it keeps is confirmed. Wait for
-   * it before each publish where there may be many.
-   * @throws TrunklineError CLOSED, or why the provider closed; DISCONNECTED: it has neither connection nor host
+   * Waits for backpressure on `publish` to clear. Resolves immediately while the unconfirmed messages are below their
+   * limit, and otherwise when they have fallen to half of it. Await it before each publish in a high-volume loop.
+   * @throws TrunklineError CLOSED, the error that closed the provider, or DISCONNECTED if the provider has neither a
+   * connection nor a host.
    */
   async drained(): Promise<void> {
     this.assertPublishing();
     await this.publishing.drained();
   }
 
-  /** Messages that were published and not confirmed yet. */
+  /** Number of published messages that are not confirmed yet. */
   get unconfirmed(): number {
     return this.publishing.unconfirmed;
   }
@@ -212,15 +238,16 @@ export class Provider implements AsyncDisposable {
   private assertPublishing(): void {
     if (this.state === 'closed') throw new TrunklineError('CLOSED', 'the provider is closed', { cause: this.closedBy });
     if (!this.publishing.usable)
-      throw new TrunklineError('DISCONNECTED', 'the provider has neither connection nor host');
+      throw new TrunklineError('DISCONNECTED', 'the provider has no connection or host: call attach or host first');
   }
 
-  // ---- the application's own messages ----
+  // ---- Application-defined messages ----
 
   /**
-   * Sends a message of the application's own type, 128..255, to every dispatcher that is connected.
-   * Returns false when one of them did not take it, or there is none.
-   * @throws TrunklineError OPTION_INVALID, BODY_INVALID, META_INVALID, MESSAGE_TOO_LARGE
+   * Sends an application-defined message to every connected dispatcher. Returns false if no dispatcher is connected, or
+   * if backpressure prevented sending to any of them.
+   * @param type Message type, 128..255.
+   * @throws TrunklineError OPTION_INVALID, BODY_INVALID, META_INVALID or MESSAGE_TOO_LARGE.
    */
   send(type: number, code: number, body?: unknown, meta: Partial<Meta> = {}): boolean {
     integer('type', type, FIRST_APPLICATION_TYPE, 255);
@@ -233,11 +260,12 @@ export class Provider implements AsyncDisposable {
     return taken;
   }
 
-  /** Adds a listener; returns the way to take it away again. */
+  /** Adds an event listener and returns a function that removes it. */
   on<Name extends keyof ProviderEvents>(name: Name, listener: (...args: ProviderEvents[Name]) => unknown): () => void {
     return this.events.on(name, listener);
   }
 
+  /** Removes a listener that was added with `on`. */
   off<Name extends keyof ProviderEvents>(name: Name, listener: (...args: ProviderEvents[Name]) => unknown): void {
     this.events.off(name, listener);
   }
@@ -248,26 +276,32 @@ export class Provider implements AsyncDisposable {
   }
 
   private listenerFailed(cause: unknown, name: keyof ProviderEvents): void {
-    // A listener for errors that fails must not be called with its own failure.
-    if (name === 'error') this.log.error({ cause }, 'a listener for errors failed');
+    // Log the failure of an `error` listener instead of emitting it, which would recurse.
+    if (name === 'error') this.log.error({ cause }, 'error listener failed');
     else this.report(new TrunklineError('HANDLER_FAILED', `a listener for '${name}' failed`, { cause }));
   }
 
-  // ---- sessions ----
+  // ---- Sessions ----
 
-  /** Joins a connection that dials in. @throws TrunklineError HANDLER_EXISTS: it has a provider already; CLOSED */
+  /**
+   * Attaches the provider to an outgoing connection.
+   * @throws TrunklineError HANDLER_EXISTS if the provider or the connection is already attached, or CLOSED.
+   */
   attach(connection: Connection): void {
     if (this.state === 'closed') throw new TrunklineError('CLOSED', 'the provider is closed');
     if (connection.state === 'closed') throw connection.closedBy ?? new TrunklineError('CLOSED');
     if (this.connection !== undefined || taken.has(connection)) {
-      throw new TrunklineError('HANDLER_EXISTS', 'a connection has one provider, and a provider one connection');
+      throw new TrunklineError(
+        'HANDLER_EXISTS',
+        'the provider already has a connection, or the connection already has a provider',
+      );
     }
     this.connection = connection;
     this.publishing.use(connection.context);
     this.offerAt(connection);
   }
 
-  /** @internal Answers at this connection, too. It publishes by one of them. */
+  /** @internal Serves requests on an additional connection. Publishes use only one connection at a time. */
   offerAt(connection: Connection): void {
     taken.add(connection);
     let current: Session | undefined;
@@ -298,7 +332,10 @@ export class Provider implements AsyncDisposable {
     connection.addRole(role);
   }
 
-  /** Takes links that dispatchers open: give it to a transport's `listen`. Closed with the provider. */
+  /**
+   * Creates a session host that accepts connections from dispatchers. Pass the host to a transport's `listen`. It
+   * closes with the provider.
+   */
   host(context: SessionContext, options: HostOptions = {}): SessionHost {
     if (this.state === 'closed') throw new TrunklineError('CLOSED', 'the provider is closed');
     this.publishing.use(context);
@@ -334,7 +371,7 @@ export class Provider implements AsyncDisposable {
 
   private credit(session: Session): void {
     const shared = this.sessions.get(session)?.onCredit() ?? false;
-    // Responses and publishes may both have more to send than there is credit, so they share it.
+    // If responses were waiting for credit too, leave half of it for them so that publishes do not starve them.
     this.publishing.onCredit(session, shared ? session.credit / 2 : 0);
   }
 
@@ -348,7 +385,10 @@ export class Provider implements AsyncDisposable {
     return this.sessions.get(session)?.onData(batch, start, end) ?? false;
   }
 
-  /** What a session asked for ends with it (rule 12); the next one asks again (rules 6 and 11). */
+  /**
+   * Ends the subscriptions of a lost session (rule 12). The dispatcher resubscribes in the next session (rules 6 and
+   * 11).
+   */
   private lost(session: Session, reason: TrunklineError): void {
     const provided = this.sessions.get(session);
     if (provided === undefined) return;
@@ -362,13 +402,13 @@ export class Provider implements AsyncDisposable {
 
   private move(next: ProviderState): void {
     if (!moves[this.state].includes(next)) {
-      throw new TrunklineError('STATE_INVALID', `provider: ${this.state} to ${next}`);
+      throw new TrunklineError('STATE_INVALID', `invalid provider state transition from ${this.state} to ${next}`);
     }
     this.state = next;
     this.events.emit('state', next);
   }
 
-  // ---- the end ----
+  // ---- Shutdown ----
 
   private finish(reason: TrunklineError): void {
     if (this.state === 'closed') return;
@@ -379,12 +419,13 @@ export class Provider implements AsyncDisposable {
   }
 
   /**
-   * Ends all subscriptions, takes every offer back and leaves. Always resolves, in every state, and nothing of
-   * the provider keeps the process alive then; a connection that others share stays open for them.
+   * Closes the provider: ends all subscriptions, withdraws all handlers and rejects unconfirmed publishes. The
+   * connection closes unless a client shares it. Never rejects, may be called in any state, and leaves nothing that
+   * keeps the process alive.
    */
   close(): Promise<void> {
     if (this.closing === undefined) {
-      // The promise is assigned before anything happens, because a listener may call `close` again.
+      // Assign the promise before closing starts, because a listener may call `close` again.
       let done: () => void = () => {};
       this.closing = new Promise((resolve) => {
         done = resolve;
@@ -407,6 +448,7 @@ export class Provider implements AsyncDisposable {
     }
   }
 
+  /** Closes the provider at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

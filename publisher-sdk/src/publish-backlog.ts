@@ -1,8 +1,11 @@
 import { Fifo, type TrunklineError } from '@trunkline/proto';
 
-/** One message on its way into a queue. */
+/** A published message that is waiting for its confirmation. */
 export interface UnconfirmedPublish {
-  /** Let go once it is settled: what waits behind an older message must not keep its bytes. */
+  /**
+   * Buffer with the encoded message. Released on confirmation, because the entry may stay queued behind an older
+   * unconfirmed one.
+   */
   buffer: Uint8Array;
   readonly start: number;
   readonly end: number;
@@ -13,17 +16,17 @@ export interface UnconfirmedPublish {
   failed(error: TrunklineError): void;
 }
 
-/** Publishes of one code, in the order of their numbers. */
+/** The unconfirmed publishes to one queue, ordered by publish number. */
 export class Backlog {
   private readonly entries = new Fifo<UnconfirmedPublish>();
   /** Publish number of the oldest entry. */
   first = 1;
-  /** Number of the next one to be sent in this session. */
+  /** Publish number of the next entry to send in the current session. */
   next = 1;
 
   constructor(readonly code: number) {}
 
-  /** Publish number of the entry that is pushed next. */
+  /** Publish number that the next new entry gets. */
   get end(): number {
     return this.first + this.entries.size;
   }
@@ -36,12 +39,12 @@ export class Backlog {
     return this.entries.at(number - this.first);
   }
 
-  /** What is not settled yet. */
+  /** Yields the entries that are neither confirmed nor failed. */
   *open(): Generator<UnconfirmedPublish> {
     for (const entry of this.entries.values()) if (!entry.settled) yield entry;
   }
 
-  /** Forgets what is settled at the front. */
+  /** Removes settled entries from the front of the backlog. */
   shift(): void {
     while (this.entries.peek()?.settled) {
       this.entries.shift();

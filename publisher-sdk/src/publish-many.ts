@@ -1,18 +1,19 @@
 import { type Meta, TrunklineError } from '@trunkline/proto';
 import type { UnconfirmedPublish } from './publish-backlog.js';
 
-/** One message of `publishMany`. */
+/** One message passed to `provider.publishMany()`: a body and its metadata. */
 export interface PublishMessage extends Partial<Meta> {
+  /** Undefined (empty), bytes, a string (sent as UTF-8) or any other value (sent as JSON). */
   readonly body?: unknown;
-  /** The body, a string or bytes, is JSON already. */
+  /** Marks a string or byte body as already encoded JSON. Default: false. */
   readonly json?: boolean;
 }
 
-/** Some messages of a `publishMany` were not stored. */
+/** Thrown by `publishMany` when some messages were not confirmed. `code` and `cause` describe the first failure. */
 export class PublishManyError extends TrunklineError {
   constructor(
     first: TrunklineError,
-    /** The sequence of each message that was stored; undefined for the others. */
+    /** The sequence of each message in input order, or undefined for a message that was not confirmed. */
     readonly sequences: readonly (number | undefined)[],
   ) {
     const left = sequences.filter((sequence) => sequence === undefined).length;
@@ -23,18 +24,21 @@ export class PublishManyError extends TrunklineError {
   }
 }
 
-/** Takes one message. @throws TrunklineError it cannot be taken, whatever room there is */
+/**
+ * Adds one message to the publish backlog.
+ * @throws TrunklineError if the message is invalid or too large.
+ */
 type Take = (
   message: PublishMessage,
   stored: (sequence: number) => void,
   failed: (error: TrunklineError) => void,
 ) => UnconfirmedPublish;
 
-/** The messages of one `publishMany`: they are taken one behind the other, as there is room. */
+/** The messages of one `publishMany` call. They enter the publish backlog in order, as capacity becomes available. */
 export class Batch {
   readonly promise: Promise<number[]>;
   private readonly sequences: (number | undefined)[];
-  /** Taken, and without an answer. */
+  /** Messages that are in the backlog and not yet confirmed. */
   private readonly open = new Set<UnconfirmedPublish>();
   private next = 0;
   private left: number;
@@ -44,7 +48,7 @@ export class Batch {
 
   constructor(
     private readonly messages: readonly PublishMessage[],
-    /** When it is too late for those that are not taken yet. */
+    /** Time at which messages that have not entered the backlog time out. */
     readonly deadline: number,
     private readonly take: Take,
     private readonly done: () => void,
@@ -57,7 +61,7 @@ export class Batch {
     });
   }
 
-  /** Whether all of its messages are taken. */
+  /** Whether all messages have entered the backlog. */
   get taken(): boolean {
     return this.next === this.messages.length;
   }
@@ -77,19 +81,19 @@ export class Batch {
       entry = this.take(this.messages[index]!, stored, settled);
       if (!entry.settled) this.open.add(entry);
     } catch (error) {
-      // The caller may have changed the message since it was checked.
+      // The caller may have modified the message since it was validated.
       settled(error instanceof TrunklineError ? error : new TrunklineError('BODY_INVALID', String(error)));
     }
   }
 
-  /** What is not taken yet never will be. */
+  /** Fails all messages that have not entered the backlog yet. */
   refuseRest(error: TrunklineError): void {
     const rest = this.messages.length - this.next;
     this.next = this.messages.length;
     for (let count = 0; count < rest; count++) this.settled(error);
   }
 
-  /** What is taken and has no answer. */
+  /** Messages that are in the backlog and not yet confirmed. */
   get entries(): readonly UnconfirmedPublish[] {
     return [...this.open];
   }

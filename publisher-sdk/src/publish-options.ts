@@ -1,11 +1,12 @@
 import { integer, KnownOptions, type Meta, TrunklineError } from '@trunkline/proto';
 
-/** What a message of a queue carries beside its body. */
+/** Metadata and options for `provider.publish()` and `provider.publishMany()`. */
 export interface PublishOptions extends Partial<Meta> {
-  /** The body, a string or bytes, is JSON already; it is sent as it is and marked so. */
+  /** Marks a string or byte body as already encoded JSON, which is sent unchanged. Default: false. */
   readonly json?: boolean;
-  /** How long to wait for the confirmation, ms, 1..2^31-1. Default 300,000. */
+  /** Timeout for the confirmation, in milliseconds (1..2^31-1). Default: 300,000 (5 minutes). */
   readonly timeoutMs?: number;
+  /** Aborting this signal rejects the publish with ABORTED. A message that was already sent may still be stored. */
   readonly signal?: AbortSignal;
 }
 

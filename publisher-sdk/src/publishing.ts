@@ -21,20 +21,24 @@ import { Backlog, type UnconfirmedPublish } from './publish-backlog.js';
 import { Batch, type PublishMessage } from './publish-many.js';
 import { checkSignal, type PublishOptions, timeoutOf } from './publish-options.js';
 
-/** Most messages and bytes that wait for their confirmation, of all codes together: beyond it none is taken. */
+/**
+ * Maximum number of unconfirmed messages per provider, across all queues. At this limit, `publish` rejects with
+ * LIMIT_EXCEEDED.
+ */
 export const MAX_UNCONFIRMED = 65_536;
+/** Maximum total size of a provider's unconfirmed messages, in bytes. */
 export const MAX_UNCONFIRMED_BYTES = 64 * 1024 * 1024;
 const SLAB_BYTES = 65_536;
 
-/** A timeout may come a millisecond late for each so many publishes that are open. */
+/** A publish timeout may fire one millisecond late for every this many unconfirmed messages. */
 const OPEN_PER_MS = 1000;
 
 /**
- * Publishes into queues. Messages keep their number until they are confirmed and are sent again in the next session,
- * so that the queue stores each once.
+ * Publishes messages to queues. Unconfirmed messages are resent in the next session with the same publish number, which
+ * lets the queue deduplicate them.
  */
 export class Publishing {
-  /** Which of the publishers of this process. */
+  /** Identifies this publisher within the process. */
   readonly index = nextPublisher();
   private readonly backlogs = new Map<number, Backlog>();
   private readonly encoder = new MessageEncoder();
@@ -43,21 +47,24 @@ export class Publishing {
   private slabUsed = 0;
   private count = 0;
   private bytes = 0;
-  /** Something waits for credit. */
+  /** Whether sending is blocked on flow-control credit. */
   private waiting = false;
-  /** Of `publishMany`: they wait for room. */
+  /** `publishMany` calls with messages that are waiting for capacity in the backlog. */
   private readonly batches = new Set<Batch>();
   private waiters: { resolve(): void; reject(error: TrunklineError): void }[] = [];
   private closedBy: TrunklineError | undefined = undefined;
   private context: SessionContext | undefined = undefined;
   private readonly timer = new Timer({ onTimer: () => this.expire() });
 
-  /** Messages without a confirmation yet. */
+  /** Number of messages that are not confirmed yet. */
   get unconfirmed(): number {
     return this.count;
   }
 
-  /** @throws TrunklineError OPTION_INVALID, META_INVALID, BODY_INVALID, MESSAGE_TOO_LARGE, LIMIT_EXCEEDED: not taken */
+  /**
+   * @throws TrunklineError OPTION_INVALID, META_INVALID, BODY_INVALID, MESSAGE_TOO_LARGE or LIMIT_EXCEEDED. The message
+   * was not sent.
+   */
   publish(code: number, body: unknown, options: PublishOptions = {}): Promise<number> {
     const timeout = timeoutOf(options);
     const { signal } = options;
@@ -83,7 +90,10 @@ export class Publishing {
     });
   }
 
-  /** Takes all of the messages, as there is room, or none. @throws as `publish`; PublishManyError: some were not stored */
+  /**
+   * Validates all messages before sending any, then publishes them as capacity becomes available.
+   * @throws TrunklineError The same errors as `publish`, or PublishManyError if some messages were not confirmed.
+   */
   publishMany(code: number, messages: readonly PublishMessage[], options: PublishOptions = {}): Promise<number[]> {
     const timeout = timeoutOf(options);
     const { signal } = options;
@@ -100,7 +110,7 @@ export class Publishing {
     if (messages.length === 0) return Promise.resolve([]);
     const deadline = this.now + timeout;
     const batch: Batch = new Batch(
-      // The array is copied, because the caller may go on changing it.
+      // Copy the array, because the caller may modify it later.
       [...messages],
       deadline,
       ({ body, ...meta }, stored, failed) => this.take(code, body, { ...options, ...meta }, deadline, stored, failed),
@@ -123,8 +133,9 @@ export class Publishing {
   }
 
   /**
-   * Resolves when there is room for a publish: at once, or when half of the bound is free again.
-   * @throws TrunklineError the reason of the end
+   * Resolves immediately if there is capacity for a publish, and otherwise when the backlog has fallen to half of its
+   * limit.
+   * @throws TrunklineError The error that closed the provider.
    */
   drained(): Promise<void> {
     if (this.closedBy !== undefined) return Promise.reject(this.closedBy);
@@ -136,7 +147,7 @@ export class Publishing {
     return this.count >= MAX_UNCONFIRMED || this.bytes >= MAX_UNCONFIRMED_BYTES;
   }
 
-  /** Messages of a `publishMany` that wait for room go first. */
+  /** Whether `publish` may add a message. Pending `publishMany` messages take priority. */
   private get hasRoom(): boolean {
     return !this.isFull && this.batches.size === 0;
   }
@@ -153,7 +164,7 @@ export class Publishing {
     }
   }
 
-  /** Something was settled. */
+  /** Passes freed capacity to pending `publishMany` calls first, then to `drained` callers. */
   private roomCame(): void {
     if (this.batches.size > 0) this.takeBatches();
     const half = this.count <= MAX_UNCONFIRMED / 2 && this.bytes <= MAX_UNCONFIRMED_BYTES / 2;
@@ -163,14 +174,17 @@ export class Publishing {
 
   private checkRoom(): void {
     if (this.hasRoom) return;
-    const message = `${this.count} messages wait for their confirmation: not taken`;
+    const message = `${this.count} messages are already unconfirmed: await drained() before publishing more`;
     throw new TrunklineError('LIMIT_EXCEEDED', message, { retryable: true });
   }
 
   private checkSize(length: number): void {
     const max = this.session?.peerMaxMessage;
     if (max === undefined || length <= max) return;
-    throw new TrunklineError('MESSAGE_TOO_LARGE', `message of ${length} bytes, the dispatcher takes at most ${max}`);
+    throw new TrunklineError(
+      'MESSAGE_TOO_LARGE',
+      `the message is ${length} bytes, but the dispatcher accepts at most ${max}`,
+    );
   }
 
   private add(
@@ -220,7 +234,7 @@ export class Publishing {
     return entry;
   }
 
-  /** Makes sure that the timer comes no later than this. */
+  /** Ensures that the timeout timer fires no later than `deadline`. */
   private arm(deadline: number): void {
     const { timers } = this.context!;
     if (this.timer.active && this.timer.deadline <= deadline) return;
@@ -247,7 +261,7 @@ export class Publishing {
     return at;
   }
 
-  // ---- sessions ----
+  // ---- Sessions ----
 
   get usable(): boolean {
     return this.context !== undefined;
@@ -257,7 +271,7 @@ export class Publishing {
     this.context = context;
   }
 
-  /** Everything that is not confirmed goes into the new session, in order. */
+  /** Resends all unconfirmed messages, in order, in a new session. */
   open(session: Session): void {
     if (this.session !== undefined) return;
     this.session = session;
@@ -270,11 +284,11 @@ export class Publishing {
     if (this.session === session) this.session = undefined;
   }
 
-  /** @param keep credit that is left for others of the session, for now */
+  /** @param keep Credit to leave unused for now, so that responses on the same session can use it. */
   onCredit(session: Session, keep = 0): void {
     if (this.session !== session || !this.waiting) return;
     this.sendAll(keep);
-    // By then whoever else waited for credit has taken what it needs.
+    // Use the remaining credit in a microtask, after waiting subscriptions have had their turn.
     if (this.waiting && keep > 0) Promise.resolve().then(() => this.onCredit(session));
   }
 
@@ -282,14 +296,14 @@ export class Publishing {
     this.waiting = false;
     for (const backlog of [...this.backlogs.values()]) {
       if (this.session === undefined || this.send(backlog, keep)) continue;
-      // The backlog goes to the end of the line: one that always has more to send must not starve the others.
+      // Move this backlog to the end of the order, so that a busy queue cannot starve the others.
       this.backlogs.delete(backlog.code);
       this.backlogs.set(backlog.code, backlog);
       return;
     }
   }
 
-  /** Returns false when credit is missing for some of it. */
+  /** Sends a backlog's unsent messages. Returns false if credit ran out. */
   private send(backlog: Backlog, keep = 0): boolean {
     const { session } = this;
     if (session === undefined) return true;
@@ -300,10 +314,13 @@ export class Publishing {
         if (entry.end - entry.start > session.peerMaxMessage) {
           const max = session.peerMaxMessage;
           this.settle(entry)?.failed(
-            new TrunklineError('MESSAGE_TOO_LARGE', `the dispatcher takes at most ${max} bytes`),
+            new TrunklineError(
+              'MESSAGE_TOO_LARGE',
+              `the message is too large: the dispatcher accepts at most ${max} bytes`,
+            ),
           );
         } else if (session.credit <= keep) {
-          // An empty reservation takes nothing, but makes the session call `onCredit` when there is credit again.
+          // An empty reservation makes the session call `onCredit` when credit is available again.
           if (session.credit <= 0) session.reserveData(0);
           this.waiting = true;
           return false;
@@ -317,7 +334,10 @@ export class Publishing {
     return true;
   }
 
-  /** AGAIN: what is not confirmed of a code may not have reached its queue. Returns whether it is for this publisher. */
+  /**
+   * Handles AGAIN by resending a queue's unconfirmed messages, which may have been lost. Returns false if the message
+   * is not for this publisher.
+   */
   again(session: Session, batch: Uint8Array, at: number): boolean {
     const line = readU32(batch, at + OFFSET.line);
     if (line !== this.index || session.decode(payload.again, batch, at)?.request !== 0) return false;
@@ -331,7 +351,7 @@ export class Publishing {
     return true;
   }
 
-  /** PUBLISHED. Returns whether it is for this publisher. */
+  /** Handles a PUBLISHED confirmation. Returns false if the message is not for this publisher. */
   published(session: Session, batch: Uint8Array, at: number): boolean {
     if (readU32(batch, at + OFFSET.line) !== this.index) return false;
     const backlog = this.backlogs.get(readU32(batch, at + OFFSET.code));
@@ -392,11 +412,11 @@ export class Publishing {
       }
     }
     this.shift();
-    // Each look goes through everything that is open, so with many publishes it is worth waiting for several at once.
+    // Each timeout check scans all unconfirmed messages, so check less often when there are many.
     if (next < Number.POSITIVE_INFINITY) this.arm(Math.max(next, now + Math.floor(this.count / OPEN_PER_MS)));
   }
 
-  /** Nobody will ever know more. */
+  /** Rejects all unconfirmed publishes, because no confirmation can arrive after the provider has closed. */
   close(reason: TrunklineError): void {
     this.session = undefined;
     this.closedBy = reason;
@@ -418,5 +438,5 @@ const NOTHING = new Uint8Array(0);
 const NOT_SENT = 'the message was not sent';
 
 function unknown({ sent }: UnconfirmedPublish): string {
-  return sent ? 'no confirmation came: the message may have been stored' : NOT_SENT;
+  return sent ? 'no confirmation was received: the message may have been stored' : NOT_SENT;
 }

@@ -1,7 +1,7 @@
 import { shown, TrunklineError } from '@trunkline/proto';
 import type { Handler } from './subscription.js';
 
-/** One service code, or all from `from` to `to`. */
+/** One service code, or an inclusive range of codes. Codes are integers from 1 to 2^32-1. */
 export type Codes = number | { readonly from: number; readonly to: number };
 
 export interface Registration {
@@ -12,36 +12,39 @@ export interface Registration {
 
 const LAST_CODE = 0xffffffff;
 
-/** Which handler a service code has. Ranges may lie inside of each other: the narrowest one that holds the code wins. */
+/** Maps service codes to handlers. Ranges may be nested, and the narrowest range that contains a code wins. */
 export class Registrations {
   private readonly single = new Map<number, Registration>();
   private ranges: Registration[] = [];
 
-  /** @throws TrunklineError OPTION_INVALID, HANDLER_EXISTS: the same codes, or ranges of which neither holds the other */
+  /**
+   * @throws TrunklineError HANDLER_EXISTS if the codes duplicate or partly overlap another registration, or
+   * OPTION_INVALID.
+   */
   add(codes: Codes, handler: Handler): Registration {
     if (typeof handler !== 'function') throw new TrunklineError('OPTION_INVALID', 'a handler must be a function');
     const { from, to } = typeof codes === 'number' ? { from: codes, to: codes } : codes;
     if (!isCode(from) || !isCode(to) || from > to)
       throw new TrunklineError(
         'OPTION_INVALID',
-        `service codes are integers 1..${LAST_CODE}, not ${from === to ? shown(from) : `${shown(from)} to ${shown(to)}`}`,
+        `a service code must be an integer 1..${LAST_CODE}, not ${from === to ? shown(from) : `${shown(from)} to ${shown(to)}`}`,
       );
     const registration = { from, to, handler };
     if (from === to) {
-      if (this.single.has(from)) throw new TrunklineError('HANDLER_EXISTS', `code ${from} has a handler already`);
+      if (this.single.has(from)) throw new TrunklineError('HANDLER_EXISTS', `service ${from} already has a handler`);
       this.single.set(from, registration);
       return registration;
     }
     const conflict = this.ranges.find((other) => conflicts(registration, other));
     if (conflict !== undefined) {
-      throw new TrunklineError('HANDLER_EXISTS', `codes ${conflict.from} to ${conflict.to} have a handler already`);
+      throw new TrunklineError('HANDLER_EXISTS', `services ${conflict.from} to ${conflict.to} already have a handler`);
     }
     this.ranges.push(registration);
     this.ranges.sort((left, right) => left.to - left.from - (right.to - right.from));
     return registration;
   }
 
-  /** Returns whether it was there. */
+  /** Removes a registration. Returns false if it was already removed. */
   remove(registration: Registration): boolean {
     if (registration.from === registration.to) {
       if (this.single.get(registration.from) !== registration) return false;
@@ -65,7 +68,7 @@ function isCode(code: unknown): boolean {
   return Number.isInteger(code) && (code as number) >= 1 && (code as number) <= LAST_CODE;
 }
 
-/** Neither apart nor one strictly inside of the other. */
+/** Returns true if two ranges are equal or partly overlap. Disjoint and nested ranges do not conflict. */
 function conflicts(left: Registration, right: Registration): boolean {
   if (left.to < right.from || right.to < left.from) return false;
   if (left.from === right.from && left.to === right.to) return true;

@@ -15,70 +15,85 @@ import type { ProviderSession } from './provider-session.js';
 import type { Registration } from './registrations.js';
 
 /**
- * Called once for each distinct request (rule 1). What it returns, or resolves to, is
- * - nothing: it goes on by itself;
- * - a function: called once when the subscription is over, for whatever reason;
- * - anything else: the one and final response. (A boolean does not count after `respond` or `end` was called, so that
- *   `(subscription) => subscription.respond(…)` is no trap.)
+ * Serves one distinct request, that is, one combination of service code and params (rule 1). The value that the handler
+ * returns or resolves with decides what happens next:
+ * - Undefined: the subscription stays open, and the handler sends responses with `respond`.
+ * - A function: the subscription stays open, and the function is called once for cleanup when it ends.
+ * - Any other value is sent as the final response. A boolean is ignored after `respond` or `end` was called, so
+ * `(subscription) => subscription.respond(…)` works as expected.
  *
- * Values with a `key` that it responds with before it returns, or its promise resolves, are all there are: what a provider
- * before it has left of other keys is forgotten.
+ * Responses with a `key` that are sent before the handler returns or resolves form the complete set of keys. The
+ * dispatcher discards other keys that it retained from a previous provider.
  *
- * A handler that throws or rejects refuses the request, or ends the stream if it had accepted it: with the code and
- * message of the TrunklineError that it threw, otherwise with HANDLER_FAILED.
+ * If the handler throws or rejects, the request is refused, or the stream ends if the request was already accepted.
+ * Subscribers receive the code and message of a thrown TrunklineError, and HANDLER_FAILED for any other error.
  */
 export type Handler = (subscription: Subscription) => unknown;
 
+/** Metadata and options for `subscription.respond()`. */
 export interface RespondOptions extends Partial<Meta> {
-  /** The stream completes with this response (rule 10). */
+  /** Completes the stream with this response (rule 10). Default: false. */
   readonly final?: boolean;
-  /** The body, a string or bytes, is JSON already; it is sent as it is and marked so. */
+  /** Marks a string or byte body as already encoded JSON, which is sent unchanged. Default: false. */
   readonly json?: boolean;
-  /** Takes the key back: this response is its last one, and late subscribers get nothing of the key any more. */
+  /** Deletes the response's key (a tombstone), so that later subscribers get no value for the key. Default: false. */
   readonly removed?: boolean;
 }
 
+/** Options of `subscription.end()`. */
 export interface EndOptions {
-  /** Default: COMPLETED, or EXITED when there is an `exit`. */
+  /** Code that subscribers receive. Default: EXITED if `exit` is set, otherwise COMPLETED. */
   readonly code?: ErrorCode;
+  /** Human-readable reason that subscribers receive. Default: the description of the code. */
   readonly message?: string;
-  /** Exit code of the command behind the stream. */
+  /** Exit code of the command that produced the stream, as a 32-bit integer. */
   readonly exit?: number;
 }
 
-/** One distinct request that a dispatcher made of this provider, however many subscribers share it. */
+/** The provider's side of a stream: one distinct request from a dispatcher, shared by any number of subscribers. */
 export interface Subscription {
+  /** Service code of the request. */
   readonly code: number;
-  /** The params as bytes: what the subscriber gave, or the canonical JSON of it. */
+  /** The raw params: the bytes that the subscriber passed, or the canonical JSON of its value. */
   readonly paramsBytes: Uint8Array;
-  /** The params read as JSON; undefined when there are none. @throws TrunklineError PARAMS_INVALID: they are not JSON */
+  /**
+   * The params parsed as JSON. Undefined if the request has no params.
+   * @throws TrunklineError PARAMS_INVALID if the params are not JSON.
+   */
   readonly params: unknown;
-  /** Of the upstream subscription: grows when the dispatcher asks anew. */
+  /** Generation of the upstream subscription. It increases each time the dispatcher resubscribes. */
   readonly generation: number;
-  /** Whether nothing more can be sent. */
+  /** Whether the subscription has ended, so that no more responses can be sent. */
   readonly over: boolean;
-  /** Aborted when the subscription is over; its reason is a TrunklineError. */
+  /** Aborts when the subscription ends. The abort reason is a TrunklineError. */
   readonly signal: AbortSignal;
 
   /**
-   * Sends a response. A body is nothing, a Uint8Array (as it is), a string (UTF-8) or anything else (JSON).
-   * Returns false when it was NOT taken: the subscription is over, or the dispatcher has not consumed what was sent
-   * before; then wait for `drained`, or leave this response out.
-   * @throws TrunklineError BODY_INVALID, META_INVALID, MESSAGE_TOO_LARGE; nothing is sent then
+   * Sends a response to the subscribers.
+   * @param body Undefined (empty), bytes, a string (sent as UTF-8) or any other value (sent as JSON).
+   * @returns False if the response was NOT sent, because the subscription has ended or because of backpressure. Under
+   * backpressure, await `drained()` and retry, or skip the response.
+   * @throws TrunklineError BODY_INVALID, META_INVALID or MESSAGE_TOO_LARGE. The response was not sent.
    */
   respond(body?: unknown, options?: RespondOptions): boolean;
-  /** Resolves when there is room for a response. Rejects with the reason when the subscription is over before. */
+  /** Resolves when backpressure has cleared and `respond` can send again. Rejects if the subscription ends first. */
   drained(): Promise<void>;
-  /** Completes the stream for everyone (rule 10). Returns false when it was over already. @throws OPTION_INVALID */
+  /**
+   * Ends the stream for all subscribers (rule 10). Returns false if the subscription had already ended.
+   * @throws TrunklineError OPTION_INVALID
+   */
   end(options?: EndOptions): boolean;
   /**
-   * Refuses the request, in place of a response. Returns false when the subscription is over already.
-   * @throws TrunklineError STATE_INVALID: it was accepted before; OPTION_INVALID: the message is no text that can be sent
+   * Refuses the request instead of responding. Returns false if the subscription had already ended.
+   * @param code Error code that subscribers receive. Default: REFUSED.
+   * @param retryable Whether the same request may succeed later. Default: false.
+   * @throws TrunklineError STATE_INVALID if the request was already accepted, OPTION_INVALID if `message` is not a
+   * well-formed string.
    */
   refuse(code?: ErrorCode, message?: string, retryable?: boolean): boolean;
   /**
-   * Asks whether the dispatcher still knows this subscription, and marks it alive there (rule 5). Rejects with the
-   * reason when it does not: the subscription is over then.
+   * Checks that the dispatcher still has this subscription, and marks it as alive there (rule 5). If the dispatcher
+   * does not, the subscription ends and the promise rejects with the reason.
    */
   probe(): Promise<void>;
 }
@@ -107,9 +122,12 @@ export class ProviderSubscription implements Subscription {
   private controller: AbortController | undefined = undefined;
   private room: Deferred | undefined = undefined;
   private probing: Deferred | undefined = undefined;
-  /** The handler has responded with a key. */
+  /** Whether the handler has sent a response with a key. */
   private keyed = false;
-  /** A response was not taken, and nobody waited to send it again. */
+  /**
+   * Whether a response was dropped under backpressure without a later `drained` call, so the set of keys may be
+   * incomplete.
+   */
   private leftOut = false;
 
   constructor(
@@ -118,7 +136,10 @@ export class ProviderSubscription implements Subscription {
     readonly code: number,
     readonly line: number,
     readonly generation: number,
-    /** One character a byte: most handlers look at the params once or never, and text takes a tenth of the memory. */
+    /**
+     * The params as a binary string, which takes a tenth of the memory of a Uint8Array. Most handlers read them at most
+     * once.
+     */
     private readonly key: string,
   ) {}
 
@@ -146,11 +167,11 @@ export class ProviderSubscription implements Subscription {
     return this.controller.signal;
   }
 
-  // ---- the life of it ----
+  // ---- Lifecycle ----
 
   private move(next: State): void {
     if (!moves[this.state].includes(next)) {
-      throw new TrunklineError('STATE_INVALID', `subscription: ${this.state} to ${next}`);
+      throw new TrunklineError('STATE_INVALID', `invalid subscription state transition from ${this.state} to ${next}`);
     }
     this.state = next;
   }
@@ -185,7 +206,7 @@ export class ProviderSubscription implements Subscription {
     if (this.keyed && !this.leftOut && this.accepted) this.peer.loaded(this);
   }
 
-  /** Sends the final response as soon as there is room for it. */
+  /** Sends the handler's return value as the final response, waiting for credit if necessary. */
   private answer(value: unknown): void {
     try {
       if (this.respond(value, FINAL) || this.over) return;
@@ -206,7 +227,7 @@ export class ProviderSubscription implements Subscription {
   }
 
   private failed(error: unknown): void {
-    // A handler that fails with the very reason of the end, which its signal gave it, has no failure of its own.
+    // A handler that rethrows the abort reason of its own signal has not failed.
     if (this.state === 'over' && isReason(this.reason, error)) return;
     if (error instanceof TrunklineError) {
       if (this.state !== 'starting') this.peer.report(error);
@@ -214,19 +235,21 @@ export class ProviderSubscription implements Subscription {
       return;
     }
     const said = error instanceof Error ? error.message : String(error);
-    this.peer.report(new TrunklineError('HANDLER_FAILED', `handler of code ${this.code}: ${said}`, { cause: error }));
+    this.peer.report(
+      new TrunklineError('HANDLER_FAILED', `the handler of service ${this.code} failed: ${said}`, { cause: error }),
+    );
     this.giveUp(new TrunklineError('HANDLER_FAILED'));
   }
 
   private giveUp(error: TrunklineError): void {
     const { code, retryable } = error;
-    // Nobody checks the text of an error where it is thrown.
+    // An error message may contain lone surrogates, which cannot be encoded as UTF-8.
     const message = error.message.toWellFormed();
     if (this.state === 'starting') this.refuse(code, message, retryable);
     else this.end(error.exit === undefined ? { code, message } : { code, message, exit: error.exit });
   }
 
-  /** Ends it on this side only. */
+  /** Ends the subscription locally, without notifying the dispatcher. */
   finish(reason: TrunklineError): void {
     if (this.state === 'over') return;
     this.move('over');
@@ -244,7 +267,9 @@ export class ProviderSubscription implements Subscription {
     this.cleanup = undefined;
     const failed = (cause: unknown) => {
       if (isReason(this.reason, cause)) return;
-      this.peer.report(new TrunklineError('HANDLER_FAILED', `cleanup of code ${this.code} failed`, { cause }));
+      this.peer.report(
+        new TrunklineError('HANDLER_FAILED', `the cleanup function of service ${this.code} failed`, { cause }),
+      );
     };
     try {
       const result = cleanup();
@@ -254,13 +279,13 @@ export class ProviderSubscription implements Subscription {
     }
   }
 
-  // ---- what the handler does ----
+  // ---- Methods for the handler ----
 
   respond(body?: unknown, options: RespondOptions = NO_OPTIONS): boolean {
     if (this.state === 'over') return false;
     const final = options.final === true;
     if (this.state === 'starting') {
-      // The body is checked before the request is accepted, so that one that cannot be sent still refuses it.
+      // Validate the body before accepting the request, so that an invalid first response still leads to a refusal.
       this.peer.check(body, options);
       this.accept();
     }
@@ -291,7 +316,7 @@ export class ProviderSubscription implements Subscription {
     return this.room.promise;
   }
 
-  /** There is credit again. */
+  /** Resolves pending `drained` calls when credit is available again. */
   drain(): void {
     const { room } = this;
     this.room = undefined;
@@ -317,7 +342,8 @@ export class ProviderSubscription implements Subscription {
   refuse(code: ErrorCode = 'REFUSED', message?: string, retryable = false): boolean {
     if (message !== undefined) text('message', message);
     if (this.state === 'over') return false;
-    if (this.state === 'accepted') throw new TrunklineError('STATE_INVALID', 'the request was accepted before');
+    if (this.state === 'accepted')
+      throw new TrunklineError('STATE_INVALID', 'cannot refuse a request that was already accepted: use end instead');
     const reason = new TrunklineError(code, message, { retryable });
     this.peer.send(Type.REFUSED, this, payload.refused.encode({ code, message: reason.message, retryable }));
     this.finish(reason);
@@ -346,12 +372,12 @@ function deferred(): Deferred {
     resolve = yes;
     reject = no;
   });
-  // Nobody may be listening any more when the promise rejects, which must not end the process.
+  // Prevent an unhandled rejection if the caller no longer awaits the promise.
   promise.catch(() => {});
   return { promise, resolve, reject };
 }
 
-/** Whether the error is the reason itself, or what an aborted wait makes of it. */
+/** Returns true if `error` is the subscription's end reason, or an abort error caused by it. */
 function isReason(reason: TrunklineError | undefined, error: unknown): boolean {
   if (error === reason) return true;
   return error instanceof Error && (error.cause === reason || error.name === 'AbortError');

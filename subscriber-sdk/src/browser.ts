@@ -1,4 +1,4 @@
-// The entry for bundlers and pages: it exports what `index.ts` does, and reaches no module of Node.
+// Entry point for browsers and bundlers. It has the same exports as `index.ts` and imports no Node.js module.
 export { type ErrorCode, TrunklineError } from '@trunkline/proto';
 export {
   type ConnectCurve,
@@ -12,7 +12,14 @@ import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } f
 import type { Client } from './client.js';
 import { openedClient } from './opened.js';
 
-/** As `connect` of programs, by the WebSocket of the browser: `wss://trunkline.example.com`. */
+/**
+ * Connects to a dispatcher over the browser's WebSocket and resolves with a client once the first session is open. The
+ * client then reconnects automatically.
+ * @param target A WebSocket address such as `wss://trunkline.example.com`, a list of addresses, or a connection to
+ * share.
+ * @throws TrunklineError ADDRESS_INVALID, OPTION_INVALID, HANDLER_EXISTS, TIMEOUT, ABORTED, or the non-retryable error
+ * with which the dispatcher rejected the session.
+ */
 export async function connect(target: ConnectTarget, options: ConnectOptions = {}): Promise<Client> {
   return openedClient(openConnection(target, options), options, options.log ?? consoleLog);
 }

@@ -1,6 +1,6 @@
 /**
- * `consumption.accepted` is awaited by programs as the property it is, and called as the method that a subscription has:
- * `await consumption.accepted(signal)`. This is both, the function with everything else of the promise.
+ * A promise that can also be called as a function. It lets `consumer.accepted` work both as a property (`await
+ * consumer.accepted`) and as a method like that of a subscription (`await consumer.accepted(signal)`).
  */
 export type CallablePromise = Promise<void> & ((signal?: AbortSignal) => Promise<void>);
 

@@ -31,35 +31,47 @@ import { SubscriptionTable } from './subscriptions/subscription-table.js';
 import { attachTask, type Task } from './subscriptions/task.js';
 import { SharedWindow, type SlowEvent } from './window-share.js';
 
+/** Connection state of a client. A `disconnected` client reconnects automatically, and `closed` is final. */
 export type ClientState = 'connected' | 'disconnected' | 'closed';
 
+/** Events of a `Client`, with the arguments that their listeners receive. */
 export interface ClientEvents {
-  /** The reason goes with `disconnected` and `closed`. */
+  /** The connection state changed. `reason` is set for `disconnected` and `closed`. */
   state: readonly [state: ClientState, reason: TrunklineError | undefined];
   /**
-   * There has been no session with a dispatcher for a second, or a request waits, for instance because nobody provides
-   * its code and nobody listens to the subscription's own `waiting`. Where nobody listens here either it is logged.
+   * The client has had no session with a dispatcher for one second, or a request is pending (for example, its service
+   * has no provider) and the subscription has no `waiting` listener. Without a listener, the event is logged.
    */
   waiting: readonly [waiting: WaitingEvent];
-  /** A message of type 128..255; its bytes are given back when the listeners are done. */
+  /**
+   * An application-defined message (type 128..255) arrived. Its flow-control credit is returned when all listeners have
+   * finished.
+   */
   application: readonly [message: Message];
   /**
-   * Handlers of one subscription are behind, and hold much of what the dispatcher may send to this client: it gets only what
-   * they take, and all others go on. Where nobody listens it is logged.
+   * The handlers of a subscription or consumer are falling behind and hold a large part of the client's receive window.
+   * The dispatcher throttles that subscription, and other subscriptions are not affected. Without a listener, the event
+   * is logged.
    */
   slow: readonly [slow: SlowEvent];
+  /**
+   * A listener failed, or every address refused the handshake while reconnecting. Without a listener, the error is
+   * logged.
+   */
   error: readonly [error: TrunklineError];
 }
 
+/** Options of the `Client` constructor. */
 export interface ClientOptions {
+  /** Logger for state changes and unhandled events. Default: no logging. */
   readonly log?: Log;
 }
 
 const clients = new WeakMap<Connection, Client>();
 
 /**
- * The subscriber's side of a connection. Subscriptions outlive sessions: they are requested again by
- * themselves when one begins (rule 11). A connection has one client at a time.
+ * Subscribes to services, sends requests and consumes queues over a connection to a dispatcher. Create a client with
+ * `connect`. After a reconnect, the client resubscribes automatically (rule 11). A connection has at most one client.
  */
 export class Client extends Events<ClientEvents> implements AsyncDisposable {
   #state: ClientState = 'disconnected';
@@ -70,20 +82,23 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
   readonly #calls: Calls;
   readonly #sender = new Sender();
   #window: SharedWindow | undefined;
-  /** The queues of the dispatcher: declares, shows and changes them. */
+  /** Queue administration: declare, inspect, purge and delete the dispatcher's queues. */
   readonly queues = new QueueAdmin((code, options) => this.request(code, options));
   readonly #role: Role;
 
-  /** @throws TrunklineError HANDLER_EXISTS: the connection has a client; CLOSED: it is closed */
+  /**
+   * Creates a client on an existing connection. Most applications call `connect` instead.
+   * @throws TrunklineError HANDLER_EXISTS if the connection already has a client, CLOSED if the connection is closed.
+   */
   constructor(
-    /** Give it to the publisher SDK to provide over the same connection (rule 13). */
+    /** The client's connection. Pass it to `connect` of the publisher SDK to provide services over it too (rule 13). */
     readonly connection: Connection,
     options: ClientOptions = {},
   ) {
     super(options.log ?? silentLog);
     if (connection.state === 'closed')
       throw new TrunklineError('CLOSED', 'the connection is closed', { cause: connection.closedBy });
-    if (clients.has(connection)) throw new TrunklineError('HANDLER_EXISTS', 'the connection has a client already');
+    if (clients.has(connection)) throw new TrunklineError('HANDLER_EXISTS', 'the connection already has a client');
     clients.set(connection, this);
     this.#table = new SubscriptionTable(this.log, (waiting, subscriptions) => {
       if (!this.emit('waiting', waiting)) this.log.warn({ code: waiting.code, subscriptions }, waiting.message);
@@ -113,11 +128,15 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
     connection.addRole(this.#role);
   }
 
+  /** Current connection state. */
   get state(): ClientState {
     return this.#state;
   }
 
-  /** What the client holds, for tests and for watching it: all zero when nothing is subscribed. */
+  /**
+   * Numbers of active subscriptions, lines, pending requests and pending sends, for tests and monitoring. All are zero
+   * on an idle client.
+   */
   get counts(): { subscriptions: number; lines: number; calls: number; sends: number } {
     return {
       subscriptions: this.#table.size,
@@ -128,8 +147,11 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
   }
 
   /**
-   * Asks for a service. Returns at once; `accepted` waits for the answer. May be called in every state but closed.
-   * @throws TrunklineError CLOSED, OPTION_INVALID, PARAMS_INVALID, ABORTED
+   * Subscribes to a service and returns the subscription immediately, even while the client is disconnected. Use
+   * `subscription.accepted()` to wait for the dispatcher's reply.
+   * @param code Service code.
+   * @param handler Called for each message. Without a handler, use a `message` listener or a `for await` loop.
+   * @throws TrunklineError CLOSED, OPTION_INVALID, PARAMS_INVALID or ABORTED.
    */
   subscribe(code: number, options: SubscribeOptions = {}, handler?: MessageHandler): Subscription {
     this.#assertOpen();
@@ -150,18 +172,20 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
   }
 
   /**
-   * Resolves when all that was subscribed so far has its first answer or has ended: one promise where `accepted` of each
-   * subscription would be very many. Waits as long as there is no dispatcher or no provider. Never rejects: what was
-   * refused says so itself.
+   * Resolves when every subscription created so far has been accepted, refused or ended. This is cheaper than awaiting
+   * `accepted()` on many subscriptions. The promise stays pending while there is no dispatcher or provider. It never
+   * rejects, because each subscription reports its own refusal.
    */
   answered(): Promise<void> {
     return this.#table.unanswered.all();
   }
 
   /**
-   * Reads a queue, alone or as a member of a group. Returns at once; `accepted` waits for the answer. May be called in
-   * every state but closed. Without a handler the consumption is read by a `for await` loop.
-   * @throws TrunklineError CLOSED, OPTION_INVALID, ABORTED
+   * Consumes a queue, alone or as a member of a consumer group. Returns the consumer immediately, even while the client
+   * is disconnected. Use `consumer.accepted()` to wait for the dispatcher's reply.
+   * @param code Service code of the queue.
+   * @param handler Called for each message. Without a handler, read the consumer with a `for await` loop.
+   * @throws TrunklineError CLOSED, OPTION_INVALID or ABORTED.
    */
   consume(code: number, options: ConsumeOptions = {}, handler?: QueueHandler): Consumption {
     this.#assertOpen();
@@ -180,10 +204,11 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
   }
 
   /**
-   * The first final response (rule 10), or the last response of a stream that ends well without a final one, as that of
-   * `trunkline provide` does. Concurrent identical requests share one. After a lost session it is asked again.
-   * @throws TrunklineError what it was refused with, how the stream ended before, TIMEOUT, ABORTED, CLOSED,
-   * OPTION_INVALID, PARAMS_INVALID
+   * Sends a request and resolves with its final response (rule 10). If the stream completes successfully without a
+   * final response, as with `trunkline provide`, the last response is used. Concurrent identical requests share one
+   * subscription. A request is retried after a reconnect.
+   * @throws TrunklineError TIMEOUT, ABORTED, CLOSED, OPTION_INVALID, PARAMS_INVALID, or the error with which the
+   * request was refused or the stream ended.
    */
   async request(code: number, options: RequestOptions = {}): Promise<Message> {
     this.#assertOpen();
@@ -191,10 +216,14 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
     return this.#calls.request(code, encodeParams(options.params), options);
   }
 
-  /** Subscribes for a task object. @throws TrunklineError as `subscribe` */
+  /**
+   * Subscribes on behalf of a task object and routes messages and events to the task's methods.
+   * @throws TrunklineError CLOSED, OPTION_INVALID, PARAMS_INVALID or ABORTED.
+   */
   run(task: Task): Subscription {
     this.#assertOpen();
-    if (typeof task?.onMessage !== 'function') throw new TrunklineError('OPTION_INVALID', 'a task has onMessage');
+    if (typeof task?.onMessage !== 'function')
+      throw new TrunklineError('OPTION_INVALID', 'a task must have an onMessage method');
     const options = task.params === undefined ? { ...task.options } : { ...task.options, params: task.params };
     const subscription = this.#subscribe(task.code, options, (message) => task.onMessage(message));
     attachTask(subscription, task);
@@ -202,11 +231,12 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
   }
 
   /**
-   * Sends a message of an application type; resolves when it was handed over, after waiting for credit if need be.
-   * @param type 128..255
-   * @param body nothing, bytes, a string (UTF-8) or anything else (JSON)
+   * Sends an application-defined message. Resolves when the session has taken the message, which may require waiting
+   * for flow-control credit. If the call rejects, the message was not sent.
+   * @param type Message type, 128..255.
+   * @param body Undefined (empty), bytes, a string (sent as UTF-8) or any other value (sent as JSON).
    * @throws TrunklineError CLOSED, DISCONNECTED, OPTION_INVALID, META_INVALID, BODY_INVALID, MESSAGE_TOO_LARGE,
-   * LIMIT_EXCEEDED, ABORTED: it was not sent
+   * LIMIT_EXCEEDED or ABORTED.
    */
   async send(
     type: number,
@@ -223,14 +253,15 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
   }
 
   /**
-   * Ends all subscriptions and calls with CLOSED, and the connection if no other role uses it. Always resolves, in every
-   * state, and leaves nothing that keeps the process alive.
+   * Closes the client. Subscriptions, consumers and pending requests end with CLOSED, and the connection closes unless
+   * a provider shares it. Never rejects, may be called in any state, and leaves nothing that keeps the process alive.
    */
   close(): Promise<void> {
     if (this.#state !== 'closed') this.#finish(new TrunklineError('CLOSED', 'the client was closed'), false);
     return this.#closed!;
   }
 
+  /** Closes the client at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
@@ -250,7 +281,8 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
 
   #slow(slow: SlowEvent): void {
     const { subscription, heldBytes } = slow;
-    if (!this.emit('slow', slow)) this.log.warn({ service: subscription.code, heldBytes }, 'handlers are behind');
+    if (!this.emit('slow', slow))
+      this.log.warn({ service: subscription.code, heldBytes }, 'handlers are falling behind');
   }
 
   #lost(reason: TrunklineError, final: boolean): void {
@@ -265,7 +297,7 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
     this.#move('disconnected', reason);
   }
 
-  /** `failed`: it was not this process that closed it. */
+  /** @param failed True if the client was closed by a failure or by the peer, not by the application. */
   #finish(reason: TrunklineError, failed: boolean): void {
     if (this.#state === 'closed') return;
     this.#state = 'closed';
@@ -273,8 +305,8 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
     this.#window?.close();
     clients.delete(this.connection);
     this.#consumers.flush();
-    // After a final loss the connection is closing already, so the role leaves later. Otherwise it leaves at once: BYE makes
-    // a CANCEL for each subscription needless.
+    // After a final loss the connection is already closing, so the role is removed in a microtask. Otherwise it is
+    // removed first, because the resulting BYE saves sending a CANCEL for each subscription.
     const removed = failed
       ? Promise.resolve().then(() => this.connection.removeRole(this.#role))
       : this.connection.removeRole(this.#role);

@@ -3,10 +3,12 @@ import type { Client } from './client.js';
 import { openedClient } from './opened.js';
 
 /**
- * Resolves with a client once a session is open. Several addresses are tried in order, again and again. A connection
- * that another role of this process has is shared (rule 13).
- * @throws TrunklineError what the peer refused for good, TIMEOUT, ABORTED, ADDRESS_INVALID, OPTION_INVALID, HANDLER_EXISTS;
- * nothing of the attempt is left then
+ * Connects to a dispatcher and resolves with a client once the first session is open. The client then reconnects
+ * automatically. A failed call leaves no open sockets or timers.
+ * @param target An address such as `tcp://127.0.0.1:7400`, a list of addresses that are retried in order, or an
+ * existing connection to share, such as `provider.connection` (rule 13).
+ * @throws TrunklineError ADDRESS_INVALID, OPTION_INVALID, HANDLER_EXISTS, TIMEOUT, ABORTED, or the non-retryable error
+ * with which the dispatcher rejected the session.
  */
 export async function connect(target: ConnectTarget, options: ConnectOptions = {}): Promise<Client> {
   return openedClient(openConnection(target, options), options, options.log ?? consoleLog);

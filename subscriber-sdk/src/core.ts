@@ -1,4 +1,4 @@
-// Everything that needs no Node: the client on a connection that somebody else makes.
+// The exports that do not depend on Node.js. The caller supplies the client's connection.
 export { Client, type ClientEvents, type ClientOptions, type ClientState } from './client.js';
 export {
   Consumption,

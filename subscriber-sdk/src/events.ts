@@ -5,14 +5,14 @@ export interface ErrorEvents {
 }
 
 /**
- * What has listeners. No listener can disturb the stream: one that throws or rejects becomes an `error` event with
- * HANDLER_FAILED, and an `error` event that nobody listens to goes to the log.
+ * Base class for objects that emit events. A listener that throws or rejects does not interrupt the stream, but causes
+ * an `error` event with the code HANDLER_FAILED. An `error` event without a listener is logged.
  */
 export abstract class Events<Map extends EventMap<Map> & ErrorEvents> {
   protected readonly log: Log;
-  /** Made with the first listener: most subscriptions have a handler and never one of these. */
+  /** Created when the first listener is added, because most subscriptions have only a handler. */
   private emitter: Emitter<Map> | undefined = undefined;
-  /** Listeners of `once` that were not called yet; mostly there are none. */
+  /** Pending `once` listeners. Undefined until the first is added. */
   private onces: { readonly name: keyof Map; readonly listener: unknown; readonly off: () => void }[] | undefined =
     undefined;
 
@@ -20,12 +20,13 @@ export abstract class Events<Map extends EventMap<Map> & ErrorEvents> {
     this.log = log;
   }
 
-  /** Returns the way to take the listener away again. */
+  /** Adds an event listener and returns a function that removes it. */
   on<Name extends keyof Map>(name: Name, listener: (...args: Map[Name]) => unknown): () => void {
     this.emitter ??= new Emitter<Map>((error, failed) => this.failed(error, String(failed)));
     return this.emitter.on(name, listener);
   }
 
+  /** Adds a listener for the next occurrence of an event only, and returns a function that removes it. */
   once<Name extends keyof Map>(name: Name, listener: (...args: Map[Name]) => unknown): () => void {
     const stop = this.on(name, (...args: Map[Name]) => {
       off();
@@ -39,7 +40,7 @@ export abstract class Events<Map extends EventMap<Map> & ErrorEvents> {
     return off;
   }
 
-  /** Takes away a listener of `on` or `once`. */
+  /** Removes a listener that was added with `on` or `once`. */
   off<Name extends keyof Map>(name: Name, listener: (...args: Map[Name]) => unknown): void {
     const waiting = this.onces?.find((entry) => entry.name === name && entry.listener === listener);
     if (waiting !== undefined) waiting.off();
@@ -50,12 +51,12 @@ export abstract class Events<Map extends EventMap<Map> & ErrorEvents> {
     return this.emitter?.has(name) ?? false;
   }
 
-  /** Returns whether anybody listened. */
+  /** Emits an event. Returns false if the event has no listener. */
   protected emit<Name extends keyof Map>(name: Name, ...args: Map[Name]): boolean {
     return this.emitter?.emit(name, ...args) ?? false;
   }
 
-  /** As `Emitter.settle`. */
+  /** Emits an event and returns a promise for its asynchronous listeners, or undefined if there are none. */
   protected settle<Name extends keyof Map>(name: Name, ...args: Map[Name]): Promise<unknown> | undefined {
     return this.emitter?.settle(name, ...args);
   }
@@ -69,12 +70,12 @@ export abstract class Events<Map extends EventMap<Map> & ErrorEvents> {
   protected report(error: TrunklineError): void {
     const emit = this.emit as (name: 'error', error: TrunklineError) => boolean;
     if (!emit.call(this, 'error', error)) {
-      this.log.error({ code: error.code, error: error.message }, 'nobody listens to an error');
+      this.log.error({ code: error.code, error: error.message }, 'unhandled error event');
     }
   }
 }
 
-/** A message that cannot be decoded says so itself; anything else is the handler's own failure. */
+/** Wraps a handler's exception as HANDLER_FAILED. An error from decoding the message keeps its own code. */
 function handlerFailure(error: unknown, what: string): TrunklineError {
   const unreadable =
     error instanceof TrunklineError && (error.code === 'META_INVALID' || error.code === 'BODY_INVALID');

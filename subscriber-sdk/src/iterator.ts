@@ -6,37 +6,38 @@ interface NextWaiter<Item> {
   reject(error: TrunklineError): void;
 }
 
-/** Who hands messages to a loop. */
+/** The subscription or consumer that feeds a `MessageIterator`. */
 export interface LoopSource<Item> {
   /**
-   * Whether a message that the loop took ahead, with several `next()` at once, is done with only at its next step: that
-   * acknowledges it. Otherwise the message that follows it settles it, so that its credit comes back at once.
+   * Whether finishing a message acknowledges it. If true, messages fetched with concurrent `next()` calls are finished
+   * only by a later `next()` call. If false, each is finished when the following message is yielded, which returns its
+   * credit sooner.
    */
   readonly acknowledges: boolean;
   /**
-   * The loop gets the message now. Returns false for one that cannot be read: the source has reported it, and the loop
-   * goes on with the next one, because a loop ends with its first throw.
+   * Called before a message is yielded. Returns false to skip a malformed message. The source reports the error itself,
+   * because throwing would end the loop.
    */
   take(message: Item): boolean;
-  /** The loop has gone on to its next step, or was left (`left`) in the middle of this one. */
+  /** Called when the loop has finished a message. `left` is true if the loop exited while processing the message. */
   done(message: Item, left: boolean): void;
-  /** The loop was left. */
+  /** Called when the loop exits. */
   leave(loop: MessageIterator<Item>): Promise<void>;
 }
 
 const done: IteratorReturnResult<undefined> = Object.freeze({ done: true, value: undefined });
 
-/** One `for await` loop over a subscription or a consumption. */
+/** Async iterator behind a `for await` loop over a subscription or consumer. */
 export class MessageIterator<Item = Message> implements AsyncIterableIterator<Item, undefined> {
   private readonly waiters = new Fifo<NextWaiter<Item>>();
-  /** What the loop got since its last step: one message, unless it asked for more before it got the first. */
+  /** Messages yielded but not yet finished. There are several only after concurrent `next()` calls. */
   private readonly given = new Fifo<Item>();
   private ended = false;
   private error: TrunklineError | undefined = undefined;
 
   constructor(
     private readonly source: LoopSource<Item>,
-    /** What waits for the loop. */
+    /** Buffered messages that have not been yielded yet. */
     private readonly messages = new Fifo<Item>(),
   ) {}
 
@@ -49,7 +50,7 @@ export class MessageIterator<Item = Message> implements AsyncIterableIterator<It
     this.give();
   }
 
-  /** Hands over what waits, as far as the loop waits for it. */
+  /** Resolves pending `next()` calls with buffered messages. */
   give(): void {
     while (this.waiters.size > 0 && this.messages.size > 0) {
       const message = this.messages.shift()!;
@@ -75,7 +76,7 @@ export class MessageIterator<Item = Message> implements AsyncIterableIterator<It
     }
   }
 
-  /** The loop ends behind the messages that wait: with the error, or normally. */
+  /** Ends the iteration after the buffered messages. If `error` is given, the loop throws it. */
   end(error: TrunklineError | undefined): void {
     if (this.ended) return;
     this.ended = true;
@@ -92,7 +93,7 @@ export class MessageIterator<Item = Message> implements AsyncIterableIterator<It
     }
   }
 
-  /** Takes away what waits, and settles what the loop is at. */
+  /** Finishes the messages already yielded, then removes and returns the buffered messages. */
   drop(): Item[] {
     this.settle(true);
     return this.messages.take();

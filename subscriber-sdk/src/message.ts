@@ -1,33 +1,40 @@
 import { DataMessage, Flag } from '@trunkline/proto';
 
-/** Far enough from 0: bytes are given back once, whoever takes hold of the message later. */
+/**
+ * Reference count of a message whose credit has been returned. It is far below 0, so a later hold cannot return the
+ * credit twice.
+ */
 const SPENT = -(2 ** 30);
 
-/** Who is told that handlers are done with so many bytes: the session, or what a subscription holds of its window. */
+/** Receives the flow-control credit of processed messages. Implemented by the session and by `WindowShare`. */
 export interface CreditSink {
   consume(bytes: number): void;
 }
 
-/** Names of fields that nobody else sees; see `DataMessage`. */
+/** Symbol keys that hide these fields from copies, JSON and logs, as in `DataMessage`. */
 const CREDITOR = Symbol('creditor');
 const HOLDERS = Symbol('holders');
 const BODY = Symbol('body');
 
-/** Keeps the message's bytes from being given back to the sender's credit until as many `release`. */
+/** Increments the message's reference count. The credit is returned only after a matching `release`. */
 export let hold: (message: Message) => void;
 export let release: (message: Message) => void;
-/** From now on somebody else is told when the handlers are done with it. */
+/** Changes the sink to which the message's credit is returned. */
 export let charge: (message: Message, creditor: CreditSink) => void;
-/** Called once, after the message was handed to everybody: true when nobody holds it and the caller consumes it. */
+/**
+ * Drops the initial reference after delivery. Returns true if no reference remains, in which case the caller returns
+ * the credit.
+ */
 export let settle: (message: Message) => boolean;
 
 /**
- * One response, or an application message. A view of the batch it came in, decoded where it is read. Its bytes count
- * against the credit of the session until the handlers are done with it (PROTOCOL.md §6).
+ * A response from a provider, or an application-defined message. The message is a view into the received batch and is
+ * decoded lazily. Its size counts against the session's receive window until the handlers have finished (PROTOCOL.md
+ * §6).
  */
 export class Message extends DataMessage {
   private [CREDITOR]: CreditSink;
-  /** Whoever is not done with it; the first is its delivery, until `settle`. */
+  /** Reference count. The initial reference belongs to the delivery and is dropped by `settle`. */
   private [HOLDERS] = 1;
 
   constructor(creditor: CreditSink, batch: Uint8Array, at: number) {
@@ -52,23 +59,23 @@ export class Message extends DataMessage {
     };
   }
 
-  /** Part of what was kept before the subscription began (rule 9). */
+  /** Whether the response is part of the snapshot, that is, retained from before the subscription started (rule 9). */
   get snapshot(): boolean {
     return (this.flags & Flag.SNAPSHOT) !== 0;
   }
 
-  /** The source took the key back: this is its last response, and there is no value of the key any more. */
+  /** Whether the response is a tombstone: the provider deleted the key, which no longer has a value. */
   get removed(): boolean {
     return (this.flags & Flag.REMOVED) !== 0;
   }
 
-  /** Delivered before to this or another subscriber of its group, without an acknowledgement. */
+  /** Whether the message was delivered to a member of the group before and not acknowledged. */
   get redelivered(): boolean {
     return (this.flags & Flag.REDELIVERED) !== 0;
   }
 }
 
-/** A response for one of several that get it: what its handler changes no other one sees. */
+/** A response that is delivered to several recipients. Each gets a private copy of the body, which it may modify. */
 class OwnMessage extends Message {
   private [BODY]: Uint8Array | undefined = undefined;
 
@@ -80,7 +87,7 @@ class OwnMessage extends Message {
 
 const NOBODY: CreditSink = { consume() {} };
 
-/** The same response as a message of its own, whose bytes need not be given back. */
+/** Returns an independent copy of a message that holds no flow-control credit. */
 export function separate({ batch, at }: Pick<Message, 'batch' | 'at'>): Message {
   return new OwnMessage(NOBODY, batch, at);
 }

@@ -9,46 +9,82 @@ import {
   text as textOf,
 } from '@trunkline/proto';
 
-/** Where the reading begins (rule 9); `epoch` and `sequence` of an earlier subscription go together. */
+/**
+ * Start position of a subscription (rule 9).
+ * - `'kept'`: the retained responses first, then live responses.
+ * - `'live'`: live responses only.
+ * - `{ after, epoch }`: resume after the `sequence` and `epoch` of an earlier subscription.
+ */
 export type StartOption = 'kept' | 'live' | { readonly after: number; readonly epoch?: Uint8Array };
 
+/** Options of `client.subscribe()`. */
 export interface SubscribeOptions {
-  /** With the code, the identity of the request: bytes, or anything JSON can say (rule 1). */
+  /**
+   * Parameters for the provider: bytes or any JSON value. Subscriptions with the same service code and params share one
+   * stream (rule 1).
+   */
   readonly params?: unknown;
-  /** CEL over `tag`, `key`, `attrs` and `body`; blank is no filter. */
+  /**
+   * CEL filter expression over `tag`, `key`, `attrs` and `body`, evaluated by the dispatcher. A blank string means no
+   * filter.
+   */
   readonly filter?: string;
-  /** Name of a return handler; default: the service's first. */
+  /**
+   * Name of the return handler, which decides how responses are distributed. Default: the first one that the service
+   * lists.
+   */
   readonly return?: string;
+  /** Name of a group whose members share the responses, for return handlers that distribute within groups. */
   readonly group?: string;
-  /** Messages a second per key, for the return handler `latest`. */
+  /**
+   * Maximum number of messages per second and key, for the return handler `latest`. Default: the service's
+   * `latestRate`.
+   */
   readonly rate?: number;
-  /** Default `kept`. After a reconnect a subscription goes on after what it has seen, unless this is `live`. */
+  /**
+   * Start position. Default: `'kept'`. After a reconnect, the subscription resumes after the last response it received,
+   * unless the start position is `'live'`.
+   */
   readonly start?: StartOption;
-  /** What happens when this subscriber falls behind; default: the service's first. */
+  /**
+   * Policy when this subscriber falls behind. Default: the first policy that the service lists.
+   * - `dropOldest`: drop the oldest pending responses and report a gap.
+   * - `latest`: keep only the newest pending response per key.
+   * - `disconnect`: end the session with SLOW_CONSUMER.
+   * - `block`: apply backpressure to the provider.
+   */
   readonly overflow?: 'dropOldest' | 'latest' | 'disconnect' | 'block';
-  /** Whether a handler waits for the promise of the one before it. Default true. */
+  /** Whether the next message waits until the promise returned by the handler has settled. Default: true. */
   readonly ordered?: boolean;
-  /** Ends the subscription. */
+  /** Aborting this signal ends the subscription with ABORTED. */
   readonly signal?: AbortSignal;
 }
 
+/** Options of `client.consume()`. */
 export interface ConsumeOptions {
-  /** Consumers of one group share its messages. Left out: a group of its own, which ends with the session. */
+  /**
+   * Name of the consumer group, whose members share the queue's messages. Default: a private group that ends with the
+   * session.
+   */
   readonly group?: string;
-  /** CEL over `tag`, `key`, `attrs` and `body`; the group's, so the same for all of its members. */
+  /**
+   * CEL filter expression over `tag`, `key`, `attrs` and `body`. All members of a consumer group must use the same
+   * filter.
+   */
   readonly filter?: string;
-  /** Most messages that are delivered and not acknowledged, 1..65536. Default 256. */
+  /** Maximum number of unacknowledged messages for this consumer (prefetch), 1..65536. Default: 256. */
   readonly window?: number;
-  /** Where a group that is new begins. Default: `earliest`, and `latest` without a group. */
+  /** Start position if the consumer group is new. Default: `'earliest'` with a group, `'latest'` without one. */
   readonly start?: 'earliest' | 'latest' | { readonly after: number };
   /**
-   * `auto` (default): the handler's return acknowledges and its throw rejects; a loop's next step acknowledges.
-   * `manual`: by `ack()` and `nack()` of the message; a handler that throws rejects all the same.
+   * Acknowledgement mode. In both modes, a handler that throws rejects the message. Default: `'auto'`.
+   * - `auto`: a message is acknowledged when the handler returns or the loop continues.
+   * - `manual`: the application calls `message.ack()` or `message.nack()`.
    */
   readonly ack?: 'manual' | 'auto';
-  /** How many promises of the handler may be open at a time, 1..65536. Default 1: one message after the other. */
+  /** Maximum number of messages that the handler processes concurrently, 1..65536. Default: 1. */
   readonly concurrency?: number;
-  /** Ends the consumption. */
+  /** Aborting this signal closes the consumer. */
   readonly signal?: AbortSignal;
 }
 
@@ -73,7 +109,7 @@ const knownToConsume = new KnownOptions<ConsumeOptions>('consume', {
   signal: true,
 });
 
-/** What goes on the wire for a consumption, and what stays here. */
+/** Validated options of a consumer, with defaults applied. */
 export interface ConsumeFields {
   readonly code: number;
   readonly group: string;
@@ -87,7 +123,10 @@ export interface ConsumeFields {
 const MAX_WINDOW = 65_536;
 const DEFAULT_WINDOW = 256;
 
-/** @throws TrunklineError OPTION_INVALID, ABORTED */
+/**
+ * Validates the options of `consume` and applies defaults.
+ * @throws TrunklineError OPTION_INVALID or ABORTED.
+ */
 export function consumeFields(code: number, options: ConsumeOptions, log: Log): ConsumeFields {
   integer('code', code, 1, MAX_U32);
   if (typeof options !== 'object' || options === null) {
@@ -100,7 +139,8 @@ export function consumeFields(code: number, options: ConsumeOptions, log: Log): 
     throw new TrunklineError('OPTION_INVALID', "ack must be 'auto' or 'manual'");
   }
   const group = text('group', options.group);
-  if (options.group === '') throw new TrunklineError('OPTION_INVALID', 'group is empty: leave it out to read alone');
+  if (options.group === '')
+    throw new TrunklineError('OPTION_INVALID', 'group must not be empty: omit it to consume without a group');
   return {
     code,
     group,
@@ -122,10 +162,13 @@ function queueStart(start: NonNullable<ConsumeOptions['start']>): payload.Start 
   return { from: AFTER, sequence: integer('start.after', start.after, 0, Number.MAX_SAFE_INTEGER), epoch: nothing };
 }
 
+/** Options of `client.request()`. */
 export interface RequestOptions {
+  /** Parameters for the provider: bytes or any JSON value. */
   readonly params?: unknown;
-  /** How long to wait for the final response, ms, 1..2^31-1. Default 30,000. */
+  /** Timeout for the final response, in milliseconds (1..2^31-1). Default: 30,000. */
   readonly timeoutMs?: number;
+  /** Aborting this signal rejects the request with ABORTED. */
   readonly signal?: AbortSignal;
 }
 
@@ -135,10 +178,10 @@ export const knownToRequest = new KnownOptions<RequestOptions>('request', {
   signal: true,
 });
 
-/** What goes on the wire for a subscription, but for its request id. */
+/** The fields of a subscription's REQUEST, except for the request ID. */
 export interface RequestFields {
   readonly code: number;
-  /** Text where they are ASCII. */
+  /** Encoded params. ASCII params are kept as a string to save memory. */
   readonly params: Uint8Array | string;
   readonly terms: payload.Terms;
   readonly start: payload.Start;
@@ -148,21 +191,27 @@ const MAX_U32 = 0xffffffff;
 const overflows: readonly unknown[] = ['dropOldest', 'latest', 'disconnect', 'block'];
 const nothing = new Uint8Array(0);
 const KEPT: payload.Start = Object.freeze({ from: payload.StartFrom.KEPT, sequence: 0, epoch: nothing });
-/** One object for all subscriptions that wish nothing else. */
+/** Shared by all subscriptions that use the default delivery options, to save memory. */
 const USUAL: payload.Terms = Object.freeze({ filter: '', returnHandler: '', group: '', rate: 0, overflow: '' });
 const LIVE: payload.Start = Object.freeze({ from: payload.StartFrom.LIVE, sequence: 0, epoch: nothing });
 
-/** Code 0 is the dispatcher itself. @throws TrunklineError OPTION_INVALID */
+/**
+ * Validates a service code. Code 0 addresses the dispatcher itself.
+ * @throws TrunklineError OPTION_INVALID
+ */
 export function checkCode(code: unknown): number {
   return integer('code', code, 0, MAX_U32);
 }
 
-/** @throws TrunklineError ABORTED when the signal is aborted already */
+/** @throws TrunklineError ABORTED if the signal is already aborted. */
 export function checkSignal(signal: AbortSignal | undefined): void {
   if (signal?.aborted) throw aborted(signal);
 }
 
-/** @throws TrunklineError OPTION_INVALID, PARAMS_INVALID, ABORTED */
+/**
+ * Validates the options of `subscribe` and applies defaults.
+ * @throws TrunklineError OPTION_INVALID, PARAMS_INVALID or ABORTED.
+ */
 export function requestFields(code: number, options: SubscribeOptions, log: Log): RequestFields {
   checkCode(code);
   if (typeof options !== 'object' || options === null) {
@@ -203,7 +252,7 @@ function startField(start: StartOption | undefined): payload.Start {
     throw new TrunklineError('OPTION_INVALID', "start must be 'kept', 'live' or { after, epoch }");
   }
   const { epoch = nothing } = start;
-  if (!(epoch instanceof Uint8Array)) throw new TrunklineError('OPTION_INVALID', 'start.epoch must be bytes');
+  if (!(epoch instanceof Uint8Array)) throw new TrunklineError('OPTION_INVALID', 'start.epoch must be a Uint8Array');
   return {
     from: payload.StartFrom.AFTER,
     sequence: integer('start.after', start.after, 0, Number.MAX_SAFE_INTEGER),

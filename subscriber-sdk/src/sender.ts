@@ -1,6 +1,6 @@
 import { aborted, onAbort, type Session, TrunklineError } from '@trunkline/proto';
 
-/** Most application messages that may wait for credit. */
+/** Maximum number of application-defined messages that may wait for credit. */
 const MAX_WAITING = 1024;
 
 interface SendWaiter {
@@ -9,7 +9,7 @@ interface SendWaiter {
   reject(error: TrunklineError): void;
 }
 
-/** Sends application messages, in order, as the peer's credit allows. */
+/** Sends application-defined messages in order, subject to flow control. */
 export class Sender {
   private readonly waiting = new Set<SendWaiter>();
   private session: Session | undefined = undefined;
@@ -22,23 +22,25 @@ export class Sender {
     this.session = session;
   }
 
-  /** What waits was not sent. */
+  /** Rejects all queued messages because the session was lost. */
   lost(error: TrunklineError): void {
     this.session = undefined;
     for (const waiter of [...this.waiting]) waiter.reject(error);
   }
 
-  /** @throws TrunklineError DISCONNECTED, MESSAGE_TOO_LARGE, LIMIT_EXCEEDED, ABORTED: it was not sent */
+  /** @throws TrunklineError DISCONNECTED, MESSAGE_TOO_LARGE, LIMIT_EXCEEDED or ABORTED. The message was not sent. */
   async send(message: Uint8Array, signal: AbortSignal | undefined): Promise<void> {
     const { session } = this;
     if (session === undefined) throw new TrunklineError('DISCONNECTED', undefined, { retryable: true });
     if (message.length > session.peerMaxMessage) {
-      const text = `message has ${message.length} bytes, at most ${session.peerMaxMessage}`;
+      const text = `the message is ${message.length} bytes, but the peer accepts at most ${session.peerMaxMessage}`;
       throw new TrunklineError('MESSAGE_TOO_LARGE', text);
     }
     if (write(session, message)) return;
     if (this.waiting.size >= MAX_WAITING) {
-      throw new TrunklineError('LIMIT_EXCEEDED', `${MAX_WAITING} messages wait for credit`, { retryable: true });
+      throw new TrunklineError('LIMIT_EXCEEDED', `${MAX_WAITING} messages are already waiting for credit`, {
+        retryable: true,
+      });
     }
     await this.wait(message, signal);
   }

@@ -3,51 +3,64 @@ import type { Consumption } from './consumers/consumption.js';
 import type { CreditSink } from './message.js';
 import type { Subscription } from './subscriptions/subscription.js';
 
-/** Whose messages they are. */
+/** The subscription or consumer that owns a share of the receive window. */
 interface WindowUser {
   readonly code: number;
   readonly request: number;
   readonly subscription: Subscription | Consumption;
 }
 
-/** The handlers of one subscription or consumption are behind, and hold much of what the dispatcher may send. */
+/**
+ * Reports that the handlers of a subscription or consumer are falling behind and hold a large part of the receive
+ * window.
+ */
 export interface SlowEvent {
+  /** The slow subscription or consumer. */
   readonly subscription: Subscription | Consumption;
-  /** Bytes of the messages that wait for its handlers, or that they are not done with. */
+  /** Total size of the messages that are buffered or still being processed, in bytes. */
   readonly heldBytes: number;
 }
 
-/** How often it is looked who holds the window, while much of it is held, ms. */
+/** Interval between checks for slow subscriptions while much of the receive window is held, in milliseconds. */
 const REVIEW = 100;
-/** Handlers keep up again when they had nothing to do in so many reviews one after the other. */
+/** Number of consecutive idle checks after which a slow subscription is no longer throttled. */
 const IDLE_REVIEWS = 3;
-/** While handlers hold more than this part of the window, those that have held something since the last review are slow. */
+/**
+ * While handlers hold more than this fraction of the window, subscriptions that were busy since the last check are
+ * throttled.
+ */
 const MUCH = 1 / 4;
-/** Beyond this part those that hold most are slow at once: nobody else should have to wait. */
+/**
+ * Above this fraction of the window, the largest holders are throttled immediately so that they cannot block other
+ * subscriptions.
+ */
 const TOO_MUCH = 1 / 2;
-/** The handlers of slow subscriptions may hold so many windows beside the session's own. Beyond that all others wait, too. */
+/**
+ * Maximum amount that slow subscriptions may buffer beyond the session's receive window, in multiples of that window.
+ * Above this limit, backpressure affects all subscriptions.
+ */
 const MAX_LENT_WINDOWS = 16;
 
 /**
- * What the handlers of one subscription or consumption hold of its session's window: messages that wait for them, or that
- * they are not done with. While they are slow, their bytes are given back to the session all the same, so that all others
- * go on, and the dispatcher is told how much more they take (PROTOCOL.md §20).
+ * Tracks the part of the session's receive window that one subscription or consumer holds in buffered or unfinished
+ * messages. For a slow subscription, the credit is returned to the session early so that other subscriptions continue,
+ * and FLOW messages throttle the slow one (PROTOCOL.md §20).
  */
 export class WindowShare implements CreditSink {
-  /** Bytes. */
+  /** Size of the buffered and unfinished messages, in bytes. */
   held = 0;
   isSlow = false;
-  /** Whether `held` is no part of what all the others hold: it is slow, or over. */
+  /** Whether this share is excluded from the window's total, because the subscription is slow or closed. */
   private isApart = false;
-  /** Whether the user was told that it is slow. */
+  /** Whether the `slow` event has been emitted. */
   isNoticed = false;
-  /** Whether nothing was held at some time since the last review. */
+  /** Whether the share was empty at some point since the last check. */
   wasIdle = true;
-  /** Reviews one after the other in which nothing was held. */
+  /** Number of consecutive checks at which the share was empty. */
   idleReviews = 0;
-  /** The part of `held` whose bytes the session has back already. */
+  /** The part of `held` whose credit has already been returned to the session, in bytes. */
   private lent = 0;
-  /** What the dispatcher was last told that it may send, and what has come since, bytes. */
+  /** Number of bytes that the last FLOW message allowed the dispatcher to send. */
   private room = 0;
   private received = 0;
 
@@ -56,7 +69,7 @@ export class WindowShare implements CreditSink {
     readonly user: WindowUser,
   ) {}
 
-  /** @param isLent another share has the bytes of the same message */
+  /** @param isLent True if another share already holds the credit for the same message. */
   hold(bytes: number, isLent = false): void {
     this.held += bytes;
     if (isLent) {
@@ -68,8 +81,9 @@ export class WindowShare implements CreditSink {
   }
 
   /**
-   * The handlers are done with so many bytes.
-   * @param heir holds the same message: what of its bytes the session has not got back becomes a part of that share
+   * Releases bytes that the handlers have finished.
+   * @param heir Another share that still holds the same message. The credit not yet returned to the session passes to
+   * that share.
    */
   consume(bytes: number, heir?: WindowShare): void {
     const back = Math.min(bytes, this.held - this.lent);
@@ -82,7 +96,7 @@ export class WindowShare implements CreditSink {
     if (this.held === 0) this.wasIdle = true;
     if (!this.isSlow) return;
     this.ask();
-    // it may keep up again
+    // The handlers may have caught up, so schedule a check.
     if (this.held === 0) this.window.watch();
   }
 
@@ -94,18 +108,19 @@ export class WindowShare implements CreditSink {
     if (this.isApart) this.lend();
   }
 
-  /** A run of so many bytes has come, and was handed over. */
+  /** Counts a delivered run of `bytes` against the allowance of a throttled subscription. */
   arrived(bytes: number): void {
     if (!this.isSlow) return;
     this.received += bytes;
     this.ask();
   }
 
-  /** Gives the session back what the handlers hold, as far as the bound of all slow ones allows. */
+  /** Returns the held credit to the session early, up to the limit for all slow subscriptions. */
   private lend(): void {
     const { window } = this;
     const bytes = Math.min(this.held - this.lent, window.maxLent - window.lent);
-    // a dispatcher that cannot be told to send less would go on until the bound
+    // Do not return credit early if the dispatcher lacks FLOW support, because it would keep sending until the limit is
+    // reached.
     if (bytes <= 0 || (this.isSlow && !window.canPause)) return;
     this.lent += bytes;
     window.lent += bytes;
@@ -120,7 +135,7 @@ export class WindowShare implements CreditSink {
     this.window.slowCount++;
     this.room = 0;
     this.received = 0;
-    // FLOW goes first: the credit that comes back is for the others
+    // Send FLOW before returning the credit, so that the dispatcher spends the credit on other subscriptions.
     this.tell(false);
     this.lend();
   }
@@ -138,7 +153,7 @@ export class WindowShare implements CreditSink {
     this.window.held += isApart ? -this.held : this.held;
   }
 
-  /** Lets the dispatcher send more, once half of what it may send has come and the handlers are done with enough. */
+  /** Renews the allowance once half of it has arrived and the handlers hold at most half of their quota. */
   private ask(): void {
     const { quota } = this.window;
     if (this.received < this.room / 2 || this.held > quota / 2) return;
@@ -155,7 +170,10 @@ export class WindowShare implements CreditSink {
     session.send({ type: Type.FLOW, code }, payload.flow.encode({ request, room, held, open }));
   }
 
-  /** Nothing more comes. What the handlers are not done with, and may never be, is no part of the window any more. */
+  /**
+   * Closes the share. Messages that the handlers have not finished, and may never finish, stop counting against the
+   * window.
+   */
   close(): void {
     this.window.forget(this);
     if (this.isSlow) this.window.slowCount--;
@@ -165,11 +183,13 @@ export class WindowShare implements CreditSink {
   }
 }
 
-/** A response that several subscriptions of a client get. The session has its bytes back when all of them are done. */
+/**
+ * A response delivered to several subscriptions of one client. Its credit is returned when all of them have finished.
+ */
 export class SharedResponse {
   private readonly holders = new Set<WindowShare>();
 
-  /** Returns whom a holder's message tells that its handlers are done. */
+  /** Adds a share as a holder of the response, and returns the sink that releases the hold. */
   hold(share: WindowShare, bytes: number): CreditSink {
     share.hold(bytes, this.holders.size > 0);
     this.holders.add(share);
@@ -183,11 +203,11 @@ export class SharedResponse {
   }
 }
 
-/** The window of one session, and who holds it. */
+/** Tracks how subscriptions use a session's receive window, and throttles the slow ones. */
 export class SharedWindow implements TimerOwner {
-  /** Bytes that the handlers of those hold that are not slow. */
+  /** Bytes held by the subscriptions that are not throttled. */
   held = 0;
-  /** Bytes that slow ones hold and that the session has back. */
+  /** Bytes held by slow subscriptions whose credit has already been returned to the session. */
   lent = 0;
   slowCount = 0;
   readonly maxLent: number;
@@ -202,12 +222,12 @@ export class SharedWindow implements TimerOwner {
     this.maxLent = context.limits.receiveWindow * MAX_LENT_WINDOWS;
   }
 
-  /** Whether the dispatcher can be told how much to send for one request. */
+  /** Whether the dispatcher supports flow control per request (FLOW). */
   get canPause(): boolean {
     return this.session.peerFeatures.includes('flow');
   }
 
-  /** Bytes that one slow subscription may hold: together they may hold as much as the window. */
+  /** Number of bytes that one slow subscription may hold. The quotas add up to at most one receive window. */
   get quota(): number {
     return this.context.limits.receiveWindow / Math.max(2, this.slowCount);
   }
@@ -217,7 +237,7 @@ export class SharedWindow implements TimerOwner {
   }
 
   grow(share: WindowShare, bytes: number): void {
-    // the first bytes since it was idle
+    // Start tracking a share that was empty until now.
     if (share.held === bytes) this.shares.add(share);
     this.held += bytes;
     if (!this.isMoreThan(MUCH)) return;
@@ -233,7 +253,9 @@ export class SharedWindow implements TimerOwner {
     this.shares.delete(share);
   }
 
-  /** Looks who has held bytes since the last review, and who of the slow ones keeps up again. */
+  /**
+   * Throttles subscriptions that were busy since the last check, and releases slow subscriptions that have caught up.
+   */
   onTimer(): void {
     let isOpen = false;
     const busy: WindowShare[] = [];
@@ -249,7 +271,7 @@ export class SharedWindow implements TimerOwner {
     if (isOpen || this.isMoreThan(MUCH)) this.watch();
   }
 
-  /** Returns whether the next review may change something. */
+  /** Checks a throttled share. Returns true if another check is needed. */
   private reviewSlow(share: WindowShare, isIdle: boolean): boolean {
     share.idleReviews = isIdle ? share.idleReviews + 1 : 0;
     if (share.idleReviews >= IDLE_REVIEWS) {
@@ -263,7 +285,7 @@ export class SharedWindow implements TimerOwner {
     return isIdle || !share.isNoticed;
   }
 
-  /** Those that hold most are slow, until the others hold little. */
+  /** Throttles the largest holders until the remaining subscriptions hold little of the window. */
   private slowDown(shares: WindowShare[]): void {
     shares.sort((one, other) => other.held - one.held);
     for (const share of shares) {
@@ -273,7 +295,7 @@ export class SharedWindow implements TimerOwner {
     this.watch();
   }
 
-  /** The session is over. */
+  /** Stops the checks when the session ends. */
   close(): void {
     this.context.timers.stop(this.timer);
     this.shares.clear();

@@ -8,66 +8,82 @@ import type { ShownCredentials } from './greeting.js';
 import { Session } from './session.js';
 import type { SessionContext, SessionEvents, WaitingEvent } from './session-types.js';
 
-/** What a connection carries: the subscriber's side, the provider's side, or both (rule 13). */
+/** A user of a connection: the subscriber client or the provider. One connection can carry both (rule 13). */
 export interface Role {
-  /** A session is open; a role that was added later hears of the current one at once. */
+  /** Called when a session opens, or immediately if the role is added while a session is open. */
   onOpen(session: Session): void;
-  /** Returns whether the message is this role's business. */
+  /** Handles a control message. Returns false if the message is not for this role. */
   onControl(session: Session, type: number, batch: Uint8Array, at: number): boolean;
   onData(session: Session, batch: Uint8Array, start: number, end: number, count: number): boolean;
   onCredit(session: Session): void;
   onBusy?(session: Session): void;
-  /** The session ended; `final`: there will be no other. */
+  /** Called when the session ends. `final` is true if the connection will not reconnect. */
   onLost(reason: TrunklineError, final: boolean): void;
-  /** HANDSHAKE_REFUSED by every address, and nobody waits for `ready`. It is tried on, slowly; told once per series. */
+  /**
+   * Called once per outage if every address refused the handshake and no `ready` call is pending. The connection keeps
+   * retrying slowly.
+   */
   onRefused?(error: TrunklineError): void;
-  /** There has been no session for a while. It is tried on. Returns whether anybody was told; otherwise it is logged. */
+  /**
+   * Called when there has been no session for one second. Returns false if the event has no listener and should be
+   * logged.
+   */
   onWaiting?(waiting: WaitingEvent): boolean;
 }
 
 export interface ConnectionOptions {
   readonly context: SessionContext;
   readonly transport: Transport;
-  /** Tried in order, again and again. */
+  /** Addresses to try in order, repeating until one responds. */
   readonly addresses: readonly string[];
-  /** `shuffled`: none is preferred, so none is waited for. `ways`: all lead to one peer. Default: as the peer says. */
+  /**
+   * Failover behaviour. `shuffled` means that no address is preferred, so a slow one is skipped quickly. `ways` means
+   * that all addresses lead to the same peer. Default: fail over quickly if the peer is a cluster node.
+   */
   readonly order?: 'shuffled' | 'ways';
-  /** Credentials; a function is asked anew for each session, and may take its time. */
+  /** Authentication token. A function is called for every new session and may be asynchronous. */
   readonly token?: string | (() => string | Promise<string>);
-  /** Shows an address which key this end has, for a session with this nonce. */
+  /** Returns the proof of this side's key for an address and a session nonce. */
   readonly prove?: (address: string, nonce: Uint8Array) => ShownCredentials;
   readonly log: Log;
-  /** How long one address is tried before the next, ms; a single one is dialled anew after `PATIENCE` times as long. */
+  /**
+   * Time to try one address before the next, in milliseconds. A single address is reconnected after five times as long.
+   */
   readonly attempt?: number;
-  /** Gives back what was made for this connection alone, its transport. */
+  /** Called on close to release resources that only this connection uses, such as its transport. */
   readonly dispose?: () => Promise<void>;
-  /** Most of the random wait before HELLO after a connection came back, ms: not all peers at one moment (rule 11). */
+  /**
+   * Maximum random delay before HELLO after a reconnect, in milliseconds, so that peers do not all return at once (rule
+   * 11).
+   */
   readonly jitter?: number;
-  /** What is at the other end, for people. Default: `dispatcher`. */
+  /** Name for the kind of peer, used in error messages. Default: `dispatcher`. */
   readonly seeks?: string;
 }
 
-/** How long there may be no session before somebody is told, ms: a restart of the other end is nothing to talk about. */
+/** Time without a session before the `waiting` event, in milliseconds. A quick restart of the peer is not reported. */
 const QUIET = 1000;
 
-/** A session that stood for this long, ms, shows that the peer is well: what failed before it counts no more. */
+/** A session that lasts this many milliseconds counts as stable and resets the reconnect backoff. */
 const STEADY = 1000;
 const PATIENCE = 5;
-/** Where any address is as good as another one, one that has no connection after so long is passed over once, ms. */
+/**
+ * Time after which an address that has not connected is skipped once, if all addresses are equivalent, in milliseconds.
+ */
 const HURRY = 300;
 
 export type ConnectionState = 'connecting' | 'open' | 'closed';
 
 /**
- * The dialling end: keeps one session with the first address that answers, for as long as it is not closed. Every
- * role hears of sessions as they come and go and does its own requesting again (rule 11).
+ * The connecting side of a session. It maintains one session with the first address that responds, and reconnects until
+ * it is closed. Each role is notified of every new session and resends its own requests (rule 11).
  */
 export class Connection implements TimerOwner {
   state: ConnectionState = 'connecting';
-  /** Nonce of the session that was last open. */
+  /** Nonce of the most recent open session. */
   private previous: Uint8Array | undefined = undefined;
   session: Session | undefined = undefined;
-  /** Why the connection is closed. */
+  /** Reason why the connection closed. Undefined until then. */
   closedBy: TrunklineError | undefined = undefined;
 
   private readonly roles: Role[] = [];
@@ -75,24 +91,24 @@ export class Connection implements TimerOwner {
   private disposed: Promise<void> = Promise.resolve();
   private link: Link | undefined = undefined;
   private linkUp = false;
-  /** A token was asked for and is not there yet. */
+  /** Whether a call to the token function is pending. */
   private fetching = false;
   private index = 0;
-  /** How many more addresses may be passed over in a hurry. */
+  /** Number of addresses that may still be skipped after the short failover timeout. */
   private hurried = 0;
   private readonly hurryTimer = new Timer(this);
-  /** When the time for the address began. */
+  /** Start time of the attempt on the current address. */
   private triedSince = 0;
-  /** Attempts and short sessions that failed in a row. */
+  /** Number of consecutive failed attempts and short-lived sessions, which determines the backoff. */
   private failures = 0;
   private openedAt = 0;
   /** Addresses that refused the handshake since the last session. */
   private readonly refusedBy = new Set<string>();
-  /** Why the addresses that were tried since the last session have given none. */
+  /** Reason for the failure of each address tried since the last session. */
   private readonly troubles = new Map<string, string>();
-  /** What the peer at the current address said instead of WELCOME. */
+  /** Reason with which the peer at the current address rejected HELLO. */
   private refusal = '';
-  /** Runs while there is no session and nobody was told. */
+  /** Delays the `waiting` event while there is no session. */
   private readonly quietTimer = new Timer(this);
   private readonly attemptTimer = new Timer(this);
   private readonly helloTimer = new Timer(this);
@@ -137,7 +153,7 @@ export class Connection implements TimerOwner {
     if (this.session?.state === 'open') role.onOpen(this.session);
   }
 
-  /** The connection closes with its last role. Resolves when nothing of the role, or of the connection, is left. */
+  /** Removes a role, and closes the connection if it was the last. Resolves when all resources are released. */
   removeRole(role: Role): Promise<void> {
     const at = this.roles.indexOf(role);
     if (at >= 0) this.roles.splice(at, 1);
@@ -146,8 +162,8 @@ export class Connection implements TimerOwner {
 
   /**
    * Resolves when a session is open.
-   * @throws TrunklineError the reason the connection closed, HANDSHAKE_REFUSED (it is tried on all the same), ABORTED,
-   * TIMEOUT: what is missing, and why
+   * @throws TrunklineError TIMEOUT with the cause, ABORTED, HANDSHAKE_REFUSED (the connection keeps retrying), or the
+   * error that closed the connection.
    */
   ready(signal?: AbortSignal, timeoutMs?: number): Promise<void> {
     if (this.state === 'open') return Promise.resolve();
@@ -164,21 +180,21 @@ export class Connection implements TimerOwner {
     );
   }
 
-  /** What is missing and why, while there is no session: `no dispatcher at tcp://127.0.0.1:7400 (ECONNREFUSED)`. */
+  /** Describes why there is no session, for example `no dispatcher at tcp://127.0.0.1:7400 (ECONNREFUSED)`. */
   get missing(): string {
     this.noteTrouble();
     const places = [...this.troubles].map(([address, trouble]) => `${address} (${trouble})`);
     return `no ${this.options.seeks ?? 'dispatcher'} at ${places.join(', ')}`;
   }
 
-  /** Remembers why the address that is tried now has given no session. */
+  /** Records why the current address has not produced a session. */
   private noteTrouble(): void {
-    const unanswered = this.linkUp ? 'connected, but nobody answers' : '';
+    const unanswered = this.linkUp ? 'connected, but no reply' : '';
     const trouble = this.refusal || unanswered || this.link?.trouble || this.lastDown || 'no connection';
     this.troubles.set(this.address, trouble);
   }
 
-  /** There has been no session for a while: who listens is told, otherwise it is logged; once until there is one again. */
+  /** Emits the `waiting` event once per outage, or logs it if no role has a listener. */
   private tellWaiting(): void {
     const yet = this.openedAt === 0 ? ' yet' : '';
     const waiting = { code: 'DISCONNECTED', message: `${this.missing}${yet}; still trying` } as const;
@@ -197,8 +213,8 @@ export class Connection implements TimerOwner {
   }
 
   /**
-   * The time for an address. A single one that is down is dialled by its transport; up and silent it may be dead, and
-   * neither end hears of it.
+   * Starts the attempt timeout for the current address. A single address needs the timeout only while its link is up,
+   * to detect a half-open connection. While the link is down, the transport retries.
    */
   private startAttempt(): void {
     if (this.single && !this.linkUp) return;
@@ -236,7 +252,10 @@ export class Connection implements TimerOwner {
     if (reason === HANDSHAKE_REFUSED) this.refused();
   }
 
-  /** Wrong keys look like a dead peer to whoever only waits: it is told once every address was asked. */
+  /**
+   * Reports a refused handshake once every address has refused. Otherwise a wrong key would look like an unreachable
+   * peer.
+   */
   private refused(): void {
     const { addresses, log } = this.options;
     this.refusedBy.add(this.address);
@@ -251,10 +270,10 @@ export class Connection implements TimerOwner {
     if (!awaited) for (const role of [...this.roles]) role.onRefused?.(error);
   }
 
-  /** What the transport last said about a link that is down, for people. */
+  /** Human-readable reason that the transport last gave for a link going down. */
   lastDown = '';
 
-  /** At once the first time; after a loss with a random wait that grows with failures. */
+  /** Sends HELLO immediately on the first attempt, and with jittered exponential backoff after failures. */
   private helloSoon(): void {
     const { clock, timers, random } = this.options.context;
     if (this.failures === 0) {
@@ -264,7 +283,8 @@ export class Connection implements TimerOwner {
     const max = (this.options.jitter ?? 100) * Math.min(32, 2 ** (this.failures - 1));
     const wait = random.next() * max;
     timers.start(this.helloTimer, wait);
-    // The address has its time besides the wait, or HELLO would seldom be sent. A link that flaps gains one wait, not many.
+    // Extend the attempt by the backoff, or it would often expire before HELLO is sent. A flapping link gets only one
+    // extension.
     if (!this.attemptTimer.active) return;
     timers.start(this.attemptTimer, Math.max(0, this.triedSince + this.attempt + wait - clock.now()));
   }
@@ -276,7 +296,7 @@ export class Connection implements TimerOwner {
     else if (!this.fetching) this.fetch(token);
   }
 
-  /** Asks for a token; the HELLO follows when it is there, on whatever link is up by then. */
+  /** Calls the token function. HELLO is sent once the token is available, on the link that is up at that time. */
   private fetch(token: () => string | Promise<string>): void {
     try {
       const given = token();
@@ -299,8 +319,8 @@ export class Connection implements TimerOwner {
       this.greet(token);
       return;
     }
-    const reason = error instanceof Error ? error.message : 'the function gave no text';
-    this.refusal = `there is no token for it: ${reason}`;
+    const reason = error instanceof Error ? error.message : 'the token function did not return a valid string';
+    this.refusal = `cannot obtain a token: ${reason}`;
     this.failures++;
     this.helloSoon();
   }
@@ -310,7 +330,7 @@ export class Connection implements TimerOwner {
     const { context, prove } = this.options;
     const nonce = context.random.bytes(8);
     const credentials = { token, ...prove?.(this.address, nonce) };
-    // assigned before HELLO leaves: a simulated link may answer within the call
+    // Assign the session before sending HELLO, because a simulated link can reply synchronously.
     this.session = new Session(this.link, context, this.events, nonce, credentials, this.previous);
     this.session.hello();
   }
@@ -337,7 +357,7 @@ export class Connection implements TimerOwner {
     this.link = undefined;
     this.noteTrouble();
     this.refusal = '';
-    session?.lost('no answer');
+    session?.lost('no reply');
     link?.close();
     this.index = (this.index + 1) % addresses.length;
     this.dial();
@@ -379,7 +399,7 @@ export class Connection implements TimerOwner {
     if (this.session !== session || this.state === 'closed') return;
     this.session = undefined;
     const wasOpen = this.state === 'open';
-    // a loss is worth another try; a peer that said why it will not have us is final unless it says otherwise
+    // Reconnect after a lost session. A rejection by the peer is final unless the peer marks it as retryable.
     const final = !reason.retryable;
     if (wasOpen || final) this.options.log.info({ address: this.address, reason: reason.message }, 'disconnected');
     if (final) {
@@ -401,14 +421,17 @@ export class Connection implements TimerOwner {
         return;
       }
     } else if (!this.single && this.linkUp) {
-      // it is there and refuses: another one may not
+      // This peer is reachable but rejected the session, so try the next address.
       this.nextAddress();
       return;
     }
     if (this.linkUp && this.session === undefined) this.helloSoon();
   }
 
-  /** A RESET costs one round trip the first time; one after the other they are a loop, and wait longer and longer. */
+  /**
+   * Updates the backoff. A RESET of a stable session reconnects immediately, but repeated RESETs back off to avoid a
+   * loop.
+   */
   private countFailure(wasOpen: boolean, reason: TrunklineError): void {
     const steady = wasOpen && this.options.context.clock.now() - this.openedAt >= STEADY;
     if (steady) this.failures = 0;
@@ -427,13 +450,16 @@ export class Connection implements TimerOwner {
     this.link?.close();
     this.link = undefined;
     this.session = undefined;
-    // first of all: a role that closes the connection from within `onLost` waits for it too
+    // Start the disposal before notifying roles, so that a role that calls `close` in `onLost` waits for it too.
     this.disposed = this.options.dispose?.() ?? Promise.resolve();
     for (const role of [...this.roles]) role.onLost(reason, true);
     this.waiting.reject(reason);
   }
 
-  /** Says BYE and stops. Always resolves, in every state, once the transport has let go too. */
+  /**
+   * Sends BYE and closes the connection. Resolves when the transport has closed. Never rejects, and may be called in
+   * any state.
+   */
   close(reason = new TrunklineError('CLOSED', 'the connection was closed')): Promise<void> {
     if (this.state !== 'closed') {
       const { session } = this;

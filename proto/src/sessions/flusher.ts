@@ -1,13 +1,13 @@
 import { type FaultListener, reportFault } from '../fault.js';
 
-/** Something with bytes to send. */
+/** An object with buffered output. */
 export interface Flushable {
   flush(): void;
 }
 
 /**
- * Flushes once per step, not once per message. Within a step of a transport (`beginStep` … `endStep`) everything waits for
- * its end; outside of one the flush comes as soon as the running code returns.
+ * Coalesces output by flushing once per step instead of once per message. During a transport's receive step
+ * (`beginStep` to `endStep`), the flush waits for the end of the step. At other times it runs in a microtask.
  */
 export class Flusher {
   private dirty: Flushable[] = [];
@@ -20,13 +20,16 @@ export class Flusher {
     if (!this.inStep) this.flush();
   };
 
-  /** @param defer runs a function after the code that runs now, in the same turn: `queueMicrotask` in a process */
+  /**
+   * @param defer Schedules a function to run after the current code, in the same event-loop iteration. Normally
+   * `queueMicrotask`.
+   */
   constructor(
     private readonly defer: (run: () => void) => void,
     private readonly onFault?: FaultListener,
   ) {}
 
-  /** Call once per flushable until it was flushed. */
+  /** Schedules a flush of `item`. Do not add the same item again before it has been flushed. */
   add(item: Flushable): void {
     this.dirty.push(item);
     if (!this.inStep && !this.scheduled) {
@@ -44,7 +47,7 @@ export class Flusher {
     this.flush();
   }
 
-  /** One that fails does not keep the others from being flushed. Called from within a flush it does nothing. */
+  /** Flushes all scheduled items, even if some throw. A nested call during a flush does nothing. */
   flush(): void {
     if (this.flushing) return;
     this.flushing = true;

@@ -2,35 +2,33 @@ import { Timer, type TimerOwner } from '../timers.js';
 import type { SessionContext } from './session-types.js';
 
 /**
- * A CREDIT is sent when so many bytes were consumed. Within `CREDIT_PAUSE` after the last one it takes `FAST_CREDIT_STEP`
- * bytes, so that a fast stream costs one CREDIT for many batches, and a slow one shows at once who is behind.
+ * Number of consumed bytes that triggers a CREDIT message. Shortly after the previous CREDIT, the larger
+ * `FAST_CREDIT_STEP` applies. A fast stream thus needs few CREDITs, while a slow one reports its progress promptly.
  */
 export const CREDIT_STEP = 32 * 1024;
 const FAST_CREDIT_STEP = 1024 * 1024;
-/** Milliseconds. */
+/** Time after a CREDIT during which `FAST_CREDIT_STEP` applies, in milliseconds. */
 const CREDIT_PAUSE = 20;
 
-/**
- * The receiver's side of credit. It decides when a CREDIT tells the peer how much more it may send (PROTOCOL.md M-38).
- */
+/** The receiving side of flow control: decides when to grant the peer more credit (PROTOCOL.md M-38). */
 export class Grants implements TimerOwner {
   private consumed = 0;
   private announced: number;
   private stopped = false;
-  /** When the last CREDIT was sent. */
+  /** Time at which the last CREDIT was sent. */
   private announcedAt = Number.NEGATIVE_INFINITY;
-  /** Sends the next CREDIT after a pause, if it is too small to be sent at once. */
+  /** Delays a CREDIT that is too small to send immediately. */
   private readonly timer = new Timer(this);
 
   constructor(
     private readonly context: SessionContext,
-    /** Sends CREDIT with the new limit, bytes. */
+    /** Sends a CREDIT message with the new limit in bytes. */
     private readonly tell: (limit: number) => void,
   ) {
     this.announced = context.limits.receiveWindow;
   }
 
-  /** Grants `bytes` of data again that the receiver is done with. */
+  /** Returns the credit for `bytes` of data that the receiver has processed. */
   consume(bytes: number): void {
     this.consumed += bytes;
     this.onTimer();
@@ -55,7 +53,7 @@ export class Grants implements TimerOwner {
     this.tell(limit);
   }
 
-  /** The session is over, and sends no CREDIT any more. */
+  /** Stops sending CREDIT messages when the session ends. */
   stop(): void {
     this.stopped = true;
     this.context.timers.stop(this.timer);

@@ -4,8 +4,8 @@ import { singleMessage } from '../wire/single-message.js';
 import type { SessionContext } from './session-types.js';
 
 /**
- * What this end understands beyond the first edition of version 1. What a feature adds to the wire goes only to a peer
- * that named it (PROTOCOL.md §18).
+ * Protocol extensions that this implementation supports. An extension is used only with a peer that also lists it
+ * (PROTOCOL.md §18).
  */
 export const FEATURES = [
   'notice',
@@ -22,17 +22,17 @@ export const FEATURES = [
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 
-/** Names that the initiator chose. */
+/** Session nonces chosen by the initiator. */
 export interface SessionNames {
   readonly nonce: Uint8Array;
-  /** Of the session that it lost last; empty: there was none. */
+  /** Nonce of the initiator's previous session. Empty if there was none. */
   readonly previous: Uint8Array;
 }
 
-/** What the initiator shows to be let in: a token, or the key that it has in CURVE with a proof. */
+/** Credentials that the initiator presents in HELLO: a token, or its CURVE public key with a proof of ownership. */
 export type ShownCredentials = Partial<Pick<payload.Hello, 'token' | 'key' | 'proof'>>;
 
-/** What both ends say of themselves. */
+/** Returns the fields that HELLO and WELCOME have in common. */
 function greeting({ limits, identity, isNode }: SessionContext, nonce: Uint8Array): payload.Welcome {
   return {
     nonce,

@@ -5,55 +5,60 @@ import { LONGEST_TURN, type Resumable } from './turns.js';
 
 const BOUNDARY_FLAGS = Flag.FINAL | Flag.SNAPSHOT | Flag.SNAPSHOT_END;
 
-/** The clock is read after so many messages while their cost is not known: at first, and on another line. */
+/**
+ * Number of messages between clock reads while their processing cost is unknown: initially, and when the line ID
+ * changes.
+ */
 const UNKNOWN = 32;
-/** Stands for the line of control messages, whose cost is never known. */
+/** Placeholder line ID for control messages, whose processing cost is always unknown. */
 const CONTROL = -1;
-/** The messages between two readings of the clock, a stretch, should take no longer than this, ms. */
+/** Target duration of a stretch (the messages processed between two clock reads), in milliseconds. */
 const STRETCH = LONGEST_TURN / 2;
-/** After a cheap stretch the next one has at most so many times as many messages. */
+/** Maximum factor by which the number of messages between two clock reads grows after fast processing. */
 const GROWTH = 4;
-/** Memory that a waiting batch takes beside its bytes. */
+/** Memory overhead of a deferred batch, in bytes. */
 const ENTRY_BYTES = 256;
 
 interface DeferredBatch {
   readonly batch: Uint8Array;
-  /** How many batches of the session came before this one. */
+  /** 0-based index of this batch within the session. */
   readonly number: number;
   next: DeferredBatch | undefined;
 }
 
 /**
- * Hands the received messages of a session over to its owner, in runs that are as long as possible. If they are expensive
- * to handle, they are handed over in parts: after `LONGEST_TURN` the rest of the batch, and everything behind it, waits for
- * a later turn. The order of the messages never changes.
+ * Passes a session's received messages to its owner, in order and in runs that are as long as possible. If processing
+ * exceeds one time slice (`LONGEST_TURN`), the remaining messages are deferred to a later event-loop iteration.
  */
 export class Incoming implements Resumable {
-  /** Number of messages that were handed over. */
+  /** Number of messages passed to the session's owner. */
   messages = 0;
-  /** How many batches of the session came before the one that is being handed over (PROTOCOL.md M-26). */
+  /** 0-based index of the current batch within the session (PROTOCOL.md M-26). */
   number = 0;
-  /** Set when the peer's BYE is among the waiting messages: no message is missing behind it. */
+  /** Whether the peer's BYE is among the deferred messages, which means that no message is missing. */
   saidBye = false;
-  /** Batches received in the session. */
+  /** Number of batches received in this session. */
   private received = 0;
   private handing = false;
-  /** The batch that is being handed over, up to `at`. */
+  /** The batch being processed. `at` is the offset of its next message. */
   private batch: Uint8Array | undefined = undefined;
   private at = 0;
   private first: DeferredBatch | undefined = undefined;
   private last: DeferredBatch | undefined = undefined;
   private waitingBytes = 0;
-  /** Bound of the waiting bytes. The peer may send its window and one message without another CREDIT. */
+  /**
+   * Limit on the size of the deferred batches. The peer may send one receive window plus one message without further
+   * credit.
+   */
   private readonly maxWaitingBytes: number;
 
-  /** The next stretch has at most so many messages. */
+  /** Maximum number of messages to process before the next clock read. */
   private stretch = UNKNOWN;
-  /** The same for a stretch of another line than the last one. */
+  /** Maximum number of messages to process before the next clock read when the line ID changes. */
   private unknown = UNKNOWN;
-  /** The line of the last message. */
+  /** Line ID of the last processed message. */
   private line = CONTROL;
-  /** Whether the last stretch had several lines, so that the cost of each is not known. */
+  /** Whether the messages since the last clock read had several line IDs, so that the cost per line is unknown. */
   private mixed = false;
 
   constructor(
@@ -64,17 +69,19 @@ export class Incoming implements Resumable {
     this.maxWaitingBytes = context.limits.receiveWindow + context.limits.maxMessage;
   }
 
-  /** Whether received messages wait for a later turn. */
+  /** Whether received messages are deferred to a later time slice. */
   get behind(): boolean {
     return this.batch !== undefined && !this.handing;
   }
 
-  /** Counts a batch that is not handed over. */
+  /** Counts a dropped batch. */
   skip(): void {
     this.received++;
   }
 
-  /** Hands over a batch whose headers are good, received at `now` of the clock. It may end later, see `behind`. */
+  /**
+   * Processes a batch with valid headers that was received at time `now`. Part of it may be deferred (see `behind`).
+   */
   take(batch: Uint8Array, now: number): void {
     const number = this.received++;
     if (this.batch !== undefined) {
@@ -93,7 +100,8 @@ export class Incoming implements Resumable {
     this.last = entry;
     this.waitingBytes += entry.batch.length + ENTRY_BYTES;
     if (entry.batch[OFFSET.type] === Type.BYE) this.saidBye = true;
-    // as much as is too much is handed over now, so that the transport holds up a peer that sends on and on
+    // Process the excess over the limit synchronously, so that the transport applies backpressure to a peer that keeps
+    // sending.
     if (this.waitingBytes > this.maxWaitingBytes && !this.handing && !this.hand(now, now))
       this.context.turns.remove(this);
   }
@@ -102,7 +110,7 @@ export class Incoming implements Resumable {
     return this.hand(this.context.clock.now(), until);
   }
 
-  /** The session is over: what waits is dropped. */
+  /** Drops the deferred messages when the session ends. */
   clear(): void {
     this.batch = undefined;
     this.first = undefined;
@@ -111,7 +119,7 @@ export class Incoming implements Resumable {
     this.context.turns.remove(this);
   }
 
-  /** The one guard around everything that a batch causes. */
+  /** Processes messages inside the only try/catch on the receive path. An exception ends the session. */
   private hand(now: number, until: number): boolean {
     this.handing = true;
     try {
@@ -125,7 +133,10 @@ export class Incoming implements Resumable {
     }
   }
 
-  /** Stretch by stretch until the clock is at `until`, and on while too much waits. Returns whether there is more. */
+  /**
+   * Processes messages until time `until`, and longer while the deferred batches exceed their limit. Returns true if
+   * messages remain.
+   */
   private handOn(began: number, until: number): boolean {
     let now = began;
     for (let { batch } = this; batch !== undefined; batch = this.batch) {
@@ -162,7 +173,7 @@ export class Incoming implements Resumable {
       const line = isData(type) ? readU32(batch, at + OFFSET.line) : CONTROL;
       if (line !== this.line || line === CONTROL) {
         if (left > this.unknown) {
-          // the one before is measured alone
+          // Stop at the change of line ID, so that the previous line's cost is measured separately.
           if (at > begin) return;
           left = this.unknown;
         }
@@ -181,7 +192,10 @@ export class Incoming implements Resumable {
     return 1;
   }
 
-  /** Hands over the longest run of at most `max` messages that can be handled as one. Returns how many those are. */
+  /**
+   * Passes on the longest run of up to `max` messages with the same type, line ID and generation. Returns the number of
+   * messages.
+   */
   private handRun(batch: Uint8Array, start: number, type: number, line: number, max: number): number {
     let end = start + readU32(batch, start);
     let count = 1;
@@ -205,12 +219,12 @@ export class Incoming implements Resumable {
     return count;
   }
 
-  /** @param elapsed ms that `count` messages took */
+  /** Adapts the number of messages between clock reads, given that `count` messages took `elapsed` milliseconds. */
   private learn(elapsed: number, count: number): void {
     const fits = elapsed > 0 ? Math.max(1, Math.floor((count * STRETCH) / elapsed)) : Number.POSITIVE_INFINITY;
     if (fits < this.stretch) this.stretch = fits;
     else if (count >= this.stretch) this.stretch = Math.min(fits, this.stretch * GROWTH);
-    // there are expensive ones among them: not forgotten at once while the others are cheap
+    // Shrink immediately after expensive messages but grow slowly, because cheap and expensive lines may alternate.
     if (fits < this.unknown) this.unknown = fits;
     else if (this.unknown < UNKNOWN) this.unknown++;
   }

@@ -3,40 +3,40 @@ import { Timer, type TimerOwner } from '../timers.js';
 import type { SessionContext } from './session-types.js';
 
 /**
- * A peer that announces a shorter `heartbeat_ms`, ms, is measured by this one: looking for it more often costs too
- * much.
+ * Lower limit on a peer's announced `heartbeat_ms`, in milliseconds. More frequent liveness checks would be too
+ * expensive.
  */
 const MIN_HEARTBEAT = 10;
 const MAX_LIVENESS = 2 ** 30;
 /**
- * A look at the peer's silence that is so late shows that this process stood still, as a part of the silence that is
- * allowed. What came meanwhile is still to be read, so the peer has this time again.
+ * A liveness check that fires late by this fraction of the timeout shows that this process was paused. The peer then
+ * gets the same fraction as a grace period, because its data may still be unread.
  */
 const LATE = 1 / 3;
-/** So many bytes of an announced batch come in a millisecond at least. */
+/** Assumed minimum transfer rate of an announced large batch, in bytes per millisecond. */
 const MIN_SPEED = 256;
-/** Others wait for a busy peer for this part of the time that it has. */
+/** Fraction of `patience` for which other peers wait for work that a busy peer holds. */
 const OTHERS_WAIT = 1 / 3;
 
 interface LivenessOwner {
   readonly link: Link;
-  /** When a batch was last received. */
+  /** Time at which the last batch was received. */
   readonly lastReceived: number;
   readonly busy: boolean;
-  /** The peer is silent for longer than it announced, and has more time, as its connection stands. */
+  /** Called when the peer has missed its heartbeats but is still connected and within `patience`. */
   becomeBusy(): void;
-  /** The peer is silent for too long. */
+  /** Called when the peer has timed out. */
   giveUp(reason: string): void;
 }
 
-/** Watches over the silence of a session's peer. */
+/** Detects when a session's peer stops sending heartbeats. */
 export class Liveness implements TimerOwner {
-  /** Silence that is allowed, ms. */
+  /** Liveness timeout, in milliseconds. */
   allowed = 0;
-  /** How much longer it may be, ms, while a long batch is on its way: as long as nothing came since `announcedAt`. */
+  /** Extra timeout for an announced large batch, in milliseconds. It applies until the next batch arrives. */
   private announced = 0;
   private announcedAt = 0;
-  /** The peer's process speaks in another session, so that this one need not be waited for. */
+  /** Whether the peer's process is active in another session, so that this session gets no further grace period. */
   private doubted = false;
   private readonly timer = new Timer(this);
 
@@ -55,7 +55,7 @@ export class Liveness implements TimerOwner {
     this.context.timers.stop(this.timer);
   }
 
-  /** The peer said how long the next batch is: nothing is heard of it until then. */
+  /** Extends the timeout for a large batch that the peer has announced, because no heartbeat can overtake the batch. */
   expect(bytes: number): void {
     this.announced = bytes / MIN_SPEED;
     this.announcedAt = this.session.lastReceived;
@@ -78,19 +78,19 @@ export class Liveness implements TimerOwner {
       timers.start(timer, patience - silence);
       session.becomeBusy();
     } else {
-      session.giveUp(`peer not heard for ${Math.round(silence)} ms`);
+      session.giveUp(`peer timed out after ${Math.round(silence)} ms`);
     }
   }
 
-  /** A busy peer was heard. */
+  /** Restarts the timeout when a busy peer responds again. */
   received(): void {
     this.doubted = false;
     this.context.timers.start(this.timer, this.allowed);
   }
 
   /**
-   * The process of a busy peer is heard in another session: it is not busy, so the connection of this one is dead unless
-   * something comes of it at once.
+   * Shortens the timeout of a busy peer whose process is active in another session. The process is evidently not
+   * blocked, so this connection is probably dead.
    */
   doubt(): void {
     if (!this.session.busy || this.doubted) return;
@@ -98,13 +98,15 @@ export class Liveness implements TimerOwner {
     this.context.timers.start(this.timer, this.allowed * LATE);
   }
 
-  /** How much longer others wait for what only this peer can do, while it is busy, ms. */
+  /** Remaining time for which other peers wait for work that this busy peer holds, in milliseconds. */
   get othersWait(): number {
     const { clock, limits } = this.context;
     return Math.max(1, (limits.patience ?? 0) * OTHERS_WAIT - (clock.now() - this.session.lastReceived));
   }
 
-  /** How long others wait for a peer that is heard and does nothing for them, ms. */
+  /**
+   * Maximum time for which other peers wait for a peer that sends heartbeats but makes no progress, in milliseconds.
+   */
   get longestWait(): number {
     return Math.max(this.allowed, (this.context.limits.patience ?? 0) * OTHERS_WAIT);
   }

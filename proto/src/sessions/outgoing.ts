@@ -1,13 +1,15 @@
 import { copyBytes } from '../wire/copy-bytes.js';
 import { HEADER_BYTES, type Header, writeHeader } from '../wire/header.js';
 
-/** Ranges are joined up to this size; a single larger one goes out whole, without a copy. */
+/** Byte ranges are merged into batches up to this size. A larger range is sent whole, without copying. */
 const BATCH_BYTES = 65536;
-/** From this size on a range is sent by reference: a copy would cost more than a frame of its own. */
+/**
+ * A byte range of at least this size is sent by reference, because copying it would cost more than a separate frame.
+ */
 const REFERENCE_BYTES = 8192;
 /**
- * Room that is made for messages written here: little where they are few, so that 10,000 idle sessions hold next to
- * none. Written back to back they are one range, so the largest slab is also the largest batch of small messages.
+ * Size limits of the slabs that messages are encoded into. Slabs start small, so that 10,000 idle sessions use almost
+ * no memory. The largest slab size is also the largest batch of small messages.
  */
 const MIN_SLAB = 1024;
 const MAX_SLAB = 4 * BATCH_BYTES;
@@ -15,8 +17,8 @@ const NOTHING: Uint8Array = new Uint8Array(0);
 const zeroed = (bytes: number): Uint8Array => new Uint8Array(bytes);
 
 /**
- * What a session is about to send: ranges of bytes in order, kept by reference until `flush` makes batches of them.
- * Adjacent ranges of one buffer become one, so a run that is only forwarded is never copied.
+ * A session's send buffer: an ordered list of byte ranges that `flush` turns into batches. Adjacent ranges of one
+ * buffer are merged, so forwarded runs are never copied.
  */
 export class Outgoing {
   private readonly buffers: Uint8Array[] = [];
@@ -25,9 +27,9 @@ export class Outgoing {
   private slab = NOTHING;
   private slabUsed = 0;
   private nextSlab = MIN_SLAB;
-  /** The slab was begun after the last flush. */
+  /** Whether the current slab was allocated after the last flush. */
   private fresh = false;
-  /** Bytes waiting to be flushed. */
+  /** Number of bytes waiting to be flushed. */
   bytes = 0;
 
   constructor(private readonly allocate: (bytes: number) => Uint8Array = zeroed) {}
@@ -45,12 +47,12 @@ export class Outgoing {
   }
 
   /**
-   * Room for one message of `length` bytes, to be written at the returned offset of `target` before anything else
-   * happens.
+   * Reserves `length` bytes for one message and returns their offset in `target`. Write the message before any other
+   * call.
    */
   reserve(length: number): number {
     if (this.slabUsed + length > this.slab.length) {
-      // full before it was flushed once: more of them come at a time
+      // The slab filled up between two flushes, so make the next one larger.
       if (this.fresh) this.nextSlab = Math.min(MAX_SLAB, this.nextSlab * 4);
       this.slab = this.allocate(Math.max(this.nextSlab, length));
       this.slabUsed = 0;
@@ -62,12 +64,12 @@ export class Outgoing {
     return at;
   }
 
-  /** The buffer that the last `reserve` made room in. */
+  /** The buffer in which the last `reserve` call allocated space. */
   get target(): Uint8Array {
     return this.slab;
   }
 
-  /** @param size of the payload: what stands behind it in its buffer is not sent */
+  /** @param size Length of the payload. Further bytes in the `payload` buffer are not sent. */
   message(header: Header, payload = NOTHING, size = payload.length): void {
     const length = HEADER_BYTES + size;
     const at = this.reserve(length);
@@ -75,7 +77,7 @@ export class Outgoing {
     copyBytes(payload, size, this.slab, at + HEADER_BYTES);
   }
 
-  /** Hands everything over in batches and returns how many there were. */
+  /** Sends all buffered data and returns the number of batches. */
   flush(send: { send(batch: Uint8Array): void }): number {
     const count = this.buffers.length;
     let batches = 0;
@@ -97,7 +99,7 @@ export class Outgoing {
     return batches;
   }
 
-  /** Gives back the room that is left, and begins small again: call it now and then, after a flush. */
+  /** Releases the current slab and resets the slab size. Call it periodically, after a flush. */
   rest(): void {
     this.slab = NOTHING;
     this.slabUsed = 0;

@@ -7,26 +7,28 @@ import { CREDIT_STEP } from './grants.js';
 import { Outgoing } from './outgoing.js';
 import type { SessionContext, SessionState } from './session-types.js';
 
-/** Bytes that wait for the end of the running code at most, and a message more. */
+/** Number of buffered bytes that triggers an immediate flush. */
 const MAX_WAITING = 256 * 1024;
-/** A batch that is as long is announced: not every transport shows that parts of it come. Bytes. */
+/**
+ * A batch of at least this many bytes is announced in a heartbeat, because not every transport reports partial batches.
+ */
 const LONG_BATCH = 1024 * 1024;
 
-/** What a session sends: it leaves in batches, and data spends the credit that the peer gives. */
+/** The sending half of a session. It batches outgoing messages and charges data messages against the peer's credit. */
 export abstract class SendingEnd implements Flushable {
   state: SessionState = 'connecting';
-  /** Largest message the peer takes, bytes. */
+  /** Maximum message size that the peer accepts, in bytes. */
   peerMaxMessage = 0;
-  /** Data bytes that may still be sent; may end below zero by one message. */
+  /** Remaining flow-control credit, in bytes. The last message sent can make it negative. */
   credit = 0;
-  /** Credit of a busy peer, for when it is heard again. */
+  /** Credit withheld while the peer is busy, restored when the peer responds again. */
   protected withheld = 0;
   messagesOut = 0;
   bytesOut = 0;
   protected readonly outgoing: Outgoing;
   private dirty = false;
   protected exhausted = false;
-  /** `onCredit` is called, too, when more than half of the peer's window is free. */
+  /** Whether to call `onCredit` once more than half of the peer's window is free. */
   private awaitsHalf = false;
   protected creditLimit = 0;
   protected initialCredit = 0;
@@ -39,7 +41,7 @@ export abstract class SendingEnd implements Flushable {
     this.outgoing = new Outgoing(context.allocate);
   }
 
-  /** Queues a message that spends no credit. */
+  /** Queues a control message, which needs no credit. */
   send(header: Header, bytes?: Uint8Array): void {
     if (this.state !== 'open') return;
     this.makeWay();
@@ -48,7 +50,7 @@ export abstract class SendingEnd implements Flushable {
     this.touch();
   }
 
-  /** As `send`. */
+  /** Queues a control message whose payload is in a scratch buffer. */
   sendWritten(header: Header, { bytes, length }: payload.Written): void {
     if (this.state !== 'open') return;
     this.makeWay();
@@ -57,11 +59,11 @@ export abstract class SendingEnd implements Flushable {
     this.touch();
   }
 
-  /** Queues a message that is encoded already, at once and in its place. */
+  /** Queues an encoded message in order, without waiting for credit. */
   sendEncoded(message: Uint8Array): void {
     if (this.state !== 'open') return;
-    // the receiver gives credit back for every data message, so one that must not wait for credit spends it all the
-    // same
+    // A data message is charged even if it bypasses flow control, because the receiver returns credit for every data
+    // message.
     if (isData(message[OFFSET.type]!)) {
       this.sendData(message, 0, message.length, 1);
       return;
@@ -71,7 +73,9 @@ export abstract class SendingEnd implements Flushable {
     this.touch();
   }
 
-  /** Queues data messages that stand back to back in `buffer`, which is never written again. Ask `credit` before. */
+  /**
+   * Queues consecutive data messages by reference, so `buffer` must not be modified afterwards. Check `credit` first.
+   */
   sendData(buffer: Uint8Array, start: number, end: number, count: number): void {
     if (this.state !== 'open') return;
     this.outgoing.append(buffer, start, end);
@@ -79,8 +83,8 @@ export abstract class SendingEnd implements Flushable {
   }
 
   /**
-   * Room for one data message of `length` bytes; write it at the returned offset of `target` at once.
-   * Returns -1 when there is no credit or the session is not open: the message was not taken.
+   * Reserves `length` bytes for a data message and returns their offset in `target`, where the caller must write it
+   * immediately. Returns -1 if there is no credit or the session is not open.
    */
   reserveData(length: number): number {
     if (this.credit <= 0 || this.state !== 'open') {
@@ -104,23 +108,23 @@ export abstract class SendingEnd implements Flushable {
     this.touch();
   }
 
-  /** Data bytes that the peer takes before it has consumed any. */
+  /** Size of the peer's receive window, in bytes. */
   get peerWindow(): number {
     return this.initialCredit;
   }
 
-  /** Data bytes sent that the peer has not consumed yet: the load of a member of a group. */
+  /** Number of data bytes sent that the peer has not consumed yet. Used to balance load within a group. */
   get outstanding(): number {
-    // a peer may grant more than it consumed
+    // Clamp to zero, because a peer may grant more credit than it has consumed.
     return Math.max(0, this.initialCredit - this.credit - this.withheld);
   }
 
-  /** Whether the peer has more to consume than it leaves without a CREDIT. */
+  /** Whether the peer has enough unconsumed data that processing it will trigger a CREDIT. */
   get hasBacklog(): boolean {
     return this.outstanding >= Math.min(CREDIT_STEP, this.initialCredit / 4);
   }
 
-  /** What waits leaves before the code that runs now is done, if it is much: the peer has something to do meanwhile. */
+  /** Flushes early when much data is buffered, so that the peer can work in parallel. */
   private makeWay(): void {
     if (this.outgoing.bytes >= MAX_WAITING) this.flush();
   }
@@ -140,7 +144,7 @@ export abstract class SendingEnd implements Flushable {
     else this.batchesOut += this.outgoing.flush(this.link);
   }
 
-  /** The peer may hear nothing until a long batch is there, so it is told before. */
+  /** Flushes, announcing each large batch in a heartbeat so that the peer does not time out while receiving it. */
   private announce(): void {
     this.outgoing.flush({
       send: (batch) => {
@@ -152,19 +156,19 @@ export abstract class SendingEnd implements Flushable {
   }
 
   /**
-   * Whether more than half of what the peer grants is free: the other half is left to what cannot wait for the peer to
-   * be done with its backlog.
+   * Whether more than half of the peer's window is free. The other half is reserved for messages that cannot wait
+   * behind a backlog.
    */
   get isHalfFree(): boolean {
     return this.credit > this.initialCredit / 2;
   }
 
-  /** Has `onCredit` called when more than half is free. */
+  /** Requests an `onCredit` call once more than half of the peer's window is free. */
   awaitHalf(): void {
     this.awaitsHalf = true;
   }
 
-  /** Sends something at once: a transport then reports a peer that is gone. */
+  /** Sends a heartbeat immediately, which makes the transport detect a disconnected peer. */
   ping(): void {
     if (this.state === 'open') this.beat();
   }
@@ -180,7 +184,7 @@ export abstract class SendingEnd implements Flushable {
     this.link.send(singleMessage({ type: Type.HEARTBEAT }, bytes));
   }
 
-  /** The peer takes data up to a new limit, in bytes since the session began. Returns whether somebody waits for that. */
+  /** Applies a new credit limit, in bytes since the session started. Returns true if `onCredit` should be called. */
   protected addCredit(limit: number): boolean {
     const bytes = limit - this.creditLimit;
     if (bytes <= 0) return false;

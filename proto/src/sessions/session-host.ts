@@ -12,40 +12,43 @@ export interface SessionHostOptions {
   readonly context: SessionContext;
   readonly events: SessionEvents;
   readonly maxSessions: number;
-  /** A HELLO was refused because there are so many sessions. */
+  /** Called when a HELLO is rejected because `maxSessions` is reached. */
   readonly onFull?: (link: Link, message: string) => void;
-  /** Says whether a HELLO is let in. While that takes its time, the peer repeats the HELLO, which is the same question. */
+  /**
+   * Authenticates a HELLO, possibly asynchronously. Repeats of the same HELLO are ignored while the result is pending.
+   */
   readonly authenticate?: (hello: payload.Hello, link: Link) => Admission | Promise<Admission>;
 }
 
-/** Why a HELLO is refused, or what its session is given as `admission`. */
+/** Result of authentication: an error that rejects the HELLO, or a value that is stored as `session.admission`. */
 export type Admission = TrunklineError | object | undefined;
 
-/** Longest nonce and instance of a HELLO, bytes: they are kept for as long as the session lasts. */
+/** Maximum length of the nonce and instance ID in a HELLO, in bytes. Both are stored for the whole session. */
 const MAX_ID = 64;
-const CUT_TEXT = 'the name or the token has half a surrogate pair: was it cut inside of a character?';
-/** Sessions pinged at one time when somebody left, and the pause until the next of them, ms. */
+const CUT_TEXT =
+  'the name or token contains a lone surrogate: check whether it was truncated in the middle of a character';
+/** Number of sessions pinged per burst when the transport reports a disconnect without identifying the link. */
 const PING_BURST = 256;
 const PING_PAUSE = 10;
 
 /**
- * The accepting end: makes sessions of the links of its listeners. A link without a session is answered RESET and
- * forgotten, so that strangers and garbage cost nothing that lasts.
+ * The accepting side of sessions: creates a session for each link that sends a valid HELLO. Any other link gets RESET
+ * and is closed, so unauthenticated peers and malformed input leave no state behind.
  */
 export class SessionHost implements LinkEvents, TimerOwner {
   private readonly sessions = new Map<Link, Session>();
-  /** Of each process that has sessions here: the newest one. */
+  /** The newest session of each peer process, by instance ID. */
   private readonly newest = new Map<string, Session>();
   private readonly busy = new Set<Session>();
-  /** Links whose HELLO is being looked into, with its nonce. */
+  /** Links whose authentication is pending, with the nonce of their HELLO. */
   private readonly asking = new Map<Link, Uint8Array>();
   private readonly events: SessionEvents;
   private stopping = false;
-  /** The sessions that are still to be pinged, and whether somebody else left meanwhile. */
+  /** Iterator over the sessions that remain to be pinged in the current sweep. */
   private sweep: IterableIterator<Session> | undefined = undefined;
   private sweepAgain = false;
   private readonly sweepTimer = new Timer(this);
-  /** Batches that could not be read and came from no session. */
+  /** Number of malformed batches received on links without a session. */
   strangers = 0;
 
   constructor(private readonly options: SessionHostOptions) {
@@ -95,9 +98,9 @@ export class SessionHost implements LinkEvents, TimerOwner {
 
   private receiveHello(link: Link, session: Session | undefined, batch: Uint8Array): void {
     if (session === undefined && headerFault(batch, 0, batch.length, this.maxMessage) === 'version') {
-      // PROTOCOL.md M-88: whoever speaks another version hears why, in ours
+      // Reject another protocol version with a BYE in this side's version (PROTOCOL.md M-88).
       this.strangers++;
-      this.refuse(link, new TrunklineError('VERSION_UNSUPPORTED', `this end speaks version ${VERSION}`));
+      this.refuse(link, new TrunklineError('VERSION_UNSUPPORTED', `only protocol version ${VERSION} is supported`));
       return;
     }
     const hello = this.readHello(batch);
@@ -111,12 +114,12 @@ export class SessionHost implements LinkEvents, TimerOwner {
       session.sendWelcome();
       return;
     }
-    // What waits was sent before a BYE, and is handled first. The peer repeats its HELLO.
+    // Finish the messages that the old session received before its BYE. The peer retries its HELLO.
     if (session?.finishes()) return;
-    // PROTOCOL.md §5.3: a HELLO with another nonce ends what was before it on this link
+    // A HELLO with a new nonce ends the link's previous session (PROTOCOL.md §5.3).
     if (session !== undefined) {
       this.sessions.delete(link);
-      session.lost('the peer began a new session');
+      session.lost('the peer started a new session');
     }
     const asked = this.asking.get(link);
     if (asked !== undefined && sameBytes(asked, hello.nonce)) return;
@@ -129,12 +132,12 @@ export class SessionHost implements LinkEvents, TimerOwner {
   }
 
   private ask(link: Link, given: payload.Hello, admission: Promise<Admission>): void {
-    // the batch is not kept, and this HELLO is
+    // Copy these fields, because the HELLO outlives its batch.
     const hello = { ...given, nonce: given.nonce.slice(), instance: given.instance.slice() };
     this.asking.set(link, hello.nonce);
     const { flusher, onFault } = this.options.context;
     const answer = (result: Admission) => {
-      // the peer left meanwhile, or began anew
+      // Ignore the result if the peer has disconnected or sent a new HELLO in the meantime.
       if (this.asking.get(link) !== hello.nonce) return;
       this.asking.delete(link);
       flusher.beginStep();
@@ -182,7 +185,10 @@ export class SessionHost implements LinkEvents, TimerOwner {
     }
   }
 
-  /** Whoever gave its session half a character as a name waits for an answer, and would say HELLO for ever. */
+  /**
+   * Detects a HELLO whose name or token contains a lone surrogate. Without an explicit rejection, the peer would retry
+   * forever.
+   */
   private isCut(batch: Uint8Array): boolean {
     return (
       headerFault(batch, 0, batch.length, this.maxMessage) === undefined && payload.hasCutText(payload.hello, batch, 0)
@@ -193,7 +199,7 @@ export class SessionHost implements LinkEvents, TimerOwner {
     if (this.stopping) return new TrunklineError('SHUTTING_DOWN', undefined, { retryable: true });
     if (hello.heartbeatMs === 0) return new TrunklineError('REQUEST_INVALID', 'heartbeat_ms must not be 0');
     if (this.sessions.size + this.asking.size >= this.options.maxSessions) {
-      return new TrunklineError('LIMIT_EXCEEDED', `more than ${this.options.maxSessions} sessions`, {
+      return new TrunklineError('LIMIT_EXCEEDED', `the limit of ${this.options.maxSessions} sessions is reached`, {
         retryable: true,
       });
     }
@@ -208,7 +214,7 @@ export class SessionHost implements LinkEvents, TimerOwner {
     }
     const type = batch[OFFSET.type];
     if (!valid) this.strangers++;
-    // a RESET is never answered by one, and a BYE needs no answer
+    // Never reply to RESET or BYE, which could cause a loop.
     else if (type !== Type.RESET && type !== Type.BYE) link.send(singleMessage({ type: Type.RESET }));
     link.close();
   }
@@ -218,7 +224,10 @@ export class SessionHost implements LinkEvents, TimerOwner {
     this.sessions.get(link)?.down(reason);
   }
 
-  /** Somebody left: whoever it was is found out by sending to all, in bursts, so that 10,000 sessions stall nothing. */
+  /**
+   * Finds a disconnected peer by pinging all sessions. Pings go out in bursts, so that 10,000 sessions do not block the
+   * event loop.
+   */
   onSuspect(): void {
     if (this.sweep !== undefined) {
       this.sweepAgain = true;
@@ -246,7 +255,7 @@ export class SessionHost implements LinkEvents, TimerOwner {
     this.options.context.flusher.endStep();
   }
 
-  /** From now on every HELLO is refused with SHUTTING_DOWN. */
+  /** Rejects every further HELLO with SHUTTING_DOWN. */
   refuseNew(): void {
     this.stopping = true;
   }

@@ -7,27 +7,35 @@ import type { Flusher } from './flusher.js';
 import type { Session } from './session.js';
 import type { Turns } from './turns.js';
 
-/** Who a process is. */
+/** Identity of a process, exchanged in HELLO and WELCOME. */
 export interface Identity {
-  /** Chosen once per process at random: another one behind an old address means a restart (rule 6). */
+  /** Random ID chosen once per process. A new ID at the same address means that the peer restarted (rule 6). */
   readonly instance: Uint8Array;
-  /** For people only. */
+  /** Display name, never used for authentication. */
   readonly name: string;
 }
 
+/** Timeouts and size limits of a session. */
 export interface SessionLimits {
-  /** A peer is sent something at least this often, ms. */
+  /** Interval between heartbeats sent to the peer, in milliseconds. Default: 2,000. */
   readonly heartbeat: number;
-  /** A peer not heard for this many of its own heartbeats is busy, or lost where `patience` is over. */
+  /**
+   * Number of missed heartbeats after which the peer counts as busy, or as lost once `patience` has also expired.
+   * Default: 3.
+   */
   readonly livenessFactor: number;
-  /** How long a peer may be silent before its session ends, if that is longer, ms. 0: a silent peer is lost. */
+  /**
+   * Total time that a connected peer may be unresponsive before its session ends, in milliseconds. Default: 0 (the
+   * session ends after `livenessFactor` missed heartbeats).
+   */
   readonly patience?: number;
-  /** Largest message this end takes, bytes. */
+  /** Maximum size of a received message, in bytes. Default: 64 MiB. */
   readonly maxMessage: number;
-  /** Data bytes a peer may have sent that are not consumed yet. */
+  /** Flow-control window: the maximum amount of received data that is not yet processed, in bytes. Default: 4 MiB. */
   readonly receiveWindow: number;
-  /** First wait for a WELCOME before HELLO is sent again, ms; doubles up to `helloCap`. */
+  /** Initial delay before HELLO is retried, in milliseconds. It doubles up to `helloCap`. Default: 250. */
   readonly helloAfter: number;
+  /** Maximum delay between HELLO retries, in milliseconds. Default: 5,000. */
   readonly helloCap: number;
 }
 
@@ -41,52 +49,56 @@ export const defaultSessionLimits: Required<SessionLimits> = {
   helloCap: 5000,
 };
 
-/** What a session is given; the same for both ends. */
+/** Dependencies and settings of a session, on both the connecting and the accepting side. */
 export interface SessionContext {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
   readonly flusher: Flusher;
-  /** Of the process: who goes on in a later turn. */
+  /** Process-wide scheduler for work that continues in a later time slice. */
   readonly turns: Turns;
-  /** Calls `run` as soon as what has arrived meanwhile is handled. */
+  /** Calls `run` after pending network input has been processed. */
   readonly afterInput?: (run: () => void) => void;
   readonly identity: Identity;
   readonly limits: SessionLimits;
-  /** It tells its peers that it is a node of a cluster, where any other one would do as well. */
+  /** Whether to announce this process as a cluster node, so that clients can fail over quickly to another node. */
   readonly isNode?: boolean;
   readonly onFault?: FaultListener;
-  /** Memory for messages: plain Uint8Arrays whose bytes may be anything, all of them are written. Default: zeroed. */
+  /**
+   * Allocates plain Uint8Arrays for messages. The memory may be uninitialized, because every byte is overwritten.
+   * Default: zeroed arrays.
+   */
   readonly allocate?: (bytes: number) => Uint8Array;
 }
 
-/** Who hears of a session. Calls are synchronous and must not throw. */
+/** Callbacks for session events. They are called synchronously and must not throw. */
 export interface SessionEvents {
   onOpen(session: Session): void;
-  /** A message that is neither the session's own nor data. `at` is where it begins. */
+  /** A control message arrived that the session does not handle itself. `at` is its offset in `batch`. */
   onControl(session: Session, type: number, batch: Uint8Array, at: number): void;
   /**
-   * `count` data messages of one type, line and generation, back to back. More than one only without the flags FINAL,
-   * SNAPSHOT and SNAPSHOT_END. The receiver calls `consume` for their bytes, now or later.
+   * A run of `count` consecutive data messages with the same type, line ID and generation arrived. A message flagged
+   * FINAL, SNAPSHOT or SNAPSHOT_END always arrives alone. The receiver must eventually call `consume` for the bytes.
    */
   onData(session: Session, batch: Uint8Array, start: number, end: number, count: number): void;
-  /** Credit has come after `credit` had been used up. */
+  /** Credit is available again after it was exhausted. */
   onCredit(session: Session): void;
-  /** `busy` has changed: the peer is silent although its connection stands, or is heard again. */
+  /** `session.busy` changed: the peer is connected but unresponsive, or has responded again. */
   onBusy?(session: Session): void;
-  /** Once, whatever the reason; nothing is called after it. */
+  /** The session ended. This callback runs exactly once and is always the last. */
   onClosed(session: Session, reason: TrunklineError): void;
 }
 
-/** Counted faults, by reason, for metrics. */
+/** Numbers of protocol violations by kind, for metrics. */
 export type FaultCounters = Partial<Record<HeaderFault | 'payload' | 'unexpected', number>>;
 
-/** `leaving`: this end said BYE, and takes what the peer sent before it hears of that. */
+/** State of a session. In `leaving`, this side has sent BYE and still processes the peer's in-flight messages. */
 export type SessionState = 'connecting' | 'open' | 'leaving' | 'closed';
 
-/** Something is missing and is waited for: a dispatcher, or somebody who provides a code. It is no failure yet. */
+/** Reports that an operation is waiting for a dispatcher or a provider. The operation has not failed. */
 export interface WaitingEvent {
+  /** Cause of the wait, such as DISCONNECTED or NOT_PROVIDED. */
   readonly code: ErrorCode;
-  /** For people: what is missing, and where it was looked for. */
+  /** Human-readable description of the missing dispatcher or provider. */
   readonly message: string;
 }

@@ -12,7 +12,7 @@ import { Liveness } from './liveness.js';
 import { SendingEnd } from './sending-end.js';
 import type { FaultCounters, Identity, SessionContext, SessionEvents, SessionState } from './session-types.js';
 
-/** The moves a session has; PROTOCOL.md §5. An acceptor begins `open`. */
+/** Allowed state transitions of a session (PROTOCOL.md §5). An accepted session opens immediately. */
 const moves: Record<SessionState, readonly SessionState[]> = {
   connecting: ['open', 'closed'],
   open: ['leaving', 'closed'],
@@ -23,31 +23,31 @@ const moves: Record<SessionState, readonly SessionState[]> = {
 const NO_FEATURES: readonly Feature[] = [];
 const NO_NONCE = new Uint8Array(0);
 const NO_CREDENTIALS: ShownCredentials = {};
-/** How many heartbeats a peer gets in the time of one that must not miss this end for a moment. */
+/** Factor by which `beatOften` increases the heartbeat rate. */
 const CLOSE_BEATS = 3;
-/** Longest name of a peer that is kept, characters. */
+/** Maximum length of a peer's name, in characters. Longer names are truncated. */
 const MAX_NAME = 256;
 
 /**
- * One peer between HELLO and BYE or loss. Both ends are the same code: the initiator says HELLO, the acceptor is made
- * from one. Knows credit, liveness and batching; what the messages mean is its owner's business.
+ * A session with one peer, from HELLO until BYE or loss. The same class serves the initiator and the acceptor. It
+ * handles flow control, liveness and batching, and leaves the meaning of messages to its owner.
  */
 export class Session extends SendingEnd implements TimerOwner {
-  /** The peer; empty until the session is open. */
+  /** Identity of the peer. Empty until the session is open. */
   peer: Identity = { instance: new Uint8Array(0), name: '' };
-  /** What the peer understands, of what this end knows: names of others are not kept. */
+  /** Protocol extensions that both sides support. */
   peerFeatures: readonly Feature[] = NO_FEATURES;
-  /** When a batch was last received. */
+  /** Time at which the last batch was received. */
   lastReceived: number;
-  /** The peer is silent for longer than it announced, and its connection stands: it gets no data meanwhile. */
+  /** Whether the peer has missed its heartbeats but is still connected. A busy peer is sent no data messages. */
   busy = false;
-  /** Why this end left, while the session is `leaving`. */
+  /** Reason for the BYE that this side sent, while the session is `leaving`. */
   private farewell: TrunklineError | undefined = undefined;
-  /** All that the peer sent before it heard of the BYE has come, though it may not be handled yet. */
+  /** Whether all of the peer's in-flight messages have arrived after this side's BYE. Some may still be unprocessed. */
   private complete = false;
-  /** For the owner: what hangs on this session. */
+  /** Slot in which the session's owner stores its own state. */
   owner: unknown = undefined;
-  /** For the owner of an accepting end: what it let the peer in with. */
+  /** Result of authenticating the peer of an accepted session. */
   admission: object | undefined = undefined;
   readonly faults: FaultCounters = {};
   bytesIn = 0;
@@ -66,7 +66,7 @@ export class Session extends SendingEnd implements TimerOwner {
     private readonly events: SessionEvents,
     readonly nonce: Uint8Array,
     private readonly credentials: ShownCredentials = NO_CREDENTIALS,
-    /** Nonce of the session that the initiator lost last; empty: there was none. */
+    /** Nonce of the initiator's previous session. Empty if there was none. */
     readonly previous: Uint8Array = NO_NONCE,
   ) {
     super(link, context);
@@ -78,14 +78,17 @@ export class Session extends SendingEnd implements TimerOwner {
     this.lastReceived = context.clock.now();
   }
 
-  /** Begins as the initiator: says HELLO until it is welcomed. The link should be up; call `hello` when it comes up. */
+  /**
+   * Starts a session as the initiator and retries HELLO until WELCOME arrives. If the link is still down, call `hello`
+   * when it comes up.
+   */
   static initiate(link: Link, context: SessionContext, events: SessionEvents, token = ''): Session {
     const session = new Session(link, context, events, context.random.bytes(8), { token });
     session.hello();
     return session;
   }
 
-  /** Begins as the acceptor of a HELLO that its owner has checked. */
+  /** Starts a session as the acceptor of a HELLO that the caller has already authenticated. */
   static accept(
     link: Link,
     context: SessionContext,
@@ -100,7 +103,7 @@ export class Session extends SendingEnd implements TimerOwner {
     return session;
   }
 
-  /** Says HELLO now and again after a growing wait with jitter. */
+  /** Sends HELLO and schedules a retry with jittered exponential backoff. */
   hello(): void {
     if (this.state !== 'connecting') return;
     const { limits, random, timers } = this.context;
@@ -109,14 +112,14 @@ export class Session extends SendingEnd implements TimerOwner {
     this.helloWait = Math.min(limits.helloCap, this.helloWait * 2);
   }
 
-  /** A repeated HELLO of this very session: the WELCOME was lost or is under way. */
+  /** Sends WELCOME. Also called for a repeated HELLO, because the first WELCOME may have been lost. */
   sendWelcome(): void {
     this.link.send(welcomeBatch(this.context, this.nonce));
   }
 
   /**
-   * Takes one batch from the link: all of it, or nothing and a count of the fault. What is expensive to handle is handled in
-   * parts, the later ones in later turns; that the peer was heard is noted now.
+   * Receives one batch from the link. A batch with an invalid header is dropped whole and counted. Expensive batches
+   * are processed over several time slices, but count for liveness immediately.
    */
   receive(batch: Uint8Array): void {
     if (this.state === 'closed') return;
@@ -140,12 +143,12 @@ export class Session extends SendingEnd implements TimerOwner {
     }
   }
 
-  /** @deprecated The name of `lastReceived` in 0.1.0. */
+  /** @deprecated Use `lastReceived`. */
   get lastHeard(): number {
     return this.lastReceived;
   }
 
-  /** Returns whether the session goes on. */
+  /** Restores a busy peer's credit. Returns false if a callback closed the session. */
   private endBusy(): boolean {
     this.busy = false;
     this.liveness.received();
@@ -163,7 +166,7 @@ export class Session extends SendingEnd implements TimerOwner {
     return this.state !== 'closed';
   }
 
-  /** Drops a batch, and counts what is wrong with the first bad header. */
+  /** Drops a malformed batch and counts the fault of its first invalid header. */
   private receiveFaulty(batch: Uint8Array): void {
     const { maxMessage } = this.context.limits;
     for (let at = 0; at < batch.length; at += readU32(batch, at)) {
@@ -176,38 +179,39 @@ export class Session extends SendingEnd implements TimerOwner {
     }
   }
 
-  /** Messages handled so far. */
+  /** Number of messages processed so far. */
   get messagesIn(): number {
     return this.incoming.messages;
   }
 
-  /** Some of what the peer sent waits for a later turn: it may have answered what seems unanswered. */
+  /** Whether received messages are deferred to a later time slice. A reply that seems overdue may be among them. */
   get behind(): boolean {
     return this.incoming.behind;
   }
 
   /**
-   * Nothing more will come: the peer began anew, or its link is down. Returns whether the session goes on until all is handled
-   * that came before a BYE, the peer's or that of `leave`. Otherwise something may be missing, or nothing waits.
+   * Called when no more input can arrive, because the peer started a new session or the link is down. Returns true if
+   * the session must stay open to process deferred messages from before either side's BYE. Returns false if none are
+   * deferred or some may have been lost.
    */
   finishes(): boolean {
     if (this.state === 'leaving') this.complete = true;
     return this.incoming.saidBye || (this.complete && this.behind);
   }
 
-  /** After `leave`: everything that the peer had sent is handled. */
+  /** Whether all of the peer's in-flight messages have been processed after `leave`. */
   get hasLeft(): boolean {
     return this.state === 'closed' || (this.complete && !this.behind);
   }
 
-  /** @internal A fault in what a batch caused: it ends this session and nothing else. */
+  /** @internal Handles an exception from processing a batch by ending only this session. */
   failed(error: unknown): void {
     reportFault(this.context.onFault, error);
-    if (this.state === 'open') this.reset('an internal fault');
-    else this.lost('an internal fault');
+    if (this.state === 'open') this.reset('internal error');
+    else this.lost('internal error');
   }
 
-  /** What both ends believe may differ: the peer is told to begin anew. */
+  /** Sends RESET and ends the session, because the state of the two sides may have diverged. */
   private reset(reason: string): void {
     this.link.send(singleMessage({ type: Type.RESET }));
     this.lost(reason);
@@ -224,18 +228,24 @@ export class Session extends SendingEnd implements TimerOwner {
     }
   }
 
-  /** A peer of another version says BYE in its own words: all that is known of it is where version and type stand. */
+  /** Handles a BYE in another protocol version. Only the version and type fields are at known offsets. */
   private receiveOtherVersion(batch: Uint8Array): void {
     if (batch[OFFSET.type] !== Type.BYE) return;
     const version = batch[OFFSET.version];
-    this.end(new TrunklineError('VERSION_UNSUPPORTED', `the peer speaks version ${version}, this end ${VERSION}`));
+    this.end(
+      new TrunklineError(
+        'VERSION_UNSUPPORTED',
+        `the peer uses protocol version ${version}, but only version ${VERSION} is supported`,
+      ),
+    );
   }
 
-  /** @internal A message of the session's own, HELLO to CREDIT. */
+  /** @internal Handles a session-level message (types HELLO to CREDIT). */
   receiveOwn(batch: Uint8Array, at: number, type: number): void {
     if (type === Type.HEARTBEAT) {
       const beat = this.decode(payload.heartbeat, batch, at);
-      // PROTOCOL.md §5.4: batches were lost or doubled on the way, so what both ends believe may differ
+      // A count mismatch means that batches were lost or duplicated, so the two sides may have diverged (PROTOCOL.md
+      // §5.4).
       if (beat !== undefined && beat.batches !== this.incoming.number) {
         this.reset('batches were lost on the link');
       } else if (beat !== undefined && beat.nextBytes > 0) {
@@ -256,14 +266,16 @@ export class Session extends SendingEnd implements TimerOwner {
   private receiveBye(batch: Uint8Array, at: number): void {
     const bye = this.decode(payload.bye, batch, at);
     if (bye === undefined) return;
-    // a peer that leaves takes what was sent before this end heard of it
+    // Flush first, because a peer that has sent BYE still processes in-flight messages.
     this.flush();
     const code = knownCode(bye.code, 'CLOSED');
-    const text = bye.message || (code === 'CLOSED' ? 'the peer left' : undefined);
+    const text = bye.message || (code === 'CLOSED' ? 'the peer closed the session' : undefined);
     this.end(new TrunklineError(code, text, { retryable: bye.retryable }));
   }
 
-  /** Decodes a payload; a bad one is counted and concerns this message only. */
+  /**
+   * Decodes a payload. For a malformed payload, counts a fault and returns undefined without affecting other messages.
+   */
   decode<T>(kind: payload.Readable<T>, batch: Uint8Array, at: number): T | undefined {
     try {
       return payload.readPayload(kind, batch, at);
@@ -278,16 +290,16 @@ export class Session extends SendingEnd implements TimerOwner {
   }
 
   /**
-   * The receiver is done with `bytes` of data: grants them again, in steps small enough for the sender to see who is
-   * behind and large enough to cost nothing.
+   * Returns the flow-control credit for `bytes` of processed data. Credit is sent in steps that are small enough to
+   * reveal a slow receiver and large enough to be cheap.
    */
   consume(bytes: number): void {
     this.grants.consume(bytes);
   }
 
   /**
-   * Sends more heartbeats than it announced. The peer gives up this end after some of them, so it can stand still for nearly all of
-   * that time.
+   * Sends heartbeats more often than announced, so that this process can pause for almost the whole liveness timeout
+   * without losing the session.
    */
   beatOften(): void {
     if (this.state !== 'open') return;
@@ -295,15 +307,18 @@ export class Session extends SendingEnd implements TimerOwner {
     this.context.timers.start(this.heartbeatTimer, this.beatAfter);
   }
 
-  // ---- states ----
+  // ---- State transitions ----
 
-  /** Returns whether there is such a move; one that there is not changes nothing. */
+  /** Changes the state. For an invalid transition, reports an internal error and returns false. */
   private move(next: SessionState): boolean {
     if (moves[this.state].includes(next)) {
       this.state = next;
       return true;
     }
-    reportFault(this.context.onFault, new TrunklineError('STATE_INVALID', `session: ${this.state} to ${next}`));
+    reportFault(
+      this.context.onFault,
+      new TrunklineError('STATE_INVALID', `invalid session state transition from ${this.state} to ${next}`),
+    );
     return false;
   }
 
@@ -333,13 +348,13 @@ export class Session extends SendingEnd implements TimerOwner {
     }
   }
 
-  /** Ends the session of a silent peer, and its connection with all that waits for it. */
+  /** Ends the session of a peer that timed out, and destroys its connection with any unsent data. */
   giveUp(reason: string): void {
     this.down(reason);
     this.link.abandon?.();
   }
 
-  /** @internal It gets no data until it is heard. */
+  /** @internal Marks the peer as busy and withholds its credit until it responds again. */
   becomeBusy(): void {
     if (this.busy) return;
     this.busy = true;
@@ -350,22 +365,24 @@ export class Session extends SendingEnd implements TimerOwner {
   }
 
   /**
-   * The link is down, or silent. What has come and waits is dropped with the session, as what was under way; but a peer
-   * that said BYE is heard to its end, as there is nothing missing.
+   * Ends the session because its link is down or timed out, and drops deferred messages. If the peer has sent BYE, no
+   * message is missing, so the deferred messages are processed first.
    */
   down(reason: string): void {
     if (!this.finishes()) this.lost(reason);
   }
 
-  /** The peer, or what it knows of the session, is gone. */
+  /** Ends the session without BYE, because the peer is gone or no longer knows the session. */
   lost(reason: string): void {
     if (this.state === 'closed') return;
     this.end(this.farewell ?? new TrunklineError('SESSION_LOST', reason, { retryable: true }));
   }
 
   /**
-   * Says BYE and sends nothing more, but hands over what the peer sent before it hears of that; `close` ends it. A peer that
-   * accepted the session does not come back by itself: the HEARTBEAT behind BYE makes it answer with RESET, behind everything.
+   * Starts a graceful shutdown: sends BYE and stops sending, but still processes the peer's in-flight messages until
+   * `close`.
+   * @param accepted True if the peer is the acceptor, which never reconnects. A HEARTBEAT after the BYE then makes the
+   * peer reply with RESET, which marks the end of its messages.
    */
   leave(code: ErrorCode, accepted: boolean): void {
     if (this.state !== 'open') return;
@@ -381,11 +398,11 @@ export class Session extends SendingEnd implements TimerOwner {
     this.link.send(singleMessage({ type: Type.BYE }, payload.bye.encode({ code, message, retryable })));
   }
 
-  /** Flushes, says BYE and ends. Always succeeds; a closed session stays as it is. */
+  /** Flushes, sends BYE and ends the session. Does nothing if the session is already closed. */
   close(code: ErrorCode = 'CLOSED', message = '', retryable = false): void {
     if (this.state === 'closed') return;
     if (this.state !== 'leaving') this.sayBye(code, message, retryable);
-    const text = message || (code === 'CLOSED' ? 'this end left' : undefined);
+    const text = message || (code === 'CLOSED' ? 'the session was closed locally' : undefined);
     this.end(new TrunklineError(code, text, { retryable }));
   }
 

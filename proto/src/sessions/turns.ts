@@ -2,20 +2,20 @@ import type { Clock } from '../ports.js';
 import { Timer, type TimerOwner, type Timers } from '../timers.js';
 
 /**
- * Longest that received batches are handled in one go, ms, beyond the message that is under way: no timer runs
- * meanwhile, and whoever is not heard is given up by its peers.
+ * Length of a time slice for processing received batches, in milliseconds. The current message is always finished. No
+ * timer runs during a slice, so a long one would delay heartbeats and make peers time out.
  */
 export const LONGEST_TURN = 20;
 
-/** Somebody with more to do than fits into one turn. */
+/** A task that may need more than one time slice. */
 export interface Resumable {
-  /** Goes on until it is done or the clock is at `until`, ms. Returns whether there is more to do. */
+  /** Works until the task is done or the clock reaches `until` (in milliseconds). Returns true if work remains. */
   resume(until: number): boolean;
 }
 
 /**
- * Those of a process that go on in a later turn, one after the other: however many they are, together they keep the
- * thread no longer than one of them may. What else there is to do, timers and receiving, has its turn in between.
+ * Round-robin scheduler for deferred work. All tasks share one time slice per event-loop iteration, so timers and
+ * network input run in between however many tasks there are.
  */
 export class Turns implements TimerOwner {
   private readonly waiting = new Set<Resumable>();
@@ -26,7 +26,7 @@ export class Turns implements TimerOwner {
     private readonly timers: Timers,
   ) {}
 
-  /** How many go on later. */
+  /** Number of scheduled tasks. */
   get size(): number {
     return this.waiting.size;
   }
@@ -42,7 +42,7 @@ export class Turns implements TimerOwner {
 
   onTimer(): void {
     const until = this.clock.now() + LONGEST_TURN;
-    // those that are not done stand behind those that had no turn yet
+    // Unfinished tasks are re-added at the end, after the tasks that have not run yet.
     let left = this.waiting.size;
     try {
       for (const item of this.waiting) {

@@ -1,15 +1,15 @@
 import { TrunklineError } from '../errors.js';
 
 /**
- * What an address text says. An IPv6 host stands without its brackets; port 0 (also written `*`) asks the system for a
- * free one and exists for listening only, as does the host `*` (every IPv4 interface).
+ * A parsed address. An IPv6 host has no brackets. Port 0 (also written `*`) requests a free port, and the host `*`
+ * means all IPv4 interfaces. Both are valid only for listening.
  */
 export type Address =
   | { readonly scheme: 'tcp'; readonly host: string; readonly port: number }
   | { readonly scheme: 'ipc'; readonly path: string }
   | WebAddress;
 
-/** Of a WebSocket; `path` is what its URL says behind the port. */
+/** A parsed WebSocket address. `path` is the URL path. */
 export interface WebAddress {
   readonly scheme: 'ws' | 'wss';
   readonly host: string;
@@ -17,49 +17,49 @@ export interface WebAddress {
   readonly path: string;
 }
 
-/** Path of a WebSocket address that names none. */
+/** Default path of a WebSocket address. */
 export const WEB_PATH = '/trunkline';
-/** Ports of WebSocket addresses that name none, for dialling. */
+/** Default ports for outgoing WebSocket connections. */
 const webPorts = { ws: 80, wss: 443 };
 
-/** How many bytes the path of a Unix domain socket may have. */
+/** Maximum length of a Unix domain socket path, in bytes. */
 export const maxIpcPathBytes = 107;
 
 /**
- * Reads `tcp://host:port`, `ipc://path`, `ws://host:port/path` or the same with `wss`. ZeroMQ itself takes port 70000 and
- * unknown hosts without a word, so this is where an address is checked.
- * @throws TrunklineError ADDRESS_INVALID, with the reason
+ * Parses and validates `tcp://host:port`, `ipc://path`, `ws://host:port/path` or `wss://host:port/path`. Validation is
+ * needed because ZeroMQ silently accepts port 70000 and unknown hosts.
+ * @throws TrunklineError ADDRESS_INVALID with the reason.
  */
 export function parseAddress(text: string, options: { listen?: boolean } = {}): Address {
-  if (typeof text !== 'string') throw invalid(String(text), 'an address is a text');
+  if (typeof text !== 'string') throw invalid(String(text), 'an address must be a string');
   const split = text.indexOf('://');
-  if (split < 0) throw invalid(text, 'it has no scheme: write tcp://host:port, ipc://path or ws://host:port');
+  if (split < 0) throw invalid(text, 'the scheme is missing: use tcp://host:port, ipc://path or ws://host:port');
   const scheme = text.slice(0, split);
   const rest = text.slice(split + 3);
   if (scheme === 'tcp') return parseTcp(text, rest, options.listen === true);
   if (scheme === 'ipc') return parseIpc(text, rest);
   if (scheme === 'ws' || scheme === 'wss') return parseWeb(text, scheme, rest, options.listen === true);
-  throw invalid(text, `the scheme "${scheme}" is unknown: tcp, ipc, ws and wss are`);
+  throw invalid(text, `the scheme "${scheme}" is unknown: use tcp, ipc, ws or wss`);
 }
 
-/** The text of an address, as `parseAddress` reads it. */
+/** Formats an address in the syntax that `parseAddress` accepts. */
 export function formatAddress(address: Address): string {
   if (address.scheme === 'ipc') return `ipc://${address.path}`;
   const { scheme, host, port } = address;
   return `${scheme}://${hostText(host)}:${port}${scheme === 'tcp' ? '' : address.path}`;
 }
 
-/** A host as it stands before `:port`. */
+/** Formats a host for use in `host:port`, adding brackets to an IPv6 address. */
 export function hostText(host: string): string {
   return isIPv6(host) ? `[${host}]` : host;
 }
 
-/** True for an IPv6 address without brackets; a host name never holds a colon. */
+/** Returns true for an IPv6 address without brackets. A host name never contains a colon. */
 export function isIPv6(host: string): boolean {
   return host.includes(':');
 }
 
-/** True for a host that has to be looked up before it can be dialled. */
+/** Returns true if the host is a name that needs a DNS lookup. */
 export function isHostName(host: string): boolean {
   return host !== '*' && !isIPv6(host) && !/^[0-9.]+$/.test(host);
 }
@@ -76,17 +76,17 @@ function parseWeb(text: string, scheme: 'ws' | 'wss', rest: string, listen: bool
   const slash = rest.indexOf('/');
   const place = slash < 0 ? rest : rest.slice(0, slash);
   const path = slash < 0 ? WEB_PATH : rest.slice(slash);
-  // what stands behind "?" ends in the logs of proxies, and a token might
-  if (!/^[A-Za-z0-9._~!$&'()*+,;=:@%/-]+$/.test(path)) throw invalid(text, `"${path}" is not a path of a URL`);
+  // Reject query strings, because a token placed there would end up in proxy logs.
+  if (!/^[A-Za-z0-9._~!$&'()*+,;=:@%/-]+$/.test(path)) throw invalid(text, `"${path}" is not a valid URL path`);
   const named = listen || /:[^\]]*$/.test(place);
   return { scheme, ...parsePlace(text, named ? place : `${place}:${webPorts[scheme]}`, listen), path };
 }
 
-/** Reads `host:port`. */
+/** Parses the `host:port` part of an address. */
 function parsePlace(text: string, rest: string, listen: boolean): { readonly host: string; readonly port: number } {
   const match = /^(\[[^\]]*\]|[^:[\]]*):([^:[\]]*)$/.exec(rest);
   if (match === null) {
-    throw invalid(text, rest.includes(':') ? 'an IPv6 host stands in brackets: [::1]' : 'it has no port');
+    throw invalid(text, rest.includes(':') ? 'an IPv6 host must be in brackets, such as [::1]' : 'the port is missing');
   }
   const host = parseHost(text, match[1]!, listen);
   const portText = match[2]!;
@@ -101,7 +101,7 @@ function parsePlace(text: string, rest: string, listen: boolean): { readonly hos
 }
 
 function parseHost(text: string, host: string, listen: boolean): string {
-  if (host === '') throw invalid(text, 'it has no host');
+  if (host === '') throw invalid(text, 'the host is missing');
   if (host === '*') {
     if (listen) return host;
     throw invalid(text, 'host * is for listening only');
@@ -149,13 +149,13 @@ function validIPv6(text: string): boolean {
 }
 
 function parseIpc(text: string, path: string): Address {
-  if (path === '') throw invalid(text, 'it has no path');
+  if (path === '') throw invalid(text, 'the path is missing');
   if (path === '*') throw invalid(text, 'a wildcard path is not supported');
-  if (path.startsWith('@')) throw invalid(text, 'abstract socket names are not supported: name a file');
-  if (path.includes('\0')) throw invalid(text.replaceAll('\0', '\\0'), 'the path holds a NUL');
-  if (path.endsWith('/')) throw invalid(text, 'the path names a folder, not a socket');
+  if (path.startsWith('@')) throw invalid(text, 'abstract socket names are not supported: use a file path');
+  if (path.includes('\0')) throw invalid(text.replaceAll('\0', '\\0'), 'the path contains a NUL character');
+  if (path.endsWith('/')) throw invalid(text, 'the path is a directory, not a socket');
   const bytes = new TextEncoder().encode(path).length;
   if (bytes > maxIpcPathBytes)
-    throw invalid(text, `the path has ${bytes} bytes, at most ${maxIpcPathBytes} are possible`);
+    throw invalid(text, `the path is ${bytes} bytes long, but the maximum is ${maxIpcPathBytes}`);
   return { scheme: 'ipc', path };
 }

@@ -2,62 +2,64 @@ import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'n
 import { runInNewContext } from 'node:vm';
 
 const MiB = 1024 * 1024;
-/** Received, or made to be sent, between two looks at what there is, bytes. */
+/** Number of bytes received or allocated for sending between two memory checks. */
 const LOOK = MiB / 2;
 /**
- * Memory outside of the heap that may have come since a collection, bytes. Against a small heap V8 counts it from some
- * 8 MiB on, and then marks the whole heap several times a second to get rid of it.
+ * Growth of external (off-heap) memory that triggers a minor collection, in bytes. With a small heap, V8 would
+ * otherwise run several full collections per second from about 8 MiB.
  */
 const MAX_NEW = 8 * MiB;
 /**
- * Young objects, bytes: less than what V8 waits for in a young generation of 8 MiB, which it makes one of 16 in time. So
- * that growth touches no more memory, and memory outside of the heap waits for no more than these objects.
+ * Size of the young generation that triggers a minor collection, in bytes. It is below V8's own threshold for an 8 MiB
+ * young generation, so V8's later growth to 16 MiB touches no more memory and external memory is freed as promptly.
  */
 const MAX_YOUNG = 5.5 * MiB;
 /**
- * Garbage that grew old, because it was in use for long or waited while others were served, is what young collections
- * leave more and more of. This much more than at first has the whole heap collected: parts of the heap, as that is what
- * it costs. And the largest heap, bytes, that is.
+ * Growth of surviving external and heap memory that triggers a full collection, as fractions of the heap size, which
+ * determines the cost. Minor collections cannot free promoted garbage. Applies only to heaps up to `SMALL_HEAP` bytes.
  */
 const MAX_OLD = { outside: 0.1, heap: 0.1 };
 const SMALL_HEAP = 24 * MiB;
 /**
- * After a whole collection V8 lets a small heap grow to some 1.5 times its size, and counts the memory outside of it: with
- * full queues it then collects everything eight times a second. Below this size, bytes, a heap may grow by so many percent.
+ * A heap up to this many bytes may grow by `GROWTH` percent between full collections. By default, V8 allows about 1.5
+ * times the size including external memory, which causes eight full collections per second with full queues.
  */
 const GROWING_HEAP = 48 * MiB;
 const GROWTH = 300;
 /**
- * A heap that hardly grows is given a tenth more, which the batches between two young collections nearly fill: the least beside
- * them has all of it marked every few seconds. So up to this size, bytes, it may grow by so many percent.
+ * A heap up to this many bytes may grow by `MIDDLE_GROWTH` percent between full collections. By default, V8 gives a
+ * stable heap only 10% headroom, which in-flight batches nearly fill, causing a full collection every few seconds.
  */
 const MIDDLE_HEAP = 256 * MiB;
 const MIDDLE_GROWTH = 100;
-/** What is left is the least of so long, ms: what is in use at one moment, and gone at the next, is no garbage. */
+/**
+ * Surviving memory is measured as the minimum over this many milliseconds, so that short-lived data is not mistaken for
+ * old garbage.
+ */
 const PERIOD = 2000;
 
 /**
- * After so many looks and then so long without one, ms, a small heap is collected once: V8 may never do it in a process at rest,
- * which then keeps some 50 MB of the last burst.
+ * After this many memory checks followed by `REST` idle milliseconds, a small heap gets one full collection. V8 may
+ * never collect an idle process, which would keep about 50 MB from the last burst.
  */
 const BURST = 64;
 const REST = 10_000;
 
-/** What there is, bytes. */
+/** External and heap memory in use, in bytes. */
 interface Memory {
   outside: number;
   heap: number;
 }
 
-/** Without options the whole heap is collected. */
+/** V8's `gc` function. Without options, it runs a full collection. */
 type Collect = (options?: { type: 'minor' }) => void;
 
 let collect: Collect | undefined;
 let left = LOOK;
-/** Memory outside of the heap when there was least, bytes: since the last collection. */
+/** Lowest external memory use since the last collection, in bytes. */
 let min = Number.POSITIVE_INFINITY;
 const UNKNOWN: Memory = { outside: Number.POSITIVE_INFINITY, heap: Number.POSITIVE_INFINITY };
-/** The least that young collections left in this period; and in any since the whole heap was collected. */
+/** Lowest memory use after a minor collection in the current period. */
 let leftNow = UNKNOWN;
 let leftAtFirst = UNKNOWN;
 let periodBegan = 0;
@@ -66,20 +68,20 @@ let looks = 0;
 let rest: NodeJS.Timeout | undefined;
 
 let asked = false;
-/** Percent; 0: V8 decides. */
+/** Current value of V8's `--heap-growing-percent`. 0 leaves the choice to V8. */
 let growth = 0;
 
 /**
- * Has this process collect young garbage early while it receives or sends much: messages of 16 KiB then come at up to 1.6
- * times the rate, and memory stays flat (docs/performance.md). It changes flags of V8 for the whole process, so it is for
- * processes that do little else, and nothing does it unless it is called.
+ * Tunes garbage collection for high throughput by running minor collections early. With 16 KiB messages, throughput
+ * rises by up to 1.6 times and memory use stays flat (see docs/performance.md). The function changes V8 flags for the
+ * whole process, so it is opt-in and suits processes that mainly send or receive messages.
  */
 export function collectGarbageEarly(): void {
   asked = true;
   letGrow(GROWTH);
 }
 
-/** V8 reads this at the end of each whole collection. */
+/** Sets the heap growth percentage, which V8 reads at the end of each full collection. */
 function letGrow(percent: number): void {
   if (percent === growth) return;
   growth = percent;
@@ -87,19 +89,17 @@ function letGrow(percent: number): void {
 }
 
 /**
- * Told of the memory of batches, received or made to be sent, collects young garbage before there is much of it, in a
- * fraction of a millisecond: each batch is memory outside of the heap, held by a small object in it. Collected in time it
- * is used again while it is still in the processor's cache, and neither the heap nor what is outside of it grows with the
- * time that a process runs. Where V8 has collected for reasons of its own there is nothing to do. Seldom, and only where
- * the heap is small, all of it is collected. With messages of 16 KiB a dispatcher forwards 53,000 a second instead of
- * 33,000 (docs/architecture.md, Written for speed).
+ * Accounts for memory allocated for batches and triggers a minor collection, which takes under a millisecond, before
+ * much garbage accumulates. Each batch is external memory held by a small heap object. Freeing it early lets the memory
+ * be reused while it is still in the CPU cache, and keeps memory use flat. A small heap occasionally gets a full
+ * collection too. With 16 KiB messages, a dispatcher forwards 53,000 messages per second instead of 33,000.
  */
 export function collectYoung(bytes: number): void {
   if (!asked) return;
   left -= bytes;
   if (left > 0) return;
   left = LOOK;
-  // later, when what was received or sent in this turn is let go of
+  // Check in a microtask, when the batches of the current call are no longer referenced.
   queueMicrotask(look);
 }
 
@@ -135,13 +135,14 @@ function isMore({ outside, heap }: Memory, first: Memory): boolean {
   return outside - first.outside > first.heap * MAX_OLD.outside || heap - first.heap > first.heap * MAX_OLD.heap;
 }
 
-/** Returns what there is then. */
+/** Runs a garbage collection and returns the memory use afterwards. */
 function collectNow(options?: { type: 'minor' }): Memory {
   collect ??= collector();
-  // Little is alive, so that other threads would cost more than they take over; and what is swept late still counts.
+  // Collect on one thread: with few live objects, helper threads cost more than they save, and buffers swept later
+  // would still count as used.
   setFlagsFromString('--no-parallel-scavenge');
   setFlagsFromString('--no-concurrent-array-buffer-sweeping');
-  // Node 24 and 26 collect only young garbage when they are given `undefined`
+  // Node.js 24 and 26 run only a minor collection if `gc` receives an explicit `undefined`.
   if (options === undefined) collect();
   else collect(options);
   setFlagsFromString('--parallel-scavenge');
@@ -155,7 +156,7 @@ function youngBytes(): number {
   return getHeapSpaceStatistics().find((space) => space.space_name === 'new_space')?.space_used_size ?? 0;
 }
 
-/** The flag counts while a context is made; no other context of the process has `gc`. */
+/** Obtains V8's `gc` function from a temporary context, so that no other context exposes it. */
 function collector(): Collect {
   setFlagsFromString('--expose-gc');
   try {

@@ -1,6 +1,6 @@
 import type { Settings } from './settings.js';
 
-/** Calls an event receiver, whose faults are counted and logged. */
+/** Runs an event callback, and counts and logs any exception. */
 export function guarded(settings: Settings, action: () => void): void {
   try {
     action();
@@ -9,7 +9,7 @@ export function guarded(settings: Settings, action: () => void): void {
   }
 }
 
-export function receiverFailed(settings: Settings, error: unknown, what = 'an event receiver threw'): void {
+export function receiverFailed(settings: Settings, error: unknown, what = 'a transport callback threw'): void {
   settings.counters.faults++;
   settings.log.error({ err: error }, what);
 }

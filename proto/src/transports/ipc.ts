@@ -5,28 +5,28 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { TrunklineError } from '../errors.js';
 
 /*
- * Binding takes the place of whatever stands at an ipc path: a file is replaced, a socket that another process serves is
- * stolen without a word, and the file stays behind. So the path is looked at before, under a lock file that exists only
- * while somebody looks, binds or removes.
+ * Binding to an ipc path silently replaces any file there, even another process's live socket, and leaves the socket
+ * file behind on close. The path is therefore checked first, under a lock file that exists only while a process checks,
+ * binds or removes the socket.
  */
 
-/** A lock this old, in ms, was left behind by a process that died. */
+/** Age in milliseconds after which a lock file is assumed to belong to a crashed process. */
 const staleLockMs = 5000;
-/** How long to wait for somebody else's lock, in ms. */
+/** Timeout for acquiring the lock file, in milliseconds. */
 const lockPatienceMs = 2000;
-/** How long the one who serves a socket may take to accept a connection, in ms. */
+/** Timeout for the test connection to an existing socket, in milliseconds. */
 const probeMs = 1000;
 
-/** The socket file that a listener made; another one in its place is not ours to remove. */
+/** The socket file that a listener created. The inode prevents removing a file that has replaced it. */
 export interface IpcFile {
   readonly path: string;
   readonly inode: string;
 }
 
 /**
- * Binds at a path that nobody serves.
- * @throws TrunklineError ADDRESS_IN_USE when somebody answers there or is about to bind, ADDRESS_INVALID when the path
- * cannot hold a socket; what `bind` throws
+ * Binds to an ipc path, unless another process is listening on it.
+ * @throws TrunklineError ADDRESS_IN_USE if another process is listening or about to bind, ADDRESS_INVALID if the path
+ * cannot hold a socket. Errors from `bind` are passed on.
  */
 export async function bindIpc<T>(path: string, bind: () => Promise<T>): Promise<{ bound: T; file: IpcFile }> {
   await assertFolder(path);
@@ -37,14 +37,14 @@ export async function bindIpc<T>(path: string, bind: () => Promise<T>): Promise<
   });
 }
 
-/** Removes the socket file if it is still the same one. Never throws: a file left behind is taken as stale later. */
+/** Removes the socket file unless it has been replaced. Never throws, because the next bind removes a stale file. */
 export async function removeIpc(file: IpcFile): Promise<void> {
   try {
     await locked(file.path, async () => {
       if ((await inodeOf(file.path)) === file.inode) await unlink(file.path);
     });
   } catch {
-    // the folder may be gone or read-only by now
+    // The directory may have been removed or made read-only.
   }
 }
 
@@ -54,34 +54,37 @@ async function assertFolder(path: string): Promise<void> {
     if ((await stat(folder)).isDirectory()) return;
   } catch (error) {
     const reason = codeOf(error) === 'ENOENT' ? 'does not exist' : `cannot be read (${codeOf(error)})`;
-    throw new TrunklineError('ADDRESS_INVALID', `cannot listen at "ipc://${path}": the folder ${folder} ${reason}`);
+    throw new TrunklineError('ADDRESS_INVALID', `cannot listen on "ipc://${path}": the directory ${folder} ${reason}`);
   }
-  throw new TrunklineError('ADDRESS_INVALID', `cannot listen at "ipc://${path}": ${folder} is not a folder`);
+  throw new TrunklineError('ADDRESS_INVALID', `cannot listen on "ipc://${path}": ${folder} is not a directory`);
 }
 
-/** Makes way for a socket: nothing stands there, or one that nobody serves any more, which is removed. */
+/**
+ * Prepares the path for binding by removing a stale socket. Throws if the path holds a live socket or another kind of
+ * file.
+ */
 async function clear(path: string): Promise<void> {
   let kind: Awaited<ReturnType<typeof lstat>>;
   try {
     kind = await lstat(path);
   } catch (error) {
     if (codeOf(error) === 'ENOENT') return;
-    throw new TrunklineError('ADDRESS_INVALID', `cannot listen at "ipc://${path}": ${codeOf(error)}`);
+    throw new TrunklineError('ADDRESS_INVALID', `cannot listen on "ipc://${path}": ${codeOf(error)}`);
   }
   if (!kind.isSocket()) {
     throw new TrunklineError(
       'ADDRESS_INVALID',
-      `cannot listen at "ipc://${path}": a file that is no socket stands there and is left alone`,
+      `cannot listen on "ipc://${path}": the file exists and is not a socket`,
     );
   }
-  if (await served(path)) throw inUse(path, 'another process serves it');
+  if (await served(path)) throw inUse(path, 'another process is listening on it');
   await unlink(path).catch((error: unknown) => {
     if (codeOf(error) === 'ENOENT') return;
     throw new TrunklineError('ADDRESS_INVALID', `cannot remove the stale socket ${path}: ${codeOf(error)}`);
   });
 }
 
-/** Whether somebody answers at a socket; in doubt, yes. */
+/** Resolves with true if a process is listening on the socket, or if the test is inconclusive. */
 function served(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ path });
@@ -112,7 +115,7 @@ async function acquire(path: string, lock: string): Promise<void> {
       return;
     } catch (error) {
       if (codeOf(error) !== 'EEXIST') {
-        throw new TrunklineError('ADDRESS_INVALID', `cannot listen at "ipc://${path}": ${codeOf(error)} for ${lock}`);
+        throw new TrunklineError('ADDRESS_INVALID', `cannot listen on "ipc://${path}": ${codeOf(error)} for ${lock}`);
       }
     }
     if (waited >= lockPatienceMs) throw inUse(path, `another process is about to bind it (${lock})`);
@@ -120,7 +123,7 @@ async function acquire(path: string, lock: string): Promise<void> {
   }
 }
 
-/** Takes away a lock whose owner died; of several who try, the rename lets one succeed. */
+/** Removes the lock file of a crashed process. The atomic rename ensures that only one competing process succeeds. */
 async function dropStale(lock: string): Promise<boolean> {
   try {
     const seen = await lstat(lock);
@@ -128,7 +131,7 @@ async function dropStale(lock: string): Promise<boolean> {
     const aside = `${lock}.${process.pid}.${Math.random().toString(36).slice(2)}`;
     await rename(lock, aside);
     const stale = (await lstat(aside)).ino === seen.ino;
-    // Somebody else was faster and this is his new lock: he gets it back.
+    // If another process has replaced the stale lock in the meantime, restore its lock.
     if (!stale) await link(aside, lock);
     await unlink(aside);
     return stale;
@@ -147,7 +150,7 @@ async function inodeOf(path: string): Promise<string | undefined> {
 }
 
 function inUse(path: string, reason: string): TrunklineError {
-  return new TrunklineError('ADDRESS_IN_USE', `cannot listen at "ipc://${path}": ${reason}`);
+  return new TrunklineError('ADDRESS_IN_USE', `cannot listen on "ipc://${path}": ${reason}`);
 }
 
 function codeOf(error: unknown): string {

@@ -1,13 +1,13 @@
 import { createHmac, createPrivateKey, createPublicKey, diffieHellman, timingSafeEqual } from 'node:crypto';
 
-/** Why a text has no keys in it; never shows what stands there, which may be a secret key in the wrong place. */
+/** An error in a key file. The message never quotes the file's content, which might be a misplaced secret key. */
 export type KeyFault = { readonly line: number; readonly message: string };
 
 const digits = '0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-:+=^!/*?&<>()[]{}@%$#';
 const KEY_BYTES = 32;
 const KEY_TEXT = 40;
 
-/** Z85 (ZeroMQ RFC 32) of a length that is a multiple of 4. */
+/** Encodes bytes as Z85 (ZeroMQ RFC 32). The length must be a multiple of 4. */
 export function z85(bytes: Uint8Array): string {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   let text = '';
@@ -18,7 +18,7 @@ export function z85(bytes: Uint8Array): string {
   return text;
 }
 
-/** The 32 bytes of a key in Z85; undefined for anything that is no such key. */
+/** Decodes a Z85 key to its 32 bytes. Returns undefined if the value is not a valid key. */
 export function curveKeyBytes(text: unknown): Uint8Array | undefined {
   if (typeof text !== 'string' || text.length !== KEY_TEXT) return undefined;
   const bytes = new Uint8Array(KEY_BYTES);
@@ -36,7 +36,7 @@ export function curveKeyBytes(text: unknown): Uint8Array | undefined {
   return bytes;
 }
 
-/** What stands before the bytes of an X25519 key in PKCS #8, and in the SubjectPublicKeyInfo of its public one. */
+/** DER prefixes of an X25519 private key (PKCS #8) and public key (SubjectPublicKeyInfo). */
 const pkcs8 = Buffer.from('302e020100300506032b656e04220420', 'hex');
 const spki = Buffer.from('302a300506032b656e032100', 'hex');
 
@@ -44,13 +44,13 @@ function privateKeyOf(bytes: Uint8Array) {
   return createPrivateKey({ key: Buffer.concat([pkcs8, bytes]), format: 'der', type: 'pkcs8' });
 }
 
-/** What goes into each proof, so that it is good for nothing else. */
+/** Domain separator included in every key proof, so that the proof cannot be used for another purpose. */
 const PROOF_OF = 'trunkline HELLO ';
 
 /**
- * Shows the owner of a public key, in Z85 or as bytes, that this end has a secret one: only the two can work out the same (by
- * X25519). Undefined if one of them is no key.
- * @param nonce of the session: the proof is good for this one only
+ * Computes a proof that this side owns `secretKey`, as an HMAC keyed with the X25519 shared secret. Only the owner of
+ * the public key `to` (Z85 or bytes) can verify it. Returns undefined if either key is invalid.
+ * @param nonce Session nonce, which binds the proof to one session.
  */
 export function proveKey(secretKey: string, to: string | Uint8Array, nonce: Uint8Array): Uint8Array | undefined {
   const secret = curveKeyBytes(secretKey);
@@ -61,12 +61,12 @@ export function proveKey(secretKey: string, to: string | Uint8Array, nonce: Uint
     const shared = diffieHellman({ privateKey: privateKeyOf(secret), publicKey });
     return new Uint8Array(createHmac('sha256', shared).update(PROOF_OF).update(nonce).digest());
   } catch {
-    // some 32 bytes are keys with which everybody shares the same secret
+    // X25519 rejects low-order public keys, which would yield the same shared secret for everyone.
     return undefined;
   }
 }
 
-/** Whether somebody has the secret key that belongs to `key`. */
+/** Verifies a peer's proof that it owns the secret key for the public key `key`. */
 export function hasKey(
   secretKey: string,
   { key, proof, nonce }: { readonly key: Uint8Array; readonly proof: Uint8Array; readonly nonce: Uint8Array },
@@ -75,7 +75,7 @@ export function hasKey(
   return expected !== undefined && expected.length === proof.length && timingSafeEqual(expected, proof);
 }
 
-/** The public key that belongs to a secret one; undefined if that is no key. */
+/** Derives the public key from a secret key. Returns undefined if the secret key is invalid. */
 export function publicKeyOf(secretKey: unknown): string | undefined {
   const bytes = curveKeyBytes(secretKey);
   if (bytes === undefined) return undefined;
@@ -84,8 +84,8 @@ export function publicKeyOf(secretKey: unknown): string | undefined {
 }
 
 /**
- * The keys of a key file: one a line, empty lines and lines that begin with `#` are left out, and so is what follows
- * a key behind white space and `#`. No key begins with `#`: it would stand for more than 32 bits.
+ * Parses a key file with one key per line. Blank lines are ignored, and `#` starts a comment at the beginning of a line
+ * or after whitespace. No valid key starts with `#`, because that Z85 group would exceed 32 bits.
  */
 export function parseKeys(text: string): { readonly keys: readonly string[] } | KeyFault {
   const keys: string[] = [];
@@ -96,7 +96,7 @@ export function parseKeys(text: string): { readonly keys: readonly string[] } | 
     const [first, rest] = divided(line.trim());
     if (curveKeyBytes(first) !== undefined && (rest === '' || rest.startsWith('#'))) keys.push(first);
     else if (first !== '' && !first.startsWith('#')) {
-      return { line: index + 1, message: 'this is no key of 40 characters (Z85)' };
+      return { line: index + 1, message: 'expected a key of 40 characters (Z85)' };
     }
   }
   return { keys };
@@ -107,7 +107,7 @@ function divided(line: string): [string, string] {
   return end < 0 ? [line, ''] : [line.slice(0, end), line.slice(end).trim()];
 }
 
-/** The only key of a key file. */
+/** Parses a key file that must contain exactly one key. */
 export function parseKey(text: string): { readonly key: string } | KeyFault {
   const parsed = parseKeys(text);
   if (!('keys' in parsed)) return parsed;

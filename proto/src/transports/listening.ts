@@ -3,24 +3,31 @@ import type { Listener } from '../ports.js';
 import { type Address, formatAddress } from './address.js';
 import { bindIpc, type IpcFile, removeIpc } from './ipc.js';
 
-/** Why a message was dropped, for people: a REQ puts an empty frame before what it says, and a DEALER may send several. */
-export const SEVERAL_FRAMES = 'it has several frames, a batch has one; dial with a DEALER';
+/**
+ * Reason logged for a dropped multipart message. A REQ socket prepends an empty frame, and a DEALER may send several
+ * frames.
+ */
+export const SEVERAL_FRAMES =
+  'multipart messages are not supported: connect with a DEALER socket and send one frame per batch';
 
-/** A listener before it is bound. */
+/** A listener that is not bound yet. */
 export interface Bindable extends Listener {
-  /** Binds. Rejects with the system's own error; the listener is then closed. Resolves with the port, 0 for a path. */
+  /**
+   * Binds and resolves with the port (0 for an ipc path). On failure, closes the listener and rejects with the system
+   * error.
+   */
   start(): Promise<number>;
-  /** From now on batches arrive. `release` runs once the address is free again. */
+  /** Starts receiving batches. `release` is called after the listener has closed. */
   serve(address: string, release: () => Promise<void>): void;
-  /** Takes over changed settings. */
+  /** Applies changed settings. */
   renew?(): void;
 }
 
 /**
- * Binds a listener and lets it serve, or leaves nothing of it.
- * @param open throws when the transport was closed meanwhile
- * @param gone called once the listener is over
- * @throws TrunklineError ADDRESS_INVALID, ADDRESS_IN_USE; what `open` throws
+ * Binds and starts a listener, and cleans up completely on failure.
+ * @param open Throws if the transport has been closed in the meantime.
+ * @param gone Called when the listener has closed.
+ * @throws TrunklineError ADDRESS_INVALID, ADDRESS_IN_USE, or the error thrown by `open`.
  */
 export async function bind(
   text: string,
@@ -51,5 +58,5 @@ function listenError(address: string, error: unknown): unknown {
   if (error instanceof TrunklineError) return error;
   const reason = error instanceof Error ? error.message : String(error);
   const code = (error as { code?: string }).code === 'EADDRINUSE' ? 'ADDRESS_IN_USE' : 'ADDRESS_INVALID';
-  return new TrunklineError(code, `cannot listen at "${address}": ${reason}`, { cause: error });
+  return new TrunklineError(code, `cannot listen on "${address}": ${reason}`, { cause: error });
 }

@@ -1,11 +1,11 @@
 import { readFile } from 'node:fs/promises';
 
-/** Descriptors that are not for accepted connections: files, sockets that are dialled, the program itself. */
+/** Number of file descriptors reserved for files, outgoing sockets and the runtime. */
 const RESERVE = 64;
 
 /**
- * How many connections may be accepted: less than the process may open files, since the system's sockets close what is
- * beyond without a word. Undefined where it cannot be told.
+ * Returns the maximum number of accepted connections, or undefined if unknown. The result is below the process's
+ * open-file limit, at which Node.js silently closes new connections.
  */
 export async function connectionLimit(): Promise<number | undefined> {
   const text = await readFile('/proc/self/limits', 'latin1').catch(() => '');
@@ -15,13 +15,15 @@ export async function connectionLimit(): Promise<number | undefined> {
 
 let accepted = 0;
 
-/** A socket of Node, whose own type would ask users of this package for `@types/node`. */
+/** The used part of a Node.js socket, declared here so that users of this package do not need `@types/node`. */
 interface AcceptedSocket {
   destroy(): unknown;
   once(event: 'close', run: () => void): unknown;
 }
 
-/** Lets a connection in, or destroys it: the listeners of a process share its descriptors. */
+/**
+ * Counts a new connection, or destroys it and returns false at the limit. All listeners of the process share the limit.
+ */
 export function admit(socket: AcceptedSocket, maxConnections: number | undefined): boolean {
   if (maxConnections !== undefined && accepted >= maxConnections) {
     socket.destroy();

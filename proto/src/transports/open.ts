@@ -11,16 +11,16 @@ export { SocketStep } from './step.js';
 export type { Certificate, WebListenOptions, WebOptions } from './ws/settings.js';
 
 export interface OpenTransportOptions extends TransportOptions {
-  /** Encrypts `tcp://` and `ipc://`, and proves who both ends are. */
+  /** Enables CURVE encryption and mutual authentication for `tcp://` and `ipc://`. */
   readonly curve?: CurveOptions | undefined;
-  /** What `ws://` and `wss://` addresses that are listened at need beside themselves. */
+  /** Options for the `ws://` and `wss://` listeners. */
   readonly web?: WebOptions | undefined;
 }
 
 /**
- * All transports of a process as one: the scheme of an address chooses. Over `tcp://` and `ipc://` the wire is ZeroMQ's
- * either way: without CURVE sockets of Node speak it, which spares each message two threads; CURVE is what ZeroMQ's
- * library does.
+ * Combines all transports and selects one by the address scheme. `tcp://` and `ipc://` use ZeroMQ's wire protocol:
+ * through the ZeroMQ library with CURVE, and otherwise directly on Node.js sockets, which saves two thread handoffs per
+ * message.
  */
 export class OpenTransport implements Transport {
   private readonly sockets: ZmqTransport | ZmtpTransport;
@@ -50,12 +50,18 @@ export class OpenTransport implements Transport {
     return this.transportOf(address).dial(address, events);
   }
 
-  /** As of `ZmqTransport`; without CURVE nothing changes. @throws TrunklineError OPTION_INVALID */
+  /**
+   * Replaces the CURVE keys (see `ZmqTransport.setCurve`). Does nothing if CURVE is disabled.
+   * @throws TrunklineError OPTION_INVALID
+   */
   setCurve(curve: CurveOptions): void {
     if (this.sockets instanceof ZmqTransport) this.sockets.setCurve(curve);
   }
 
-  /** As of `WsTransport`. @throws TrunklineError OPTION_INVALID */
+  /**
+   * Replaces the WebSocket listener options for new connections.
+   * @throws TrunklineError OPTION_INVALID
+   */
   setWeb(web: WebOptions): void {
     this.web.setWeb(web);
   }

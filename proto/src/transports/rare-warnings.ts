@@ -1,9 +1,12 @@
 import type { Log } from '../ports.js';
 
-/** Between two lines of the log of one kind that strangers can cause, in ms. */
+/** Minimum interval between two identical warnings, in milliseconds. */
 const pauseMs = 1000;
 
-/** Strangers may knock as often as they like: the log has one line of each kind per pause, counters have all of them. */
+/**
+ * Rate-limits warnings that unauthenticated peers can trigger, so that they cannot flood the log. Counters still record
+ * every occurrence.
+ */
 export class RareWarnings {
   private readonly pauses = new Map<string, NodeJS.Timeout>();
 

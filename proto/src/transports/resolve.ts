@@ -1,14 +1,20 @@
 import { lookup } from 'node:dns/promises';
 import { isHostName } from './address.js';
 
-/** A host as a number; a name's addresses take turns with the attempts. Undefined where the name is unknown. */
+/**
+ * Resolves a host to an IP address, rotating through a name's addresses on successive attempts. Undefined if the lookup
+ * fails.
+ */
 export async function numericHost(host: string, attempts = 0): Promise<string | undefined> {
   if (!isHostName(host)) return host;
   const hosts = await lookUp(host);
   return hosts[attempts % hosts.length];
 }
 
-/** The numeric addresses of a host name, IPv4 first, the same way for listening and for dialling; none if unknown. */
+/**
+ * Returns the IP addresses of a host name, IPv4 first so that listening and connecting agree. Empty if the lookup
+ * fails.
+ */
 async function lookUp(host: string): Promise<string[]> {
   try {
     const found = await lookup(host, { all: true, verbatim: true });

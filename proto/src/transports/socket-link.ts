@@ -4,7 +4,7 @@ import type { Settings } from './settings.js';
 import type { Dialled } from './socket-transport.js';
 import { SocketStep, type StepOwner } from './step.js';
 
-/** What dialled links on sockets of Node do alike: after each lost or refused connection the address is dialled again. */
+/** Base class for outgoing links on Node.js sockets, which reconnect after a lost or refused connection. */
 export abstract class SocketLink implements Dialled, StepOwner {
   readonly label: string;
   trouble = '';
@@ -12,21 +12,21 @@ export abstract class SocketLink implements Dialled, StepOwner {
   protected closed = false;
   protected refusalNotified = false;
   protected timer: NodeJS.Timeout | undefined = undefined;
-  /** Attempts since the link was last up. */
+  /** Number of connection attempts since the link was last up. */
   protected attempts = 0;
-  /** Resolves when nothing of the connection is left. */
+  /** Resolves when the connection has fully closed. */
   protected ended: Promise<void> = Promise.resolve();
 
   constructor(
     target: Address,
     protected readonly events: LinkEvents,
     protected readonly settings: Settings,
-    /** Called once, when nothing of a closed link is left. */
+    /** Called once when the link has fully closed. */
     private readonly over: (link: Dialled) => void,
   ) {
     this.label = formatAddress(target);
     this.step = new SocketStep(this, settings);
-    // Later, so that no event comes before the caller has its link.
+    // Connect in a microtask, so that no event fires before the caller has the link.
     queueMicrotask(() => void this.dial());
   }
 
@@ -41,7 +41,7 @@ export abstract class SocketLink implements Dialled, StepOwner {
     void this.ended.then(() => this.over(this));
   }
 
-  /** Ends the connection, or the attempt that is under way. */
+  /** Closes the connection or cancels the pending attempt. */
   protected abstract hangUp(): void;
 
   gone(): Promise<void> {

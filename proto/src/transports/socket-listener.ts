@@ -3,7 +3,9 @@ import type { Bindable } from './listening.js';
 import { RareWarnings } from './rare-warnings.js';
 import type { Settings } from './settings.js';
 
-/** What listeners on sockets of Node do alike: each begins once and ends once, in whatever order it is asked to. */
+/**
+ * Base class for listeners on Node.js sockets. It starts and closes at most once, in whichever order the calls arrive.
+ */
 export abstract class SocketListener<S extends Settings> implements Bindable {
   protected readonly warnings: RareWarnings;
   private starting: Promise<number> | undefined = undefined;
@@ -27,10 +29,13 @@ export abstract class SocketListener<S extends Settings> implements Bindable {
     }
   }
 
-  /** Binds, and resolves with the port, 0 for a path. */
+  /** Binds and resolves with the port (0 for an ipc path). */
   protected abstract begin(): Promise<number>;
 
-  /** To be called before it binds. @throws TrunklineError CLOSED */
+  /**
+   * Call this method just before binding.
+   * @throws TrunklineError CLOSED if the listener was closed while starting.
+   */
   protected assertOpen(): void {
     if (this.closing !== undefined) throw new TrunklineError('CLOSED', 'the transport is closed');
   }
@@ -46,7 +51,7 @@ export abstract class SocketListener<S extends Settings> implements Bindable {
   }
 
   private async shut(): Promise<void> {
-    // what is about to listen can be closed only once it does
+    // Wait for a pending start, because a server can be closed only once it is listening.
     await this.starting?.catch(() => {});
     this.warnings.close();
     await this.end();

@@ -5,16 +5,16 @@ import { type Bindable, bind } from './listening.js';
 import { numericHost } from './resolve.js';
 import type { Settings, TransportCounters } from './settings.js';
 
-/** A link that was dialled. */
+/** A link for an outgoing connection. */
 export interface Dialled extends Link {
-  /** Resolves when nothing of the closed link is left. */
+  /** Resolves when the link has fully closed. */
   gone(): Promise<void>;
 }
 
-/** What ZeroMQ's protocol goes over. */
+/** Address schemes that use ZeroMQ's wire protocol. */
 export const zmqSchemes = ['tcp', 'ipc'];
 
-/** What transports over sockets share: their listeners and links, and the end of them all. */
+/** Base class for socket transports. It tracks listeners and outgoing links, and closes them all on `close`. */
 export abstract class SocketTransport<S extends Settings> implements Transport {
   protected readonly settings: S;
   readonly #listeners = new Set<Bindable>();
@@ -25,13 +25,19 @@ export abstract class SocketTransport<S extends Settings> implements Transport {
     this.settings = settings;
   }
 
-  /** Of the addresses that it takes. */
+  /** Address schemes that this transport supports. */
   protected abstract readonly schemes: readonly string[];
 
-  /** A listener that is not bound yet. @param place the address with a numeric host */
+  /**
+   * Creates an unbound listener.
+   * @param place The address with its host resolved to an IP address.
+   */
   protected abstract createListener(text: string, place: Address, events: LinkEvents): Bindable;
 
-  /** A link that begins to dial. @param over called once, when nothing of the closed link is left */
+  /**
+   * Creates an outgoing link, which starts connecting.
+   * @param over Called once when the link has fully closed.
+   */
   protected abstract createLink(
     text: string,
     target: Address,
@@ -39,7 +45,7 @@ export abstract class SocketTransport<S extends Settings> implements Transport {
     over: (link: Dialled) => void,
   ): Dialled;
 
-  /** Gives back what else the transport has, once its listeners and links are gone. */
+  /** Releases the transport's remaining resources after its listeners and links have closed. */
   protected release(): void {}
 
   get counters(): Readonly<TransportCounters> {
@@ -51,7 +57,7 @@ export abstract class SocketTransport<S extends Settings> implements Transport {
     this.#assertOpen();
     const host = target.scheme === 'ipc' ? '' : await numericHost(target.host);
     if (host === undefined) {
-      throw new TrunklineError('ADDRESS_INVALID', `cannot listen at "${address}": the host name is unknown`);
+      throw new TrunklineError('ADDRESS_INVALID', `cannot listen on "${address}": the host name cannot be resolved`);
     }
     this.#assertOpen();
     const place = target.scheme === 'ipc' ? target : { ...target, host };
@@ -78,14 +84,14 @@ export abstract class SocketTransport<S extends Settings> implements Transport {
   #parse(text: string, listen: boolean): Address {
     const address = parseAddress(text, { listen });
     if (this.schemes.includes(address.scheme)) return address;
-    throw new TrunklineError('ADDRESS_INVALID', `"${text}" is an address of another transport than this one`);
+    throw new TrunklineError('ADDRESS_INVALID', `this transport does not support the address "${text}"`);
   }
 
   protected renewListeners(): void {
     for (const listener of this.#listeners) listener.renew?.();
   }
 
-  /** Closes every listener and link. Resolves in every state, at most about a second after the linger time. */
+  /** Closes every listener and link. Never rejects, and resolves at most about one second after the linger time. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;

@@ -2,27 +2,27 @@ import { LONGEST_TURN } from '../sessions/turns.js';
 import { guarded } from './guarded.js';
 import type { Settings } from './settings.js';
 
-/** Whose connections share one step. */
+/** The listener or link whose connections share one receive step. */
 export interface StepOwner {
-  /** After each bounded step. */
+  /** Called at the end of each receive step. */
   stepEnd(): void;
 }
 
 /**
- * Joins what one turn of the event loop receives, on however many connections, into a step: its end comes once all that
- * was there has been read, or when the step is full.
+ * Groups the batches that any number of connections receive in one event-loop iteration into a receive step. The step
+ * ends when all available input has been read, or when its batch or byte limit is reached.
  */
 export class SocketStep {
   private batches = 0;
   private bytes = 0;
-  /** When the turn that is scheduled began to read. */
+  /** Time at which reading started in the current event-loop iteration. */
   private begun = 0;
   private scheduled = false;
   private readonly resume: (() => void)[] = [];
   private readonly turn = () => {
     this.scheduled = false;
     this.end();
-    // the first one had most of the time: now it is the turn of the next
+    // Resume the first connection last, because it used most of the previous time slice.
     const [first, ...others] = this.resume.splice(0);
     for (const resume of others) resume();
     first?.();
@@ -33,7 +33,7 @@ export class SocketStep {
     private readonly settings: Settings,
   ) {}
 
-  /** Before each batch. */
+  /** Call this method before processing each batch. */
   begin(): void {
     this.batches++;
     if (this.scheduled) return;
@@ -41,19 +41,22 @@ export class SocketStep {
     this.schedule();
   }
 
-  /** After each batch, with its bytes. */
+  /** Call this method with the batch size after processing each batch. */
   took(bytes: number): void {
     this.bytes += bytes;
     const { stepBatches, stepBytes } = this.settings;
     if (this.batches >= stepBatches || this.bytes >= stepBytes) this.end();
   }
 
-  /** Whether it goes on for so long, in one step or several, that timers want a turn; no more should be read before `later`. */
+  /**
+   * Whether reading has exceeded its time slice. If so, stop reading and resume through `later`, so that timers can
+   * run.
+   */
   get overdue(): boolean {
     return this.scheduled && performance.now() - this.begun > LONGEST_TURN;
   }
 
-  /** Calls when others have had their turn. */
+  /** Calls `resume` in the next event-loop iteration, after timers and other connections have run. */
   later(resume: () => void): void {
     this.resume.push(resume);
     this.schedule();

@@ -1,23 +1,23 @@
 import type { Settings } from './settings.js';
 
-/** With more than this waiting, bytes, it is no stranger's turn to ask again. */
+/** A peer without a session is disconnected if it sends again while more than this many bytes of replies are unread. */
 export const MAX_UNREAD = 1024 * 1024;
 /**
- * What may wait for an accepted peer for long, bytes. What it grants bounds it to much less, but some grant more than they
- * read, and the memory is this end's.
+ * Maximum number of bytes buffered for an accepted peer over a long period. Flow control normally keeps the buffer much
+ * smaller, but a peer can grant more credit than it reads.
  */
 const MAX_UNSENT = 256 * 1024 * 1024;
 
-export const UNREAD = 'it does not read';
+export const UNREAD = 'the peer is not reading';
 
-/** Finds out that very much has waited for a peer for long. */
+/** Detects a peer whose send buffer has stayed over the limit for too long. */
 export class UnreadLimit {
-  /** Since when more than `MAX_UNSENT` has waited, ms. */
+  /** Time at which the send buffer first exceeded `MAX_UNSENT`, in milliseconds. */
   private fullSince: number | undefined = undefined;
 
   constructor(private readonly settings: Settings) {}
 
-  /** To be asked before each batch, with the bytes that wait. */
+  /** Returns true if the peer should be disconnected. Call it with the size of the send buffer before each batch. */
   exceeded(waiting: number): boolean {
     if (waiting <= MAX_UNSENT) {
       this.fullSince = undefined;
@@ -25,7 +25,7 @@ export class UnreadLimit {
     }
     const now = performance.now();
     this.fullSince ??= now;
-    // much that is sent at one time says nothing of the peer
+    // Allow a grace period, because a single large burst does not show that the peer has stopped reading.
     return now - this.fullSince > this.settings.unreadMs;
   }
 }

@@ -2,10 +2,10 @@ import { TrunklineError } from '../errors.js';
 import { bodyStart, readU32 } from './header.js';
 import { isWellFormed } from './text.js';
 
-/** Decodes one kind of payload; absent fields read as the defaults of proto3. */
+/** Decoder for one payload type. Absent fields get their proto3 defaults. */
 export interface Readable<T> {
   decode(bytes: Uint8Array): T;
-  /** The same from a part of a batch, where it is one of the usual ones; otherwise undefined. */
+  /** Fast path that decodes directly from a batch. Returns undefined if the payload needs the general decoder. */
   read?(batch: Uint8Array, start: number, end: number): T | undefined;
 }
 
@@ -19,8 +19,8 @@ interface Generated {
 }
 
 /**
- * `defaults` names every field with its default, so that a decoded payload is a plain object with own fields of one
- * shape. Numbers are numbers: 64-bit fields here hold integers ≤ 2^53-1.
+ * Wraps a generated protobuf codec. `defaults` lists every field with its default, so that all decoded payloads are
+ * plain objects of one shape. 64-bit fields are decoded as numbers up to 2^53-1.
  */
 export function codec<T extends object>(type: Generated, defaults: T): Codec<T> {
   const fields = Object.keys(defaults) as (keyof T & string)[];
@@ -38,8 +38,8 @@ export function codec<T extends object>(type: Generated, defaults: T): Codec<T> 
 }
 
 /**
- * Options are checked where they are given. Other texts, as those of errors, may have been cut inside of a character, and a
- * receiver would refuse the whole payload for it.
+ * Replaces lone surrogates in string fields, for which a receiver would reject the whole payload. Options are validated
+ * earlier, but other strings, such as error messages, may have been truncated in the middle of a character.
  */
 function encodable<T extends object>(value: T, fields: readonly (keyof T)[]): T {
   let result = value;
@@ -51,8 +51,8 @@ function encodable<T extends object>(value: T, fields: readonly (keyof T)[]): T 
 }
 
 /**
- * For payloads whose texts are for people: of one that a peer cut inside of a character the rest counts, because somebody
- * may wait for this message.
+ * Makes a codec accept lone surrogates in human-readable strings by replacing them. Dropping such a payload could leave
+ * a caller waiting for a reply.
  */
 export function tolerant<T>(codec: Codec<T>): Codec<T> {
   return {
@@ -69,7 +69,7 @@ export function tolerant<T>(codec: Codec<T>): Codec<T> {
   };
 }
 
-/** Whether a payload cannot be decoded only because a text in it was cut inside of a character. */
+/** Returns true if lone surrogates are the only reason why a payload cannot be decoded. */
 export function hasCutText<T>(codec: Readable<T>, batch: Uint8Array, at: number): boolean {
   const readable = withoutSurrogates(batch.subarray(bodyStart(batch, at), at + readU32(batch, at)));
   if (readable === undefined) return false;
@@ -83,7 +83,10 @@ export function hasCutText<T>(codec: Readable<T>, batch: Uint8Array, at: number)
 
 const QUESTION_MARK = 0x3f;
 
-/** A copy with question marks for each half of a surrogate pair, which encoders that do not look write as three bytes. */
+/**
+ * Returns a copy in which each three-byte encoded surrogate is replaced by question marks, or undefined if there is
+ * none.
+ */
 function withoutSurrogates(bytes: Uint8Array): Uint8Array | undefined {
   let copy: Uint8Array | undefined;
   for (let at = 0; at + 2 < bytes.length; at++) {
@@ -94,7 +97,7 @@ function withoutSurrogates(bytes: Uint8Array): Uint8Array | undefined {
   return copy;
 }
 
-/** A Long from protobufjs as a number; beyond 2^53-1 it saturates, which no honest peer sends. */
+/** Converts a protobufjs Long to a number. Values above 2^53-1, which no conforming peer sends, are clamped. */
 export function plain(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(plain);
   if (typeof value !== 'object' || value === null || !('low' in value)) return value;
@@ -105,8 +108,8 @@ export function plain(value: unknown): unknown {
 export const none: Uint8Array = new Uint8Array(0);
 
 /**
- * The payload of the message at `at`.
- * @throws TrunklineError BATCH_INVALID: the payload is not what its type says; concerns this message only
+ * Decodes the payload of the message at offset `at`.
+ * @throws TrunklineError BATCH_INVALID if the payload is malformed. Other messages in the batch are not affected.
  */
 export function readPayload<T>(kind: Readable<T>, batch: Uint8Array, at: number): T {
   const start = bodyStart(batch, at);

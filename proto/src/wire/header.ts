@@ -1,7 +1,7 @@
 import { TrunklineError } from '../errors.js';
 
 /*
- * PROTOCOL.md §3. Little-endian; a message is header, extension, meta, body.
+ * Layout of the little-endian message header (PROTOCOL.md §3). The header extension, metadata and body follow it.
  *
  *   offset  0        4        5        6        7        8        12       16       24          28        30
  *           length   version  type     words    flags    code     line     sequence generation  meta len  reserved
@@ -11,7 +11,7 @@ export const HEADER_BYTES = 32;
 export const HEADER_WORDS = 8;
 export const VERSION = 1;
 export const MAX_SEQUENCE = Number.MAX_SAFE_INTEGER;
-/** Of a sequence, its upper u32 at most: bits 53..63 are 0. */
+/** Maximum value of the upper 32 bits of a sequence. Bits 53..63 must be 0. */
 const MAX_HIGH_SEQUENCE = 0x1fffff;
 
 export const OFFSET = {
@@ -28,7 +28,7 @@ export const OFFSET = {
   reserved: 30,
 } as const;
 
-/** Message types; 128..255 are the application's own. */
+/** Message types. Types 128..255 are application-defined. */
 export const Type = {
   REQUEST: 1,
   RESPONSE: 2,
@@ -71,15 +71,15 @@ export const Flag = {
   FINAL: 4,
   REDELIVERED: 8,
   JSON: 16,
-  /** The meta of a PUBLISH says something about time: ttl, delay. */
+  /** The metadata of a PUBLISH contains a TTL or a delay. */
   TIMED: 32,
-  /** Takes the key back: nothing is kept of it any more. */
+  /** The response is a tombstone that deletes its key from the retained responses. */
   REMOVED: 64,
 } as const;
 
 const names = new Map<number, string>(Object.entries(Type).map(([name, type]) => [type, name]));
 
-/** Name of a message type for logs and errors: `RESPONSE`, `APPLICATION(130)`, `UNKNOWN(7)`. */
+/** Returns the name of a message type for logs and errors, such as `RESPONSE`, `APPLICATION(130)` or `UNKNOWN(7)`. */
 export function typeName(type: number): string {
   return names.get(type) ?? (type >= FIRST_APPLICATION_TYPE ? `APPLICATION(${type})` : `UNKNOWN(${type})`);
 }
@@ -92,7 +92,10 @@ export function isKnownType(type: number): boolean {
   return known[type] === 1;
 }
 
-/** Data messages spend the receiver's credit; everything else is bounded by the protocol itself. PROTOCOL.md §6. */
+/**
+ * Returns true for data messages, which are subject to flow control. The protocol itself limits all other messages
+ * (PROTOCOL.md §6).
+ */
 export function isData(type: number): boolean {
   return type === Type.RESPONSE || type === Type.PUBLISH || type >= FIRST_APPLICATION_TYPE;
 }
@@ -112,7 +115,7 @@ export function writeU32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at + 3] = value >>> 24;
 }
 
-/** An integer ≤ 2^53-1 as two u32. */
+/** Writes an integer up to 2^53-1 as two little-endian u32 values. */
 export function writeU53(bytes: Uint8Array, at: number, value: number): void {
   writeU32(bytes, at, value >>> 0);
   writeU32(bytes, at + 4, Math.floor(value / 4294967296));
@@ -120,11 +123,11 @@ export function writeU53(bytes: Uint8Array, at: number, value: number): void {
 
 export function readU53(bytes: Uint8Array, at: number): number {
   const high = readU32(bytes, at + 4);
-  // kept as a small integer, which takes no object of its own
+  // Avoid floating-point arithmetic for small values, so that V8 does not allocate a heap number.
   return high === 0 ? readU32(bytes, at) : readU32(bytes, at) + high * 4294967296;
 }
 
-/** Where the meta of the message that begins at `at` begins. */
+/** Returns the offset of the metadata of the message at offset `at`. */
 export function metaStart(bytes: Uint8Array, at: number): number {
   return at + bytes[at + OFFSET.words]! * 4;
 }
@@ -143,7 +146,7 @@ export interface Header {
   metaLength?: number;
 }
 
-/** Writes a 32-byte header at `at` for a message of `length` bytes in all. */
+/** Writes a 32-byte header at offset `at`. `length` is the total message length, including the header. */
 export function writeHeader(bytes: Uint8Array, at: number, length: number, header: Header): void {
   writeU32(bytes, at, length);
   bytes[at + OFFSET.version] = VERSION;
@@ -161,7 +164,7 @@ export function writeHeader(bytes: Uint8Array, at: number, length: number, heade
   bytes[at + OFFSET.reserved + 1] = 0;
 }
 
-/** Why a message cannot be read; the names count in metrics. */
+/** Reason why a message header is invalid. These names appear in metrics. */
 export type HeaderFault =
   | 'short'
   | 'length'
@@ -174,8 +177,9 @@ export type HeaderFault =
   | 'reserved';
 
 /**
- * The field that makes the message at `at` unreadable, or undefined. Trusts nothing: `end` is where the batch ends and
- * `maxMessage` the largest message the session takes, in bytes.
+ * Validates the untrusted header at offset `at` and returns the first fault, if any.
+ * @param end Offset of the end of the batch.
+ * @param maxMessage Maximum message size of the session, in bytes.
  */
 export function headerFault(bytes: Uint8Array, at: number, end: number, maxMessage: number): HeaderFault | undefined {
   if (end - at < HEADER_BYTES) return 'short';
@@ -187,7 +191,7 @@ export function headerFault(bytes: Uint8Array, at: number, end: number, maxMessa
   const headerLength = bytes[at + OFFSET.words]! * 4;
   if (headerLength < HEADER_BYTES || headerLength > length) return 'headerLength';
   if (bytes[at + OFFSET.sequence + 6]! > 31 || bytes[at + OFFSET.sequence + 7] !== 0) {
-    // bits 53..63
+    // One of bits 53..63 is set.
     return 'sequence';
   }
   if (headerLength + readU16(bytes, at + OFFSET.meta) > length) return 'meta';
@@ -196,8 +200,8 @@ export function headerFault(bytes: Uint8Array, at: number, end: number, maxMessa
 }
 
 /**
- * Whether `headerFault` has nothing to say of any message of a batch, in a third of the time: each word of a header is
- * read as one.
+ * Returns true if every header in a batch is valid. Reading whole words makes this three times as fast as
+ * `headerFault`.
  */
 export function hasGoodHeaders(batch: Uint8Array, maxMessage: number): boolean {
   const view = new DataView(batch.buffer, batch.byteOffset, batch.length);
@@ -211,7 +215,7 @@ export function hasGoodHeaders(batch: Uint8Array, maxMessage: number): boolean {
     if ((kind & 0xff) !== VERSION || known[(kind >>> 8) & 0xff] !== 1) return false;
     if (headerLength < HEADER_BYTES || view.getUint32(at + OFFSET.sequence + 4, true) > MAX_HIGH_SEQUENCE) return false;
     const meta = view.getUint32(at + OFFSET.meta, true);
-    // above 65535 it is the reserved field that is not 0
+    // A value above 65535 means that the reserved field is not 0.
     if (meta > 0xffff || headerLength + meta > length) return false;
     at += length;
   }
@@ -219,8 +223,8 @@ export function hasGoodHeaders(batch: Uint8Array, maxMessage: number): boolean {
 }
 
 /**
- * Checks a whole batch before any of it is acted upon. A batch holds at least one message.
- * @throws TrunklineError BATCH_INVALID with the fault and the offset
+ * Validates all headers of a batch before any message is processed. A batch must contain at least one message.
+ * @throws TrunklineError BATCH_INVALID with the fault and its offset.
  */
 export function checkBatch(batch: Uint8Array, maxMessage: number): void {
   let at = 0;
@@ -240,11 +244,12 @@ export class BatchError extends TrunklineError {
   }
 }
 
-if (OFFSET.reserved + 2 !== HEADER_BYTES || HEADER_WORDS * 4 !== HEADER_BYTES) throw new Error('header table is wrong');
+if (OFFSET.reserved + 2 !== HEADER_BYTES || HEADER_WORDS * 4 !== HEADER_BYTES)
+  throw new Error('the header offsets do not match the header size');
 
 /**
- * Whether a generation is higher than another one of the same line. They begin again after 2^32, so they are compared as on the
- * face of a clock.
+ * Returns true if `generation` is newer than `other`. Generations wrap around at 2^32, so serial number arithmetic is
+ * used.
  */
 export function isNewerGeneration(generation: number, other: number): boolean {
   return ((generation - other) | 0) > 0;

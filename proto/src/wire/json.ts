@@ -1,21 +1,23 @@
 import type { AttributeValue } from './meta.js';
 
-/** Digits of 2^53-1, the largest integer that a double holds with all below it. */
+/** The digits of `Number.MAX_SAFE_INTEGER` (2^53-1), as ASCII bytes. */
 const LARGEST_SAFE = new TextEncoder().encode(String(Number.MAX_SAFE_INTEGER));
 const SAFE_DIGITS = LARGEST_SAFE.length;
 const POINT = 0x2e;
 const ZERO = 0x30;
 const NINE = 0x39;
-/** A document has as many characters, and no quotation mark in its second quarter. */
+/**
+ * Minimum JSON length for the `isDocument` shortcut. The second quarter of this length must contain no quotation mark.
+ */
 const DOCUMENT_LENGTH = 4096;
 const MAX_MEMBERS = 16;
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
 /**
- * Reads a JSON text, with or without byte order mark, as JSON.parse does; but an integer beyond ±(2^53-1) is a bigint, as
- * in attributes: JSON.parse would round it and show nobody its digits.
- * @param text the bytes decoded, where the caller has it
- * @throws TypeError: not UTF-8, SyntaxError: not JSON
+ * Parses JSON like `JSON.parse`, but returns integers beyond ±(2^53-1) as bigints instead of rounding them. A byte
+ * order mark is allowed.
+ * @param text The decoded bytes, if the caller already has them.
+ * @throws TypeError for invalid UTF-8, SyntaxError for invalid JSON.
  */
 export function readJson(bytes: Uint8Array, text: string = utf8.decode(bytes)): unknown {
   const value: unknown = JSON.parse(text);
@@ -23,16 +25,16 @@ export function readJson(bytes: Uint8Array, text: string = utf8.decode(bytes)): 
 }
 
 /**
- * Whether as many digits stand side by side as an integer needs that JSON.parse may round. One of them is at a multiple of
- * their number, so only every 16th byte is looked at: small bodies take no measurable time for it, lists of objects 5 % of
- * what reading them does. A regular expression would double the time of long texts.
+ * Returns true if the JSON may contain an integer that `JSON.parse` would round. Such an integer has at least 16
+ * digits, so only every 16th byte is checked. The cost is unmeasurable for small bodies and 5% of parsing for lists of
+ * objects. A regular expression would double the time for long strings.
  */
 function mayHaveLongInteger(bytes: Uint8Array): boolean {
   const { length } = bytes;
   for (let at = SAFE_DIGITS - 1; at < length; at += SAFE_DIGITS) {
     const byte = bytes[at]!;
     if (byte > NINE || byte < ZERO) continue;
-    // Among 16 digits around this one there is one of these two.
+    // Any run of 16 digits that includes this byte also includes the byte 8 before or 8 after it.
     if (!isDigit(bytes[at - SAFE_DIGITS / 2]!) && !isDigit(bytes[at + SAFE_DIGITS / 2]!)) continue;
     let start = at;
     while (start > 0 && isDigit(bytes[start - 1]!)) start--;
@@ -45,14 +47,14 @@ function mayHaveLongInteger(bytes: Uint8Array): boolean {
   return false;
 }
 
-/** Beyond the ends there is undefined, which is none. */
+/** Returns true for an ASCII digit. An out-of-bounds read passes undefined, which yields false. */
 function isDigit(byte: number): boolean {
   return byte >= ZERO && byte <= NINE;
 }
 
 /**
- * Whether the value is a long text, or an object that has one and a few other plain members, none of them a number beyond
- * ±(2^53-1). To look for digits in it would take a tenth of the time that reading it does.
+ * Returns true if the value is a long string, or a small flat object with a long string and no number beyond ±(2^53-1).
+ * Such values skip the scan for large integers, which would add 10% to the parsing time.
  */
 function isDocument(value: unknown, text: string): boolean {
   if (text.length < DOCUMENT_LENGTH || Array.isArray(value)) return false;
@@ -75,22 +77,23 @@ function isLong(bytes: Uint8Array, start: number, end: number): boolean {
 }
 
 /**
- * As JSON.stringify, but a bigint becomes its digits. Undefined where JSON has nothing for the value.
- * @throws TypeError for a cycle, and what the value's own code throws
+ * Serializes like `JSON.stringify`, but writes bigints as exact integers. Returns undefined for a value that JSON
+ * cannot represent.
+ * @throws TypeError for a circular structure, or any error from the value's `toJSON` or getters.
  */
 export function writeJson(value: unknown): string | undefined {
   try {
     return JSON.stringify(value);
   } catch (error) {
-    // A bigint is one of the reasons. For any other the second attempt throws, too.
+    // A bigint causes a TypeError, so retry with bigint support. Any other cause throws again.
     if (!(error instanceof TypeError)) throw error;
     return writeDigits(value);
   }
 }
 
 /**
- * A value as JSON can say it: bytes are {"base64": …}, and NaN, infinities and negative zero {"double": …}. Not for more
- * bytes than a meta can have.
+ * Converts an attribute value to a JSON-safe form. Bytes become `{"base64": …}`, and NaN, infinities and -0 become
+ * `{"double": …}`. Byte values must not exceed the metadata size limit.
  */
 export function markedJson(value: AttributeValue): unknown {
   if (value instanceof Uint8Array) return { base64: btoa(String.fromCharCode(...value)) };
@@ -98,7 +101,7 @@ export function markedJson(value: AttributeValue): unknown {
   return { double: Object.is(value, -0) ? '-0' : String(value) };
 }
 
-/** JSON.stringify with a text for each bigint, whose quotes and mark are taken away afterwards. */
+/** Serializes each bigint as a marked string, then strips the quotes and the marker from the result. */
 function writeDigits(value: unknown): string | undefined {
   for (let attempt = 0; ; attempt++) {
     const mark = `integer ${attempt}: `;
@@ -113,7 +116,7 @@ function writeDigits(value: unknown): string | undefined {
       found++;
       return digits;
     });
-    // Otherwise the value has a text like these itself, and needs another mark.
+    // If the counts differ, a string in the value contains the marker, so retry with another marker.
     if (found === written) return exact;
   }
 }
@@ -121,29 +124,35 @@ function writeDigits(value: unknown): string | undefined {
 const TOKEN = /[\t\n\r ]*(?:([[\]{},:"])|(-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)|(true|false|null))/y;
 const END = /[\t\n\r ]*$/y;
 
-/** What `JsonReader` found wrong. */
+/** Kinds of error that `JsonReader` reports. */
 export type JsonFault = 'syntax' | 'depth' | 'range';
 
-/** An object or array that is being read, with the name of the member that comes next. */
+/** An object or array that is being parsed, with the name of its next field. */
 interface Open {
   readonly content: object;
   readonly end: ']' | '}';
   name: string;
 }
 
-/** Reads JSON with the grammar of JSON.parse and exact integers, in a loop: no depth is too much for it. */
+/**
+ * JSON parser with the grammar of `JSON.parse` and exact integers. It is iterative, so deep nesting cannot overflow the
+ * stack.
+ */
 export class JsonReader {
   private at = 0;
-  /** The token read last: its punctuation mark, or its value. */
+  /** The last token if it was punctuation. Otherwise undefined, and the token is in `value`. */
   private mark: string | undefined = undefined;
   private value: unknown = undefined;
   private readonly open: Open[] = [];
 
   constructor(
     private readonly json: string,
-    /** Deeper nesting is a fault. */
+    /** Maximum nesting depth. */
     private readonly maxDepth = Number.POSITIVE_INFINITY,
-    /** Makes the error that is thrown. Without it a number beyond a double's range is infinite, as in JSON.parse. */
+    /**
+     * Creates the error to throw. Without this callback, a number beyond the range of a double becomes Infinity, as in
+     * `JSON.parse`.
+     */
     private readonly errorOf: ((fault: JsonFault, at: number) => Error) | undefined = undefined,
   ) {}
 
@@ -156,7 +165,7 @@ export class JsonReader {
     this.next();
     for (;;) {
       let value = this.begin();
-      // Whatever is complete goes into what it stands in, which may be complete then, too.
+      // Add each completed value to its parent, which may complete the parent in turn.
       while (value !== OPENED) {
         const parent = open.at(-1);
         if (parent === undefined) return this.ended(value);
@@ -174,7 +183,7 @@ export class JsonReader {
     }
   }
 
-  /** The value that the token read last is, or OPENED where it begins one that has members. */
+  /** Returns the value of the last token, or OPENED if the token starts a non-empty object or array. */
   private begin(): unknown {
     const { mark, open } = this;
     if (mark === undefined) return this.value;
@@ -214,7 +223,7 @@ export class JsonReader {
     else if (word !== undefined) this.value = JSON.parse(word);
   }
 
-  /** From behind its opening quote. */
+  /** Reads a string whose opening quote has been consumed. */
   private readString(): string {
     const start = this.at - 1;
     let quote = start;
@@ -242,7 +251,7 @@ const OPENED = Symbol('opened');
 
 function put({ content, name }: Open, value: unknown): void {
   if (Array.isArray(content)) content.push(value);
-  // Assignment to `__proto__` would set the prototype.
+  // Assigning to `__proto__` would set the prototype instead of a property.
   else if (name === '__proto__') {
     Object.defineProperty(content, name, { value, writable: true, enumerable: true, configurable: true });
   } else (content as Record<string, unknown>)[name] = value;
@@ -254,7 +263,7 @@ function isEscaped(json: string, at: number): boolean {
   return slashes % 2 === 1;
 }
 
-/** The value of a number's literal: a bigint for an integer beyond ±(2^53-1). */
+/** Parses a number literal. An integer beyond ±(2^53-1) becomes a bigint. */
 export function exactNumber(literal: string): number | bigint {
   const value = Number(literal);
   return !Number.isSafeInteger(value) && /^-?\d+$/.test(literal) ? BigInt(literal) : value;

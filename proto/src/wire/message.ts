@@ -19,34 +19,34 @@ import { isWellFormed } from './text.js';
 
 const NOTHING = new Uint8Array(0);
 const encoder = new TextEncoder();
-/** Fatal: text that is not UTF-8 is an error of the one message that has it, never a replacement character. */
+/** Strict decoders: invalid UTF-8 is an error for that message and is never replaced with U+FFFD. */
 const exactText = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const jsonText = new TextDecoder('utf-8', { fatal: true });
 
-/** Strings whose UTF-8 surely fits are encoded here, so that a message allocates nothing of its own. */
+/** Size of the scratch buffer for encoding string bodies, which avoids an allocation per message. */
 const SCRATCH_BYTES = 65536;
 
 /**
- * Encodes meta and body of one message after the other. A body is nothing (undefined), bytes (as they are), a string
- * (UTF-8) or anything else (JSON, flagged so).
+ * Reusable encoder for the metadata and body of a message. A body is undefined (empty), bytes (unchanged), a string
+ * (UTF-8) or any other value (JSON, with the JSON flag).
  */
 export class MessageEncoder {
-  /** Flags that the last message asks for: JSON, TIMED or none. */
+  /** Header flags that the last encoded message needs: JSON, TIMED, both or neither. */
   flags = 0;
   metaLength = 0;
   private bodyLength = 0;
   private meta: Uint8Array = NOTHING;
-  /** The body as bytes, or undefined: then it is in the scratch. */
+  /** The encoded body, or undefined if the body is in the scratch buffer. */
   private body: Uint8Array | undefined = NOTHING;
   private readonly scratch = new Uint8Array(SCRATCH_BYTES);
   private readonly metas = new MetaWriter();
 
   /**
-   * Returns the bytes of meta and body together; `write` writes them, until the next `encode`.
-   * @throws TrunklineError META_INVALID, BODY_INVALID; nothing is left of the message then
+   * Encodes a message and returns the combined size of metadata and body. Call `write` before the next `encode`.
+   * @throws TrunklineError META_INVALID or BODY_INVALID.
    */
   encode(body: unknown, meta: Partial<Meta> = EMPTY_META): number {
-    // the application's own code (toJSON, getters) runs before anything is kept here: it may encode something itself
+    // Serialize before changing any state, because application code (`toJSON`, getters) may re-enter this encoder.
     const content = typeof body === 'string' || body === undefined ? body : (asBytes(body) ?? toJson(body));
     this.encodeMeta(meta);
     this.flags = (typeof content === 'string' && content !== body ? Flag.JSON : 0) | (isTimed(meta) ? Flag.TIMED : 0);
@@ -55,7 +55,7 @@ export class MessageEncoder {
     return this.metaLength + this.bodyLength;
   }
 
-  /** Writes meta and body at `at`. Bytes given as a body are read only now. */
+  /** Writes the metadata and body at offset `at`. A byte body is copied only now, not in `encode`. */
   write(target: Uint8Array, at: number): void {
     if (this.metaLength > 0) copyBytes(this.meta, this.metaLength, target, at);
     copyBytes(this.body ?? this.scratch, this.bodyLength, target, at + this.metaLength);
@@ -75,9 +75,9 @@ export class MessageEncoder {
       this.body = undefined;
       this.bodyLength = encoder.encodeInto(text, this.scratch).written;
     }
-    // ASCII is as long as its text; anything else may be ill-formed
+    // Skip the well-formedness check for ASCII, where the byte length equals the string length.
     if (this.bodyLength !== length && !isWellFormed(text)) {
-      throw new TrunklineError('BODY_INVALID', 'text with half a surrogate pair');
+      throw new TrunklineError('BODY_INVALID', 'the body contains a lone surrogate');
     }
   }
 
@@ -100,7 +100,9 @@ function toJson(body: unknown): string {
   try {
     text = writeJson(body);
   } catch (cause) {
-    throw new TrunklineError('BODY_INVALID', `body is no JSON: ${(cause as Error).message}`, { cause });
+    throw new TrunklineError('BODY_INVALID', `the body cannot be serialized as JSON: ${(cause as Error).message}`, {
+      cause,
+    });
   }
   if (text === undefined) throw new TrunklineError('BODY_INVALID', `body must not be a ${typeof body}`);
   return text;
@@ -108,14 +110,20 @@ function toJson(body: unknown): string {
 
 const single = new MessageEncoder();
 
-/** The bytes of a body, and the flags that go with them. @throws TrunklineError BODY_INVALID */
+/**
+ * Encodes a body and returns its bytes with the required header flags.
+ * @throws TrunklineError BODY_INVALID
+ */
 export function encodeBody(body: unknown): { bytes: Uint8Array; flags: number } {
   const bytes = new Uint8Array(single.encode(body));
   single.write(bytes, 0);
   return { bytes, flags: single.flags };
 }
 
-/** A whole message in a buffer of its own. @throws TrunklineError META_INVALID, BODY_INVALID */
+/**
+ * Encodes a complete message into a new buffer.
+ * @throws TrunklineError META_INVALID or BODY_INVALID.
+ */
 export function encodeMessage(header: Header, body?: unknown, meta?: Partial<Meta>): Uint8Array {
   const message = new Uint8Array(HEADER_BYTES + single.encode(body, meta));
   const flags = (header.flags ?? 0) | single.flags;
@@ -125,60 +133,67 @@ export function encodeMessage(header: Header, body?: unknown, meta?: Partial<Met
 }
 
 /**
- * Names of fields that nobody sees but this file: a copy, JSON and a log leave them out. Private fields (#) would cost as
- * much as the rest of the message.
+ * Symbol keys hide these fields from copies, JSON and logs. Private `#` fields would double the cost of creating a
+ * message.
  */
 const META = Symbol('meta');
 const INSPECT = Symbol.for('nodejs.util.inspect.custom');
 
 /**
- * A received data message: RESPONSE, PUBLISH or one of the application's own. A view of its batch, decoded where it
- * is read; kept, it keeps the whole batch in memory.
+ * A received data message: a response, a publish or an application-defined message. It is a lazily decoded view into
+ * the received batch, so retaining the message keeps the whole batch in memory.
  */
 export class DataMessage {
   private [META]: Meta | undefined = undefined;
 
   constructor(
     readonly batch: Uint8Array,
-    /** Where in the batch it begins. */
+    /** Offset of the message in `batch`. */
     readonly at: number,
   ) {}
 
-  /** What `console.log` shows. */
+  /** Returns the fields that `console.log` shows. */
   [INSPECT](): object {
     const { code, line, sequence, generation, flags, body } = this;
     return { type: typeName(this.type), code, line, sequence, generation, flags, body };
   }
 
-  /** Length with header, bytes. */
+  /** Total size of the message including its header, in bytes. */
   get length(): number {
     return readU32(this.batch, this.at);
   }
 
+  /** Protocol message type. Types 128..255 are application-defined. */
   get type(): number {
     return this.batch[this.at + OFFSET.type]!;
   }
 
+  /** Raw flag bits of the header. */
   get flags(): number {
     return this.batch[this.at + OFFSET.flags]!;
   }
 
+  /** Service code of the message. */
   get code(): number {
     return readU32(this.batch, this.at + OFFSET.code);
   }
 
+  /** Line ID: the header field that identifies the message's lane, consumer or upstream subscription. */
   get line(): number {
     return readU32(this.batch, this.at + OFFSET.line);
   }
 
+  /** Sequence number of the message in its stream or queue. */
   get sequence(): number {
     return readU53(this.batch, this.at + OFFSET.sequence);
   }
 
+  /** Generation of the upstream subscription that produced a response. For a queue message, the delivery count. */
   get generation(): number {
     return readU32(this.batch, this.at + OFFSET.generation);
   }
 
+  /** Whether this response is the last one and completes the stream. */
   get final(): boolean {
     return (this.flags & Flag.FINAL) !== 0;
   }
@@ -188,54 +203,65 @@ export class DataMessage {
     return (this.flags & Flag.JSON) !== 0;
   }
 
-  /** @throws TrunklineError META_INVALID, at every call */
+  /**
+   * The metadata (tag, key, attributes and content type), decoded on first access.
+   * @throws TrunklineError META_INVALID on every access if the metadata is malformed.
+   */
   get meta(): Meta {
     this[META] ??= decodeMeta(this.batch, metaStart(this.batch, this.at), bodyStart(this.batch, this.at));
     return this[META];
   }
 
+  /** Tag set by the sender, or an empty string. */
   get tag(): string {
     return this.meta.tag;
   }
 
+  /** Key set by the sender, or an empty string. */
   get key(): string {
     return this.meta.key;
   }
 
+  /** Attributes set by the sender. */
   get attrs(): Meta['attrs'] {
     return this.meta.attrs;
   }
 
+  /** Content type set by the sender, or an empty string. */
   get contentType(): string {
     return this.meta.contentType;
   }
 
   /**
-   * Where in `batch` the body begins. Whoever reads a few fields of many small messages reads them there: to make the
-   * view that `body` is takes longer than all else that a message costs.
+   * Offset of the body in `batch`. To read a few fields of many small messages, read from `batch` directly, because
+   * creating the `body` view costs more than the rest of receiving a message.
    */
   get bodyStart(): number {
     return bodyStart(this.batch, this.at);
   }
 
-  /** Bytes of the body. */
+  /** Size of the body, in bytes. */
   get bodyLength(): number {
     return this.at + this.length - this.bodyStart;
   }
 
-  /** The body as it is, possibly empty; a view, not a copy. */
+  /** The raw body, which may be empty. It is a view into the batch, not a copy. */
   get body(): Uint8Array {
     return this.batch.subarray(this.bodyStart, this.at + this.length);
   }
 
-  /** @throws TrunklineError BODY_INVALID: not UTF-8 */
+  /**
+   * Decodes the body as UTF-8.
+   * @throws TrunklineError BODY_INVALID if the body is not valid UTF-8.
+   */
   text(): string {
     return decodeText(exactText, this.body);
   }
 
   /**
-   * The body read as JSON, whatever its flag says; undefined when it is empty. As in attributes, an integer beyond
-   * ±(2^53-1) is a bigint. @throws TrunklineError BODY_INVALID
+   * Parses the body as JSON, regardless of `isJson`. Returns undefined for an empty body. Integers beyond ±(2^53-1)
+   * become bigints.
+   * @throws TrunklineError BODY_INVALID if the body is not valid JSON.
    */
   json(): unknown {
     return decodeJson(this.body);
@@ -249,7 +275,7 @@ export function decodeJson(bytes: Uint8Array): unknown {
   try {
     return readJson(bytes, text);
   } catch (cause) {
-    throw new TrunklineError('BODY_INVALID', `body is no JSON: ${(cause as Error).message}`, { cause });
+    throw new TrunklineError('BODY_INVALID', `the body is not valid JSON: ${(cause as Error).message}`, { cause });
   }
 }
 
@@ -257,11 +283,13 @@ function decodeText(decoder: typeof exactText, bytes: Uint8Array): string {
   try {
     return decoder.decode(bytes);
   } catch (cause) {
-    throw new TrunklineError('BODY_INVALID', 'body is not UTF-8', { cause });
+    throw new TrunklineError('BODY_INVALID', 'the body is not valid UTF-8', { cause });
   }
 }
 
-/** The key in the meta of the message at `at`. Messages without a key, or with a meta that cannot be read, share the empty one. */
+/**
+ * Returns the key of the message at offset `at`, or an empty string if the message has no key or malformed metadata.
+ */
 export function messageKey(batch: Uint8Array, at: number): string {
   try {
     return decodeMeta(batch, metaStart(batch, at), bodyStart(batch, at)).key;

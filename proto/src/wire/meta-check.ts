@@ -1,11 +1,12 @@
 import { decodeMeta } from './meta.js';
 
 /*
- * As in meta-writer.ts. Meta: tag 0a, key 12, attrs 1a { name 0a, value 12 }, content type 22.
- * Value: string 0a, int 10, double 21, bool 28.
+ * Protobuf tag bytes, as in meta-writer.ts:
+ * Meta: tag 0a, key 12, attrs 1a { name 0a, value 12 }, content type 22
+ * Value: string 0a, int 10, double 21, bool 28
  */
 
-/** Whether a receiver can decode a meta. Looks through the usual ones without making anything of them. */
+/** Returns true if a receiver can decode the metadata. Typical metadata is validated without allocating. */
 export function isReadableMeta(bytes: Uint8Array, start: number, end: number): boolean {
   if (start === end || isUsual(bytes, start, end)) return true;
   try {
@@ -16,7 +17,10 @@ export function isReadableMeta(bytes: Uint8Array, start: number, end: number): b
   }
 }
 
-/** Short fields, ASCII text, and values as SDKs write them. Any other may be readable all the same. */
+/**
+ * Fast check for typical metadata: short fields, ASCII strings and values as the SDKs encode them. False does not imply
+ * invalid.
+ */
 function isUsual(bytes: Uint8Array, start: number, end: number): boolean {
   let at = start;
   while (at + 2 <= end) {

@@ -1,17 +1,12 @@
 import { keyOf } from './params.js';
 
-/*
- * Meta: tag 0a, key 12, attrs 1a, content type 22; each is a length and as many bytes.
- */
+/* Protobuf tag bytes of the Meta fields. Each tag is followed by a length and that many bytes. */
 const TAG = 0x0a;
 const KEY = 0x12;
 const ATTRS = 0x1a;
 const CONTENT_TYPE = 0x22;
 
-/**
- * Tag and key of a meta without what is around them: for an index that looks at nothing else. Knows the usual metas;
- * any other is for `decodeMeta`.
- */
+/** Extracts only the tag and key from typical metadata, for indexing. Other metadata needs `decodeMeta`. */
 export class MetaScan {
   private bytes: Uint8Array = NOTHING;
   private tagAt = 0;
@@ -21,7 +16,7 @@ export class MetaScan {
   private tagText: string | undefined = undefined;
   private keyText: string | undefined = undefined;
 
-  /** Returns false for a meta that is not one of the usual ones; nothing was found then. */
+  /** Scans the metadata. Returns false if the caller must fall back to `decodeMeta`. */
   begin(bytes: Uint8Array, start: number, end: number): boolean {
     this.bytes = bytes;
     this.tagAt = 0;

@@ -1,20 +1,20 @@
 import { isTimed, type Meta } from './meta.js';
 
 const SCRATCH_BYTES = 4096;
-/** Lengths up to here take one byte each, also those of what is around them. */
+/** Maximum string length for which the string and its enclosing fields all have one-byte length prefixes. */
 const MAX_TEXT = 48;
-/** Zigzag doubles an integer: up to here it stays exact. */
+/** Maximum integer that stays exact when zigzag encoding doubles it. */
 const MAX_INTEGER = 2 ** 51;
 
 /*
- * Field and wire type as schemas/trunkline.proto has them:
- *   Meta: tag 0a, key 12, attrs 1a { name 0a, value 12 }, content type 22
- *   Value: string 0a, int 10 (zigzag), double 21, bool 28
+ * Protobuf tag bytes (field number and wire type) from schemas/trunkline.proto:
+ * Meta: tag 0a, key 12, attrs 1a { name 0a, value 12 }, content type 22
+ * Value: string 0a, int 10 (zigzag), double 21, bool 28
  */
 
 /**
- * Writes the metas that nearly all messages have: short ASCII text, numbers and booleans. The bytes are those of
- * `encodeMeta`, in a quarter of the time and without an object.
+ * Fast encoder for typical metadata: short ASCII strings, numbers and booleans. It produces the same bytes as
+ * `encodeMeta` in a quarter of the time and without allocating.
  */
 export class MetaWriter {
   readonly bytes = new Uint8Array(SCRATCH_BYTES);
@@ -22,9 +22,9 @@ export class MetaWriter {
   private at = 0;
   private busy = false;
 
-  /** Returns the length of what it wrote in `bytes`, or -1: this one is for `encodeMeta`. */
+  /** Encodes the metadata into `bytes` and returns the length, or -1 if the caller must fall back to `encodeMeta`. */
   write(meta: Partial<Meta>): number {
-    // reading may run the application's own code, which may send a message of its own
+    // Guard against re-entry, because a getter in the application's metadata may send another message.
     if (this.busy || isTimed(meta)) return -1;
     this.busy = true;
     try {
@@ -46,7 +46,7 @@ export class MetaWriter {
     for (const name of Object.keys(attrs)) {
       const value: unknown = (attrs as Record<string, unknown>)[name];
       if (value === undefined || value === null) continue;
-      // name, value and four bytes around them are below 128
+      // Ensure space for one attribute, which takes less than 128 bytes including its framing.
       if (this.at > SCRATCH_BYTES - 256) return false;
       const entry = this.at;
       this.bytes[entry] = 0x1a;
@@ -91,7 +91,7 @@ export class MetaWriter {
     return true;
   }
 
-  /** Text that is optional and empty is left out. */
+  /** Writes a short ASCII string field. An empty optional string is omitted. */
   private text(field: number, text: unknown, optional: boolean): boolean {
     if (optional && (text === undefined || text === '')) return true;
     if (typeof text !== 'string' || text.length > MAX_TEXT) return false;

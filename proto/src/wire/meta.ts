@@ -2,26 +2,34 @@ import { TrunklineError } from '../errors.js';
 import { trunkline } from './schema.js';
 import { isWellFormed } from './text.js';
 
-/** A value of an attribute. Integers beyond ±(2^53-1) are bigints; both are exact to 64 bits. */
+/** Value of a message attribute. Integers are exact up to 64 bits, and those beyond ±(2^53-1) are bigints. */
 export type AttributeValue = string | number | bigint | boolean | Uint8Array;
+/** Named attributes of a message, which filters can read as `attrs`. */
 export type Attributes = Readonly<Record<string, AttributeValue>>;
 
-/** What stands between header and body. Absent and empty are one: `tag` and `key` are never undefined. */
+/** Metadata of a message. In a received message, an absent `tag`, `key` or `contentType` is an empty string. */
 export interface Meta {
+  /** Application-defined label of the message, which filters can read as `tag`. */
   readonly tag: string;
+  /** Identifies the entity that the message describes. Snapshots and conflation keep the latest message per key. */
   readonly key: string;
+  /** Named values that filters can read without parsing the body. */
   readonly attrs: Attributes;
+  /** Media type of the body, such as `application/json`. */
   readonly contentType: string;
-  /** Of a message in a queue: not delivered later than this after it was stored, ms. */
+  /**
+   * Time to live of a queue message, in milliseconds after it is stored (at least 1). An expired message is not
+   * delivered.
+   */
   readonly ttlMs?: number;
-  /** Of a message in a queue: not delivered earlier than this after it was stored, ms. */
+  /** Delay before a queue message is delivered, in milliseconds after it is stored. */
   readonly delayMs?: number;
 }
 
-/** Most bytes a meta may have (u16). */
+/** Maximum size of a message's encoded metadata, in bytes (the length field is a u16). */
 export const MAX_META = 65535;
 
-/** Like all attributes, these have no prototype: `constructor` is absent unless somebody sends it. */
+/** Attribute objects have no prototype, so names such as `constructor` exist only if the sender set them. */
 const NO_ATTRIBUTES: Attributes = Object.freeze(Object.create(null));
 export const EMPTY_META: Meta = Object.freeze({ tag: '', key: '', attrs: NO_ATTRIBUTES, contentType: '' });
 const NOTHING = new Uint8Array(0);
@@ -30,9 +38,9 @@ const MAX_INT = 2n ** 63n - 1n;
 const MAX_UINT = 2n ** 64n - 1n;
 
 /**
- * Attributes that are undefined or null are left out.
- * @throws TrunklineError META_INVALID: a value of another type, an integer beyond 64 bits, text that cannot be UTF-8,
- * more than MAX_META bytes
+ * Encodes metadata. Attributes that are undefined or null are omitted.
+ * @throws TrunklineError META_INVALID for an unsupported value type, an integer beyond 64 bits, a lone surrogate, or
+ * more than MAX_META bytes.
  */
 export function encodeMeta(meta: Partial<Meta>): Uint8Array {
   const { tag, key, attrs, contentType } = meta;
@@ -46,11 +54,11 @@ export function encodeMeta(meta: Partial<Meta>): Uint8Array {
   if (timed) encodeTimes(message, meta);
   const bytes = trunkline.Meta.encode(message as trunkline.Meta).finish();
   if (bytes.length > MAX_META)
-    throw new TrunklineError('META_INVALID', `meta has ${bytes.length} bytes, at most ${MAX_META}`);
+    throw new TrunklineError('META_INVALID', `the metadata is ${bytes.length} bytes, but the maximum is ${MAX_META}`);
   return bytes;
 }
 
-/** Whether a meta says something about time: its message has the flag TIMED then. */
+/** Returns true if the metadata has a TTL or delay, in which case the message needs the TIMED flag. */
 export function isTimed({ ttlMs, delayMs }: Partial<Meta>): boolean {
   return ttlMs !== undefined || delayMs !== undefined;
 }
@@ -62,7 +70,7 @@ function encodeTimes(message: trunkline.Meta.$Properties, { ttlMs, delayMs }: Pa
 
 function milliseconds(field: string, value: unknown, min: number): number {
   if (Number.isSafeInteger(value) && (value as number) >= min) return value as number;
-  throw new TrunklineError('META_INVALID', `${field} must be a whole number of milliseconds from ${min}`);
+  throw new TrunklineError('META_INVALID', `${field} must be an integer number of milliseconds, at least ${min}`);
 }
 
 function isAbsent(value: unknown): value is undefined | null | '' {
@@ -71,7 +79,7 @@ function isAbsent(value: unknown): value is undefined | null | '' {
 
 function text(field: string, value: unknown): string {
   if (typeof value !== 'string') throw new TrunklineError('META_INVALID', `${field} must be a string`);
-  if (!isWellFormed(value)) throw new TrunklineError('META_INVALID', `${field} has half a surrogate pair`);
+  if (!isWellFormed(value)) throw new TrunklineError('META_INVALID', `${field} contains a lone surrogate`);
   return value;
 }
 
@@ -97,7 +105,7 @@ function encodeValue(name: string, value: unknown): trunkline.Value.$Properties 
     case 'bigint':
       if (value >= MIN_INT && value <= MAX_INT) return { int: long(value) as never };
       if (value >= 0n && value <= MAX_UINT) return { uint: long(value) as never };
-      throw new TrunklineError('META_INVALID', `attribute ${name} is beyond 64 bits`);
+      throw new TrunklineError('META_INVALID', `attribute ${name} does not fit in 64 bits`);
     default:
       if (value instanceof Uint8Array) return { bytes: value };
       throw new TrunklineError('META_INVALID', `attribute ${name} must be a string, number, bigint, boolean or bytes`);
@@ -112,14 +120,14 @@ function long(value: bigint): { low: number; high: number; unsigned: boolean } {
   };
 }
 
-/** @throws TrunklineError META_INVALID: not a Meta, or text that is not UTF-8 */
+/** @throws TrunklineError META_INVALID if the metadata is malformed or contains invalid UTF-8. */
 export function decodeMeta(bytes: Uint8Array, start: number, end: number): Meta {
   if (start === end) return EMPTY_META;
   let message: trunkline.Meta;
   try {
     message = trunkline.Meta.decode(bytes.subarray(start, end));
   } catch (cause) {
-    throw new TrunklineError('META_INVALID', `meta cannot be decoded: ${(cause as Error).message}`, { cause });
+    throw new TrunklineError('META_INVALID', `the metadata cannot be decoded: ${(cause as Error).message}`, { cause });
   }
   const attrs: Record<string, AttributeValue> = Object.create(null);
   for (const name of Object.keys(message.attrs ?? {})) {
@@ -132,7 +140,7 @@ export function decodeMeta(bytes: Uint8Array, start: number, end: number): Meta 
   return ttlMs + delayMs === 0 ? meta : { ...meta, ...(ttlMs > 0 && { ttlMs }), ...(delayMs > 0 && { delayMs }) };
 }
 
-/** `kind` is the member of the oneof that came last, which is the one that counts; undefined when there was none. */
+/** Decodes an attribute value. If the oneof was set several times, `kind` names the last field, which wins. */
 function decodeValue(value: trunkline.Value): AttributeValue | undefined {
   switch (value.kind) {
     case 'string':
@@ -152,7 +160,7 @@ function decodeValue(value: trunkline.Value): AttributeValue | undefined {
   }
 }
 
-/** protobufjs gives 64-bit integers as numbers or Long objects. */
+/** Converts a 64-bit integer from protobufjs (a number or a Long) to a number, or to a bigint beyond ±(2^53-1). */
 function integer(value: number | { low: number; high: number }, signed: boolean): number | bigint {
   if (typeof value === 'number') return value;
   const bits = (BigInt(value.high >>> 0) << 32n) | BigInt(value.low >>> 0);

@@ -2,21 +2,22 @@ import { TrunklineError } from '../errors.js';
 import { type JsonFault, JsonReader } from './json.js';
 import { isWellFormed } from './text.js';
 
-/** Deepest nesting of objects and arrays in params. A cycle is nested without end, so this catches cycles too. */
+/** Maximum nesting depth of objects and arrays in params. The limit also catches circular structures. */
 export const MAX_PARAMS_DEPTH = 64;
 
-/** Up to this many characters a loop is faster than the encoder. */
+/** Up to this many characters, a loop is faster than `TextEncoder`. */
 const SHORT_TEXT = 64;
 
 const utf8 = new TextEncoder();
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
- * The bytes that, with the service code, are a request's identity (rule 1). No params are no bytes, a Uint8Array is
- * copied as it is, anything else becomes canonical JSON (RFC 8785): members sorted, those that are undefined left out.
- * A bigint becomes its exact digits, so 1n and 1 are one; a number beyond ±(2^53-1) becomes what JavaScript prints.
- * @throws TrunklineError PARAMS_INVALID: what JSON cannot tell apart or cannot say (NaN, functions, symbols, an
- * undefined element, a Map or bytes inside), text that is not well-formed, nesting deeper than MAX_PARAMS_DEPTH
+ * Encodes params to the bytes that, with the service code, identify a request (rule 1). Undefined becomes empty, and a
+ * Uint8Array is copied unchanged. Any other value becomes canonical JSON (RFC 8785), with sorted fields and without
+ * undefined ones. A bigint is written exactly, so 1n equals 1. A number beyond ±(2^53-1) is written as JavaScript
+ * prints it.
+ * @throws TrunklineError PARAMS_INVALID for values that JSON cannot represent unambiguously (NaN, functions, symbols,
+ * undefined array elements, Maps, nested bytes), lone surrogates, or nesting deeper than MAX_PARAMS_DEPTH.
  */
 export function encodeParams(value: unknown): Uint8Array {
   if (value === undefined) return new Uint8Array(0);
@@ -24,7 +25,7 @@ export function encodeParams(value: unknown): Uint8Array {
   return encodeText(paramsText(value));
 }
 
-/** As `encodeParams`, but text that is ASCII stays text: it takes a tenth of the memory that a small array of bytes does. */
+/** Like `encodeParams`, but returns ASCII JSON as a string, which takes a tenth of the memory of a small Uint8Array. */
 export function packParams(value: unknown): Uint8Array | string {
   if (value === undefined || value instanceof Uint8Array) return encodeParams(value);
   const text = paramsText(value);
@@ -45,7 +46,10 @@ function paramsText(value: unknown): string {
   }
 }
 
-/** The usual params, without a walk: an object of plain values whose members are sorted already. */
+/**
+ * Fast path for typical params: a flat object of primitive values whose fields are already sorted. Returns undefined
+ * otherwise.
+ */
 function flatObject(value: unknown): string | undefined {
   if (typeof value !== 'object' || value === null || Object.getPrototypeOf(value) !== Object.prototype)
     return undefined;
@@ -80,16 +84,16 @@ function canonical(given: unknown, path: string, depth: number): string {
     case 'string':
       return text(value, path);
     case 'number':
-      if (!Number.isFinite(value)) throw invalid(path, `${value} is no JSON number`);
+      if (!Number.isFinite(value)) throw invalid(path, `${value} is not a JSON number`);
       return value === 0 ? '0' : String(value);
     case 'boolean':
     case 'bigint':
       return String(value);
     case 'object': {
       if (value === null) return 'null';
-      if (depth === MAX_PARAMS_DEPTH) throw invalid(path, `nested deeper than ${MAX_PARAMS_DEPTH}, or in a cycle`);
+      if (depth === MAX_PARAMS_DEPTH) throw invalid(path, `nested deeper than ${MAX_PARAMS_DEPTH} levels, or circular`);
       if (Array.isArray(value)) {
-        // not map, which leaves holes out
+        // Use `Array.from`, because `map` would skip the holes of a sparse array.
         const elements = Array.from(value, (element, index) => canonical(element, `${path}/${index}`, depth + 1));
         return `[${elements.join(',')}]`;
       }
@@ -101,7 +105,7 @@ function canonical(given: unknown, path: string, depth: number): string {
 }
 
 function canonicalObject(value: object, path: string, depth: number): string {
-  // a Map, a Set or a typed array would all read as {} or as numbered members
+  // Reject Maps, Sets and typed arrays, which would serialize as {} or as objects with numeric fields.
   const kind = Object.prototype.toString.call(value);
   if (kind !== '[object Object]') throw invalid(path, `${kind.slice(8, -1)} is not JSON`);
   const members: string[] = [];
@@ -114,7 +118,7 @@ function canonicalObject(value: object, path: string, depth: number): string {
   return `{${members.join(',')}}`;
 }
 
-/** What stands for the value in JSON; a Date is its text. */
+/** Applies the value's `toJSON` method if it has one, which turns a Date into a string. */
 function plain(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value;
   const { toJSON } = value as { toJSON?: unknown };
@@ -122,7 +126,7 @@ function plain(value: unknown): unknown {
 }
 
 function text(value: string, path: string): string {
-  if (!isWellFormed(value)) throw invalid(path, 'text with half a surrogate pair');
+  if (!isWellFormed(value)) throw invalid(path, 'the string contains a lone surrogate');
   return JSON.stringify(value);
 }
 
@@ -131,9 +135,10 @@ function invalid(path: string, why: string): TrunklineError {
 }
 
 /**
- * Reads params that are JSON; no bytes are undefined. As in attributes, an integer beyond ±(2^53-1) is a bigint, so
- * that what was read encodes to the same bytes again.
- * @throws TrunklineError PARAMS_INVALID: not JSON, not UTF-8, a number beyond a double's range, nesting deeper than MAX_PARAMS_DEPTH
+ * Parses JSON params. Empty params yield undefined. Integers beyond ±(2^53-1) become bigints, so the result encodes to
+ * the same bytes again.
+ * @throws TrunklineError PARAMS_INVALID for invalid JSON or UTF-8, a number beyond the range of a double, or nesting
+ * deeper than MAX_PARAMS_DEPTH.
  */
 export function decodeParams(bytes: Uint8Array): unknown {
   if (bytes.length === 0) return undefined;
@@ -149,16 +154,16 @@ export function decodeParams(bytes: Uint8Array): unknown {
 function fault(fault: JsonFault, at: number): TrunklineError {
   const texts = {
     syntax: `are not JSON, near character ${at}`,
-    depth: 'are nested too deep',
-    range: 'hold a number out of range',
+    depth: 'are nested too deeply',
+    range: 'contain a number that is out of range',
   };
   return new TrunklineError('PARAMS_INVALID', `params ${texts[fault]}`);
 }
 
-/** Characters given to `String.fromCharCode` at once: below what any engine takes as arguments. */
+/** Number of arguments per `String.fromCharCode` call, safely below every engine's argument limit. */
 const CHUNK = 4096;
 
-/** The bytes as text for a Map key, one character each, so that equal keys are equal bytes. */
+/** Converts bytes to a binary string (one character per byte) for use as a Map key. */
 export function paramsKey(bytes: Uint8Array): string {
   if (bytes.length <= CHUNK) return String.fromCharCode.apply(null, bytes as unknown as number[]);
   let key = '';
@@ -167,10 +172,10 @@ export function paramsKey(bytes: Uint8Array): string {
 }
 
 const SHORT_KEY = 64;
-/** By length: arrays, unlike views, become arguments without an object for each call. */
+/** Reusable argument arrays, indexed by length. Unlike a typed array view, they need no allocation per call. */
 const units: number[][] = Array.from({ length: SHORT_KEY + 1 }, (_, length) => new Array<number>(length).fill(0));
 
-/** As `paramsKey` of the bytes from `start` to `end`, without a view of them where they are few. */
+/** Returns `paramsKey` of the bytes from `start` to `end`, without allocating a view for short ranges. */
 export function keyOf(bytes: Uint8Array, start: number, end: number): string {
   const list = units[end - start];
   if (list === undefined) return paramsKey(bytes.subarray(start, end));
@@ -178,12 +183,15 @@ export function keyOf(bytes: Uint8Array, start: number, end: number): string {
   return String.fromCharCode.apply(null, list);
 }
 
-/** The bytes that `paramsKey` made the key of. @throws TrunklineError PARAMS_INVALID for any other text */
+/**
+ * Converts a binary string from `paramsKey` back to bytes.
+ * @throws TrunklineError PARAMS_INVALID if a character code exceeds 255.
+ */
 export function keyBytes(key: string): Uint8Array {
   const bytes = new Uint8Array(key.length);
   for (let at = 0; at < key.length; at++) {
     const code = key.charCodeAt(at);
-    if (code > 255) throw new TrunklineError('PARAMS_INVALID', 'not a key of params');
+    if (code > 255) throw new TrunklineError('PARAMS_INVALID', 'the params key is not a binary string');
     bytes[at] = code;
   }
   return bytes;

@@ -50,7 +50,7 @@ export const notice = codec(trunkline.Notice as never, { ranges: [] as number[],
 export type Notice = ReturnType<typeof notice.decode>;
 export const offer = codec(trunkline.Offer as never, { codes: [] as number[], ranges: [] as number[] });
 
-/** Service codes that come through other dispatchers: `path` has their ids, the nearest first. */
+/** A range of service codes that is relayed through other dispatchers. `path` lists their IDs, nearest first. */
 export interface Route {
   from: number;
   to: number;
@@ -58,7 +58,7 @@ export interface Route {
 }
 const routesFields = codec(trunkline.Routes as never, { dispatcher: none, routes: [] as Partial<Route>[] });
 export interface Routes {
-  /** Id of the dispatcher that says it; empty: it is asked for. */
+  /** ID of the sending dispatcher. Empty in a request for the routes. */
   dispatcher: Uint8Array;
   routes: Route[];
 }
@@ -70,7 +70,7 @@ export const routes: Codec<Routes> = {
   },
 };
 
-/** Publishes that were refused: `count` numbers from `first` on. */
+/** A range of refused publishes: `count` publish numbers starting at `first`. */
 export interface PublishRefusal {
   first: number;
   count: number;
@@ -83,7 +83,7 @@ const publishedFields = codec(trunkline.Published as never, {
   refused: [] as Partial<PublishRefusal>[],
 });
 export interface Published {
-  /** Triples: first publish number, count, sequence of the first. */
+  /** Stored publishes as flat triples: first publish number, count, and queue sequence of the first. */
   stored: number[];
   refused: PublishRefusal[];
 }

@@ -5,8 +5,8 @@ import { trunkline } from './schema.js';
 import { FieldReader, FieldWriter } from './wire-fields.js';
 
 /*
- * Requests and the answers to them come by the hundred thousand, so they are read and written field by field. What is unusual goes
- * through the generated codec.
+ * Requests and their replies arrive in bursts of hundreds of thousands, so they have hand-written codecs. Unusual
+ * payloads fall back to the generated codec.
  */
 
 /** Values of `Start.from`. */
@@ -16,7 +16,7 @@ export interface Start {
   from: number;
   sequence: number;
   epoch: Uint8Array;
-  /** How many responses came, where the dispatcher counts them; 0: unknown. */
+  /** Number of responses received so far, if the dispatcher counts them. 0 if unknown. */
   count?: number;
 }
 
@@ -51,7 +51,10 @@ const KEPT: Start = Object.freeze({ from: StartFrom.KEPT, sequence: 0, epoch: no
 const reader = new FieldReader();
 const writer = new FieldWriter();
 
-/** A payload of `length` bytes, valid until the next one is written: what comes by the hundred thousand takes no memory. */
+/**
+ * An encoded payload of `length` bytes in a shared scratch buffer, which avoids an allocation. Valid until the next
+ * payload is written.
+ */
 export interface Written {
   bytes: Uint8Array;
   length: number;
@@ -130,7 +133,7 @@ function readKeyedRequest(batch: Uint8Array, start: number, end: number): KeyedR
   return reader.finish(fields);
 }
 
-/** Any field but the params. */
+/** Reads one REQUEST field other than the params. */
 function readField(fields: Request, tag: number): void {
   if (tag === 0x08) fields.request = reader.u32();
   else if (tag === 0x1a) fields.filter = reader.text();
@@ -144,7 +147,7 @@ function readField(fields: Request, tag: number): void {
   else reader.odd = true;
 }
 
-/** How a subscription wants its responses: nearly all want them alike. */
+/** Delivery options of a subscription. Most subscriptions use the defaults and share one object. */
 export interface Terms {
   readonly filter: string;
   readonly returnHandler: string;
@@ -153,7 +156,7 @@ export interface Terms {
   readonly overflow: string;
 }
 
-/** As `request.encode`; params that are ASCII may be text. */
+/** Encodes a REQUEST like `request.encode`, but into the scratch buffer. ASCII params may be passed as a string. */
 export function writeRequest(request: number, params: Uint8Array | string, terms: Terms, start: Start): Written {
   fillRequest(request, params, terms, start);
   if (!writer.odd) return inScratch();
@@ -196,18 +199,21 @@ export const request: Codec<Request> = {
   read: readRequest,
 };
 
-/** The id of a REQUEST that cannot be decoded, so that it can be refused; 0: it has none where encoders write it. */
+/**
+ * Extracts the request ID from a malformed REQUEST, so that it can be refused. Returns 0 if the ID is not the first
+ * field.
+ */
 export function requestId(batch: Uint8Array, at: number): number {
   reader.begin(batch, bodyStart(batch, at), at + readU32(batch, at));
   return reader.finish({ id: reader.more && reader.tag() === 0x08 ? reader.u32() : 0 })?.id ?? 0;
 }
 
-/** A request with its params as a key (`paramsKey`) as well: `params` is empty where the key was read at once. */
+/** A request whose params are a binary string in `key` (see `paramsKey`). The fast path leaves `params` empty. */
 export interface KeyedRequest extends Request {
   key: string;
 }
 
-/** A REQUEST for a stream. */
+/** Decodes a REQUEST for a stream, with the params as a binary string. */
 export const keyedRequest: Readable<KeyedRequest> = {
   decode(bytes) {
     const fields = request.decode(bytes);
@@ -230,13 +236,13 @@ export const upstream: Codec<{ params: Uint8Array }> = {
   },
 };
 
-/** As `upstream.encode` of the bytes that the key stands for (`paramsKey`). */
+/** Encodes an upstream request into the scratch buffer, from params given as a binary string (see `paramsKey`). */
 export function writeUpstream(key: string): Written {
   writer.begin().text(0x0a, key, true);
   return writer.odd ? whole(upstreamFields.encode({ params: keyBytes(key) })) : inScratch();
 }
 
-/** The params of an `upstream`, as a key (`paramsKey`). */
+/** Decodes the params of an upstream request as a binary string (see `paramsKey`). */
 export const upstreamKey: Readable<{ key: string }> = {
   decode: (bytes) => ({ key: paramsKey(upstreamFields.decode(bytes).params) }),
   read: readUpstreamKey,
@@ -294,7 +300,7 @@ function fillAccepted({
   writer.text(0x2a, status).flag(0x30, late).number(0x38, count);
 }
 
-/** As `accepted.encode`. */
+/** Encodes an ACCEPTED like `accepted.encode`, but into the scratch buffer. */
 export function writeAccepted(value: Accepted): Written {
   fillAccepted(value);
   return writer.odd ? whole(acceptedFields.encode(value)) : inScratch();
@@ -308,12 +314,12 @@ export const accepted: Codec<Accepted> = {
   decode: acceptedFields.decode,
 };
 
-/** An acceptance with its epoch as text, one character a byte (`paramsKey`). */
+/** An ACCEPTED payload with the epoch as a binary string (see `paramsKey`). */
 export interface KeyedAccepted extends Omit<Accepted, 'epoch'> {
   epoch: string;
 }
 
-/** The answer to a REQUEST for a stream. */
+/** Decodes the ACCEPTED reply to a stream request, with the epoch as a binary string. */
 export const keyedAccepted: Readable<KeyedAccepted> = {
   decode(bytes) {
     const fields = acceptedFields.decode(bytes);

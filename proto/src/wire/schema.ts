@@ -1,2 +1,2 @@
-// Pages get `small-codec.ts` in the place of this file, by the field `browser` of the package.
+// Browser bundlers replace this file with `small-codec.ts`, through the `browser` field of package.json.
 export { trunkline } from '../generated/schema.js';

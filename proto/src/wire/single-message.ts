@@ -1,6 +1,6 @@
 import { HEADER_BYTES, type Header, writeHeader } from './header.js';
 
-/** A batch of one message. */
+/** Encodes a batch that contains a single message. */
 export function singleMessage(header: Header, bytes?: Uint8Array): Uint8Array {
   const batch = new Uint8Array(HEADER_BYTES + (bytes?.length ?? 0));
   writeHeader(batch, 0, batch.length, header);

@@ -1,9 +1,8 @@
 import { fields as schema } from '../generated/fields.js';
 
 /*
- * The codecs of the generated schema for pages, where each byte is loaded over a network: the same bytes and values from a
- * table of fields, in a tenth of the code. `package.json` puts it in the place of the generated one (`#schema`) where a
- * bundler builds for browsers.
+ * Table-driven protobuf codec for browsers. It produces the same bytes and values as the generated codec with a tenth
+ * of the code. Browser bundlers substitute it for `schema.ts` through package.json.
  */
 
 type FieldValues = Record<string, unknown>;
@@ -14,7 +13,7 @@ interface Bits {
 interface FieldEntry {
   readonly name: string;
   readonly type: string;
-  /** `repeated`, `map`, or `always` where the default value is sent, too. */
+  /** `repeated`, `map`, or `always` for a field that is encoded even if it has the default value. */
   readonly rule: string;
   readonly id: number;
 }
@@ -27,7 +26,7 @@ const FIXED32 = 5;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** `name:type:rule`, numbered from 1 on. */
+/** The fields of each message type, parsed from `name:type:rule` entries. Field numbers start at 1. */
 const tables: ReadonlyMap<string, readonly FieldEntry[]> = new Map(
   Object.entries(schema).map(([message, text]) => [
     message,
@@ -37,7 +36,7 @@ const tables: ReadonlyMap<string, readonly FieldEntry[]> = new Map(
     }),
   ]),
 );
-/** Messages whose fields are members of one `oneof`, with its name. */
+/** Name of the `oneof` for each message type whose fields all belong to one. */
 const oneofs: Readonly<Record<string, string>> = { Value: 'kind' };
 
 const wireTypeOf = (type: string): number => {
@@ -146,7 +145,7 @@ class SmallReader {
     return message;
   }
 
-  /** Returns whether the field was read: one of another wire type is one that is not known. */
+  /** Reads one field. Returns false if the wire type does not match, so that the field is skipped as unknown. */
   private field(message: FieldValues, { name, type, rule }: FieldEntry, wireType: number, oneof?: string): boolean {
     const expected = wireTypeOf(type);
     if (rule === 'map') {
@@ -223,7 +222,7 @@ class SmallReader {
       else if (shift === 28) high |= bits >>> 4;
       if (byte < 128) return { low, high };
     }
-    throw new RangeError('an integer has more than 10 bytes');
+    throw new RangeError('a varint is longer than 10 bytes');
   }
 
   private skip(wireType: number): void {
@@ -241,7 +240,7 @@ class SmallReader {
   }
 }
 
-/** As the generated `trunkline`, as far as it is used. */
+/** Drop-in replacement for the parts of the generated `trunkline` namespace that this package uses. */
 export const trunkline = Object.fromEntries(
   [...tables.keys()].map((name) => [
     name,

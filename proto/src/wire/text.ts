@@ -1,9 +1,9 @@
-/** Whether the string can be UTF-8: half a surrogate pair would be bytes that every receiver refuses. */
+/** Returns true if the string has no lone surrogates. A lone surrogate cannot be encoded as valid UTF-8. */
 export function isWellFormed(value: string): boolean {
   return value.isWellFormed();
 }
 
-/** Whether two texts are equal, in a time that does not tell how much of them is. */
+/** Compares two strings in constant time, to prevent timing attacks on secrets. */
 export function sameText(given: string, expected: string): boolean {
   let different = given.length ^ expected.length;
   for (let index = 0; index < given.length; index++) {
@@ -12,12 +12,12 @@ export function sameText(given: string, expected: string): boolean {
   return different === 0;
 }
 
-/** Characters that a terminal obeys: control characters, and those that change the direction of the text around them. */
+/** Characters that a terminal interprets: control characters and bidirectional text controls. */
 const OBEYED = /[\p{Cc}\p{Bidi_Control}]/gu;
 
 const hex = (char: string, digits: number): string => char.charCodeAt(0).toString(16).padStart(digits, '0');
 
-/** Text of others for people, with what a terminal would obey as escapes; tabs stay. */
+/** Escapes the control characters in untrusted text, except tabs, so that it is safe to print to a terminal. */
 export function printable(text: string): string {
   return text.replaceAll(OBEYED, (char) => {
     if (char === '\t') return char;
@@ -25,20 +25,20 @@ export function printable(text: string): string {
   });
 }
 
-/** The same for text of several lines. */
+/** Escapes the control characters in untrusted multi-line text, preserving line breaks. */
 export function printableLines(text: string): string {
   return text.split(/\r?\n/).map(printable).join('\n');
 }
 
 /**
- * The same for a message behind the name of who speaks. Further lines are indented, if they are not yet: else one could pass for a
- * message of its own.
+ * Escapes an untrusted log message and indents its continuation lines, so that they cannot be mistaken for separate
+ * messages.
  */
 export function printableMessage(text: string): string {
   return printableLines(text).replaceAll(/\n(?! {2})/g, '\n  ');
 }
 
-/** JSON texts, one a line, that say the same and have nothing that a terminal would obey. */
+/** Escapes the control characters in newline-delimited JSON for a terminal, without changing the JSON values. */
 export function printableJson(lines: string): string {
   return lines.replaceAll(OBEYED, (char) => (char === '\t' || char === '\n' ? char : `\\u${hex(char, 4)}`));
 }

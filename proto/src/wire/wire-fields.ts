@@ -1,21 +1,20 @@
 import { keyOf } from './params.js';
 
 const SCRATCH_BYTES = 1024;
-/** Lengths up to here take one byte. */
+/** Maximum length that fits in a one-byte varint. */
 const MAX_SHORT = 127;
-/** A varint up to 2^53 - 1 has at most so many bytes, and one up to 2^32 - 1 at most so many. */
+/** Maximum varint sizes in bytes, for values up to 2^53-1 and up to 2^32-1. */
 const MAX_VARINT_BYTES = 8;
 const MAX_U32_BYTES = 5;
 
 /*
- * Protobuf fields of the payloads that come by the hundred thousand, read and written without an object for each. Both
- * classes know only short and simple fields. They set `odd` for any other, and the caller leaves the payload to the
- * generated codec, whose bytes and values are the same.
+ * Allocation-free protobuf reader and writer for high-volume payloads. Both support only short, simple fields and set
+ * `odd` for any other. The caller then falls back to the generated codec, which produces the same bytes and values.
  */
 
-/** Reads the fields of one payload, or the values of one record, in their order. */
+/** Reads the fields of one payload, or the values of one record, in order. */
 export class FieldReader {
-  /** Set when something could not be read: then none of the values counts. */
+  /** Set when a field is malformed or unsupported. All values read from the payload must then be discarded. */
   odd = false;
   private bytes: Uint8Array = new Uint8Array(0);
   private at = 0;
@@ -28,7 +27,10 @@ export class FieldReader {
     this.odd = false;
   }
 
-  /** Returns `fields`, or undefined if one of them is odd. Forgets the bytes, so that the reader keeps no batch in memory. */
+  /**
+   * Returns `fields`, or undefined if reading failed. Releases the input, so that the reader does not keep a batch in
+   * memory.
+   */
   finish<T>(fields: T): T | undefined {
     this.bytes = NOTHING;
     return this.odd ? undefined : fields;
@@ -38,12 +40,12 @@ export class FieldReader {
     return this.at < this.end && !this.odd;
   }
 
-  /** Field number and wire type as they stand on the wire; of fields up to 15. */
+  /** Reads a one-byte tag (field number and wire type), which covers field numbers up to 15. */
   tag(): number {
     return this.bytes[this.at++]!;
   }
 
-  /** An integer up to 2^53 - 1. */
+  /** Reads a varint up to 2^53-1. */
   varint(): number {
     const { bytes, end } = this;
     let value = 0;
@@ -64,7 +66,7 @@ export class FieldReader {
     return value;
   }
 
-  /** Bytes with their length in front, as a view. */
+  /** Reads length-prefixed bytes as a view. */
   view(): Uint8Array {
     const length = this.length();
     if (length === 0) return NOTHING;
@@ -72,14 +74,14 @@ export class FieldReader {
     return this.bytes.subarray(this.at - length, this.at);
   }
 
-  /** Bytes as `paramsKey` makes text of them. */
+  /** Reads length-prefixed bytes as a binary string (see `paramsKey`). */
   key(): string {
     const length = this.length();
     this.at += length;
     return keyOf(this.bytes, this.at - length, this.at);
   }
 
-  /** ASCII; any other text is odd. */
+  /** Reads an ASCII string. Any other string sets `odd`. */
   text(): string {
     const { bytes } = this;
     const length = this.length();
@@ -89,7 +91,7 @@ export class FieldReader {
     return keyOf(bytes, start, this.at);
   }
 
-  /** The length of a field, whose bytes follow. */
+  /** Reads the length prefix of a field. */
   length(): number {
     const length = this.varint();
     if (length <= this.end - this.at) return length;
@@ -97,13 +99,13 @@ export class FieldReader {
     return 0;
   }
 
-  /** Where the reading stands, to go into a message within the message. */
+  /** Current read offset, used to find the end of a nested message. */
   get position(): number {
     return this.at;
   }
 }
 
-/** Writes field after field of one payload; fields with the default value are left out. */
+/** Writes the fields of one payload, omitting fields that have the default value. */
 export class FieldWriter {
   odd = false;
   private readonly bytes = new Uint8Array(SCRATCH_BYTES);
@@ -115,12 +117,12 @@ export class FieldWriter {
     return this;
   }
 
-  /** What was written, in a buffer of its own. */
+  /** Returns a copy of the encoded payload. */
   done(): Uint8Array {
     return this.bytes.slice(0, this.at);
   }
 
-  /** Where it was written, up to `length`; until the next `begin`. */
+  /** Scratch buffer whose first `length` bytes are the payload. Valid until the next `begin`. */
   get scratch(): Uint8Array {
     return this.bytes;
   }
@@ -129,7 +131,7 @@ export class FieldWriter {
     return this.at;
   }
 
-  /** Zero is left out. */
+  /** Writes a u32 field, unless the value is zero. */
   number(tag: number, value: number): this {
     if (value === 0) return this;
     if (!(value > 0 && value <= 0xffffffff) || !Number.isInteger(value) || !this.fits(MAX_U32_BYTES)) {
@@ -150,7 +152,7 @@ export class FieldWriter {
     return this.number(tag, value ? 1 : 0);
   }
 
-  /** Nothing is left out. */
+  /** Writes a bytes field, unless the value is empty. */
   block(tag: number, value: Uint8Array): this {
     const { length } = value;
     if (length === 0 || !this.opens(tag, length)) return this;
@@ -161,7 +163,7 @@ export class FieldWriter {
     return this;
   }
 
-  /** ASCII, or one character for each byte where `wide`; nothing is left out. */
+  /** Writes an ASCII string field, or a binary string if `wide` is true. An empty string is omitted. */
   text(tag: number, value: string, wide = false): this {
     const { length } = value;
     if (length === 0 || !this.opens(tag, length)) return this;
@@ -177,7 +179,7 @@ export class FieldWriter {
     return this;
   }
 
-  /** Begins a message within the message; `close` follows. */
+  /** Starts a nested message and returns the offset to pass to `close`. */
   open(tag: number): number {
     if (!this.fits(2)) return this.at;
     this.bytes[this.at] = tag;

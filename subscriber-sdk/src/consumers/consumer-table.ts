@@ -20,7 +20,7 @@ interface ConsumerEntry {
   readonly consumption: Consumption;
 }
 
-/** The consumptions of a client: brings what the dispatcher says to the right ones. */
+/** Holds a client's queue consumers and routes messages from the dispatcher to them. */
 export class ConsumerTable {
   private readonly entries = new Map<number, ConsumerEntry>();
   private readonly lines = new Map<number, Consumption>();
@@ -30,7 +30,7 @@ export class ConsumerTable {
   constructor(
     private readonly context: SessionContext,
     private readonly log: Log,
-    /** Request ids are one space for all requests of a session. */
+    /** Allocates a request ID. Consumers and subscriptions share one ID space per session. */
     private readonly reserve: () => number,
     private readonly release: (request: number) => void,
   ) {}
@@ -49,7 +49,7 @@ export class ConsumerTable {
     return consumption;
   }
 
-  /** Within a session a REQUEST is not repeated (PROTOCOL.md M-56). */
+  /** Sends the consumer's REQUEST. A REQUEST is never repeated within a session (PROTOCOL.md M-56). */
   private send(entry: ConsumerEntry): void {
     const { session } = this;
     if (session === undefined) return;
@@ -63,8 +63,8 @@ export class ConsumerTable {
     const length = HEADER_BYTES + bytes.length;
     if (length > session.peerMaxMessage) {
       this.remove(entry);
-      const text = `request has ${length} bytes, at most ${session.peerMaxMessage}`;
-      // The end comes after `consume` has returned, because its caller has no listeners before.
+      const text = `the request is ${length} bytes, but the dispatcher accepts at most ${session.peerMaxMessage}`;
+      // End the consumer in a microtask, so that the caller of `consume` can add listeners first.
       Promise.resolve().then(() => entry.consumption.ended(new TrunklineError('MESSAGE_TOO_LARGE', text)));
       return;
     }
@@ -83,7 +83,7 @@ export class ConsumerTable {
     target.share.close();
   }
 
-  /** It ended from this side. */
+  /** Removes a consumer that the application closed, and sends CANCEL to the dispatcher. */
   private leave(entry: ConsumerEntry): void {
     this.remove(entry);
     if (this.session?.state !== 'open') return;
@@ -105,12 +105,12 @@ export class ConsumerTable {
     for (const { consumption } of [...this.entries.values()]) consumption.lost();
   }
 
-  /** Sends the acknowledgements that were given until now. */
+  /** Sends the pending acknowledgements of all consumers. */
   flush(): void {
     for (const { consumption } of this.entries.values()) consumption.flush();
   }
 
-  /** `failed`: it was not this side that closed. */
+  /** @param failed True if the client was closed by a failure or by the peer, not by the application. */
   close(error: TrunklineError, failed: boolean): void {
     this.session = undefined;
     for (const entry of [...this.entries.values()]) {
@@ -121,9 +121,9 @@ export class ConsumerTable {
     this.lines.clear();
   }
 
-  /** Returns whether the message is the table's business. */
+  /** Handles a control message. Returns false if the message is not for a consumer. */
   control(session: Session, type: number, batch: Uint8Array, at: number): boolean {
-    // A client without consumptions must not decode each message twice.
+    // Avoid decoding every control message twice in a client that has no consumers.
     if (this.entries.size === 0 && type !== Type.SETTLED) return false;
     if (type === Type.ACCEPTED) return this.accepted(session, batch, at);
     if (type === Type.REFUSED) return this.refused(session, batch, at);
@@ -135,7 +135,7 @@ export class ConsumerTable {
       if (settled !== undefined) consumption?.settledBy(settled);
       return true;
     }
-    // In other types the line may mean something else: in PUBLISHED it is the publisher.
+    // In other message types the line ID can mean something else. In PUBLISHED, for example, it identifies a publisher.
     if (consumption === undefined || (type !== Type.GAP && type !== Type.END && type !== Type.RECALL)) return false;
     if (type === Type.RECALL) {
       const recall = session.decode(payload.recall, batch, at);
@@ -150,18 +150,21 @@ export class ConsumerTable {
     return true;
   }
 
-  /** The dispatcher has lost the node that has the queue: for this consumption that is as a lost session. */
+  /**
+   * Handles AGAIN: the dispatcher lost the queue's home node, so the consumer restarts as it would after a lost
+   * session.
+   */
   private again(session: Session, batch: Uint8Array, at: number): boolean {
     const entry = this.entries.get(session.decode(payload.again, batch, at)?.request ?? 0);
     if (entry?.consumption.target === undefined) return false;
     this.closeLine(entry.consumption);
     entry.consumption.lost();
-    // A listener may have closed it.
+    // A state listener may have closed the consumer.
     if (this.entries.get(entry.request) === entry) this.send(entry);
     return true;
   }
 
-  /** A NOTICE for a consumer names that one alone. */
+  /** Handles a NOTICE. A NOTICE for a consumer contains only that consumer's request ID. */
   private notice(session: Session, batch: Uint8Array, at: number): boolean {
     const { ranges = [], code = '', message = '' } = session.decode(payload.notice, batch, at) ?? {};
     const consumption = this.entries.get(ranges[0] ?? 0)?.consumption;
@@ -181,7 +184,7 @@ export class ConsumerTable {
     const entry = this.entries.get(answer.request);
     if (entry === undefined) return false;
     const line = readU32(batch, at + OFFSET.line);
-    // The dispatcher repeated its answer.
+    // Ignore a duplicate ACCEPTED.
     if (entry.consumption.target?.line === line) return true;
     this.lines.set(line, entry.consumption);
     const { epoch, snapshot, resumed } = answer;
@@ -204,7 +207,7 @@ export class ConsumerTable {
     return true;
   }
 
-  /** Returns whether anybody here has the line. */
+  /** Delivers a run of messages. Returns false if no consumer has the run's line ID. */
   data(batch: Uint8Array, start: number, end: number): boolean {
     if (this.lines.size === 0) return false;
     const consumption = this.lines.get(readU32(batch, start + OFFSET.line));

@@ -21,81 +21,99 @@ import type { WindowShare } from '../window-share.js';
 import { MAX_REASON, type NackOptions, notHeld, QueueMessage } from './queue-message.js';
 import { type ConsumptionProgress, Settlements } from './settlements.js';
 
-/** Called with each message. In `ack: 'auto'` its return acknowledges the message, and its throw rejects it. */
+/**
+ * Handles one queue message and may return a promise. With `ack: 'auto'`, returning acknowledges the message. Throwing
+ * rejects the message, which is then redelivered.
+ */
 export type QueueHandler = (message: QueueMessage) => unknown;
 
+/**
+ * State of a consumer: `pending` until the dispatcher first accepts it, `active` while it can receive messages,
+ * `disconnected` until it is accepted again after a lost session, and finally `ended`.
+ */
 export type ConsumptionState = 'pending' | 'active' | 'disconnected' | 'ended';
 
+/** Events of a `Consumer`, with the arguments that their listeners receive. */
 export interface ConsumptionEvents extends ReadingEvents<ConsumptionState> {
   /**
-   * It is over, and it was not this program that closed it: it was refused, the queue is gone, or the connection is
-   * closed for good. The error has all that the `end` event of a subscription has.
+   * The consumer ended without the application closing it: the request was refused, the queue was deleted, or the
+   * connection closed permanently. The error has all fields of a subscription's `end` event.
    */
   end: readonly [end: TrunklineError];
 }
 
-/** What a consumption needs of its client. */
+/** The parts of the client that a consumer depends on. */
 export interface ConsumptionSide {
   readonly context: SessionContext;
   readonly log: Log;
-  /** It ended from this side. */
+  /** Called when the application closes the consumer. */
   leave(consumption: Consumption): void;
 }
 
-/** Where the messages of a consumption come from in one session. */
+/** The session and line ID on which a consumer currently receives messages. */
 interface ConsumptionTarget {
   readonly session: Session;
   readonly line: number;
-  /** What waits for its handlers. */
+  /** The part of the receive window taken by messages that are buffered for the handler. */
   readonly share: WindowShare;
 }
 
 const NOTHING = new Uint8Array(0);
-/** While handlers are quick the clock is read only once for so many messages: for a small one it costs as much as the rest. */
+/**
+ * Maximum number of messages handled between two clock reads. Reading the clock costs as much as handling a small
+ * message.
+ */
 const MAX_UNTIMED = 8;
 
 /**
- * Reads a queue as a member of a group. Messages come to the handler, or to a `for await` loop, in order. What is not
- * acknowledged when the session ends goes to the group again; the consumption goes on with the next session.
+ * Reads a queue, alone or as a member of a consumer group. Create a consumer with `client.consume`. Messages are
+ * delivered in order to the handler or to a `for await` loop. When the session is lost, unacknowledged messages return
+ * to the group for redelivery, and the consumer resumes after the reconnect.
  */
 export class Consumption
   extends Events<ConsumptionEvents>
   implements AsyncIterable<QueueMessage>, AsyncDisposable, Resumable
 {
+  /** Current state of the consumer. */
   state: ConsumptionState = 'pending';
-  /** @internal Where its messages come from in this session. */
+  /** @internal The session and line ID on which messages arrive. Undefined until the consumer is accepted. */
   target: ConsumptionTarget | undefined = undefined;
   private readonly waiting = new Fifo<QueueMessage>();
-  /** Messages that a handler or the loop has begun with and that are not settled. */
+  /** Messages whose processing has started and that are not yet acknowledged or rejected. */
   private readonly unsettled = new Set<QueueMessage>();
   private readonly progress: ConsumptionProgress = { begun: 0, received: 0 };
   private readonly settlements: Settlements;
-  /** Those who asked for `accepted` and have no answer yet. */
+  /** Pending `accepted` calls. */
   private readonly acceptance = new Waiters();
   private readonly private: boolean;
-  /** Of a private group: everything up to here was settled, or is still open in `open`. */
+  /**
+   * Highest sequence received by a consumer without a group. Each message up to it is acknowledged or still in flight.
+   */
   private seen = 0;
-  /** Of a private group: it was accepted once, so that it has a place to go on from. */
+  /** Whether a consumer without a group has been accepted before, and so has a position to resume from. */
   private begun = false;
-  /** @internal The history that `seen` belongs to. */
+  /** @internal Epoch of the queue history that the received sequences belong to. */
   epoch: Uint8Array = NOTHING;
-  /** Where it last asked to go on. */
+  /** Sequence after which the consumer last requested to resume. */
   private askedAfter = 0;
   private readonly open = new Set<number>();
   private wasAccepted = false;
   private running = 0;
-  /** Set after a message that took long: the next one waits for a later turn, so that what was settled leaves first. */
+  /**
+   * Set after a slow handler call. Delivery resumes in a later time slice, so that pending acknowledgements are sent
+   * first.
+   */
   private rests = false;
-  /** How many messages may be handled before the clock is read. */
+  /** Number of messages to handle before the next clock read. */
   private untimed = 1;
   private life = 0;
   private loop: MessageIterator<QueueMessage> | undefined = undefined;
-  /** How it ended. */
+  /** Reason why the consumer ended. */
   private endedBy: TrunklineError | undefined = undefined;
-  /** The same where it was not this program that closed it: a loop throws it. */
+  /** The error that a `for await` loop throws. Undefined if the application closed the consumer. */
   private failure: TrunklineError | undefined = undefined;
 
-  /** @internal Made by `client.consume`. */
+  /** @internal Use `client.consume` to create a consumer. */
   constructor(
     /** @internal */
     readonly fields: ConsumeFields,
@@ -109,18 +127,19 @@ export class Consumption
     this.settlements = new Settlements(flusher, fields.code, () => this.target, this.progress, report);
   }
 
+  /** Service code of the queue. */
   get code(): number {
     return this.fields.code;
   }
 
   /**
-   * `accepted(signal)` resolves once the dispatcher has accepted it, at once if it has already. Also a promise of the
-   * same, so that `await consumption.accepted` does as well.
-   * @throws TrunklineError what it was refused with, how it ended before, ABORTED
+   * Resolves when the dispatcher has accepted the consumer, or immediately if it already has. Both `await
+   * consumer.accepted(signal)` and `await consumer.accepted` work.
+   * @throws TrunklineError ABORTED, or the error with which the consumer was refused or ended.
    */
   get accepted(): CallablePromise {
     const promise = this.untilAccepted();
-    // The caller may only call the property, or not wait for it at all. Then the `end` event reports a refusal.
+    // Prevent an unhandled rejection if the caller never awaits this promise. The `end` event still reports a refusal.
     promise.catch(() => {});
     return callablePromise(promise, (signal) => this.untilAccepted(signal));
   }
@@ -131,12 +150,12 @@ export class Consumption
     return this.acceptance.wait(signal);
   }
 
-  /** Messages that came and that nobody took yet. */
+  /** Number of received messages that have not yet been passed to the handler or loop. */
   get buffered(): number {
     return this.waiting.size;
   }
 
-  // ---- acknowledging ----
+  // ---- Acknowledgements ----
 
   /** @internal */
   ack(message: QueueMessage): Promise<void> {
@@ -153,7 +172,7 @@ export class Consumption
     await this.settlements.nack(message.sequence, delayMs, reason);
   }
 
-  /** @internal @param timeMs 0: the queue's own */
+  /** @internal Extends the acknowledgement timeout. A `timeMs` of 0 selects the queue's `ackTimeout`. */
   async extend(message: QueueMessage, timeMs: number): Promise<void> {
     if (!this.holds(message)) throw this.late(message);
     await this.settlements.extend(message.sequence, timeMs);
@@ -164,11 +183,11 @@ export class Consumption
   }
 
   private late({ sequence, life }: QueueMessage): TrunklineError {
-    const reason = life === 0 ? 'took too long' : 'was delivered in a session that has ended';
-    return notHeld(sequence, `${reason}: it comes again`);
+    const reason = life === 0 ? 'exceeded the acknowledgement timeout' : 'was delivered in a session that has ended';
+    return notHeld(sequence, `${reason} and will be redelivered`);
   }
 
-  /** A handler or the loop has begun with a message. The dispatcher has to know if that takes longer than this step. */
+  /** Records that processing of a message has started. The dispatcher is notified when the current step ends. */
   private begin(message: QueueMessage): void {
     if (message.settled || !this.holds(message)) return;
     this.unsettled.add(message);
@@ -188,7 +207,7 @@ export class Consumption
     }
   }
 
-  // ---- the handler ----
+  // ---- Handler ----
 
   private drain(): void {
     const { handler } = this;
@@ -261,30 +280,30 @@ export class Consumption
     this.settleFor(message, new TrunklineError('HANDLER_FAILED', reason, { cause: error }));
   }
 
-  // ---- loops ----
+  // ---- Iteration ----
 
   /**
-   * Messages as a loop takes them. In `ack: 'auto'` the next step acknowledges the message, and leaving the loop
-   * rejects it. Leaving the loop ends the consumption.
-   * @throws TrunklineError STATE_INVALID: there is a handler, or another loop
+   * Iterates over the messages with `for await`. With `ack: 'auto'`, the next iteration acknowledges the current
+   * message, and leaving the loop rejects it. Leaving the loop also closes the consumer.
+   * @throws TrunklineError STATE_INVALID if the consumer already has a handler or another loop.
    */
   [Symbol.asyncIterator](): MessageIterator<QueueMessage> {
     if (this.handler !== undefined || this.loop !== undefined) {
-      throw new TrunklineError('STATE_INVALID', 'a consumption has one handler, or one loop');
+      throw new TrunklineError('STATE_INVALID', 'the consumer already has a handler or a for-await loop');
     }
     this.loop = new MessageIterator<QueueMessage>(this.source, this.waiting);
     if (this.state === 'ended') this.loop.end(this.failure);
     return this.loop;
   }
 
-  /** What the loop needs of the consumption. */
+  /** Connects the `for await` iterator to this consumer. */
   private readonly source: LoopSource<QueueMessage> = {
     acknowledges: true,
     take: (message) => {
       this.target?.share.consume(message.length);
       try {
         this.progress.begun = message.place;
-        // Reading the meta decodes it, which throws where it is malformed.
+        // Reading `meta` decodes the metadata and throws if it is malformed.
         const readable = message.meta !== undefined;
         this.begin(message);
         return readable;
@@ -295,14 +314,14 @@ export class Consumption
     },
     done: (message, left) => {
       if (this.fields.auto)
-        this.settleFor(message, left ? new TrunklineError('ABORTED', 'the loop was left') : undefined);
+        this.settleFor(message, left ? new TrunklineError('ABORTED', 'the for-await loop exited') : undefined);
     },
     leave: () => this.close(),
   };
 
-  // ---- from the dispatcher ----
+  // ---- Messages from the dispatcher ----
 
-  /** @internal Where it begins in the next session: a private group goes on behind what it has done. */
+  /** @internal Returns the sequence after which a consumer without a group resumes in the next session. */
   resumeAfter(): number | undefined {
     if (!this.private || !this.begun) return undefined;
     let after = this.seen;
@@ -324,7 +343,10 @@ export class Consumption
     this.waiting.push(message);
   }
 
-  /** A new delivery replaces the one that the handler is late with: what it says of the old one has no effect. */
+  /**
+   * Invalidates an in-flight message that has been redelivered, so that a late acknowledgement of the old delivery has
+   * no effect.
+   */
   private replace(sequence: number): void {
     for (const message of this.unsettled) if (message.sequence === sequence) this.takeBack(message);
   }
@@ -334,7 +356,10 @@ export class Consumption
     this.unsettled.delete(message);
   }
 
-  /** @internal The dispatcher took messages back: one took too long, and others get what nobody has begun with. */
+  /**
+   * @internal Handles RECALL: a message timed out, and the dispatcher also took back the buffered messages to deliver
+   * them to other consumers.
+   */
   recalled({ ranges }: payload.Recall): void {
     const isRecalled = ({ sequence }: QueueMessage) => {
       for (let index = 0; index + 1 < ranges.length; index += 2) {
@@ -350,7 +375,10 @@ export class Consumption
     for (const message of this.unsettled) if (isRecalled(message)) this.takeBack(message);
   }
 
-  /** A private group that goes on in a new session gets again what came behind an open message. */
+  /**
+   * Deduplicates messages for a consumer without a group. After a reconnect, the dispatcher redelivers everything from
+   * the oldest unacknowledged message onwards.
+   */
   private isNew({ sequence }: QueueMessage): boolean {
     if (sequence <= this.seen && !this.open.has(sequence)) return false;
     this.seen = Math.max(this.seen, sequence);
@@ -358,7 +386,7 @@ export class Consumption
     return true;
   }
 
-  /** @internal A run was received. */
+  /** @internal Starts delivery after a run of messages has been buffered. */
   received(): void {
     if (this.handler !== undefined) this.drain();
     else this.loop?.give();
@@ -376,7 +404,10 @@ export class Consumption
     this.move('active');
   }
 
-  /** Of a private group. A queue that began anew has other messages under the same sequences. */
+  /**
+   * Detects, for a consumer without a group, that the queue's history restarted and its sequences now refer to other
+   * messages.
+   */
   private checkHistory(epoch: Uint8Array, position: number): void {
     const other = this.begun && !sameBytes(this.epoch, epoch);
     const anew = other || position < this.askedAfter;
@@ -395,7 +426,10 @@ export class Consumption
     this.settlements.settled(settled);
   }
 
-  /** Of a private group. What could not be settled comes again. */
+  /**
+   * Marks messages whose acknowledgement failed as in flight again, so that their redelivery is not dropped as a
+   * duplicate.
+   */
   private reopen(failed: readonly number[]): void {
     for (let index = 0; index + 1 < failed.length; index += 2) {
       const last = Math.min(failed[index + 1]!, this.seen, failed[index]! + this.fields.window);
@@ -405,9 +439,9 @@ export class Consumption
 
   /** @internal */
   gap(gap: GapEvent): void {
-    // Lost messages do not come again, so a resume need not go back to them.
+    // Lost messages are never redelivered, so a later resume need not go back to them.
     for (const sequence of this.open) if (sequence >= gap.first && sequence <= gap.last) this.open.delete(sequence);
-    // One without a count names messages that became dead letters.
+    // A gap that has sequences but no count refers to dead-lettered messages and is not reported.
     if (gap.count > 0 || gap.first === 0) this.emit('gap', gap);
   }
 
@@ -416,7 +450,7 @@ export class Consumption
     if (!this.emit('waiting', waiting)) this.side.log.warn({ code: waiting.code }, waiting.message);
   }
 
-  /** @internal The session is gone: what it held comes again. */
+  /** @internal Called when the session is lost. The dispatcher redelivers the unacknowledged messages. */
   lost(): void {
     if (this.state === 'ended') return;
     this.forget();
@@ -432,7 +466,7 @@ export class Consumption
     this.settlements.lost();
   }
 
-  /** @internal Over, not by this side. */
+  /** @internal Ends the consumer because of a refusal or failure. */
   ended(error: TrunklineError): void {
     if (this.state === 'ended') return;
     this.forget();
@@ -451,25 +485,26 @@ export class Consumption
   }
 
   /**
-   * Ends it. Acknowledgements that were given before are sent first; everything else that it holds goes to the group
-   * again at once. Always resolves; no message is handed out after it.
+   * Closes the consumer. Pending acknowledgements are sent first, and all other messages that the consumer holds return
+   * to the group immediately. No message is delivered after this call. Never rejects.
    */
   async close(): Promise<void> {
     if (this.state === 'ended') return;
     this.flush();
     this.side.leave(this);
     this.forget();
-    this.endedBy = new TrunklineError('CLOSED', 'the consumption was closed');
+    this.endedBy = new TrunklineError('CLOSED', 'the consumer was closed');
     this.move('ended');
     this.acceptance.reject(this.endedBy);
     this.loop?.end(undefined);
   }
 
-  /** @internal Sends the acknowledgements that were given until now. */
+  /** @internal Sends the pending acknowledgements. */
   flush(): void {
     if (this.target !== undefined) this.settlements.flush();
   }
 
+  /** Closes the consumer at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -1,139 +1,204 @@
 import type { Message } from '../message.js';
 import type { RequestOptions } from '../options.js';
 
-/** Options of a queue as in a configuration file; what is left out has its default. */
+/** Options of a queue. They have the same names and defaults as in the configuration file. */
 export interface QueueOptions {
+  /**
+   * Where messages are stored. `disk` requires the dispatcher's `dataDirectory`, and `memory` loses messages at a
+   * restart. Cannot be changed for an existing queue. Default: `disk`.
+   */
   readonly storage?: 'memory' | 'disk';
+  /** Maximum number of messages in the queue. Default: no limit. */
   readonly maxMessages?: number;
-  /** Bytes, or a text such as `"64MiB"`. */
+  /** Maximum total size of the messages, in bytes or as a size string. Default: `"256MiB"`. */
   readonly maxBytes?: number | string;
-  /** A duration such as `"24h"`; `"0s"`: no bound. */
+  /** Messages older than this duration, such as `"24h"`, are dropped. Default: `"0s"` (no limit). */
   readonly maxAge?: string;
-  /** A duration: messages that every group is past stay for so long, for groups that come later. */
+  /** How long messages that every group has processed are retained for groups created later. Default: `"0s"`. */
   readonly retain?: string;
-  /** A duration: older messages are delivered no more. `"0s"`: never. */
+  /** Messages older than this duration expire and go to the dead letter queue. Default: `"0s"` (never). */
   readonly messageTtl?: string;
+  /**
+   * Policy when the queue is full: `refuse` rejects the publish with QUEUE_FULL, and `dropOldest` drops the oldest
+   * messages. Default: `refuse`.
+   */
   readonly full?: 'dropOldest' | 'refuse';
-  /** A duration; `"0s"`: never. */
+  /**
+   * Time that a handler has to acknowledge a message before it is redelivered. `"0s"` disables the timeout. Default:
+   * `"30s"`.
+   */
   readonly ackTimeout?: string;
-  /** 0: no bound. */
+  /**
+   * Number of failed deliveries after which a message is dead-lettered, or dropped if there is no dead letter queue.
+   * Default: 0 (no limit).
+   */
   readonly maxDeliveries?: number;
-  /** Service code of the dead letter queue. */
+  /** Service code of the dead letter queue. Default: none. */
   readonly deadLetter?: number;
+  /** Maximum size of one message including its header, in bytes or as a size string. Default: `"50MiB"`. */
   readonly maxMessage?: number | string;
 }
 
+/** State of one consumer group of a queue. */
 export interface GroupInfo {
+  /** Name of the consumer group. */
   readonly name: string;
-  /** Everything up to this sequence is done with. */
+  /** Sequence up to which the group has processed every message. */
   readonly position: number;
-  /** Messages that wait for a member. */
+  /** Backlog of the group: the number of messages that have yet to be delivered. */
   readonly waiting: number;
-  /** Messages that members hold. */
+  /** Number of messages that are delivered but not yet acknowledged. */
   readonly outstanding: number;
+  /** Whether the group has at least one connected consumer. */
   readonly online: boolean;
-  /** An operator has paused it: its members get nothing. */
+  /** Whether an operator has paused delivery to the group. */
   readonly paused?: boolean;
+  /**
+   * Connected consumers, each with its window and its numbers of unacknowledged, delivered and acknowledged messages.
+   */
   readonly members: readonly { window: number; outstanding: number; delivered: number; acked: number }[];
+  /** Filter expression of the group. Empty if the group has no filter. */
   readonly filter: string;
+  /** Number of redeliveries to the group. */
   readonly redelivered: number;
+  /** Number of messages that the group has dead-lettered. */
   readonly deadLettered: number;
+  /** Number of messages that expired before the group processed them. */
   readonly expired: number;
 }
 
+/** State of one queue, as returned by `client.queues.list()`. */
 export interface QueueInfo {
+  /** Service code of the queue. */
   readonly code: number;
+  /** Display name of the queue. */
   readonly name: string;
+  /** Whether the queue was declared in the configuration file or at run time (`admin`). */
   readonly declaredBy: 'configuration' | 'admin';
+  /** Where the queue's messages are stored. */
   readonly storage: 'memory' | 'disk';
+  /** Number of messages in the queue. */
   readonly messages: number;
+  /** Total size of the messages in the queue, in bytes. */
   readonly bytes: number;
+  /** Sequence of the oldest message. */
   readonly first: number;
+  /** Sequence of the newest message. */
   readonly last: number;
+  /** Age of the oldest message in milliseconds, or 0 if the queue is empty. */
   readonly oldestAgeMs: number;
+  /** Consumer groups of the queue. */
   readonly groups: readonly GroupInfo[];
+  /** Number of consumers without a group. */
   readonly privateConsumers: number;
 }
 
 /**
- * A message as `peek` shows it: its body as JSON, as `text` or as `hex`. Integers beyond ±(2^53-1) are bigints.
+ * A message returned by `client.queues.peek()`. The body is in one of `body`, `text` and `hex`. Integers beyond
+ * ±(2^53-1) are bigints.
  */
 export interface PeekedMessage {
+  /** Sequence of the message in the queue. */
   readonly sequence: number;
+  /** Time since the message was stored, in milliseconds. */
   readonly ageMs: number;
+  /** Tag set by the publisher. */
   readonly tag?: string;
+  /** Key set by the publisher. */
   readonly key?: string;
+  /** Attributes set by the publisher. */
   readonly attrs?: Readonly<Record<string, unknown>>;
+  /** Content type set by the publisher. */
   readonly contentType?: string;
+  /** Time to live set by the publisher, in milliseconds. */
   readonly ttlMs?: number;
+  /** Delivery delay set by the publisher, in milliseconds. */
   readonly delayMs?: number;
+  /** Parsed body of a JSON message. */
   readonly body?: unknown;
+  /** Body of a text message. */
   readonly text?: string;
+  /** Body of a binary message, in hexadecimal. */
   readonly hex?: string;
-  /** Bytes of a body of more than 1 MiB; `hex` is how it begins. */
+  /** Size of the body in bytes. Set only for a body larger than 1 MiB, in which case `hex` holds just the beginning. */
   readonly size?: number;
 }
 
 type AskDispatcher = (code: number, options: RequestOptions) => Promise<Message>;
 
 /**
- * Declares, shows and changes the queues of the dispatcher. Everything resolves when it is stored.
- * @throws from every method: TrunklineError UNKNOWN_SERVICE, PARAMS_INVALID, OPTION_INVALID, STORE_FULL, STORE_FAILED,
- * TIMEOUT, CLOSED
+ * Declares, inspects and changes the dispatcher's queues. Available as `client.queues`. A method that changes a queue
+ * resolves once the change is stored.
+ *
+ * Every method can reject with a TrunklineError: UNKNOWN_SERVICE, PARAMS_INVALID, OPTION_INVALID, STORE_FULL,
+ * STORE_FAILED, TIMEOUT or CLOSED.
  */
 export class QueueAdmin {
-  /** @internal `client.queues` */
+  /** @internal Use `client.queues` instead of creating an instance. */
   constructor(private readonly request: AskDispatcher) {}
 
   private async ask<T>(params: object): Promise<T> {
     return (await this.request(0, { params })).json() as T;
   }
 
-  /** Survives restarts of the dispatcher. Again for the same code: its options change. */
+  /**
+   * Declares a queue, or changes its options if it already exists. The declaration survives dispatcher restarts.
+   * @param name Display name of the queue.
+   */
   async declare(code: number, options: QueueOptions = {}, name?: string): Promise<void> {
     await this.ask({ do: 'declareQueue', code, options, ...(name === undefined ? {} : { name }) });
   }
 
-  /** With its messages and groups. False: there is no such queue. */
+  /** Deletes a queue with its messages and consumer groups. Resolves with false if the queue does not exist. */
   async delete(code: number): Promise<boolean> {
     return (await this.ask<{ deleted: boolean }>({ do: 'deleteQueue', code })).deleted;
   }
 
-  /** Forgets a group and its position, so that it holds back no message any more. */
+  /**
+   * Deletes a consumer group and its position, so that the queue no longer keeps messages for the group. Resolves with
+   * false if the group does not exist.
+   */
   async deleteGroup(code: number, group: string): Promise<boolean> {
     return (await this.ask<{ deleted: boolean }>({ do: 'deleteGroup', code, group })).deleted;
   }
 
-  /** Stops deliveries to a group until it is resumed, also over restarts. False: it was paused already. */
+  /**
+   * Pauses delivery to a consumer group until `resumeGroup` is called, even across restarts. Resolves with false if the
+   * group was already paused.
+   */
   async pauseGroup(code: number, group: string): Promise<boolean> {
     return (await this.ask<{ changed: boolean }>({ do: 'pauseGroup', code, group })).changed;
   }
 
-  /** Lets deliveries to a paused group go on. False: it was not paused. */
+  /** Resumes delivery to a paused consumer group. Resolves with false if the group was not paused. */
   async resumeGroup(code: number, group: string): Promise<boolean> {
     return (await this.ask<{ changed: boolean }>({ do: 'resumeGroup', code, group })).changed;
   }
 
-  /** Drops all messages; returns how many. */
+  /** Deletes all messages of a queue and resolves with their number. */
   async purge(code: number): Promise<number> {
     return (await this.ask<{ purged: number }>({ do: 'purge', code })).purged;
   }
 
-  /** Takes one message out. False: it is not there (any more). */
+  /** Deletes one message from a queue. Resolves with false if the queue has no message with this sequence. */
   async remove(code: number, sequence: number): Promise<boolean> {
     return (await this.ask<{ removed: boolean }>({ do: 'remove', code, sequence })).removed;
   }
 
-  /** Has everything that a group's members hold, or that waits for its time, delivered again now; returns how many. */
+  /** Redelivers a consumer group's unacknowledged and delayed messages now, and resolves with their number. */
   async redeliver(code: number, group: string): Promise<number> {
     return (await this.ask<{ redelivered: number }>({ do: 'redeliver', code, group })).redelivered;
   }
 
-  /** Looks at messages without taking them: at most `limit` (default 10, most 1000) behind `after`. */
+  /**
+   * Reads messages without consuming them: up to `limit` messages (default 10, maximum 1000) after the sequence
+   * `after`.
+   */
   async peek(code: number, options: { after?: number; limit?: number } = {}): Promise<readonly PeekedMessage[]> {
     return (await this.ask<{ items: PeekedMessage[] }>({ do: 'peek', code, exact: true, ...options })).items;
   }
 
+  /** Lists all queues with their consumer groups. */
   async list(): Promise<readonly QueueInfo[]> {
     const queues: QueueInfo[] = [];
     for (let after: number | undefined = 0; after !== undefined; ) {

@@ -3,36 +3,38 @@ import { text } from '../options.js';
 import type { Consumption } from './consumption.js';
 
 const MAX_TIME = 2 ** 31 - 1;
-/** Longest reason of a rejection, characters. */
+/** Maximum length of the reason given to `nack`, in characters. */
 export const MAX_REASON = 1000;
 
+/** Options of `message.nack()`. */
 export interface NackOptions {
-  /** Not delivered again before, ms, 0..2^31-1. Default 0. */
+  /** Minimum delay before redelivery, in milliseconds (0..2^31-1). Default: 0. */
   readonly delayMs?: number;
-  /** Goes with the message if it is brought to the dead letter queue; at most 1000 characters. */
+  /** Reason that is attached to the message if it is dead-lettered. At most 1000 characters. */
   readonly reason?: string;
 }
 
+/** Options of `message.extend()`. */
 export interface ExtendOptions {
-  /** Time from now on, ms, 1..2^31-1. Default: the queue's ackTimeout. */
+  /** New acknowledgement timeout from now, in milliseconds (1..2^31-1). Default: the queue's `ackTimeout`. */
   readonly timeMs?: number;
 }
 
-/** Name of a field that nobody else sees; see `DataMessage`. */
+/** Symbol key that hides the consumer field from copies, JSON and logs, as in `DataMessage`. */
 const CONSUMPTION = Symbol('consumption');
 
-/** A message of a queue. The group gets it again unless it is acknowledged. */
+/** A message delivered from a queue. Unless acknowledged, the message is redelivered to the consumer group. */
 export class QueueMessage extends DataMessage {
-  /** Acknowledged or rejected already, by the handler or for it. */
+  /** Whether the message has been acknowledged or rejected, explicitly or automatically. */
   settled = false;
 
   private readonly [CONSUMPTION]: Consumption;
 
   constructor(
     consumption: Consumption,
-    /** @internal The session that it came in: what is held ends with it. 0: the dispatcher took the message back. */
+    /** @internal Identifies the session that delivered the message. 0 if the dispatcher has recalled the message. */
     public life: number,
-    /** @internal Its place among the messages that came in this session, from 1 on. */
+    /** @internal 1-based index of the message among those delivered to the consumer in this session. */
     readonly place: number,
     batch: Uint8Array,
     at: number,
@@ -42,29 +44,32 @@ export class QueueMessage extends DataMessage {
   }
 
   /**
-   * How often the message was delivered, this time counted. A delivery counts if a handler began with the message. After a
-   * kill of the dispatcher the last delivery may be missing.
+   * Number of times the message has been delivered, including this delivery. A delivery counts once a handler has
+   * started processing the message. After a dispatcher crash, the last delivery may be missing from the count.
    */
   get deliveries(): number {
     return this.generation;
   }
 
-  /** Whether somebody may have got the message before. */
+  /** Whether the message may have been delivered before, to this or another consumer. */
   get redelivered(): boolean {
     return (this.flags & Flag.REDELIVERED) !== 0;
   }
 
   /**
-   * Done with. Resolves when that is stored: then the message never comes again. Nobody has to wait for it, here as for
-   * the others; a caller who does not is not notified of a failure.
-   * @throws TrunklineError NOT_HELD: too late, or the second time: the message may come again, to somebody;
-   * DISCONNECTED: the session or the consumption ended before the answer
+   * Acknowledges the message. Resolves when the acknowledgement is stored, after which the message is never
+   * redelivered. Awaiting `ack`, `nack` or `extend` is optional, but otherwise a failure goes unnoticed.
+   * @throws TrunklineError NOT_HELD if the call is too late or the message is already settled, DISCONNECTED if the
+   * session or the consumer ended before the reply. In both cases the message may be redelivered.
    */
   ack(): Promise<void> {
     return optional(this.settle(() => this[CONSUMPTION].ack(this)));
   }
 
-  /** Have it delivered again. @throws TrunklineError NOT_HELD, DISCONNECTED, OPTION_INVALID */
+  /**
+   * Rejects the message, so that it is redelivered to the consumer group.
+   * @throws TrunklineError NOT_HELD, DISCONNECTED or OPTION_INVALID.
+   */
   nack(options: NackOptions = {}): Promise<void> {
     return checked(
       () => nackTerms(options),
@@ -72,7 +77,10 @@ export class QueueMessage extends DataMessage {
     );
   }
 
-  /** Needs more time. @throws TrunklineError NOT_HELD, DISCONNECTED, OPTION_INVALID */
+  /**
+   * Restarts the acknowledgement timeout, to give the handler more time for this message.
+   * @throws TrunklineError NOT_HELD, DISCONNECTED or OPTION_INVALID.
+   */
   extend({ timeMs }: ExtendOptions = {}): Promise<void> {
     return checked(
       () => (timeMs === undefined ? 0 : integer('timeMs', timeMs, 1, MAX_TIME)),
@@ -93,10 +101,10 @@ export class QueueMessage extends DataMessage {
 function nackTerms({ delayMs = 0, reason = '' }: NackOptions): Required<NackOptions> {
   integer('delayMs', delayMs, 0, MAX_TIME);
   if (text('reason', reason).length <= MAX_REASON) return { delayMs, reason };
-  throw new TrunklineError('OPTION_INVALID', `reason has at most ${MAX_REASON} characters`);
+  throw new TrunklineError('OPTION_INVALID', `reason must be at most ${MAX_REASON} characters long`);
 }
 
-/** Options that are wrong reject in any case, whether or not the caller waits for the answer. */
+/** Validates options before a call. Invalid options cause an unhandled rejection if the caller ignores the promise. */
 function checked<Terms>(check: () => Terms, call: (terms: Terms) => Promise<void>): Promise<void> {
   let terms: Terms;
   try {
@@ -107,12 +115,15 @@ function checked<Terms>(check: () => Terms, call: (terms: Terms) => Promise<void
   return optional(call(terms));
 }
 
-/** Who does not wait for the answer needs none, as the message comes again then: it must not end the process. */
+/**
+ * Suppresses the unhandled rejection of a promise that the caller may ignore. A failed acknowledgement only causes a
+ * redelivery and must not crash the process.
+ */
 function optional(answer: Promise<void>): Promise<void> {
   answer.catch(() => {});
   return answer;
 }
 
-export function notHeld(sequence: number, message = 'is not held (any more)'): TrunklineError {
+export function notHeld(sequence: number, message = 'is not held by this consumer'): TrunklineError {
   return new TrunklineError('NOT_HELD', `message ${sequence} ${message}`);
 }

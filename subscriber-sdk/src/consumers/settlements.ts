@@ -1,7 +1,10 @@
 import { type Flushable, type Flusher, knownCode, payload, type Session, TrunklineError, Type } from '@trunkline/proto';
 import { notHeld } from './queue-message.js';
 
-/** Most sequences of one message, two for each range: it has to be shorter than the dispatcher's largest. */
+/**
+ * Maximum number of sequences (two per range) in one ACK, NACK or EXTEND, which keeps it under the dispatcher's message
+ * size limit.
+ */
 const MAX_RANGES = 1024;
 
 interface SettleWaiter {
@@ -10,7 +13,7 @@ interface SettleWaiter {
   reject(error: TrunklineError): void;
 }
 
-/** What a NACK or EXTEND says beside the messages. */
+/** Type and options of an ACK, NACK or EXTEND. Consecutive calls with equal values are merged. */
 interface Terms {
   readonly type: number;
   readonly delayMs: number;
@@ -19,27 +22,27 @@ interface Terms {
 
 const ACK: Terms = { type: Type.ACK, delayMs: 0, reason: '' };
 
-/** One message of the wire that is being put together. */
+/** An ACK, NACK or EXTEND message that is being assembled. */
 interface SettleCall {
   readonly terms: Terms;
   readonly ranges: number[];
   readonly waiters: SettleWaiter[];
 }
 
-/** How far a consumption is with what was delivered to it in this session. */
+/** A consumer's progress through the messages delivered to it in the current session. */
 export interface ConsumptionProgress {
-  /** The last message that a handler has begun with, by its place among them. */
+  /** 1-based index of the last message that a handler has started processing. */
   begun: number;
   received: number;
 }
 
-/** ACK, NACK and EXTEND of one consumption: what comes in one step is as few messages as possible. */
+/** Batches a consumer's ACK, NACK and EXTEND calls of one step into as few protocol messages as possible. */
 export class Settlements implements Flushable {
   private calls: SettleCall[] = [];
   private readonly waiting = new Map<number, readonly SettleWaiter[]>();
   private lastCall = 0;
   private dirty = false;
-  /** What the dispatcher knows of `begun`. */
+  /** Value of `progress.begun` that was last sent to the dispatcher. */
   private reported = 0;
 
   constructor(
@@ -47,7 +50,7 @@ export class Settlements implements Flushable {
     private readonly code: number,
     private readonly target: () => { session: Session; line: number } | undefined,
     private readonly progress: Readonly<ConsumptionProgress>,
-    /** Hears of what nobody waits for. */
+    /** Callback for failures of calls that have no promise. */
     private readonly failed: (error: TrunklineError) => void,
   ) {}
 
@@ -55,7 +58,7 @@ export class Settlements implements Flushable {
     return this.waiting.size;
   }
 
-  /** Acknowledges without anybody who waits: only a failure is reported. */
+  /** Acknowledges a message without creating a promise. Only a failure is reported. */
   ackSilently(sequence: number): void {
     this.add(ACK, sequence);
   }
@@ -98,7 +101,7 @@ export class Settlements implements Flushable {
     this.report();
   }
 
-  /** Tells the dispatcher at the end of the step what handlers have begun with. */
+  /** Schedules a flush at the end of the step, which also reports the handlers' progress to the dispatcher. */
   report(): void {
     if (this.dirty) return;
     this.dirty = true;
@@ -133,7 +136,7 @@ export class Settlements implements Flushable {
     }
   }
 
-  /** SETTLED. */
+  /** Handles the dispatcher's SETTLED reply. */
   settled({ call, failed, code, message }: payload.Settled): void {
     const bad = (sequence: number) => {
       for (let index = 0; index + 1 < failed.length; index += 2) {
@@ -154,7 +157,7 @@ export class Settlements implements Flushable {
     if (waiters === undefined && failed.length > 0) this.failed(errorFor(failed[0]!));
   }
 
-  /** The session is gone, and with it what it holds. */
+  /** Rejects all pending calls because the session was lost. */
   lost(): void {
     this.reported = 0;
     const waiting = [...this.waiting.values()];
@@ -169,6 +172,6 @@ function sameTerms(one: Terms, other: Terms): boolean {
 }
 
 function gone(): TrunklineError {
-  const message = 'the session or the consumption ended before the answer: the message may come again';
+  const message = 'the session or the consumer ended before the dispatcher replied: the message may be redelivered';
   return new TrunklineError('DISCONNECTED', message, { retryable: true });
 }

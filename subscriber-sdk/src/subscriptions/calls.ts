@@ -19,8 +19,8 @@ interface Call {
 type Subscribe = (code: number, options: SubscribeOptions, handler: (message: Message) => void) => Subscription;
 
 /**
- * `client.request`: subscriptions that end with their first final response (rule 10). Identical ones that are under
- * way at the same time are one.
+ * Implements `client.request` as a subscription that ends with its first final response (rule 10). Concurrent identical
+ * requests share one subscription.
  */
 export class Calls {
   private readonly calls = new Map<string, Call>();
@@ -28,7 +28,7 @@ export class Calls {
   constructor(
     private readonly context: SessionContext,
     private readonly subscribe: Subscribe,
-    /** What a request of this code waits for, as far as it is known. */
+    /** Returns the reason why requests for a service code are pending, if known. */
     private readonly missing: (code: number) => string | undefined,
   ) {}
 
@@ -36,7 +36,7 @@ export class Calls {
     return this.calls.size;
   }
 
-  /** @param params encoded */
+  /** @param params The params, already encoded. */
   async request(code: number, params: Uint8Array, options: RequestOptions): Promise<Message> {
     checkCode(code);
     const { timeoutMs = DEFAULT_TIMEOUT, signal } = options;
@@ -53,7 +53,7 @@ export class Calls {
       if (this.calls.get(key)?.waiting === waiting) this.calls.delete(key);
       for (const waiter of [...waiting]) settle(waiter);
     };
-    // Only the last of those who wait gets the message itself: what one writes into it no other one reads.
+    // Every caller but the last gets a copy, so that modifying the body does not affect other callers.
     const answer = (message: Message) =>
       finish((waiter) => waiter.resolve(waiting.size > 1 ? separate(message) : message));
     let last: Message | undefined;
@@ -63,10 +63,11 @@ export class Calls {
     });
     const call: Call = { subscription, waiting };
     this.calls.set(key, call);
-    // The `end` event follows a refusal, too, so the `error` event is ignored.
+    // A refusal also emits `end`, so the `error` event can be ignored.
     subscription.on('error', () => {});
     subscription.on('end', ({ code: reason, message, exit, retryable }) => {
-      // Whoever sends the output of a command does not know which line is the last, so that none is flagged as final.
+      // A provider that streams a command's output cannot know which line is the last, so it flags no response as
+      // final.
       if (last !== undefined && (reason === 'COMPLETED' || (reason === 'EXITED' && exit === 0))) {
         answer(last);
         return;
@@ -77,12 +78,13 @@ export class Calls {
     return call;
   }
 
-  /** Why a request ran out of time. */
+  /** Explains why a request timed out. */
   private reason({ code, state }: Subscription): string {
     const known = this.missing(code);
     if (known !== undefined) return known;
-    if (state === 'live' || state === 'stale') return `the provider of ${code} accepted the request and sent none`;
-    return code === 0 ? 'the dispatcher has not answered' : `no provider of ${code} has answered`;
+    if (state === 'live' || state === 'stale')
+      return `the provider of service ${code} accepted the request but sent no final response`;
+    return code === 0 ? 'the dispatcher has not replied' : `no provider of service ${code} has replied`;
   }
 
   private wait(key: string, call: Call, timeout: number, signal: AbortSignal | undefined): Promise<Message> {
@@ -123,7 +125,7 @@ export class Calls {
 
 const again = { retryable: true };
 
-/** Rule 1: the code and the exact bytes. */
+/** Returns the deduplication key of a request: its service code and exact params bytes (rule 1). */
 function identity(code: number, params: Uint8Array): string {
   return `${code}:${paramsKey(params)}`;
 }

@@ -2,22 +2,26 @@ import { Fifo, isThenable, type TrunklineError } from '@trunkline/proto';
 import { type LoopSource, MessageIterator } from '../iterator.js';
 import { hold, Message, release } from '../message.js';
 
+/**
+ * Handles one message of a subscription. If the handler returns a promise, the next message waits for it unless
+ * `ordered` is false.
+ */
 export type MessageHandler = (message: Message) => unknown;
 
 const NONE: readonly MessageIterator[] = [];
 
 /**
- * Brings the messages and events of one subscription to its handler, listeners and loops, in order. What they cannot
- * take yet waits here, unconsumed, so the session's credit bounds it (PROTOCOL.md §6).
+ * Delivers a subscription's messages and events in order to its handler, listeners and loops. Buffered messages keep
+ * their flow-control credit, so the session's receive window limits the buffer (PROTOCOL.md §6).
  */
 export abstract class Delivery implements LoopSource<Message> {
-  /** Made when something has to wait. */
+  /** Buffered messages and events. Created on first use. */
   private queue: Fifo<Message | (() => void)> | undefined = undefined;
   private iterators: readonly MessageIterator[] = NONE;
-  /** A handler runs, or in ordered mode its promise is not settled. */
+  /** True while a handler is running or, in ordered mode, while its promise is pending. */
   private busy = false;
   private stopped = false;
-  /** There was a `message` listener once. Until then the hot path need not ask whether there is one. */
+  /** Whether a `message` listener was ever added. While false, the hot path skips the listener lookup. */
   private hadListener = false;
   private end: { readonly error: TrunklineError | undefined } | undefined = undefined;
 
@@ -26,15 +30,15 @@ export abstract class Delivery implements LoopSource<Message> {
     private readonly ordered: boolean,
   ) {}
 
-  /** Whether there are `message` listeners. */
+  /** Returns whether the subscription has `message` listeners. */
   protected abstract hasListeners(): boolean;
 
-  /** Calls them; a promise when one of them returned one. Never throws and never rejects. */
+  /** Calls the `message` listeners. Returns a promise if any listener is asynchronous. Never throws or rejects. */
   protected abstract callListeners(message: Message): Promise<unknown> | undefined;
 
   protected abstract handlerFailed(error: unknown): void;
 
-  /** The last loop was left and nobody else takes messages. */
+  /** Called when the last loop has exited and the subscription has no handler or `message` listener. */
   protected abstract abandoned(): void;
 
   private get hasConsumer(): boolean {
@@ -61,13 +65,13 @@ export abstract class Delivery implements LoopSource<Message> {
     if (this.waits) this.drain();
   }
 
-  /** Runs `event` behind the messages that wait for a handler; at once when there is nobody to wait for. */
+  /** Runs `event` after the buffered messages, or immediately if no delivery is pending. */
   event(event: () => void): void {
     if (this.immediate) event();
     else this.push(event);
   }
 
-  /** Whether an event waits for nothing. */
+  /** Whether an event can be emitted now without overtaking a message. */
   get immediate(): boolean {
     return this.stopped || !(this.busy || this.waits) || !this.hasConsumer;
   }
@@ -124,7 +128,7 @@ export abstract class Delivery implements LoopSource<Message> {
     }
   }
 
-  /** A listener was added: what waited for one comes after the code that runs now. */
+  /** Called when a `message` listener is added. Buffered messages are delivered in a microtask. */
   listened(): void {
     this.hadListener = true;
     if (this.waits) Promise.resolve().then(() => this.drain());
@@ -145,7 +149,7 @@ export abstract class Delivery implements LoopSource<Message> {
 
   take(message: Message): boolean {
     try {
-      // Reading the meta decodes it, which throws where it is malformed.
+      // Reading `meta` decodes the metadata and throws if it is malformed.
       if (message.meta !== undefined) return true;
     } catch (error) {
       this.handlerFailed(error);
@@ -165,10 +169,10 @@ export abstract class Delivery implements LoopSource<Message> {
     if (!this.hasConsumer) this.abandoned();
   }
 
-  /** Nothing more comes: loops end behind what waits, then `event` runs. */
+  /** Marks the end of the stream. After the buffered messages are delivered, loops end and `event` runs. */
   complete(error: TrunklineError | undefined, event: () => void): void {
     if (!this.hasConsumer) {
-      // Nobody may ever come for what waits, and then its bytes would be missing from the credit for good.
+      // The buffered messages may never be read, so return their credit now to avoid leaking it.
       for (const item of this.queue?.values() ?? []) if (item instanceof Message) release(item);
     }
     this.event(() => {
@@ -184,7 +188,7 @@ export abstract class Delivery implements LoopSource<Message> {
     for (const iterator of iterators) iterator.end(end?.error);
   }
 
-  /** Nobody is called any more, and what waits is dropped (rule 8). */
+  /** Stops delivery immediately and drops the buffered messages (rule 8). */
   stop(error: TrunklineError | undefined): void {
     if (this.stopped) return;
     this.stopped = true;

@@ -4,34 +4,43 @@ import type { WindowShare } from '../window-share.js';
 import type { GapEvent, Subscription, SubscriptionInput, SubscriptionOwner } from './subscription.js';
 import type { RequestBatch } from './unanswered.js';
 
-/** No position in the stream is known. */
+/** Resume position of a subscription that has no position in the stream yet. */
 const NOWHERE = -1;
-/** Late responses that are remembered between two positions. Beyond that some may come twice after a lost session. */
+/**
+ * Maximum number of out-of-order sequences remembered between two POSITION messages. Beyond this limit, some responses
+ * may be delivered twice after a reconnect.
+ */
 const MAX_AHEAD = 10_000;
 const HISTORY_LOST: GapEvent = Object.freeze({ count: 0, first: 0, last: 0, reason: 'history lost' });
 
-/** What is so of an entry: bits of one number, as a program may have a million entries. */
+/** State flags of an entry, packed into one number because an application may have a million subscriptions. */
 const Is = { OVER: 1, LATE: 2, RESUMING: 4, GAP_DUE: 8, NODE_BEHIND: 16 } as const;
 
-/** The table that an entry belongs to. */
+/** The subscription table, as seen by its entries. */
 export interface EntryOwner {
   readonly log: Log;
-  /** `notify`: the dispatcher does not know yet that it ended (rule 8). */
+  /** Removes an entry. If `notify` is true, CANCEL is sent to the dispatcher (rule 8). */
   remove(entry: SubscriptionEntry, notify: boolean): void;
 }
 
-/** A lane as this session knows it. Equal subscriptions of one session may share it; nearly always there is one. */
+/**
+ * The subscriptions of this session that receive on one line ID (one lane). Identical subscriptions share a line, but
+ * most lines have only one.
+ */
 export class Line {
-  /** Number of the last response, where the dispatcher counts them (PROTOCOL.md §18.4); 0: unknown. */
+  /** Number of the last response, if the dispatcher counts responses (PROTOCOL.md §18.4). 0 if unknown. */
   count = 0;
   only: SubscriptionEntry | undefined = undefined;
-  /** More than one. Replaced when one leaves, appended to when one joins, so that a walk over it goes on undisturbed. */
+  /**
+   * The entries of a shared line. Removal replaces the array instead of mutating it, so that a running iteration is not
+   * disturbed.
+   */
   private many: SubscriptionEntry[] | undefined = undefined;
 
   constructor(
     readonly id: number,
     first: SubscriptionEntry,
-    /** Whose snapshot is under way; an ACCEPTED is directly followed by its snapshot. */
+    /** The entry that is receiving its snapshot. A snapshot directly follows the entry's ACCEPTED. */
     public joining: SubscriptionEntry | undefined,
   ) {
     this.only = first;
@@ -45,7 +54,7 @@ export class Line {
     return this.many === undefined && this.only === undefined;
   }
 
-  /** Counts responses that a GAP told of. Those of a snapshot have no numbers. */
+  /** Adds the responses that a GAP reports to the line's count. Snapshot responses are not counted. */
   missed({ count, first, last }: payload.Gap): void {
     const joined = this.joining?.joined ?? 0;
     if (this.count === 0 || last <= joined) return;
@@ -69,28 +78,28 @@ export class Line {
   }
 }
 
-/** One subscription on the wire. */
+/** Protocol state of one subscription: its request, line and resume position. */
 export class SubscriptionEntry implements SubscriptionOwner {
   line: Line | undefined = undefined;
   private is = 0;
-  /** The history that `resume` belongs to, one character a byte. */
+  /** Epoch that the resume position belongs to, as a binary string (one character per byte). */
   epoch = '';
-  /** Up to here everything was received that is for this entry. */
+  /** Resume position: every response for this subscription up to this sequence has been received. */
   resume = NOWHERE;
-  /** What came up to here is older than the subscription. */
+  /** Responses up to this sequence predate the subscription. */
   private since = 0;
-  /** Where responses may be late: what was received behind `resume`. */
+  /** Sequences received beyond the resume position, for deduplication when responses can arrive out of order. */
   private ahead: Set<number> | undefined = undefined;
-  /** Number of the last response of its line when the session was lost; 0: unknown. */
+  /** Response count of the line when the session was lost. 0 if unknown. */
   private count = 0;
-  /** Last sequence of the stream when it was joined. */
+  /** Last sequence of the stream when the subscription joined it. */
   joined = 0;
-  /** How many kept responses came since then. */
+  /** Number of snapshot responses received since the subscription joined the stream. */
   keptCount = 0;
-  /** What its handlers hold of the session's window; made when they first hold something. */
+  /** The part of the receive window held by this subscription's handlers. Created on first use. */
   share: WindowShare | undefined = undefined;
 
-  /** Takes the listener for an abort away again; most have none. */
+  /** Removes the abort listener. Undefined if the subscription has no signal. */
   private unlisten: (() => void) | undefined = undefined;
   private inside: SubscriptionInput | undefined = undefined;
 
@@ -103,7 +112,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
     private readonly table: EntryOwner,
     readonly request: number,
     { code, params, terms, start }: RequestFields,
-    /** Until the request is answered for the first time. */
+    /** The batch that counts this request until the first reply arrives. */
     public unanswered: RequestBatch | undefined,
   ) {
     this.code = code;
@@ -120,24 +129,30 @@ export class SubscriptionEntry implements SubscriptionOwner {
     return (this.is & Is.OVER) !== 0;
   }
 
-  /** Responses may come behind newer ones: only the dispatcher knows up to where nothing is missing. */
+  /**
+   * Whether responses can arrive out of order. If so, only the dispatcher knows up to which sequence delivery is
+   * complete.
+   */
   private get late(): boolean {
     return (this.is & Is.LATE) !== 0;
   }
 
-  /** The last REQUEST said where the entry stands. */
+  /** Whether the last REQUEST carried a resume position. */
   private get resuming(): boolean {
     return (this.is & Is.RESUMING) !== 0;
   }
 
-  /** History was lost, and the user is not notified yet: a GAP from the dispatcher may say how much. */
+  /**
+   * Whether history was lost and the application has yet to be notified. A GAP from the dispatcher may still supply the
+   * count.
+   */
   get gapDue(): boolean {
     return (this.is & Is.GAP_DUE) !== 0;
   }
 
   /**
-   * Live responses up to here are not for this entry: they were sent to the line before it joined. What was delayed when the
-   * session before was lost still comes.
+   * Live responses up to this sequence are skipped, because they were sent to the line before this subscription joined.
+   * The floor is 0 when resuming, if responses delayed in the previous session can still arrive.
    */
   private get floor(): number {
     return this.resuming && this.late && (this.is & Is.NODE_BEHIND) === 0 ? 0 : this.joined;
@@ -151,12 +166,12 @@ export class SubscriptionEntry implements SubscriptionOwner {
     this.set(Is.OVER, true);
   }
 
-  /** A GAP told what it lacks. */
+  /** Records that the lost history has been reported. */
   gapNotified(): void {
     this.set(Is.GAP_DUE, false);
   }
 
-  /** @param signal ends it */
+  /** @param signal Aborting this signal ends the subscription. */
   attach(input: SubscriptionInput, signal: AbortSignal | undefined): void {
     this.inside = input;
     if (signal === undefined) return;
@@ -176,14 +191,15 @@ export class SubscriptionEntry implements SubscriptionOwner {
   }
 
   ended(): void {
-    // Messages that arrived before the end may still wait for the handler, so the signal counts until they are delivered.
+    // The abort listener is removed only now, because buffered messages are still delivered after the stream has ended.
     this.unlisten?.();
     this.unlisten = undefined;
   }
 
   /**
-   * Rule 9: goes on where it was. Who wants live responses only gets no others, and is told what it missed. `exact`: the
-   * dispatcher understands positions.
+   * Returns the start position for the next REQUEST, resuming where the subscription left off (rule 9). A live-only
+   * subscription gets no replay, but is told how many responses it missed.
+   * @param exact Whether the dispatcher supports the `position` feature.
    */
   start(exact: boolean): payload.Start {
     const { from: start, resume: sequence, count } = this;
@@ -193,17 +209,17 @@ export class SubscriptionEntry implements SubscriptionOwner {
     return again ? { from: start.from === LIVE ? LIVE : AFTER, sequence, epoch: keyBytes(this.epoch), count } : start;
   }
 
-  /** Its session is gone. */
+  /** Detaches the entry from a lost session. */
   detach(): void {
     this.count = this.line?.count ?? this.count;
     this.line = undefined;
     this.share = undefined;
   }
 
-  /** The request was accepted. Returns whether history was lost of which no GAP tells. */
+  /** Applies an ACCEPTED message. Returns true if history was lost and no GAP will report the loss. */
   begin({ epoch, late, snapshot, resumed }: payload.KeyedAccepted): boolean {
     const another = this.epoch !== '' && this.epoch !== epoch;
-    // Neither the old history nor the new one is known to have had a response.
+    // No gap is reported if neither the old history nor the new one is known to contain a response.
     const empty = this.resume !== NOWHERE && !this.hasBegun && this.joined === 0;
     if (another) {
       this.ahead = undefined;
@@ -217,7 +233,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
       this.resume = goesOn ? sequence : 0;
       this.since = goesOn ? sequence : this.joined;
     }
-    // another node of a cluster may be behind the one before: what it still gets was received already
+    // After a failover, the new node may lag behind the previous one and send responses that were already received.
     const isBehind = this.resuming && !another && this.resume > this.joined;
     this.set(Is.NODE_BEHIND, isBehind);
     if (isBehind) this.joined = this.resume;
@@ -228,7 +244,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
     return this.gapDue && (another || !known);
   }
 
-  /** Takes a live response. Returns false if the entry has had it, or it is not for it. */
+  /** Records a live response. Returns false if the response is a duplicate or predates the subscription. */
   take(sequence: number): boolean {
     if (sequence <= this.floor) return false;
     if (!this.late) {
@@ -238,7 +254,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
     return this.takeAhead(sequence);
   }
 
-  /** Takes a kept response, likewise. They come in the order of their sequences. */
+  /** Records a snapshot response, and returns false for a duplicate. Snapshot responses arrive in sequence order. */
   takeKept(sequence: number): boolean {
     this.since = Math.min(this.since, sequence);
     if (this.late && this.resuming && !this.takeAhead(sequence)) return false;
@@ -254,17 +270,17 @@ export class SubscriptionEntry implements SubscriptionOwner {
     return true;
   }
 
-  /** All that is kept has come. What was delayed when the session before was lost may still follow. */
+  /** Called at the end of the snapshot. Responses that were delayed in the previous session may still follow. */
   complete(): void {
     if (!this.late || !this.resuming) this.moveTo(this.joined);
   }
 
-  /** Whether its history is known to have had a response. */
+  /** Whether the stream's history is known to contain a response. */
   private get hasBegun(): boolean {
     return this.resume > 0 || this.ahead !== undefined;
   }
 
-  /** Nothing is missing up to `sequence`, or it was reported. */
+  /** Advances the resume position. Every response up to `sequence` has been received or reported as a gap. */
   moveTo(sequence: number): void {
     if (sequence <= this.resume) return;
     this.resume = sequence;
@@ -273,26 +289,28 @@ export class SubscriptionEntry implements SubscriptionOwner {
     if (this.ahead.size === 0) this.ahead = undefined;
   }
 
-  /** A GAP of its line. Returns what of it this entry has to report, if anything. */
+  /** Returns the part of a GAP on the line that affects this subscription, if any. */
   concerned(gap: payload.Gap): GapEvent | undefined {
     const { count, first, last, reason, request } = gap;
     if (request !== 0 && request !== this.request) return undefined;
     if (last === 0) return { count, first, last, reason };
     if (reason === 'history') return this.lacks(gap);
-    // Some of it may concern others of the line: those who were there before, or whose snapshot it was.
+    // Part of the gap may affect only other subscriptions on the line, which joined earlier or were receiving a
+    // snapshot.
     if (this.late) return last > this.floor ? { count, first, last, reason } : undefined;
     const from = Math.max(first, this.resume + 1);
     return from > last ? undefined : { count: Math.min(count, last - from + 1), first: from, last, reason };
   }
 
-  /** The history lacks responses since its last session. */
+  /** Handles a `history` gap: responses since the previous session that the dispatcher no longer retains. */
   private lacks({ count, first, last, reason }: payload.Gap): GapEvent | undefined {
     const from = Math.max(first, this.since + 1);
     let had = 0;
     for (const each of this.ahead ?? []) if (each >= from && each <= last) had++;
     this.moveTo(last);
     if (had > last - from) return undefined;
-    // Where only a part is younger than the subscription it can be counted if it is all of them.
+    // If the gap starts before the subscription, the remaining part can be counted only if every sequence in the gap
+    // was lost.
     const whole = count === last - first + 1;
     return { count: from === first ? count : whole ? last - from + 1 : 0, first: from, last, reason };
   }

@@ -19,28 +19,31 @@ import { SharedResponse, type SharedWindow, WindowShare } from '../window-share.
 import { type EntryOwner, Line, SubscriptionEntry } from './subscription-entry.js';
 import { Unanswered } from './unanswered.js';
 
-/** Service codes for which it is remembered what their requests wait for. */
+/** Maximum number of service codes for which the reason of a pending request is remembered. */
 const MAX_MISSING = 1024;
 
-/** The subscriptions of a client and the lines of its session: brings what the dispatcher says to the right ones. */
+/** Holds a client's subscriptions and routes messages from the dispatcher to them by line ID. */
 export class SubscriptionTable implements EntryOwner {
   private readonly entries = new IdMap<SubscriptionEntry>();
   private readonly lines = new IdMap<Line>();
   private session: Session | undefined = undefined;
   private window: SharedWindow | undefined = undefined;
-  /** Whether the dispatcher says exactly what is missing (PROTOCOL.md §18.4). */
+  /** Whether the dispatcher reports positions and gaps exactly (PROTOCOL.md §18.4). */
   private exact = false;
   private lastRequest = 0;
   private roundAgain = false;
-  /** Request ids of others in the session. */
+  /** Request IDs reserved by queue consumers. */
   private readonly taken = new Set<number>();
   readonly unanswered = new Unanswered();
-  /** What the dispatcher last said that requests wait for, by service code; until one of that code is answered. */
+  /**
+   * The dispatcher's last reason for pending requests, by service code. Cleared when a request for the code is
+   * accepted.
+   */
   readonly missing = new Map<number, string>();
 
   constructor(
     readonly log: Log,
-    /** Subscriptions wait that have no listener for it. */
+    /** Callback for pending subscriptions that have no `waiting` listener of their own. */
     private readonly onWaiting: (waiting: WaitingEvent, subscriptions: number) => void,
   ) {}
 
@@ -52,7 +55,7 @@ export class SubscriptionTable implements EntryOwner {
     return this.lines.size;
   }
 
-  /** Makes room for a subscription; `send` follows when the caller is ready for answers. */
+  /** Registers a subscription. The caller calls `send` once it is ready to handle replies. */
   add(fields: RequestFields): SubscriptionEntry {
     const entry = new SubscriptionEntry(this, this.freeRequest(), fields, this.unanswered.add());
     this.entries.set(entry.request, entry);
@@ -60,7 +63,7 @@ export class SubscriptionTable implements EntryOwner {
   }
 
   private freeRequest(): number {
-    // In the first round through the numbers none was used before.
+    // Until the counter wraps around, every new ID is unused.
     if (!this.roundAgain && this.lastRequest < 0xffffffff) return ++this.lastRequest;
     this.roundAgain = true;
     do this.lastRequest = (this.lastRequest % 0xffffffff) + 1;
@@ -68,7 +71,7 @@ export class SubscriptionTable implements EntryOwner {
     return this.lastRequest;
   }
 
-  /** A request id for something else than a subscription, until it is released. */
+  /** Reserves a request ID for a queue consumer, until `release` is called. */
   reserve(): number {
     const request = this.freeRequest();
     this.taken.add(request);
@@ -80,9 +83,8 @@ export class SubscriptionTable implements EntryOwner {
   }
 
   /**
-   * Sends the REQUEST if there is a session; otherwise the next one begins with it. Within a session it is not sent
-   * again: what gets lost on the link ends the session (PROTOCOL.md M-26), and a dispatcher that has much to do would
-   * only get more.
+   * Sends the REQUEST now, or when the next session opens. A REQUEST is never retried within a session: a lost batch
+   * ends the session (PROTOCOL.md M-26), and retries would only add load to a busy dispatcher.
    */
   send(entry: SubscriptionEntry): void {
     const { session } = this;
@@ -91,16 +93,16 @@ export class SubscriptionTable implements EntryOwner {
     const written = payload.writeRequest(request, params, terms, entry.start(this.exact));
     const length = HEADER_BYTES + written.length;
     if (length > session.peerMaxMessage) {
-      const text = `request has ${length} bytes, at most ${session.peerMaxMessage}`;
+      const text = `the request is ${length} bytes, but the dispatcher accepts at most ${session.peerMaxMessage}`;
       this.remove(entry, false);
-      // The refusal comes after `subscribe` has returned, because its caller has no listeners before.
+      // Refuse in a microtask, so that the caller of `subscribe` can add listeners first.
       Promise.resolve().then(() => entry.input.refused(new TrunklineError('MESSAGE_TOO_LARGE', text)));
       return;
     }
     session.sendWritten({ type: Type.REQUEST, code }, written);
   }
 
-  /** Forgets the entry. `notify`: the dispatcher does not know yet that it ended (rule 8). */
+  /** Removes an entry. If `notify` is true, CANCEL is sent to the dispatcher (rule 8). */
   remove(entry: SubscriptionEntry, notify: boolean): void {
     if (entry.over) return;
     entry.end();
@@ -128,7 +130,7 @@ export class SubscriptionTable implements EntryOwner {
     if (line.empty) this.lines.delete(line.id);
   }
 
-  /** A session began: everything is requested again, in one burst (rule 11). */
+  /** Resends the REQUEST of every subscription when a session opens (rule 11). */
   open(session: Session, window: SharedWindow): void {
     this.session = session;
     this.window = window;
@@ -148,14 +150,14 @@ export class SubscriptionTable implements EntryOwner {
     }
   }
 
-  /** Ends everything from this side. `failed`: loops throw the error. */
+  /** Ends all subscriptions locally. If `failed` is true, their `for await` loops throw the error. */
   close(error: TrunklineError, failed: boolean): void {
     for (const entry of [...this.entries.values()]) entry.input.dropped(error, failed);
     this.session = undefined;
     this.lines.clear();
   }
 
-  /** Returns whether the message is the table's business. */
+  /** Handles a control message. Returns false if the message is not for a subscription. */
   control(session: Session, type: number, batch: Uint8Array, at: number): boolean {
     switch (type) {
       case Type.ACCEPTED:
@@ -177,7 +179,8 @@ export class SubscriptionTable implements EntryOwner {
         if (gap.reason !== 'history') this.lines.get(readU32(batch, at + OFFSET.line))?.missed(gap);
         this.each(batch, at, (entry) => {
           const own = entry.concerned(gap);
-          // A GAP about the history says how much of it was lost. Before any other GAP the loss is reported without a count.
+          // A `history` gap supplies the count of the lost history. Before any other gap, the loss is reported without
+          // a count.
           if (gap.reason !== 'history') entry.reportGap();
           else if (gap.request === 0 || gap.request === entry.request) entry.gapNotified();
           if (own !== undefined && !entry.over) entry.input.gap(own);
@@ -187,7 +190,7 @@ export class SubscriptionTable implements EntryOwner {
       case Type.POSITION: {
         const sequence = readU53(batch, at + OFFSET.sequence);
         this.each(batch, at, (entry) => {
-          // What is kept is still to come.
+          // Do not advance a subscription whose snapshot is still arriving.
           if (entry.line?.joining !== entry) entry.moveTo(sequence);
         });
         return true;
@@ -204,10 +207,13 @@ export class SubscriptionTable implements EntryOwner {
     }
   }
 
-  /** Requests wait, for instance because nobody provides their code. Returns whether it is about any of this table. */
+  /**
+   * Handles a NOTICE that requests are pending, for example because the service has no provider. Returns false if the
+   * NOTICE is not for subscriptions.
+   */
   private notice(session: Session, batch: Uint8Array, at: number): boolean {
     const notice = session.decode(payload.notice, batch, at);
-    // Towards a provider the header names no code: that one is about its offers.
+    // A NOTICE without a service code in its header is for the provider that shares this connection.
     if (notice === undefined || readU32(batch, at + OFFSET.code) === 0) return notice === undefined;
     const waiting = { code: knownCode(notice.code, 'NOT_PROVIDED'), message: `waiting: ${notice.message}` };
     if (this.missing.size >= MAX_MISSING) this.missing.delete(this.missing.keys().next().value!);
@@ -218,7 +224,10 @@ export class SubscriptionTable implements EntryOwner {
     return true;
   }
 
-  /** The entries of pairs of request ids. A peer may say any number: no more ids are looked for than there are entries. */
+  /**
+   * Yields the entries within ranges of request IDs. The peer may send huge ranges, so a range never costs more than
+   * one scan of the table.
+   */
   private *within(ranges: readonly number[]): Generator<SubscriptionEntry> {
     for (let index = 0; index + 1 < ranges.length; index += 2) {
       const [first, last] = [ranges[index]!, ranges[index + 1]!];
@@ -251,11 +260,11 @@ export class SubscriptionTable implements EntryOwner {
     if (answer === undefined) return;
     const id = readU32(batch, at + OFFSET.line);
     const entry = this.entries.get(answer.request);
-    // The request was cancelled meanwhile, or the answer is a repetition. The snapshot that follows is for nobody.
+    // Ignore a duplicate ACCEPTED, or one for a cancelled request. The snapshot that follows is discarded.
     if (entry === undefined || entry.line?.id === id) return;
     const sequence = readU53(batch, at + OFFSET.sequence);
     if (entry.line !== undefined) {
-      // It leaves its equals, which it would hold up, and goes on where it is.
+      // The dispatcher moved a slow subscription to a separate line, so that it does not delay identical subscriptions.
       this.move(entry, id, sequence, answer.snapshot);
       return;
     }
@@ -271,7 +280,7 @@ export class SubscriptionTable implements EntryOwner {
     if (!snapshot && !entry.over) entry.input.kept(0, sequence);
   }
 
-  /** The entry goes on on another line. `reading`: the rest of its snapshot comes there. */
+  /** Moves an entry to another line. `reading` is true if the rest of its snapshot arrives on the new line. */
   private move(entry: SubscriptionEntry, id: number, sequence: number, reading: boolean): void {
     const { joined, keptCount } = entry;
     this.join(entry, id, sequence, reading);
@@ -300,7 +309,7 @@ export class SubscriptionTable implements EntryOwner {
     const answer = session.decode(payload.refused, batch, at);
     if (answer === undefined) return true;
     const entry = this.entries.get(answer.request);
-    // An id that was given out here crossed with its CANCEL. Any other is about something that another role sent.
+    // A refusal for an ID issued here crossed with the CANCEL. Any other ID belongs to another role of the connection.
     if (entry === undefined) return answer.request > 0 && answer.request <= this.lastRequest;
     this.remove(entry, false);
     const { message, retryable, position } = answer;
@@ -309,7 +318,7 @@ export class SubscriptionTable implements EntryOwner {
     return true;
   }
 
-  /** Returns whether anybody here has the line. */
+  /** Delivers a run of responses. Returns false if no subscription has the run's line ID. */
   data(session: Session, batch: Uint8Array, start: number, end: number, count: number): boolean {
     const line = this.lines.get(readU32(batch, start + OFFSET.line));
     if (line === undefined) return false;
@@ -334,7 +343,7 @@ export class SubscriptionTable implements EntryOwner {
     const count = entries.length;
     let done = 0;
     for (let index = 0; index < count; index++) entries[index]!.reportGap();
-    // The generation is the same throughout a run.
+    // All messages of a run have the same generation.
     const generation = readU32(batch, start + OFFSET.generation);
     for (let at = start, next = start; at < end; at = next) {
       next = at + readU32(batch, at);
@@ -361,16 +370,19 @@ export class SubscriptionTable implements EntryOwner {
     return entry.share;
   }
 
-  /** The handlers of the entry are not done with a message. */
+  /** Charges a message that the handlers have not finished to the subscription's share of the receive window. */
   private hold(entry: SubscriptionEntry, message: Message): void {
     const share = this.shareOf(entry);
     charge(message, share);
     share.hold(message.length);
-    // The handler has ended it.
+    // The handler may have closed the subscription.
     if (entry.over) share.close();
   }
 
-  /** The same for a line with one entry. Another one may join meanwhile: what comes in this run is not for that one. */
+  /**
+   * Fast path of `live` for a line with one subscription. A subscription that joins during the run does not receive the
+   * run.
+   */
   private liveOf(session: Session, entry: SubscriptionEntry, batch: Uint8Array, start: number, end: number): void {
     let done = 0;
     entry.reportGap();
@@ -409,7 +421,10 @@ export class SubscriptionTable implements EntryOwner {
   }
 }
 
-/** Codes of a newer peer read as a refusal by the source: nobody may take them for a good end. */
+/**
+ * Converts an END payload to an error. An unknown code from a newer peer becomes REFUSED, so it is never mistaken for
+ * success.
+ */
 function endError(end: { code: string; message: string; exit: number | undefined }): TrunklineError {
   const code = end.code === '' ? 'COMPLETED' : knownCode(end.code, 'REFUSED');
   return new TrunklineError(code, end.message || undefined, { exit: end.exit });

@@ -4,98 +4,132 @@ import type { MessageIterator } from '../iterator.js';
 import type { Message } from '../message.js';
 import { Delivery, type MessageHandler } from './delivery.js';
 
+/**
+ * State of a subscription: `pending` until it is first accepted, `live` while the provider is responsive, `stale` while
+ * the provider is unavailable, `disconnected` while the client has no session, and finally `ended`.
+ */
 export type SubscriptionState = 'pending' | 'live' | 'stale' | 'disconnected' | 'ended';
 
-/** Rule 7: what is known of the source. `disconnected` is this process's own session with the dispatcher. */
+/** Reports whether a subscription's provider is available (rule 7). */
 export interface StatusEvent {
+  /** `stale` if the provider is unavailable, `disconnected` if the client lost its session with the dispatcher. */
   readonly state: 'live' | 'stale' | 'disconnected';
+  /** Human-readable cause of the change. May be empty. */
   readonly reason: string;
-  /** Of the upstream subscription; a new one begins a new history of the source. */
+  /** Generation of the upstream subscription. It changes when the dispatcher resubscribes to a provider. */
   readonly generation: number;
 }
 
-/** Responses that will not come. */
+/** Reports messages that were lost and will not be delivered. */
 export interface GapEvent {
-  /** How many; 0: unknown. */
+  /** Number of lost messages, or 0 if unknown. */
   readonly count: number;
-  /** Sequence of the first and the last, 0: unknown. */
+  /** Sequence of the first lost message, or 0 if unknown. */
   readonly first: number;
+  /** Sequence of the last lost message, or 0 if unknown. */
   readonly last: number;
+  /** Cause of the loss, such as `overflow` (the subscriber fell behind) or `history` (no longer retained). */
   readonly reason: string;
 }
 
-/** How a subscription ended; comes once, however it ended. */
+/** Reports how a subscription ended. Emitted exactly once. */
 export interface EndEvent {
-  /** COMPLETED or EXITED from the source; CLOSED or ABORTED from this process; anything else is a failure. */
+  /**
+   * COMPLETED or EXITED if the provider ended the stream, CLOSED or ABORTED if the application did. Any other code is a
+   * failure.
+   */
   readonly code: ErrorCode;
+  /** Human-readable reason for the end. */
   readonly message: string;
-  /** Exit code of the command behind the stream, where there was one. */
+  /** Exit code of the provider's command, if the provider ran one. */
   readonly exit: number | undefined;
+  /** Whether subscribing again later may succeed. */
   readonly retryable: boolean;
 }
 
+/** Reports that the dispatcher accepted a subscription or consumer. Emitted again after each reconnect. */
 export interface AcceptedEvent {
-  /** Last sequence of the stream so far. */
+  /** Last sequence of the stream at the time of acceptance. */
   readonly sequence: number;
+  /** Identifies the stream's history. Sequences can be compared only within one epoch. */
   readonly epoch: Uint8Array;
+  /** Generation of the upstream subscription. Always 0 for a queue. */
   readonly generation: number;
-  /** Kept responses follow. */
+  /** Whether a snapshot of retained responses follows. */
   readonly snapshot: boolean;
-  /** A start `after` joined its history without a hole. */
+  /** Whether the subscription resumed from the requested position without a gap. */
   readonly resumed: boolean;
 }
 
-/** Everything was delivered that was kept before the subscription began. */
+/** Reports that the snapshot is complete: all responses retained from before the subscription have been delivered. */
 export interface SnapshotEvent {
-  /** How many responses that was. */
+  /** Number of responses in the snapshot. */
   readonly count: number;
-  /** Last sequence of the stream then: what comes behind it is live. */
+  /** Last sequence of the stream when the snapshot was taken. Responses with a higher sequence are live. */
   readonly sequence: number;
 }
 
-/** As the event, but for the epoch: one character a byte, which takes a tenth of the memory. */
+/** `AcceptedEvent` with the epoch as a binary string, which takes a tenth of the memory of a Uint8Array. */
 export interface Accepted extends Omit<AcceptedEvent, 'epoch'> {
   readonly epoch: string;
 }
 
-/** What subscriptions and consumptions have in common. */
+/** Events common to subscriptions and consumers. */
 export interface ReadingEvents<State> {
-  /** Each change of `state`; `ended` comes last, whoever ended it. */
+  /** The `state` property changed. The last state is always `ended`. */
   state: readonly [state: State];
+  /** The dispatcher accepted the request. Emitted again after each reconnect. */
   accepted: readonly [accepted: AcceptedEvent];
-  /** The request waits, for instance because nobody provides its code. It goes on by itself. */
+  /**
+   * The request is pending, for example because its service has no provider. It proceeds automatically once the cause
+   * is resolved.
+   */
   waiting: readonly [waiting: WaitingEvent];
+  /** Messages were lost and will not be delivered. */
   gap: readonly [gap: GapEvent];
+  /**
+   * The request was refused, a handler or listener failed, or a message was malformed. Without a listener, the error is
+   * logged.
+   */
   error: readonly [error: TrunklineError];
 }
 
+/** Events of a `Subscription`, with the arguments that their listeners receive. */
 export interface SubscriptionEvents extends ReadingEvents<SubscriptionState> {
+  /** A response arrived. Like a handler, the listener may return a promise. */
   message: readonly [message: Message];
-  /** Comes once after each `accepted`, also when nothing was kept or the filter let nothing pass. */
+  /** The snapshot is complete. Emitted once after each `accepted` event, even if the snapshot was empty. */
   snapshot: readonly [snapshot: SnapshotEvent];
+  /** The stream became live or stale, or the client was disconnected. */
   status: readonly [status: StatusEvent];
+  /** The subscription ended. Emitted exactly once, for any cause. */
   end: readonly [end: EndEvent];
 }
 
-/** What the dispatcher says to one subscription. */
+/** Internal interface through which the subscription table passes messages and events to a subscription. */
 export interface SubscriptionInput {
   readonly subscription: Subscription;
   accepted(answer: Accepted, state: 'live' | 'stale'): void;
   message(message: Message, sequence: number, generation: number): void;
-  /** `count` kept responses came, and no more will. */
+  /** Called at the end of a snapshot of `count` responses. */
   kept(count: number, sequence: number): void;
   status(state: 'live' | 'stale', reason: string, generation: number): void;
   gap(gap: GapEvent): void;
-  /** Returns whether anybody listened. */
+  /** Emits the `waiting` event. Returns false if the event has no listener. */
   waiting(waiting: WaitingEvent): boolean;
   disconnected(reason: string): void;
   refused(error: TrunklineError): void;
   ended(error: TrunklineError): void;
-  /** This process itself ends it: what waits is dropped. `failed`: a loop over it throws the error. */
+  /**
+   * Ends the subscription locally and drops buffered messages. If `failed` is true, `for await` loops throw the error.
+   */
   dropped(error: TrunklineError, failed: boolean): void;
 }
 
-/** Of what has arrived. Kept where a message comes along: each further object costs time where there are many. */
+/**
+ * Position of the last received response. Stored on the delivery object, because touching a further object per message
+ * is slow with many subscriptions.
+ */
 interface Position {
   sequence: number;
   generation: number;
@@ -103,9 +137,9 @@ interface Position {
 
 export interface SubscriptionOwner {
   readonly log: Log;
-  /** Takes the subscription out of the table and notifies the dispatcher. */
+  /** Removes the subscription from the table and notifies the dispatcher. */
   leave(): void;
-  /** No handler is called any more. */
+  /** Called once no handler will be called again. */
   ended(): void;
 }
 
@@ -117,13 +151,16 @@ const moves: Record<SubscriptionState, readonly SubscriptionState[]> = {
   ended: [],
 };
 
-/** Gives the client, and nobody else, the inside of a subscription. */
+/** Returns the internal interface of a subscription. Only the client uses this function. */
 export let inputOf: (subscription: Subscription) => SubscriptionInput;
 
 /**
- * One request of this process, until it ends. Messages go to the handler, to `message` listeners and to `for await`
- * loops; until there is one of these they wait, as they do for slow handlers (`slow` event of the client). Events keep their
- * order among the messages; `state`, `sequence`, `generation` and `epoch` are those of what has arrived.
+ * A subscription to a service, created with `client.subscribe`. Messages are delivered to the handler, to `message`
+ * listeners and to `for await` loops. They are buffered while none of these exists or while handlers are slow (see the
+ * client's `slow` event).
+ *
+ * Events are emitted in order with the messages. The properties `state`, `sequence`, `generation` and `epoch` reflect
+ * the last message received, which may be ahead of the last message delivered.
  */
 export class Subscription extends Events<SubscriptionEvents> implements AsyncIterable<Message>, AsyncDisposable {
   #state: SubscriptionState = 'pending';
@@ -131,18 +168,21 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
   #accepted = false;
   #unsubscribed = false;
   #error: TrunklineError | undefined;
-  /** The `end` event that was not emitted yet. */
+  /** The `end` event, until it is emitted. */
   #ending: EndEvent | undefined;
-  /** Those who called `accepted` and have no answer yet. Most subscriptions have none. */
+  /** Pending `accepted` calls. Created on first use. */
   #acceptance: Waiters | undefined;
   readonly #owner: SubscriptionOwner;
-  /** What the client and the delivery of its messages see of it. */
+  /** Internal state, shared with the client and the message delivery. */
   readonly #inside: SubscriptionInput & Delivery & Position;
 
-  /** Made by `client.subscribe`. */
+  /**
+   * Use `client.subscribe` to create a subscription.
+   * @param code Service code.
+   */
   constructor(
     readonly code: number,
-    /** As they were given. */
+    /** The params that were passed to `subscribe`. */
     readonly params: unknown,
     handler: MessageHandler | undefined,
     ordered: boolean,
@@ -157,25 +197,36 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     inputOf = (subscription) => subscription.#inside;
   }
 
+  /** Current state of the subscription. */
   get state(): SubscriptionState {
     return this.#state;
   }
 
-  /** Of the upstream subscription; 0 before the first answer. */
+  /**
+   * Generation of the upstream subscription. It changes when the dispatcher resubscribes to a provider, and is 0 before
+   * the subscription is accepted.
+   */
   get generation(): number {
     return this.#inside.generation;
   }
 
-  /** Of the last response that arrived; before one, of the stream when it was joined. */
+  /**
+   * Sequence of the last response received. Before the first response, the stream's last sequence when the subscription
+   * joined.
+   */
   get sequence(): number {
     return this.#inside.sequence;
   }
 
-  /** Goes with `sequence`; empty before the first answer (rule 9). */
+  /**
+   * Identifies the history that `sequence` belongs to. Pass both in the `start` option to resume (rule 9). Empty before
+   * the subscription is accepted.
+   */
   get epoch(): Uint8Array {
     return keyBytes(this.#epoch);
   }
 
+  /** Adds an event listener and returns a function that removes it. */
   override on<Name extends keyof SubscriptionEvents>(
     name: Name,
     listener: (...args: SubscriptionEvents[Name]) => unknown,
@@ -186,8 +237,8 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
   }
 
   /**
-   * Resolves once the dispatcher has accepted the request, at once if it has already.
-   * @throws TrunklineError what it was refused with, how it ended before, ABORTED
+   * Resolves when the dispatcher has accepted the subscription, or immediately if it already has.
+   * @throws TrunklineError ABORTED, or the error with which the subscription was refused or ended.
    */
   accepted(signal?: AbortSignal): Promise<void> {
     if (this.#accepted) return Promise.resolve();
@@ -197,16 +248,16 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
   }
 
   /**
-   * Ends the subscription; after the call no handler is called any more (rule 8). Always resolves, in every state and
-   * however often it is called.
+   * Ends the subscription. No handler is called after this call (rule 8). Never rejects, and may be called repeatedly
+   * and in any state.
    */
   close(): Promise<void> {
     return this.#unsubscribed ? Promise.resolve() : this.unsubscribe();
   }
 
   /**
-   * As `close`, but tells a second call from the first one.
-   * @throws TrunklineError NOT_SUBSCRIBED: it was called before
+   * Ends the subscription like `close`, but rejects if called twice.
+   * @throws TrunklineError NOT_SUBSCRIBED if `unsubscribe` or `close` was called before.
    */
   unsubscribe(): Promise<void> {
     if (this.#unsubscribed) return Promise.reject(new TrunklineError('NOT_SUBSCRIBED'));
@@ -215,13 +266,15 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     return Promise.resolve();
   }
 
+  /** Closes the subscription at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
   /**
-   * Loops over the messages. The loop ends with the stream and with `unsubscribe`, and throws what else ended it. Leaving
-   * the loop unsubscribes, unless there are a handler, listeners or other loops.
+   * Iterates over the messages with `for await`. The loop ends normally when the stream completes or the subscription
+   * is closed, and throws any other cause. Leaving the loop unsubscribes, unless a handler, a `message` listener or
+   * another loop remains.
    */
   [Symbol.asyncIterator](): MessageIterator {
     return this.#inside.iterate();
@@ -232,7 +285,7 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     const inside = this.#inside;
     inside.generation = answer.generation;
     if (!answer.snapshot) inside.sequence = answer.sequence;
-    // A sequence of another history means nothing in this one.
+    // A sequence from another epoch is meaningless, so reset it.
     else if (answer.epoch !== this.#epoch) inside.sequence = 0;
     this.#epoch = answer.epoch;
     this.#acceptance?.resolve();
@@ -261,7 +314,7 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     });
   }
 
-  /** The inside of a subscription, for the client and for its delivery. */
+  /** Implements the internal interface as a nested class, which has access to the subscription's private fields. */
   static readonly #Inside = class extends Delivery implements SubscriptionInput, Position {
     sequence = 0;
     generation = 0;
@@ -333,7 +386,7 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     }
 
     abandoned(): void {
-      this.subscription.#drop(new TrunklineError('CLOSED', 'the loop was left'), false);
+      this.subscription.#drop(new TrunklineError('CLOSED', 'the for-await loop exited'), false);
     }
   };
 
@@ -344,14 +397,14 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     this.#inside.event(() => this.emit('status', event));
   }
 
-  /** The event would be emitted now, and nobody listens: then none is made. */
+  /** Returns true if the event would be emitted immediately and has no listener, so that creating it can be skipped. */
   #isUnnoticed(name: keyof SubscriptionEvents): boolean {
     return this.#inside.immediate && !this.has(name);
   }
 
   #move(next: SubscriptionState): void {
     if (!moves[this.#state].includes(next)) {
-      throw new TrunklineError('STATE_INVALID', `subscription: ${this.#state} to ${next}`);
+      throw new TrunklineError('STATE_INVALID', `invalid subscription state transition from ${this.#state} to ${next}`);
     }
     this.#state = next;
     if (next !== 'ended' && !this.#isUnnoticed('state')) this.#inside.event(() => this.emit('state', next));
@@ -366,7 +419,7 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     this.#acceptance = undefined;
   }
 
-  /** Returns whether anybody listened, now or when it was emitted before. */
+  /** Emits the `end` event once. Returns false only if the event was emitted now and had no listener. */
   #emitEnd(): boolean {
     this.#owner.ended();
     const event = this.#ending;

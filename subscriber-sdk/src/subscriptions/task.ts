@@ -3,20 +3,29 @@ import type { Message } from '../message.js';
 import type { SubscribeOptions } from '../options.js';
 import type { EndEvent, GapEvent, StatusEvent, Subscription } from './subscription.js';
 
-/** A subscription as an object, for applications that keep one class per business task; see `client.run`. */
+/**
+ * A subscription described as an object, for applications with one class per business task. Start it with `client.run`.
+ */
 export interface Task {
+  /** Service code to subscribe to. */
   readonly code: number;
+  /** Parameters for the provider: bytes or any JSON value. */
   readonly params?: unknown;
+  /** Further options of the subscription. */
   readonly options?: Omit<SubscribeOptions, 'params'>;
-  /** May return a promise: with `ordered`, the default, the next message waits for it. */
+  /** Handles one message. If the method returns a promise, the next message waits for it unless `ordered` is false. */
   onMessage(message: Message): unknown;
+  /** Called when the stream becomes live or stale, or the client is disconnected. */
   onStatus?(status: StatusEvent): unknown;
+  /** Called when messages were lost. */
   onGap?(gap: GapEvent): unknown;
+  /** Called once when the subscription ends. */
   onEnd?(end: EndEvent): unknown;
+  /** Called when the subscription is refused or another method of the task fails. */
   onError?(error: TrunklineError): unknown;
 }
 
-/** Hands the events of a subscription to the task's methods. */
+/** Routes a subscription's events to the task's methods. */
 export function attachTask(subscription: Subscription, task: Task): void {
   if (task.onStatus !== undefined) subscription.on('status', (status) => task.onStatus?.(status));
   if (task.onGap !== undefined) subscription.on('gap', (gap) => task.onGap?.(gap));

@@ -1,15 +1,15 @@
-/** The requests that were made between two calls of `all`. */
+/** The requests made between two calls of `all`. */
 export interface RequestBatch {
   left: number;
   done: (() => void) | undefined;
 }
 
-/** Counts the requests that have no answer: one promise for any number of them. */
+/** Counts requests that have no reply yet, so that one promise can wait for any number of them. */
 export class Unanswered {
   private wave: RequestBatch = { left: 0, done: undefined };
   private before: Promise<void> = Promise.resolve();
 
-  /** A request is made. What is returned goes to `answered`, once. */
+  /** Counts a new request. Pass the result to `answered` exactly once. */
   add(): RequestBatch {
     this.wave.left++;
     return this.wave;
@@ -19,7 +19,7 @@ export class Unanswered {
     if (--wave.left === 0) wave.done?.();
   }
 
-  /** Resolves when everything that was added so far is answered. */
+  /** Resolves when every request added so far has a reply. */
   all(): Promise<void> {
     const { wave, before } = this;
     if (wave.left === 0) return before;

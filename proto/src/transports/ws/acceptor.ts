@@ -8,18 +8,18 @@ import { WsPeer, type WsPeerOwner } from './peer.js';
 import type { WsSettings } from './settings.js';
 import { SUBPROTOCOL } from './subprotocol.js';
 
-/** How long a connection that this end closed may take to let what was sent leave, ms. */
+/** Timeout for sending buffered data after this side closes a connection, in milliseconds. */
 const closeMs = 10_000;
 
 /**
- * One accepted WebSocket, which is one link: whoever forgets the peer closes the connection, as a page whose timers stand
- * still would not notice otherwise.
+ * The link of one accepted WebSocket. Closing the link also closes the socket, because a page with throttled timers
+ * would not notice the lost session otherwise.
  */
 class WsAcceptedLink implements Link, WsPeerOwner {
   readonly peer: WsPeer;
   private received = false;
   private closed = false;
-  /** Runs until the first batch: one that gets no session ends the connection. */
+  /** Timeout for the first batch. A peer that sends nothing is disconnected. */
   private readonly limit: NodeJS.Timeout;
 
   constructor(
@@ -37,12 +37,12 @@ class WsAcceptedLink implements Link, WsPeerOwner {
     const count = (chunk: Buffer) => {
       came += chunk.length;
       if (this.received) wire.off('data', count);
-      else if (came > settings.strangerBytes) this.peer.refuse('it begins with more than a greeting');
+      else if (came > settings.strangerBytes) this.peer.refuse('the first message is too large for a HELLO');
     };
     wire.on('data', count);
     this.limit = setTimeout(() => {
       settings.counters.silent++;
-      this.peer.refuse('it says nothing');
+      this.peer.refuse('the peer sent no HELLO in time');
     }, settings.strangerMs).unref();
   }
 
@@ -86,13 +86,13 @@ class WsAcceptedLink implements Link, WsPeerOwner {
   }
 }
 
-/** Makes links of requests to upgrade to WebSocket, whichever HTTP server got them. */
+/** Turns WebSocket upgrade requests from any HTTP server into links. */
 export class WsAcceptor implements StepOwner {
   private readonly links = new Set<WsAcceptedLink>();
   private readonly step: SocketStep;
   private accepted = 0;
 
-  /** @param server of `ws`, without a server of its own */
+  /** @param server A `ws` server in `noServer` mode. */
   constructor(
     private readonly address: () => string,
     private readonly server: WebSocketServer,
@@ -107,7 +107,7 @@ export class WsAcceptor implements StepOwner {
     });
   }
 
-  /** Loads the library. */
+  /** Loads the `ws` library on demand and creates an acceptor. */
   static async open(
     address: () => string,
     events: LinkEvents,
@@ -126,12 +126,12 @@ export class WsAcceptor implements StepOwner {
     return new WsAcceptor(address, new WebSocketServer(options), events, settings, warnings);
   }
 
-  /** Takes a request of the event `upgrade` whose origin and path were checked. */
+  /** Handles an HTTP `upgrade` event. The caller must have checked the origin and the path. */
   upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const offered = request.headers['sec-websocket-protocol']?.split(',').map((name) => name.trim()) ?? [];
     if (!offered.includes(SUBPROTOCOL)) {
-      this.refused(`it does not ask for the subprotocol ${SUBPROTOCOL}`);
-      refuseUpgrade(socket, '400 Bad Request', `ask for the subprotocol ${SUBPROTOCOL}`);
+      this.refused(`the client did not request the subprotocol ${SUBPROTOCOL}`);
+      refuseUpgrade(socket, '400 Bad Request', `the WebSocket subprotocol ${SUBPROTOCOL} is required`);
       return;
     }
     const { remoteAddress, remotePort } = request.socket;
@@ -153,7 +153,7 @@ export class WsAcceptor implements StepOwner {
   gone(link: WsAcceptedLink, received: boolean, fault: string | undefined): void {
     if (fault !== undefined) {
       if (!received) this.settings.counters.refusedHandshakes++;
-      this.warnings.warn('connection broken off', { address: this.address(), reason: fault });
+      this.warnings.warn('connection aborted', { address: this.address(), reason: fault });
     }
     if (!received) return;
     this.settings.counters.unreachable++;
@@ -161,13 +161,13 @@ export class WsAcceptor implements StepOwner {
     this.events.onDown?.(link, 'unreachable');
   }
 
-  /** Counts and logs a request that was refused. */
+  /** Counts and logs a rejected upgrade request. */
   refused(reason: string): void {
     this.settings.counters.refusedHandshakes++;
     this.warnings.warn('handshake refused', { address: this.address(), reason });
   }
 
-  /** Ends every connection. */
+  /** Closes all accepted connections. */
   close(): void {
     this.warnings.close();
     for (const link of this.links) link.end(this.settings.lingerMs);
@@ -175,7 +175,7 @@ export class WsAcceptor implements StepOwner {
   }
 }
 
-/** Answers a request to upgrade with a status instead. */
+/** Rejects a WebSocket upgrade request with an HTTP error status. */
 export function refuseUpgrade(socket: Duplex, status: string, reason: string): void {
   const body = `${reason}\n`;
   socket.on('error', () => {});

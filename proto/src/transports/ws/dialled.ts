@@ -4,10 +4,10 @@ import { SocketLink } from '../socket-link.js';
 import { WsPeer, type WsPeerOwner } from './peer.js';
 import { SUBPROTOCOL } from './subprotocol.js';
 
-/** One dialled `ws://` or `wss://` address; after each lost or refused connection it is dialled again. */
+/** Outgoing link to a `ws://` or `wss://` address. It reconnects after a lost or refused connection. */
 export class WsDialledLink extends SocketLink implements WsPeerOwner {
   private peer: WsPeer | undefined = undefined;
-  /** Gives up the attempt that is under way. */
+  /** Cancels the pending connection attempt. */
   private giveUp: (() => void) | undefined = undefined;
 
   send(batch: Uint8Array): void {
@@ -49,9 +49,9 @@ export class WsDialledLink extends SocketLink implements WsPeerOwner {
     let refusal: string | undefined;
     this.giveUp = () => socket.terminate();
     socket.once('unexpected-response', (request, { statusCode = 0 }) => {
-      // what a proxy says while the dispatcher behind it is away is 502 to 504
-      if (statusCode < 500) refusal = `it answers ${statusCode}`;
-      else this.trouble = `it answers ${statusCode}`;
+      // A 5xx status is not a refusal, because a proxy returns 502 to 504 while the dispatcher behind it is down.
+      if (statusCode < 500) refusal = `HTTP status ${statusCode}`;
+      else this.trouble = `HTTP status ${statusCode}`;
       request.destroy();
       socket.terminate();
     });
@@ -72,7 +72,10 @@ export class WsDialledLink extends SocketLink implements WsPeerOwner {
     });
   }
 
-  /** An attempt that came to nothing. @param refusal why the peer, which is there, will not have this end */
+  /**
+   * Handles a failed connection attempt.
+   * @param refusal The reason, if the peer was reachable but the handshake was rejected.
+   */
   private failed(refusal: string | undefined): void {
     this.giveUp = undefined;
     if (this.closed) return;
@@ -95,7 +98,7 @@ export class WsDialledLink extends SocketLink implements WsPeerOwner {
   }
 }
 
-/** Whether the certificate of the peer is not trusted: waiting does not mend that. */
+/** Returns true if the peer's TLS certificate is not trusted, which a quick retry cannot fix. */
 function isCertificateFault({ code = '' }: NodeJS.ErrnoException): boolean {
   return /CERT|^ERR_TLS|UNABLE_TO_VERIFY/.test(code);
 }

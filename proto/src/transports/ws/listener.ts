@@ -11,11 +11,11 @@ import { refuseUpgrade, WsAcceptor } from './acceptor.js';
 import { isForwarded, Origins, ownHosts } from './origins.js';
 import { certificateOf, type WsSettings } from './settings.js';
 
-/** How often connections are looked at that take too long for a request, ms. */
+/** Interval at which the HTTP server checks for timed-out requests, in milliseconds. */
 const lookMs = 2000;
 const keepAliveMs = 60_000;
 
-/** One `ws://` or `wss://` address that is listened at. */
+/** Listener on one `ws://` or `wss://` address. */
 export class WsListener extends SocketListener<WsSettings> {
   private server: Server | SecureServer | undefined = undefined;
   private acceptor: WsAcceptor | undefined = undefined;
@@ -29,7 +29,7 @@ export class WsListener extends SocketListener<WsSettings> {
     settings: WsSettings,
   ) {
     super(text, settings);
-    // as a client writes it in its request
+    // Normalize the path to the form that clients send in their requests.
     this.path = new URL(place.path, 'ws://host').pathname;
   }
 
@@ -41,13 +41,13 @@ export class WsListener extends SocketListener<WsSettings> {
     this.server = server;
     this.acceptor = acceptor;
     server.on('connection', (socket: Socket) => {
-      if (!admit(socket, maxConnections)) this.acceptFailed(`more than ${maxConnections} connections`);
+      if (!admit(socket, maxConnections)) this.acceptFailed(`the limit of ${maxConnections} connections is reached`);
     });
     server.on('upgrade', (request, socket, head) => this.upgrade(request, socket, head));
     server.on('request', (request: IncomingMessage, response: ServerResponse) => {
       request.resume();
       response.writeHead(426, { connection: 'close', upgrade: 'websocket', 'content-type': 'text/plain' });
-      response.end('this port speaks WebSocket\n');
+      response.end('this port accepts only WebSocket connections\n');
     });
     const { host, port } = this.place;
     server.listen({ host: host === '*' ? '0.0.0.0' : host, port, exclusive: true });
@@ -85,7 +85,7 @@ export class WsListener extends SocketListener<WsSettings> {
     return server;
   }
 
-  /** Takes over changed options: a certificate is for later connections. */
+  /** Applies changed origins and certificates to new connections. */
   renew(): void {
     const { host, port, scheme } = this.place;
     this.origins = new Origins(ownHosts(host, port), this.settings.web[this.text]?.origins ?? []);
@@ -98,14 +98,18 @@ export class WsListener extends SocketListener<WsSettings> {
     const { origin } = request.headers;
     const path = request.url?.replace(/\?.*/s, '');
     if (this.origins?.allows(origin) !== true) {
-      this.acceptor?.refused(`pages of ${origin} may not come in`);
-      refuseUpgrade(socket, '403 Forbidden', 'pages of this origin may not come in');
+      this.acceptor?.refused(`the origin ${origin} is not allowed`);
+      refuseUpgrade(socket, '403 Forbidden', 'this origin is not allowed');
     } else if (this.settings.web[this.text]?.direct === true && isForwarded(request.headers)) {
-      this.acceptor?.refused('a proxy passes it on, and nobody asks who it is');
-      refuseUpgrade(socket, '403 Forbidden', 'behind a proxy the dispatcher needs "access" or "tokens"');
+      this.acceptor?.refused('the request came through a proxy, but authentication is not configured');
+      refuseUpgrade(
+        socket,
+        '403 Forbidden',
+        'connections through a proxy require "access" or "tokens" in the dispatcher configuration',
+      );
     } else if (path !== this.path) {
-      this.acceptor?.refused(`it asks for ${path}`);
-      refuseUpgrade(socket, '404 Not Found', `the path is ${this.path}`);
+      this.acceptor?.refused(`unknown path ${path}`);
+      refuseUpgrade(socket, '404 Not Found', `the WebSocket path is ${this.path}`);
     } else this.acceptor?.upgrade(request, socket, head);
   }
 

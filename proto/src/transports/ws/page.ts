@@ -4,10 +4,10 @@ import { formatAddress, parseAddress } from '../address.js';
 import { reconnectPause } from '../reconnect.js';
 import { SUBPROTOCOL } from './subprotocol.js';
 
-/** Pauses before a lost connection is dialled again, ms. */
+/** Initial and maximum reconnect delay, in milliseconds. */
 const pauses = { reconnectMs: 100, reconnectMaxMs: 5000 };
 
-/** What is used of the browser's WebSocket. */
+/** The part of the browser's WebSocket API that this file uses. */
 interface PageSocket {
   binaryType: string;
   readonly readyState: number;
@@ -21,15 +21,15 @@ const browser = globalThis as unknown as { readonly WebSocket: new (url: string,
 
 const OPEN = 1;
 
-/** One dialled address; after each lost connection it is dialled again. */
+/** Outgoing link over the browser's WebSocket. It reconnects after a lost connection. */
 class PageLink implements Link {
   trouble = '';
-  /** When anything last came, ms of the date: other clocks may stand still while the machine sleeps. */
+  /** Time of the last received data, from `Date.now()`, because monotonic clocks may pause while the machine sleeps. */
   receivedAt = 0;
   private socket: PageSocket | undefined = undefined;
   private up = false;
   private closed = false;
-  /** Attempts since the link was last up. */
+  /** Number of connection attempts since the link was last up. */
   private attempts = 0;
   private timer: ReturnType<typeof setTimeout> | undefined = undefined;
 
@@ -39,7 +39,7 @@ class PageLink implements Link {
     private readonly wake: () => void,
     private readonly over: (link: PageLink) => void,
   ) {
-    // Later, so that no event comes before the caller has its link.
+    // Connect in a microtask, so that no event fires before the caller has the link.
     queueMicrotask(() => this.dial());
   }
 
@@ -54,18 +54,18 @@ class PageLink implements Link {
     this.over(this);
   }
 
-  /** Dials at once if it would only later. */
+  /** Reconnects immediately if a reconnect is scheduled. */
   hurry(): void {
     if (this.timer === undefined || this.closed) return;
     clearTimeout(this.timer);
     this.dial();
   }
 
-  /** Gives up a connection of which nothing comes, and dials anew. */
+  /** Drops an unresponsive connection and reconnects. */
   renew(): void {
     if (!this.up) return;
     this.drop();
-    this.down('nothing comes of it');
+    this.down('the connection is unresponsive');
     this.dial();
   }
 
@@ -90,7 +90,7 @@ class PageLink implements Link {
       socket.onmessage = ({ data }) => this.receive(data);
       socket.onclose = ({ code }) => this.ended(code);
     } catch (error) {
-      // the policy of the page may forbid it
+      // The page's security policy may forbid the connection.
       this.trouble = (error as Error).message;
       this.again();
     }
@@ -128,7 +128,7 @@ class PageLink implements Link {
     this.events.onStepEnd?.();
   }
 
-  /** At once the first time: in a hidden page a pause of 100 ms may take a minute. */
+  /** Schedules a reconnect. The first retry is immediate, because a 100 ms timer can take a minute in a hidden page. */
   private again(): void {
     if (this.closed) return;
     const pause = this.attempts === 0 ? 0 : reconnectPause(this.attempts, pauses);
@@ -138,38 +138,43 @@ class PageLink implements Link {
   }
 }
 
-/** Dials by the WebSocket of a browser. */
+/** Transport for outgoing connections over the browser's WebSocket. */
 export class PageTransport implements Transport {
   private readonly links = new Set<PageLink>();
 
-  /** @param wake called with everything that comes: a hidden page's own timers may stand still for a minute */
+  /**
+   * @param wake Called on every socket event to advance timers, which a hidden page may otherwise delay by a minute.
+   */
   constructor(private readonly wake: () => void) {}
 
   listen(): Promise<Listener> {
-    return Promise.reject(new Error('a page cannot listen'));
+    return Promise.reject(new Error('a browser cannot listen for connections'));
   }
 
   dial(address: string, events: LinkEvents): Link {
     const target = parseAddress(address);
     if (target.scheme !== 'ws' && target.scheme !== 'wss') {
-      throw new TrunklineError('ADDRESS_INVALID', `a page dials ws:// and wss://, not "${address}"`);
+      throw new TrunklineError(
+        'ADDRESS_INVALID',
+        `a browser can connect only to ws:// and wss:// addresses, not "${address}"`,
+      );
     }
     const link = new PageLink(formatAddress(target), events, this.wake, (closed) => this.links.delete(closed));
     this.links.add(link);
     return link;
   }
 
-  /** Dials at once what would be dialled later. */
+  /** Runs all scheduled reconnects immediately. */
   hurry(): void {
     for (const link of this.links) link.hurry();
   }
 
-  /** When anything last came over any link, ms of the date. */
+  /** Time of the last data received on any link, from `Date.now()`. */
   get receivedAt(): number {
     return Math.max(0, ...[...this.links].map((link) => link.receivedAt));
   }
 
-  /** Gives up connections of which nothing comes. */
+  /** Drops the current connections and reconnects. */
   renew(): void {
     for (const link of this.links) link.renew();
   }

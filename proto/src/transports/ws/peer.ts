@@ -7,38 +7,40 @@ import type { SocketStep } from '../step.js';
 import { UNREAD, UnreadLimit } from '../unread-limit.js';
 
 /**
- * Up to so many bytes are copied out of what was read with them, so that whoever keeps a batch of a slow stream keeps no
- * slab of 64 KiB.
+ * Batches up to this many bytes are copied out of the read buffer, so that a retained batch does not pin a 64 KiB slab.
  */
 const MAX_COPIED = 16 * 1024;
-/** What a connection leaves to the collector of garbage when it is over, bytes. */
+/** Estimated garbage left by a closed connection, in bytes. */
 const LEFT_BEHIND = 64 * 1024;
 
-/** Codes of RFC 6455 §7.4.1. */
+/** WebSocket close codes (RFC 6455 §7.4.1). */
 const CloseCode = { done: 1000, leaving: 1001, unsupported: 1003 } as const;
 
-/** Who hears of a WebSocket. */
+/** Callbacks for the events of a `WsPeer`. */
 export interface WsPeerOwner {
   onMessage(batch: Uint8Array): void;
-  /** The connection is over; called once, and last, unless this end closed it. `fault` says what was wrong, if anything. */
+  /**
+   * Called once, as the last callback, when the connection closes, unless `end` or `abandon` closed it. `fault`
+   * describes the error, if any.
+   */
   onGone(fault: string | undefined): void;
 }
 
-/** One open WebSocket, at either end. */
+/** One open WebSocket connection, incoming or outgoing. */
 export class WsPeer {
-  /** Nothing more is taken. */
+  /** Whether the connection has stopped processing input. */
   done = false;
   private closed = false;
   private notified = false;
   private fault: string | undefined = undefined;
-  /** The step goes on for too long: what has been read already waits for the next. */
+  /** Whether the time slice is used up, so that received batches are deferred to the next one. */
   private overdue = false;
   private waiting: Uint8Array[] = [];
-  /** When anything last came, ms. */
+  /** Time of the last received data, in milliseconds. */
   private receivedAt = Number.NEGATIVE_INFINITY;
   private readonly limit: UnreadLimit;
 
-  /** @param wire what `socket` reads from */
+  /** @param wire The network stream underneath `socket`. */
   constructor(
     private readonly socket: WebSocket,
     wire: Duplex,
@@ -51,7 +53,7 @@ export class WsPeer {
       this.receivedAt = performance.now();
     });
     socket.on('message', (data, isBinary) => {
-      if (!isBinary) this.refuse('it sent text, a batch is a binary frame', CloseCode.unsupported);
+      if (!isBinary) this.refuse('received a text frame, but batches must be binary frames', CloseCode.unsupported);
       else this.receive(batchOf(data as Buffer));
     });
     socket.on('error', (error) => {
@@ -59,13 +61,13 @@ export class WsPeer {
     });
     socket.on('close', () => {
       this.closed = true;
-      // what was read before the end is handled to its end
+      // If batches are deferred, report the close only after they have been processed.
       if (!this.overdue || this.done) this.gone();
       settings.received(LEFT_BEHIND);
     });
   }
 
-  /** A connection that is over drops the batch. */
+  /** Sends a batch, or drops it if the connection is closed. */
   send(batch: Uint8Array): void {
     if (this.done || this.socket.readyState !== this.socket.OPEN) {
       this.settings.counters.droppedSends++;
@@ -77,12 +79,12 @@ export class WsPeer {
     } else this.socket.send(batch);
   }
 
-  /** How long ago something came, be it a part of a batch, ms. */
+  /** Returns the milliseconds since any data arrived, including part of a batch. */
   partSilence(): number {
     return performance.now() - this.receivedAt;
   }
 
-  /** Ends the connection at once, with what waits to be sent. Nobody is told of it. */
+  /** Destroys the connection and discards unsent data, without calling `onGone`. */
   abandon(): void {
     this.notified = true;
     this.done = true;
@@ -90,8 +92,8 @@ export class WsPeer {
   }
 
   /**
-   * Ends the connection once what was sent has left, after `lingerMs` in any case; without it `ws` has a limit of its own.
-   * Nobody is told of it.
+   * Closes the connection after sending buffered data, without calling `onGone`.
+   * @param lingerMs Timeout for closing. Default: the close timeout of the `ws` library.
    */
   end(lingerMs?: number): void {
     this.notified = true;
@@ -99,7 +101,7 @@ export class WsPeer {
     if (lingerMs !== undefined) this.limitClose(lingerMs);
   }
 
-  /** Ends the connection: the peer breaks the protocol, or takes too long. */
+  /** Closes the connection because of a protocol violation or timeout. */
   refuse(reason: string, code: number = CloseCode.done): void {
     this.fault ??= reason;
     this.finish(code, reason);
@@ -138,7 +140,7 @@ export class WsPeer {
     if (step.overdue && !this.done) this.pause();
   }
 
-  /** Lets timers and other connections have their turn. */
+  /** Pauses reading so that timers and other connections can run. */
   private pause(): void {
     this.overdue = true;
     this.socket.pause();
@@ -161,7 +163,7 @@ export class WsPeer {
   }
 }
 
-/** A plain array that holds at most some times its own size. */
+/** Converts a Buffer to a plain Uint8Array, copying a small batch that would otherwise pin a much larger buffer. */
 function batchOf(data: Buffer): Uint8Array {
   const { buffer, byteOffset, length } = data;
   const view = new Uint8Array(buffer, byteOffset, length);

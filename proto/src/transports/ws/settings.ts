@@ -1,32 +1,35 @@
 import { TrunklineError } from '../../errors.js';
 import { type Settings, settingsOf, type TransportOptions, wholeNumber } from '../settings.js';
 
-/** A certificate with its chain, and its secret key, both in PEM. */
+/** A TLS certificate chain and its private key, both in PEM format. */
 export interface Certificate {
   readonly certificate: string;
   readonly key: string;
 }
 
-/** What a `ws://` or `wss://` address that is listened at needs beside itself. */
+/** Options of one `ws://` or `wss://` listener. */
 export interface WebListenOptions {
-  /** Origins of pages that may come in beside those of the address itself, as `https://app.example.com`. */
+  /** Browser origins that may connect in addition to the listener's own, such as `https://app.example.com`. */
   readonly origins?: readonly string[] | undefined;
-  /** For `wss://`. */
+  /** TLS certificate and key, required for `wss://`. */
   readonly tls?: Certificate | undefined;
   /**
-   * Refuses what a proxy passes on: it comes from a local address and may be anybody, so somebody has to ask who it is.
-   * Default: it is let in.
+   * Rejects requests that came through a proxy. They have a local source address but may come from anyone, so they need
+   * authentication. Default: false.
    */
   readonly direct?: boolean | undefined;
 }
 
-/** By address, as it is given to `listen`. */
+/** Listener options, keyed by the address exactly as passed to `listen`. */
 export type WebOptions = Readonly<Record<string, WebListenOptions>>;
 
 export interface WsTransportOptions extends TransportOptions {
-  /** What the addresses that are listened at need beside themselves. */
+  /** Options for the `ws://` and `wss://` listeners. */
   readonly web?: WebOptions | undefined;
-  /** Most bytes that a stranger may send until its first batch is complete. Default: as much as a batch may have. */
+  /**
+   * Maximum number of bytes that an unauthenticated peer may send before its first batch is complete. Default: the
+   * batch size limit.
+   */
   readonly strangerBytes?: number;
 }
 
@@ -44,12 +47,12 @@ export function wsSettings({ web = {}, strangerBytes = 2 ** 31 - 1, ...options }
   };
 }
 
-/** Most bytes of a HELLO with its frame: a token has a few thousand at most. */
+/** Maximum size of a HELLO including its WebSocket frame, in bytes. Tokens are at most a few kilobytes. */
 export const MAX_GREETING = 64 * 1024;
 
 /** @throws TrunklineError OPTION_INVALID */
 export function certificateOf({ web }: WsSettings, address: string): Certificate {
   const tls = web[address]?.tls;
   if (tls !== undefined) return tls;
-  throw new TrunklineError('OPTION_INVALID', `"${address}" needs a certificate and its key`);
+  throw new TrunklineError('OPTION_INVALID', `"${address}" requires a TLS certificate and key`);
 }

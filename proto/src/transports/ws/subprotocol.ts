@@ -1,2 +1,2 @@
-/** Named in the handshake: one binary frame is one batch of the Trunkline Protocol. */
+/** Name of the WebSocket subprotocol, in which each binary frame carries one Trunkline batch. */
 export const SUBPROTOCOL = 'trunkline.1';

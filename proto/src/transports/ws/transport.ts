@@ -12,8 +12,8 @@ export { isForwarded } from './origins.js';
 export type { WsTransportOptions } from './settings.js';
 
 /**
- * The ports over WebSocket, `ws://` and `wss://`: one binary frame is one batch. Its library is loaded when the first
- * address is dialled or listened at.
+ * Transport for `ws://` and `wss://` addresses, with one batch per binary frame. The `ws` library is loaded on first
+ * use.
  */
 export class WsTransport extends SocketTransport<WsSettings> {
   protected readonly schemes = ['ws', 'wss'];
@@ -23,7 +23,10 @@ export class WsTransport extends SocketTransport<WsSettings> {
     super(wsSettings(options));
   }
 
-  /** For later connections. @throws TrunklineError OPTION_INVALID: a certificate is missing */
+  /**
+   * Replaces the listener options for new connections.
+   * @throws TrunklineError OPTION_INVALID if a certificate is missing.
+   */
   setWeb(web: WebOptions): void {
     this.settings.web = web;
     this.renewListeners();
@@ -44,8 +47,8 @@ export class WsTransport extends SocketTransport<WsSettings> {
 }
 
 /**
- * Takes the requests to upgrade of an HTTP server that serves other things, too. The server has checked where they come
- * from, and closes what it is given here.
+ * Creates an acceptor for WebSocket upgrades on an HTTP server that also serves other routes. The caller must check
+ * each request's origin and close the acceptor.
  */
 export function acceptUpgrades(
   address: string,

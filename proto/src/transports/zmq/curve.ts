@@ -14,7 +14,7 @@ export function checkCurve(curve: CurveOptions): void {
 }
 
 function assertKey(key: unknown, name: string): void {
-  // The key itself stays out of the text: it may be a secret one in the wrong place.
+  // Keep the value out of the error message, because it might be a misplaced secret key.
   if (curveKeyBytes(key) !== undefined) return;
   throw new TrunklineError('OPTION_INVALID', `${name} must be a key of 40 characters (Z85)`);
 }
@@ -26,12 +26,12 @@ export function serverSecurity(curve: CurveOptions): SocketOptions<Router> {
     curveServer: true,
     curvePublicKey: curve.publicKey,
     curveSecretKey: curve.secretKey,
-    // Only an enforced domain refuses a handshake when nobody answers for it.
+    // Enforce the ZAP domain, so that handshakes are rejected instead of accepted if no ZAP handler is running.
     ...(curve.allowedKeys === undefined ? {} : { zapDomain: domain, zapEnforceDomain: true }),
   };
 }
 
-/** @throws TrunklineError OPTION_INVALID when no server key is known for the address */
+/** @throws TrunklineError OPTION_INVALID if there is no valid server key for the address. */
 export function clientSecurity(curve: CurveOptions, address: string): SocketOptions<Dealer> {
   const { serverKey } = curve;
   const key = typeof serverKey === 'function' ? serverKey(address) : serverKey;
@@ -44,7 +44,9 @@ export function clientSecurity(curve: CurveOptions, address: string): SocketOpti
   };
 }
 
-/** Answers ZeroMQ's question (ZAP, RFC 27) whether a client's key is let in. There is one in a context. */
+/**
+ * ZAP handler (ZeroMQ RFC 27) that checks client keys against an allowlist. A ZeroMQ context can have only one handler.
+ */
 export class KeyGuard {
   allowed: ReadonlySet<string>;
   readonly #settings: ZmqSettings;
@@ -59,7 +61,7 @@ export class KeyGuard {
     return this.#socket === undefined;
   }
 
-  /** From now on it answers, and keeps the process alive until `close`. */
+  /** Starts handling ZAP requests. The handler keeps the process alive until `close`. */
   start(): void {
     if (this.#socket !== undefined) return;
     this.#socket = new Router({ context: this.#settings.context, linger: 0, sendTimeout: 0 });

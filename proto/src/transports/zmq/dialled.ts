@@ -8,20 +8,20 @@ import type { Dialled } from '../socket-transport.js';
 import { ended, monitorLoop, plainBytes, type Receiver, receiveLoop } from './receive.js';
 import { socketOptions, type ZmqSettings } from './settings.js';
 
-/** Longer than any socket lives without a connection, in ms. */
+/** A reconnect interval long enough to disable ZeroMQ's own reconnection, in milliseconds. */
 const neverMs = 3_600_000;
 
 interface DialledOptions {
-  /** Asked anew for each attempt, so that changed keys count from the next one. */
+  /** Returns the CURVE socket options. Called for each attempt, so that changed keys apply to the next connection. */
   security(): SocketOptions<Dealer>;
-  /** Called once, when nothing of a closed link is left. */
+  /** Called once when the link has fully closed. */
   over(link: ZmqDialledLink): void;
 }
 
 /**
- * One DEALER to one address, replaced by a fresh one after each lost or refused connection: ZeroMQ's own reconnecting
- * gives up for ever after a protocol error (an oversize batch, a stranger at the address, a refused handshake) and looks
- * a name up once, in its I/O thread.
+ * Outgoing link that uses a new DEALER socket for each connection attempt. ZeroMQ's own reconnection is unsuitable: it
+ * stops permanently after a protocol error (oversized batch, wrong server, refused handshake), and it resolves a host
+ * name only once, in its I/O thread.
  */
 export class ZmqDialledLink implements Dialled {
   readonly label: string;
@@ -37,10 +37,10 @@ export class ZmqDialledLink implements Dialled {
   #closed = false;
   #draining = false;
   #refusalNotified = false;
-  /** The last attempt was answered with ERROR: these keys are not wanted. */
+  /** Whether the peer rejected this side's keys in the last attempt. */
   #unwanted = false;
   #timer: NodeJS.Timeout | undefined;
-  /** Attempts since the link was last up: chooses the pause, and the address where a name has several. */
+  /** Number of attempts since the link was last up. It selects the backoff and one of the host's IP addresses. */
   #attempts = 0;
 
   constructor(target: Address, events: LinkEvents, settings: ZmqSettings, more: DialledOptions) {
@@ -49,7 +49,7 @@ export class ZmqDialledLink implements Dialled {
     this.#events = events;
     this.#settings = settings;
     this.#more = more;
-    // Later, so that no event comes before the caller has its link.
+    // Connect in a microtask, so that no event fires before the caller has the link.
     queueMicrotask(() => void this.#dial());
   }
 
@@ -59,7 +59,7 @@ export class ZmqDialledLink implements Dialled {
       this.#settings.counters.droppedSends++;
       return;
     }
-    // With a send timeout of 0 the socket is never busy: it takes the batch now or rejects, because the pipe is gone.
+    // With a send timeout of 0, `send` never waits. It rejects only if the connection is gone.
     socket.send(batch).then(undefined, () => {
       this.#settings.counters.droppedSends++;
       this.#lost(socket, 'connection lost');
@@ -76,7 +76,7 @@ export class ZmqDialledLink implements Dialled {
     void this.gone().then(() => this.#more.over(this));
   }
 
-  /** The keys have changed: an address that refused the old ones is dialled at once. */
+  /** Reconnects immediately after a key change if the peer had rejected the old keys. */
   keysChanged(): void {
     if (!this.#unwanted || this.#socket !== undefined || this.#closed) return;
     clearTimeout(this.#timer);
@@ -84,7 +84,7 @@ export class ZmqDialledLink implements Dialled {
     void this.#dial();
   }
 
-  /** Resolves when nothing of the link is left, also of its earlier sockets. */
+  /** Resolves when all of the link's sockets, including earlier ones, have closed. */
   async gone(): Promise<void> {
     await ended(Promise.all(this.#ending), this.#settings);
   }
@@ -97,7 +97,7 @@ export class ZmqDialledLink implements Dialled {
     const host = await numericHost(target.host, this.#attempts);
     if (this.#closed) return;
     if (host === undefined) {
-      this.trouble = 'the host name is unknown';
+      this.trouble = 'the host name cannot be resolved';
       this.#settings.log.warn({ link: this.label }, this.trouble);
       return this.#again();
     }
@@ -109,9 +109,9 @@ export class ZmqDialledLink implements Dialled {
     const socket = new Dealer({
       ...socketOptions(settings),
       ipv6,
-      // `immediate` throws away what arrived and was not yet read when a connection ends, and so does a reconnect
-      // interval of -1. A polled socket needs it all the same: it hears of no failed attempt and tells a connection
-      // by being writable, so there ZeroMQ tries again by itself.
+      // `immediate` discards unread messages when a connection ends, as does a reconnect interval of -1. A polled
+      // socket still needs it: without monitor events, it detects a connection by becoming writable and relies on
+      // ZeroMQ to reconnect.
       immediate: settings.polled,
       reconnectInterval: settings.polled ? settings.reconnectMs : neverMs,
       reconnectMaxInterval: settings.polled ? settings.reconnectMaxMs : 0,
@@ -129,8 +129,8 @@ export class ZmqDialledLink implements Dialled {
       socket.connect(endpoint);
     } catch (error) {
       settings.counters.faults++;
-      settings.log.error({ err: error, link: this.label }, 'dialling failed');
-      this.#lost(socket, 'dialling failed');
+      settings.log.error({ err: error, link: this.label }, 'connecting failed');
+      this.#lost(socket, 'connecting failed');
       return;
     }
     const link = this;
@@ -172,7 +172,10 @@ export class ZmqDialledLink implements Dialled {
     }
   }
 
-  /** A peer that ends the connection within the handshake refuses our keys, or, where there are none, is dying. */
+  /**
+   * Classifies a handshake error. A disconnect during the handshake means rejected keys with CURVE, and a terminating
+   * peer without.
+   */
   #refusal(type: string): string {
     if (type === 'handshake:error:other' && this.#more.security().curveServerKey === undefined) return NO_CONNECTION;
     return HANDSHAKE_REFUSED;
@@ -196,11 +199,11 @@ export class ZmqDialledLink implements Dialled {
     else this.#ended(socket, reason, false);
   }
 
-  /** What arrived before the connection broke is still read. */
+  /** Reads the messages that arrived before the connection broke, then closes the socket. */
   async #drain(socket: Dealer, reason: string): Promise<void> {
     this.#up = false;
     this.#draining = true;
-    // The send goes nowhere; it makes a waiting receive look once more.
+    // This empty message is never delivered. Sending it only wakes a pending `receive`.
     if (!this.#settings.polled) socket.send('').then(undefined, () => {});
     for (let quiet = 0; quiet < 2 && this.#socket === socket; ) {
       await nextTurn();
@@ -213,7 +216,7 @@ export class ZmqDialledLink implements Dialled {
   #ended(socket: Dealer, reason: string, wasUp: boolean): void {
     this.#socket = undefined;
     this.trouble = reason;
-    // What waits in it was meant for the lost connection.
+    // Discard unsent batches, which were meant for the lost connection.
     socket.linger = 0;
     socket.close();
     const refused = reason === HANDSHAKE_REFUSED || reason === UNANSWERED;

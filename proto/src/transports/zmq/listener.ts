@@ -7,13 +7,13 @@ import { RareWarnings } from '../rare-warnings.js';
 import { ended, monitorLoop, plainBytes, receiveLoop } from './receive.js';
 import { socketOptions, type ZmqSettings } from './settings.js';
 
-/** After a lost connection: how long until the pipe is surely gone too, and how long until the next report, in ms. */
+/** Delay between a disconnect and `onSuspect`, in milliseconds, so that ZeroMQ has removed the peer's pipe by then. */
 const suspectDelayMs = 20;
 const suspectPauseMs = 100;
 
 /**
- * A routing id as a key. Those that our socket chose are a zero byte and a u32; any other was chosen by the client, is
- * bytes and not text, and stays distinct as latin1.
+ * Converts a routing ID to a map key. IDs that ZeroMQ generates are a zero byte and a u32. Any other ID is arbitrary
+ * bytes chosen by the client, and latin1 decoding keeps those distinct.
  */
 function keyOf(id: Buffer): number | string {
   return id.length === 5 && id[0] === 0 ? id.readUInt32BE(1) : id.toString('latin1');
@@ -22,9 +22,9 @@ function keyOf(id: Buffer): number | string {
 let scattered = false;
 
 /**
- * ZeroMQ counts routing ids up from the C library's `rand()`, which starts the same in every process: a stranger could
- * name the id that comes next as its own, which takes over a peer's place or ends the process. Throwing away some
- * sockets moves the start. That only raises the price; a port that strangers reach needs CURVE with allowed keys.
+ * Randomizes ZeroMQ's routing IDs by creating and discarding sockets. The IDs count up from an unseeded `rand()`, so an
+ * attacker could claim the next ID and hijack a peer or crash the process. This only makes the attack harder: a port
+ * exposed to untrusted peers needs CURVE with allowed keys.
  */
 function scatterRoutingIds(settings: ZmqSettings): void {
   if (scattered) return;
@@ -59,8 +59,8 @@ class ZmqAcceptedLink implements Link {
     this.#owner.forget(this.#key, this);
   }
 
-  // A rejection arrives in a later microtask, so `onDown` never runs inside the caller of `send`. With no high-water
-  // mark on sending EAGAIN cannot come; if it does, the batch is lost and with it the order: the link is down.
+  // The rejection arrives in a later microtask, so `onDown` never runs inside `send`. EAGAIN cannot occur without a
+  // send high-water mark. If it does, a batch is lost, so the link is treated as down.
   readonly #failed = (error: unknown): void => {
     if (this.#closed) return;
     this.close();
@@ -68,11 +68,11 @@ class ZmqAcceptedLink implements Link {
   };
 }
 
-/** One ROUTER at one address. */
+/** Listener that uses one ZeroMQ ROUTER socket. */
 export class ZmqListener implements Bindable {
   #address: string;
   readonly encrypted: boolean;
-  /** What is bound, with a numeric host. */
+  /** The ZeroMQ endpoint to bind, with its host resolved to an IP address. */
   readonly #endpoint: string;
   readonly #events: LinkEvents;
   readonly #settings: ZmqSettings;
@@ -168,7 +168,7 @@ export class ZmqListener implements Bindable {
 
   sendTo(id: Buffer, batch: Uint8Array, failed: (error: unknown) => void): void {
     try {
-      // With a send timeout of 0 the socket is never busy: it takes the batch now or rejects.
+      // With a send timeout of 0, `send` never waits: it queues the batch or rejects.
       this.#socket.send([id, batch]).then(undefined, failed);
     } catch (error) {
       this.dropped();
@@ -198,13 +198,16 @@ export class ZmqListener implements Bindable {
       this.#settings.counters.refusedHandshakes++;
       this.#warnings.warn('handshake refused', { address: this.#address, event });
     } else if (event.type === 'accept:error') {
-      // without a free file descriptor ZeroMQ tries again at once, and again, for as long as somebody waits
+      // Rate-limit this warning, because ZeroMQ retries in a tight loop when it runs out of file descriptors.
       this.#settings.counters.faults++;
       this.#warnings.warn('accepting a connection failed', { address: this.#address, event });
     }
   }
 
-  /** The event says only that somebody left. Many at once become one report, then one per pause. */
+  /**
+   * Schedules `onSuspect` after a disconnect event, which does not identify the peer. Bursts are coalesced into one
+   * call per interval.
+   */
   #suspect(): void {
     if (this.#suspectTimer === undefined) this.#suspectTimer = timer(() => this.#report(), suspectDelayMs);
     else this.#suspectAgain = true;

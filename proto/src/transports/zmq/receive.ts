@@ -5,26 +5,26 @@ import { guarded, receiverFailed } from '../guarded.js';
 import type { ZmqSettings } from './settings.js';
 
 export interface Receiver {
-  /** Takes one message's frames and says how many bytes they had. */
+  /** Handles the frames of one message and returns their total size in bytes. */
   take(frames: Buffer[]): number;
-  /** After each bounded step. */
+  /** Called at the end of each receive step. */
   stepEnd(): void;
-  /** Polled sockets only: before each look at the socket. */
+  /** Called before each poll of a polled socket. */
   tick?(): void;
-  /** Set by the loop: it waits for a message that is not there yet. */
+  /** Set by the receive loop while it is waiting for the next message. */
   waiting?: boolean;
-  /** True when the owner wants no more; then the loop ends quietly. */
+  /** True once the receive loop should stop. */
   readonly ended: boolean;
 }
 
-/** Longest pause of a polled socket that has nothing to read, in ms. */
+/** Maximum polling interval of an idle socket, in milliseconds. */
 const longestPauseMs = 8;
 
 /**
- * Reads a socket in bounded steps until it is closed. Nothing that a receiver throws ends the loop.
+ * Reads a socket in steps of limited size until it is closed. Exceptions from the receiver do not end the loop.
  *
- * While a receive waits, nobody may look at `readable` or `writable`: looking takes the wake-up that the receive waits
- * for, and it sleeps on beside a full socket. Sending is safe, it looks after the receive itself.
+ * Never read `readable` or `writable` while a `receive` is pending: that consumes the wake-up notification, and
+ * `receive` hangs although messages are available. Sending is safe, because it wakes a pending `receive` itself.
  */
 export async function receiveLoop(socket: Router | Dealer, receiver: Receiver, settings: ZmqSettings): Promise<void> {
   const step = new Step(receiver, settings);
@@ -42,7 +42,7 @@ export async function receiveLoop(socket: Router | Dealer, receiver: Receiver, s
     }
     let failed = false;
     try {
-      // one promise for each batch and no other: what a step waits for is added to every message's way
+      // Await only one promise per batch, because every further await adds latency to each message.
       do {
         receiver.waiting = true;
         const frames = await socket.receive();
@@ -54,15 +54,15 @@ export async function receiveLoop(socket: Router | Dealer, receiver: Receiver, s
       failed = !receiver.ended && !socket.closed;
       if (failed) receiverFailed(settings, error, 'receiving failed');
     }
-    // others have a turn between full steps
+    // Yield to the event loop after a full or failed step.
     const full = step.full || failed;
-    // also when it ended meanwhile: what the step caused waits for its end
+    // End the step even if the receiver has closed, so that its pending output is flushed.
     step.end();
     if (full && !receiver.ended) await nextTurn();
   }
 }
 
-/** What one step has received so far. Nothing that the receiver throws comes out of it. */
+/** Counts the batches and bytes of one receive step, and catches the receiver's exceptions. */
 class Step {
   private batches = 0;
   private bytes = 0;
@@ -107,14 +107,16 @@ class Step {
   }
 }
 
-/** Not a Buffer, whose `slice` is no copy: what the core cuts out and writes into must be its own. */
+/**
+ * Returns a plain Uint8Array view of a Buffer. The core relies on `slice` making a copy, which `Buffer.slice` does not.
+ */
 export function plainBytes(frame: Buffer): Uint8Array {
   return new Uint8Array(frame.buffer, frame.byteOffset, frame.length);
 }
 
 /**
- * Hands over a socket's monitor events until the socket is gone, which is when the promise resolves. The monitor must
- * be read to its end: one that nobody reads blocks the I/O thread of every socket.
+ * Passes a socket's monitor events to `on`, and resolves when the socket has closed. The monitor must be read to the
+ * end, because an unread monitor blocks the I/O thread of all sockets.
  */
 export async function monitorLoop(socket: Router | Dealer, settings: ZmqSettings, on: (event: Event) => void) {
   const observer = socket.events;
@@ -131,10 +133,10 @@ export async function monitorLoop(socket: Router | Dealer, settings: ZmqSettings
   }
 }
 
-/** How much longer than its linger a closed socket may take to be gone, in ms. */
+/** Time that a socket may take to close beyond its linger time, in milliseconds. */
 const closeGraceMs = 800;
 
-/** Waits until closed sockets are gone, but no longer than they may need: closing never hangs. */
+/** Waits for sockets to finish closing, with a timeout so that shutdown never hangs. */
 export async function ended(gone: Promise<unknown>, settings: ZmqSettings): Promise<void> {
   let limit: NodeJS.Timeout | undefined;
   const late = new Promise<void>((resolve) => {

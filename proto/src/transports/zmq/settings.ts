@@ -3,9 +3,12 @@ import type { Context } from 'zeromq';
 import { type CurveOptions, type Settings, settingsOf, type TransportOptions, wholeNumber } from '../settings.js';
 
 export interface ZmqTransportOptions extends TransportOptions {
-  /** I/O threads of the process-wide ZeroMQ context; counts only before the first socket of the process. Default 1. */
+  /**
+   * Number of I/O threads of the process-wide ZeroMQ context. Takes effect only before the first socket is created.
+   * Default: 1.
+   */
   readonly ioThreads?: number;
-  /** Batches a peer may have waiting unread before TCP pushes back on it. Default 256. */
+  /** Number of unread batches per peer before TCP backpressure applies. Default: 256. */
   readonly receiveBatches?: number;
   readonly curve?: CurveOptions;
 }
@@ -14,8 +17,8 @@ export interface ZmqSettings extends Settings {
   readonly receiveBatches: number;
   readonly context: Context;
   /**
-   * In a worker thread nothing may wait inside the addon: ending the worker would then end the whole process. There
-   * sockets are polled, and no monitor is used.
+   * Whether sockets are polled and unmonitored. True in worker threads, where terminating the worker during a wait
+   * inside the native addon would crash the process.
    */
   readonly polled: boolean;
 }
@@ -26,23 +29,26 @@ export function zmqSettings(options: ZmqTransportOptions, context: Context): Zmq
   return { ...settingsOf(options), receiveBatches, context, polled: !isMainThread };
 }
 
-/** Options that every socket of a transport has. */
+/** Returns the ZeroMQ options common to all sockets of a transport. */
 export function socketOptions(settings: ZmqSettings) {
   return {
     context: settings.context,
     linger: settings.lingerMs,
     sendTimeout: 0,
-    // The protocol's credit bounds what is sent; ZeroMQ's own mark would drop without a word.
+    // Disable the send high-water mark, at which ZeroMQ would silently drop batches. Flow control already limits the
+    // output.
     sendHighWaterMark: 0,
     receiveHighWaterMark: settings.receiveBatches,
     maxMessageSize: settings.maxBatchBytes,
     handshakeInterval: 10_000,
-    // A peer whose host vanished leaves its connection behind; the session's heartbeats only forget the session.
+    // TCP keepalive closes the connection to a vanished host. Missed heartbeats end only the session, not the
+    // connection.
     tcpKeepalive: 1,
     tcpKeepaliveIdle: 60,
     tcpKeepaliveInterval: 15,
     tcpKeepaliveCount: 4,
-    // What was sent waits to be acknowledged then, and the system would try for a quarter of an hour.
+    // Keepalive does not apply while sent data is unacknowledged, and the kernel would otherwise retransmit for 15
+    // minutes.
     tcpMaxRetransmitTimeout: 60_000,
   };
 }

@@ -15,12 +15,12 @@ export { z85 } from '../keys.js';
 export type { CurveOptions, TransportCounters } from '../settings.js';
 export type { ZmqTransportOptions } from './settings.js';
 
-/** Three ZeroMQ sockets stand behind a listener or a dialled link; the default of 1023 is soon reached. */
+/** Raises ZeroMQ's default limit of 1023 sockets, because each listener or outgoing link needs three. */
 const maxSockets = 20_000;
 
 /**
- * The ports over ZeroMQ's own library: one ROUTER per address listened at, one DEALER per address dialled. A link's
- * `send` never waits and never throws. For CURVE; without it `ZmtpTransport` has less on the way.
+ * Transport based on the ZeroMQ library, with one ROUTER per listener and one DEALER per outgoing link. A link's `send`
+ * never blocks or throws. It is used for CURVE, and `ZmtpTransport` is faster without encryption.
  */
 export class ZmqTransport extends SocketTransport<ZmqSettings> {
   protected readonly schemes = zmqSchemes;
@@ -32,7 +32,7 @@ export class ZmqTransport extends SocketTransport<ZmqSettings> {
   constructor(options: ZmqTransportOptions = {}) {
     const { curve, ioThreads } = options;
     if (curve !== undefined) checkCurve(curve);
-    // Who may come in is asked once per context, so a transport that decides it has one of its own.
+    // A ZeroMQ context has only one ZAP handler, so a transport with a key allowlist needs its own context.
     const context = curve?.allowedKeys === undefined ? shared : new Context();
     super(zmqSettings(options, context));
     this.#curve = curve;
@@ -46,14 +46,18 @@ export class ZmqTransport extends SocketTransport<ZmqSettings> {
   }
 
   /**
-   * Changes keys while running. Connections that stand stay; the allowed keys and the client's keys count from the next
-   * handshake, the listener's own pair from the next `listen`.
-   * @throws TrunklineError OPTION_INVALID, also when it would switch CURVE or the list of allowed keys on or off
+   * Replaces the keys at run time, without affecting existing connections. Allowed keys and client keys apply from the
+   * next handshake, and the listener's own key pair from the next `listen`.
+   * @throws TrunklineError OPTION_INVALID if a key is invalid, or if the change would enable or disable CURVE or the
+   * allowlist.
    */
   setCurve(curve: CurveOptions): void {
     checkCurve(curve);
     if (this.#curve === undefined || (curve.allowedKeys === undefined) !== (this.#guard === undefined)) {
-      throw new TrunklineError('OPTION_INVALID', 'CURVE and its allowed keys are switched on when a transport is made');
+      throw new TrunklineError(
+        'OPTION_INVALID',
+        'CURVE and its list of allowed keys cannot be enabled or disabled on a running transport',
+      );
     }
     this.#curve = curve;
     if (this.#guard !== undefined) this.#guard.allowed = new Set(curve.allowedKeys);
@@ -91,7 +95,7 @@ export class ZmqTransport extends SocketTransport<ZmqSettings> {
   }
 }
 
-/** What ZeroMQ is told to bind. */
+/** Formats an address as a ZeroMQ endpoint for binding. */
 function endpointOf(place: Address): string {
   if (place.scheme === 'ipc') return formatAddress(place);
   return `tcp://${hostText(place.host)}:${place.port === 0 ? '*' : place.port}`;

@@ -13,7 +13,7 @@ import { ReadBuffer } from './read-buffer.js';
 
 const keepAliveMs = 60_000;
 
-/** One dialled address; after each lost or refused connection it is dialled again. */
+/** Outgoing ZMTP link. It reconnects after a lost or refused connection. */
 export class ZmtpDialledLink extends SocketLink implements PeerOwner {
   private peer: ZmtpPeer | undefined = undefined;
   private socket: Socket | undefined = undefined;
@@ -80,7 +80,7 @@ export class ZmtpDialledLink extends SocketLink implements PeerOwner {
     const host = await numericHost(target.host, this.attempts);
     if (this.closed) return;
     if (host === undefined) {
-      this.trouble = 'the host name is unknown';
+      this.trouble = 'the host name cannot be resolved';
       this.settings.log.warn({ link: this.label }, this.trouble);
       return this.again();
     }

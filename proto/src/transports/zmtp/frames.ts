@@ -1,43 +1,49 @@
 import { Buffer } from 'node:buffer';
 import { COMMAND, LONG, MORE } from './handshake.js';
 
-/** Who hears of frames. */
+/** Callbacks for the frames that a `FrameReader` decodes. */
 export interface FrameOwner {
-  /** A whole message of one frame. The bytes are its own or a view of what was received, and nobody else writes them. */
+  /** A complete single-frame message arrived. The bytes may be a view of the read buffer, but are never overwritten. */
   onMessage(batch: Uint8Array): void;
-  /** A message of several frames, which no batch is; it was read and is gone. */
+  /** A multipart message arrived and was discarded, because a batch is always a single frame. */
   onForeign(): void;
   onCommand(body: Buffer): void;
-  /** What was sent breaks the protocol; nothing more may be read. */
+  /** The peer violated the protocol. The owner must stop reading. */
   onFault(reason: string): void;
-  /** True where nothing more is wanted now. */
+  /** True while the reader should stop decoding frames. */
   readonly halted: boolean;
-  /** The handshake is done: before, only commands may come. */
+  /** Whether the handshake is complete. Until then, only command frames are allowed. */
   readonly ready: boolean;
 }
 
-/** A header has at most a byte of flags and eight of length. */
+/** Maximum size of a frame header: one byte of flags and eight bytes of length. */
 const MAX_HEADER = 9;
-/** So long a command may be also where batches are shorter, bytes: READY carries properties of the application. */
+/**
+ * Commands up to this many bytes are accepted even if the batch limit is lower, because READY can carry application
+ * properties.
+ */
 const MIN_COMMAND = 64 * 1024;
-/** Memory for a long message that has only begun; it grows as the message comes, so that a length alone takes none. */
+/**
+ * Initial buffer size for a large message. The buffer grows as data arrives, so a forged length cannot force a large
+ * allocation.
+ */
 const FIRST_ROOM = 256 * 1024;
 
 /**
- * Cuts a stream of bytes into frames. A message that lies within one chunk, or in several that lie one behind the other,
- * is a view of that memory; only one that is scattered is copied, once.
+ * Splits a byte stream into ZMTP frames. A message that is contiguous in memory is passed on as a view, even if it
+ * spans several chunks. Any other message is copied once.
  */
 export class FrameReader {
   private readonly header = new Uint8Array(MAX_HEADER);
   private headerBytes = 0;
-  /** The body of a frame that a chunk ended in, as far as it came. It may go on right behind it. */
+  /** View of the received part of an incomplete frame body, which the next chunk may continue in place. */
   private tail: Buffer | undefined = undefined;
-  /** The same, once it did not. */
+  /** Copy of an incomplete frame body whose chunks were not contiguous in memory. */
   private body: Uint8Array | undefined = undefined;
   private filled = 0;
   private size = 0;
   private flags = 0;
-  /** Bytes of a message of several frames, so far; and whether the last frame said that more belong to it. */
+  /** Number of bytes received so far of a multipart message that is being discarded. */
   private foreign = 0;
   private inForeign = false;
 
@@ -46,7 +52,7 @@ export class FrameReader {
     private readonly maxBytes: number,
   ) {}
 
-  /** Takes a chunk, up to where the owner halts. Returns how many bytes were taken. */
+  /** Decodes frames from a chunk until the owner halts. Returns the number of bytes consumed. */
   read(chunk: Buffer): number {
     let at = 0;
     while (at < chunk.length && !this.owner.halted) {
@@ -75,18 +81,21 @@ export class FrameReader {
     return at;
   }
 
-  /** What is wrong with the header that was read. */
+  /** Validates the current frame header. Returns a description of the violation, if any. */
   private fault(): string | undefined {
-    if ((this.flags & ~(MORE | LONG | COMMAND)) !== 0) return 'it sends frames of an unknown kind';
-    // a command may come between the frames of a message
+    if ((this.flags & ~(MORE | LONG | COMMAND)) !== 0) return 'received a frame with unknown flags';
+    // A command may arrive between the frames of a multipart message.
     const isCommand = (this.flags & COMMAND) !== 0;
-    if (!isCommand && !this.owner.ready) return 'it breaks off the handshake';
+    if (!isCommand && !this.owner.ready) return 'the peer did not complete the handshake';
     const size = isCommand ? this.size : this.size + this.foreign;
     const maxSize = isCommand ? Math.max(this.maxBytes, MIN_COMMAND) : this.maxBytes;
-    return size > maxSize ? `a message has more than ${maxSize} bytes` : undefined;
+    return size > maxSize ? `a message exceeds the limit of ${maxSize} bytes` : undefined;
   }
 
-  /** Reads a header at `at`, begun in an earlier chunk or not; returns where its body begins, or -1 where more has to come. */
+  /**
+   * Reads a frame header, which may have started in an earlier chunk. Returns the offset of the body, or -1 if the
+   * header is incomplete.
+   */
   private readHeader(chunk: Buffer, at: number): number {
     if (this.headerBytes === 0) {
       const flags = chunk[at]!;
@@ -115,23 +124,29 @@ export class FrameReader {
     return at + length;
   }
 
-  /** Whether the last chunk ended within a frame. */
+  /** Whether the last chunk ended inside a frame body. */
   get partial(): boolean {
     return this.tail !== undefined || this.body !== undefined;
   }
 
-  /** The frame that has begun where a chunk ended, in bytes: what came of its body, and what is missing of it. */
+  /**
+   * The received part of the incomplete frame body and the number of missing bytes. Undefined once the body has been
+   * copied.
+   */
   get unfinished(): { readonly came: Buffer; readonly missing: number } | undefined {
     const came = this.tail;
     return came === undefined ? undefined : { came, missing: this.size - came.length };
   }
 
-  /** What came of the unfinished frame was copied to `place`. */
+  /** Notifies the reader that the received part of the incomplete frame was copied to `place`. */
   moved(place: Buffer): void {
     this.tail = place;
   }
 
-  /** Goes on with the body that the last chunk ended in; returns how much of this one belongs to it, or 0 if it is copied first. */
+  /**
+   * Continues an incomplete frame body with the next chunk. Returns the number of bytes consumed, or 0 if the chunk is
+   * not contiguous and the body had to be copied first.
+   */
   private join(tail: Buffer, chunk: Buffer): number {
     this.tail = undefined;
     if (tail.buffer !== chunk.buffer || tail.byteOffset + tail.length !== chunk.byteOffset) {
@@ -168,7 +183,7 @@ export class FrameReader {
     return end;
   }
 
-  /** A frame is there. */
+  /** Passes a complete frame to the owner. */
   private whole(buffer: ArrayBufferLike, offset: number): void {
     const { flags, size, inForeign } = this;
     if (flags & COMMAND) {

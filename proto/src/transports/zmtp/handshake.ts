@@ -1,11 +1,11 @@
 import { Buffer } from 'node:buffer';
 
 /*
- * ZMTP 3.1 (https://rfc.zeromq.org/spec/37/) with the NULL mechanism, as ZeroMQ's own sockets speak it: both ends send a
- * greeting of 64 bytes, then a READY command; after it frames.
+ * ZMTP 3.1 handshake with the NULL mechanism (https://rfc.zeromq.org/spec/37/), compatible with ZeroMQ's own sockets.
+ * Both sides send a 64-byte greeting and a READY command, followed by message frames.
  */
 
-/** The role in READY: a listener is a ROUTER, whoever dials a DEALER. */
+/** Socket type announced in READY: ROUTER for a listener, DEALER for an outgoing link. */
 export type SocketType = 'ROUTER' | 'DEALER';
 
 export const GREETING_BYTES = 64;
@@ -13,21 +13,21 @@ const MECHANISM_AT = 12;
 const MECHANISM_BYTES = 20;
 const MIN_VERSION = 3;
 
-/** Flags of a frame. */
+/** Flag bits in the first byte of a ZMTP frame. */
 export const MORE = 1;
 export const LONG = 2;
 export const COMMAND = 4;
 
-/** Longest context of a PING, bytes; what is behind it belongs to none. */
+/** Maximum length of a PING context, in bytes. Further bytes are ignored. */
 const MAX_CONTEXT = 16;
 
 /**
- * Socket types that may be at the other end. ZeroMQ would also allow a REQ and a REP, but they put an empty frame before each
- * message, which no batch has: nothing of what they say would arrive.
+ * Socket types accepted for the peer. ZeroMQ would also allow REQ and REP, but they prepend an empty frame, so all of
+ * their messages would be dropped.
  */
 const partners: readonly string[] = ['ROUTER', 'DEALER'];
 
-/** Bytes that each end sends first. */
+/** The 64-byte ZMTP greeting that each side sends first. */
 export const greeting: Buffer = makeGreeting();
 
 function makeGreeting(): Buffer {
@@ -40,29 +40,29 @@ function makeGreeting(): Buffer {
   return bytes;
 }
 
-/** What is wrong with the first bytes of a peer, as far as they have come; undefined where nothing is. */
+/** Validates the part of the peer's greeting received so far. Returns a description of the problem, if any. */
 export function greetingFault(bytes: Uint8Array): string | undefined {
-  if (bytes.length > 0 && bytes[0] !== 0xff) return 'it does not speak ZeroMQ';
-  if (bytes.length > 9 && bytes[9] !== 0x7f) return 'it does not speak ZeroMQ';
-  if (bytes.length > 10 && bytes[10]! < MIN_VERSION) return 'its version of ZeroMQ is older than 4';
+  if (bytes.length > 0 && bytes[0] !== 0xff) return 'the peer does not use the ZeroMQ protocol';
+  if (bytes.length > 9 && bytes[9] !== 0x7f) return 'the peer does not use the ZeroMQ protocol';
+  if (bytes.length > 10 && bytes[10]! < MIN_VERSION) return 'the peer uses a ZeroMQ version older than 4';
   if (bytes.length < MECHANISM_AT + MECHANISM_BYTES) return undefined;
   for (let at = MECHANISM_AT; at < MECHANISM_AT + MECHANISM_BYTES; at++) {
-    if (bytes[at] !== greeting[at]) return 'it wants security that this end does not have';
+    if (bytes[at] !== greeting[at]) return 'the peer requires a security mechanism that is not enabled here';
   }
   return undefined;
 }
 
-/** The READY command of a socket, as a frame. */
+/** Encodes a READY command frame for a socket type. */
 export function readyFrame(type: SocketType): Buffer {
   return commandFrame('READY', Buffer.concat([property('Socket-Type', type), property('Identity', '')]));
 }
 
-/** After how much silence the sender of a PING is gone, ms; 0: it does not say. */
+/** Returns the time to live in a PING command, in milliseconds, or 0 if the PING has none. */
 export function timeToLive(ping: Buffer): number {
   return ping.length < 2 ? 0 : ping.readUInt16BE(0) * 100;
 }
 
-/** The answer to a PING with this context. */
+/** Encodes the PONG frame that replies to a PING with this context. */
 export function pongFrame(context: Uint8Array): Buffer {
   return commandFrame('PONG', context.subarray(0, MAX_CONTEXT));
 }
@@ -83,30 +83,33 @@ export interface ZmtpCommand {
   readonly data: Buffer;
 }
 
-/** Reads the body of a command frame; undefined where it is none. */
+/** Parses the body of a command frame. Returns undefined if the body is malformed. */
 export function readCommand(body: Buffer): ZmtpCommand | undefined {
   const length = body[0];
   if (length === undefined || length === 0 || body.length < 1 + length) return undefined;
   return { name: body.toString('latin1', 1, 1 + length), data: body.subarray(1 + length) };
 }
 
-/** How the fault of a peer begins that sent ERROR; what it said stands behind. */
-export const REFUSES = 'it refuses this end';
+/** Prefix of the failure reason when the peer sends an ERROR command. The peer's own reason follows. */
+export const REFUSES = 'the peer rejected the connection';
 
-/** What is wrong with the peer's READY; undefined where nothing is. */
+/** Validates the peer's READY command. Returns a description of the problem, if any. */
 export function readyFault(command: ZmtpCommand | undefined): string | undefined {
   if (command?.name === 'ERROR') {
     const reason = command.data.toString('latin1', 1).replace(/[^ -~]/g, '?');
     return reason === '' ? REFUSES : `${REFUSES}: ${reason}`;
   }
-  if (command?.name !== 'READY') return 'it breaks off the handshake';
+  if (command?.name !== 'READY') return 'the peer did not complete the handshake';
   const type = socketType(command.data);
-  if (type === undefined) return 'its READY cannot be read';
-  // a peer that does not say its type is taken, as ZeroMQ's library takes it
-  return type === '' || partners.includes(type) ? undefined : `a ${type} is no partner`;
+  if (type === undefined) return 'the peer sent a malformed READY command';
+  // Accept a peer that omits its socket type, as the ZeroMQ library does.
+  return type === '' || partners.includes(type) ? undefined : `the socket type ${type} is not supported`;
 }
 
-/** The socket type among the properties, '' where it is not; undefined where they are broken. */
+/**
+ * Returns the Socket-Type property of READY: an empty string if it is absent, undefined if the properties are
+ * malformed.
+ */
 function socketType(properties: Buffer): string | undefined {
   let type = '';
   for (let at = 0; at < properties.length; ) {

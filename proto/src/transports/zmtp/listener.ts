@@ -15,7 +15,7 @@ import { UNREAD } from '../unread-limit.js';
 import { type PeerOwner, ZmtpPeer } from './peer.js';
 
 const keepAliveMs = 60_000;
-const NO_SESSION = 'it has no session for too long';
+const NO_SESSION = 'the peer did not open a session in time';
 
 class ZmtpAcceptedLink implements Link {
   closed = false;
@@ -44,21 +44,21 @@ class ZmtpAcceptedLink implements Link {
 
   abandon(): void {
     this.close();
-    this.connection.peer.refuse('it is silent');
+    this.connection.peer.refuse('the peer is unresponsive');
   }
 
-  /** Forgets the peer; its connection stays, and what it says next begins another link. */
+  /** Closes the link but keeps the connection open. The peer's next batch starts a new link. */
   close(): void {
     this.closed = true;
     this.connection.forget(this);
   }
 }
 
-/** One accepted connection and the link that it carries now, if any. */
+/** One accepted connection and its current link, if any. */
 class ZmtpConnection implements PeerOwner {
   readonly peer: ZmtpPeer;
   link: ZmtpAcceptedLink | undefined = undefined;
-  /** Runs while the connection has no session: whoever is refused one does not get more time by asking again. */
+  /** Timeout that runs while the connection has no session. Retrying a rejected HELLO does not restart it. */
   private limit: NodeJS.Timeout | undefined = undefined;
 
   constructor(
@@ -69,7 +69,7 @@ class ZmtpConnection implements PeerOwner {
     step: SocketStep,
   ) {
     this.peer = new ZmtpPeer(socket, 'ROUTER', this, step, owner.settings);
-    this.wait('the handshake takes too long');
+    this.wait('handshake timed out');
   }
 
   private wait(fault: string): void {
@@ -79,7 +79,7 @@ class ZmtpConnection implements PeerOwner {
       counters.silent++;
       this.peer.refuse(fault);
     };
-    // where this process stood still, what the peer has said meanwhile is read first
+    // Use `setImmediate` to read pending input first, in case the timeout expired because this process was paused.
     const limit = setTimeout(() => setImmediate(refuse), strangerMs).unref();
     this.limit = limit;
   }
@@ -94,7 +94,7 @@ class ZmtpConnection implements PeerOwner {
     this.wait(NO_SESSION);
   }
 
-  /** The link has no session, or none any more. */
+  /** Detaches a closed link and starts the timeout for a new session. */
   forget(link: ZmtpAcceptedLink): void {
     if (this.link !== link) return;
     this.link = undefined;
@@ -102,7 +102,7 @@ class ZmtpConnection implements PeerOwner {
   }
 
   onMessage(_peer: ZmtpPeer, batch: Uint8Array): void {
-    // whoever has no session is answered each time, and may never read it
+    // Every batch from a peer without a session gets a reply, so disconnect a peer that does not read the replies.
     if (this.link === undefined && this.peer.unread) {
       this.peer.refuse(UNREAD);
       return;
@@ -118,9 +118,9 @@ class ZmtpConnection implements PeerOwner {
 
   onGone(_peer: ZmtpPeer, fault: string | undefined): void {
     this.stopWaiting();
-    // a client that wants CURVE leaves when it sees our greeting, before it has said so
+    // A CURVE client disconnects on seeing the NULL greeting, before it has sent its own mechanism.
     const left = this.peer.begun && !this.peer.ready;
-    this.owner.gone(this, fault ?? (left ? 'it leaves within the handshake' : undefined));
+    this.owner.gone(this, fault ?? (left ? 'the peer disconnected during the handshake' : undefined));
   }
 
   end(lingerMs: number): void {
@@ -130,7 +130,7 @@ class ZmtpConnection implements PeerOwner {
   }
 }
 
-/** One address that is listened at. */
+/** ZMTP listener on one `tcp://` or `ipc://` address. */
 export class ZmtpListener extends SocketListener<Settings> implements StepOwner {
   private readonly server: Server;
   private readonly connections = new Set<ZmtpConnection>();
@@ -154,9 +154,10 @@ export class ZmtpListener extends SocketListener<Settings> implements StepOwner 
     const { path } = this.place;
     this.maxConnections = await connectionLimit();
     this.assertOpen();
-    // the system's socket removes the file that it made, whatever stands there by then: so it makes another one
+    // Bind to a temporary path and rename it, because on close Node.js unlinks the bound path even if another process
+    // has taken it over.
     const made = path === undefined ? undefined : besides(path);
-    // exclusive: the workers of a cluster would share it, and each would have some of the connections
+    // `exclusive` prevents `node:cluster` workers from sharing the port and splitting the connections.
     this.server.listen({ ...this.place, exclusive: true, ...(made === undefined ? {} : { path: made }) });
     await once(this.server, 'listening');
     this.server.on('error', (error) => this.acceptFailed(error));
@@ -174,7 +175,7 @@ export class ZmtpListener extends SocketListener<Settings> implements StepOwner 
     const { link, peer } = connection;
     if (fault !== undefined) {
       if (!peer.ready) this.settings.counters.refusedHandshakes++;
-      this.warnings.warn(peer.ready ? 'connection broken off' : 'handshake refused', {
+      this.warnings.warn(peer.ready ? 'connection aborted' : 'handshake refused', {
         address: this.address,
         reason: fault,
       });
@@ -186,14 +187,14 @@ export class ZmtpListener extends SocketListener<Settings> implements StepOwner 
     this.events.onDown?.(link, 'unreachable');
   }
 
-  /** A message of several frames. */
+  /** Logs a dropped multipart message. */
   dropped(): void {
     this.warnings.warn('message dropped', { address: this.address, reason: SEVERAL_FRAMES });
   }
 
   private accept(socket: Socket): void {
     if (!admit(socket, this.maxConnections)) {
-      this.acceptFailed(`more than ${this.maxConnections} connections`);
+      this.acceptFailed(`the limit of ${this.maxConnections} connections is reached`);
       return;
     }
     this.accepted++;
@@ -212,8 +213,8 @@ export class ZmtpListener extends SocketListener<Settings> implements StepOwner 
 }
 
 /**
- * A name in the folder of a path, for the moment of binding, and not longer than a path may be: the system would cut it
- * off without a word.
+ * Returns a temporary socket path in the same directory as `path`. The result stays within the length limit, because
+ * the system silently truncates longer paths.
  */
 function besides(path: string): string {
   const folder = join(dirname(path), '/');

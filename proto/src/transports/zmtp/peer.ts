@@ -19,52 +19,61 @@ import {
 import { Sending } from './sending.js';
 import { TimeToLive } from './time-to-live.js';
 
-/** Who hears of a connection. */
+/** Callbacks for the events of a `ZmtpPeer`. */
 export interface PeerOwner {
-  /** The handshake is done: from now on batches go both ways. */
+  /** The handshake is complete, and batches can be sent and received. */
   onReady(peer: ZmtpPeer): void;
   onMessage(peer: ZmtpPeer, batch: Uint8Array): void;
-  /** A message of several frames came and was dropped. */
+  /** A multipart message arrived and was dropped. */
   onForeign?(): void;
-  /** The connection is over; called once, and last. `fault` says why this end broke it off, if it did. */
+  /**
+   * Called once, as the last callback, when the connection closes. `fault` is the reason if this side aborted the
+   * connection.
+   */
   onGone(peer: ZmtpPeer, fault: string | undefined): void;
 }
 
 /**
- * Of its greeting, whoever dials sends signature and version first and the rest behind the peer's: a listener that wants
- * security closes at the first other mechanism that it sees, and nobody would hear why.
+ * Length of the greeting's signature and version, which the connecting side sends first. It sends the rest after the
+ * peer's greeting, because a secured listener closes on a mechanism mismatch without revealing the cause.
  */
 const FIRST_GREETING = 11;
-/** How long after the first part the rest is sent in any case, ms: the peer may wait for all of it before it says a word. */
-const REST_OF_GREETING_MS = 100;
-/** With more than this waiting for a peer it gets no PONG, bytes: who asks and does not read is left alone. */
-const MAX_WAITING = 64 * 1024;
 /**
- * What a connection leaves to the collector of garbage when it is over: buffers, and all that was made for it, bytes.
+ * Delay after which the rest of the greeting is sent anyway, in milliseconds, because the peer may wait for all of it.
  */
+const REST_OF_GREETING_MS = 100;
+/**
+ * PINGs are not answered while more than this many bytes are unsent, so a peer that does not read cannot grow the
+ * buffer.
+ */
+const MAX_WAITING = 64 * 1024;
+/** Estimated garbage left by a closed connection, including its buffers, in bytes. */
 const LEFT_BEHIND = 256 * 1024;
 
-/** One connection that speaks ZMTP, at either end. */
+/** One ZMTP connection, incoming or outgoing. */
 export class ZmtpPeer implements FrameOwner {
   ready = false;
-  /** Nothing more is read. */
+  /** Whether the connection has stopped processing input. */
   done = false;
-  /** The step goes on for too long: nothing more is read before the next. */
+  /** Whether the time slice is used up, so that reading is paused until the next one. */
   private overdue = false;
-  /** What was read and waits for the next step. Put back into the socket it would be lost with a connection that is reset. */
+  /**
+   * Input deferred to the next time slice. It is not pushed back into the socket, where a connection reset would
+   * discard it.
+   */
   private postponed: Buffer | undefined = undefined;
   private closed = false;
   private notified = false;
   private fault: string | undefined = undefined;
   private readonly greeting = Buffer.alloc(GREETING_BYTES);
   private greeted = 0;
-  /** The rest of the own greeting, until it is sent. */
+  /** The part of this side's greeting that has not been sent yet. */
   private rest: Buffer | undefined = undefined;
   private restTimer: NodeJS.Timeout | undefined = undefined;
-  private readonly life = new TimeToLive(() => this.refuse('it is silent for longer than its PING allows'));
+  private readonly life = new TimeToLive(() => this.refuse('the peer sent nothing within the TTL of its PING'));
   readonly reader: FrameReader;
   private readonly sending: Sending;
-  /** When a chunk last ended within a frame, ms. */
+  /** Time at which part of an incomplete frame last arrived, in milliseconds. */
   private partAt = Number.NEGATIVE_INFINITY;
   private readonly limit: UnreadLimit;
 
@@ -95,18 +104,18 @@ export class ZmtpPeer implements FrameOwner {
     }
   }
 
-  /** A connection that is over drops the batch. */
+  /** Sends a batch, or drops it if the connection is closed. */
   send(batch: Uint8Array): void {
     if (this.socket.writable) this.sending.add(batch);
     else this.settings.counters.droppedSends++;
   }
 
-  /** Something came of the peer's greeting. */
+  /** Whether any part of the peer's greeting has arrived. */
   get begun(): boolean {
     return this.greeted > 0;
   }
 
-  /** Ends the connection once what was sent has left, after `lingerMs` in any case. Nobody is told of it. */
+  /** Closes the connection after sending buffered data, or after `lingerMs` at the latest. `onGone` is not called. */
   end(lingerMs: number): void {
     this.done = true;
     this.notified = true;
@@ -119,29 +128,29 @@ export class ZmtpPeer implements FrameOwner {
     socket.once('close', () => clearTimeout(limit));
   }
 
-  /** Ends the connection at once: the peer breaks the protocol, or takes too long. */
+  /** Destroys the connection because of a protocol violation or timeout. */
   refuse(reason: string): void {
     this.fault ??= reason;
     this.done = true;
     this.socket.destroy();
   }
 
-  /** How long ago a part of an unfinished batch came, ms. */
+  /** Returns the milliseconds since part of an incomplete batch last arrived. */
   partSilence(): number {
     return performance.now() - this.partAt;
   }
 
-  /** Bytes that the system has not taken yet. */
+  /** Number of buffered bytes that the operating system has not accepted yet. */
   get unsent(): number {
     return this.socket.destroyed ? 0 : this.socket.writableLength;
   }
 
-  /** Whether it leaves unread what it was sent: more answers would only take memory. */
+  /** Whether the peer has left so much data unread that further replies would only use memory. */
   get unread(): boolean {
     return this.socket.writableLength > MAX_UNREAD;
   }
 
-  /** To be asked before each batch: refuses a peer for which very much has waited for long. */
+  /** Disconnects a peer whose send buffer has stayed over the limit for too long. Call it before sending each batch. */
   mind(): void {
     if (this.limit.exceeded(this.socket.writableLength)) this.refuse(UNREAD);
   }
@@ -186,7 +195,7 @@ export class ZmtpPeer implements FrameOwner {
     this.refuse(reason);
   }
 
-  /** Takes what was read. */
+  /** Processes a chunk read from the socket. */
   receive(chunk: Buffer): void {
     if (this.done) return;
     this.life.received = true;
@@ -202,12 +211,12 @@ export class ZmtpPeer implements FrameOwner {
     if (this.overdue) this.pause(chunk.subarray(taken));
   }
 
-  /** Takes what belongs to the greeting; returns how many bytes that is. */
+  /** Consumes the greeting bytes at the start of a chunk and returns their number. */
   private greet(chunk: Buffer): number {
     const taken = chunk.copy(this.greeting, this.greeted);
     this.greeted += taken;
     const fault = greetingFault(this.greeting.subarray(0, this.greeted));
-    // a peer with another mechanism has a right to the whole greeting, too: it says why this end leaves
+    // Send the complete greeting even on a mechanism mismatch, so that the peer can tell why the connection closes.
     if (fault !== undefined || this.greeted === GREETING_BYTES) this.greetWhole();
     if (fault !== undefined) this.refuse(fault);
     else if (this.greeted === GREETING_BYTES) this.socket.write(readyFrame(this.type));
@@ -220,7 +229,7 @@ export class ZmtpPeer implements FrameOwner {
     this.rest = undefined;
   }
 
-  /** Lets timers and other connections have their turn before the rest of a chunk. */
+  /** Defers the rest of a chunk so that timers and other connections can run. */
   private pause(rest: Buffer): void {
     this.socket.pause();
     if (rest.length > 0) this.postponed = rest;

@@ -1,32 +1,32 @@
 import { Buffer } from 'node:buffer';
 
-/**
- * Sizes of the slabs that a socket reads into, bytes: the first one, doubled whenever one read fills a slab, up to the
- * last.
- */
+/** Minimum and maximum size of a read slab, in bytes. The size doubles whenever a read fills a slab. */
 const MIN_SLAB = 64 * 1024;
 const MAX_SLAB = 512 * 1024;
-/** Up to so many bytes are copied out of the slab, so that whoever keeps a message of a slow stream keeps no slab. */
+/** Reads up to this many bytes are copied out of the slab, so that a retained message does not pin the whole slab. */
 const MAX_COPIED = 16 * 1024;
 
-/** What the decoder of received bytes has not finished. */
+/** The frame decoder's state for an incomplete message. */
 interface ReadProgress {
-  /** The message in which the last bytes ended: what came of it, and what is missing, bytes. */
+  /** The received part of the incomplete message and the number of missing bytes. */
   readonly unfinished: { readonly came: Buffer; readonly missing: number } | undefined;
-  /** The bytes that came of it are moved to `place`. */
+  /** Notifies the decoder that the received part of the incomplete message was copied to `place`. */
   moved(place: Buffer): void;
 }
 
 /**
- * Where a socket reads to: many batches with one call of the system, and each of them in one piece, in whichever of
- * several reads it comes. Left to itself, Node reads 64 KiB at a time, and a longer batch has to be put together.
+ * Supplies a socket's read buffers, so that one system call reads many batches and each batch stays contiguous across
+ * reads. By default, Node.js reads 64 KiB at a time, and larger batches must be reassembled.
  */
 export class ReadBuffer {
   private size = MIN_SLAB;
   private slab = Buffer.alloc(0);
   private used = 0;
 
-  /** The place for what is read next. @param reader reads everything before; undefined: nothing was read yet */
+  /**
+   * Returns the buffer for the next read.
+   * @param reader The decoder of the earlier reads. Undefined before the first read.
+   */
   next(reader?: ReadProgress): Uint8Array {
     const { size } = this;
     const unfinished = reader?.unfinished;
@@ -48,7 +48,7 @@ export class ReadBuffer {
     this.used = 0;
   }
 
-  /** The bytes that were read there, which nobody writes from now on. */
+  /** Returns the bytes of the last read. They are never overwritten afterwards. */
   take(bytes: number, reader?: ReadProgress): Buffer {
     const { slab, used } = this;
     if (bytes <= MAX_COPIED && reader?.unfinished === undefined) {

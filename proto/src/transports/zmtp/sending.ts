@@ -2,33 +2,35 @@ import { Buffer } from 'node:buffer';
 import type { Socket } from 'node:net';
 import { LONG } from './handshake.js';
 
-/** Longest header of a frame, and the longest body of one whose header has two bytes. */
+/** Maximum size of a ZMTP frame header, in bytes. */
 const HEADER = 9;
 const SHORT = 255;
-/** What is sent in one turn is copied into one piece up to this size, with headers: cheaper than many pieces. */
+/**
+ * Output up to this many bytes, including headers, is copied into one buffer, which is cheaper than many small writes.
+ */
 const COPIED = 32 * 1024;
-/** Bytes that wait for the end of the running code at most, and a batch more. */
+/** Number of buffered bytes that triggers an immediate flush. */
 const MAX_GATHERED = 256 * 1024;
 
 /**
- * Where it is copied to. All connections share it: the system has nearly always taken everything when `write` returns,
- * and otherwise there is a new one.
+ * Scratch buffer shared by all connections. A write nearly always completes synchronously, and otherwise the buffer is
+ * replaced.
  */
 let scratch = Buffer.allocUnsafeSlow(COPIED);
 
 /**
- * Hands batches to the system as frames: those of one turn together, when the code that runs now is done, or at once where
- * they are much.
+ * Writes batches to a socket as ZMTP frames. Writes are coalesced until the next microtask, or until the buffer limit
+ * is reached.
  */
 export class Sending {
   private batches: Uint8Array[] = [];
-  /** Of them, with headers. */
+  /** Size of the buffered batches including frame headers, in bytes. */
   private bytes = 0;
   private readonly leave = () => this.flush();
 
   constructor(private readonly socket: Socket) {}
 
-  /** The batch must not be written any more. */
+  /** Queues a batch by reference. The caller must not modify the batch afterwards. */
   add(batch: Uint8Array): void {
     if (this.batches.length === 0) queueMicrotask(this.leave);
     this.batches.push(batch);
@@ -47,7 +49,7 @@ export class Sending {
 
   private writeCopy(batches: readonly Uint8Array[], bytes: number): void {
     const { socket } = this;
-    // what has to wait gets no more memory than it needs
+    // If the write will be queued, use an exactly sized buffer instead of pinning the scratch buffer.
     const target = socket.writableLength === 0 ? scratch : Buffer.allocUnsafe(bytes);
     let at = 0;
     for (const batch of batches) {
@@ -74,7 +76,7 @@ export class Sending {
   }
 }
 
-/** Returns where the header ends. */
+/** Writes a frame header and returns the offset after it. */
 function writeHeader(target: Buffer, at: number, length: number): number {
   if (length <= SHORT) {
     target[at] = 0;

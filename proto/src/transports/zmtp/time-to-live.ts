@@ -1,16 +1,16 @@
 /**
- * The time that a peer's PING gives itself: when nothing comes from it for so long, it is gone, and its connection may stand for
- * hours yet.
+ * Enforces the time to live of a peer's ZMTP PING. A peer that sends nothing for that long is considered dead, although
+ * its TCP connection could stay open for hours.
  */
 export class TimeToLive {
-  /** Something came since the timer last looked. To be set for each chunk, which is cheaper than a timer that begins anew. */
+  /** Whether data arrived since the last check. Setting this flag per chunk is cheaper than restarting a timer. */
   received = false;
   private limitMs = 0;
   private timer: NodeJS.Timeout | undefined = undefined;
 
   constructor(private readonly over: () => void) {}
 
-  /** What the last PING said; 0: no limit. */
+  /** Sets the time to live from the latest PING, in milliseconds. 0 disables the timeout. */
   set(limitMs: number): void {
     if (limitMs === this.limitMs) return;
     this.limitMs = limitMs;
@@ -28,7 +28,7 @@ export class TimeToLive {
   }
 
   private look(): void {
-    // after a long turn of this process timers come first: what arrived meanwhile is read before the peer is judged
+    // Timers run before I/O after a blocked event loop, so read pending input before deciding that the peer timed out.
     setImmediate(() => {
       if (this.limitMs === 0) return;
       if (this.received) this.begin();

@@ -8,9 +8,8 @@ import { ZmtpListener } from './listener.js';
 export type { TransportCounters, TransportOptions } from '../settings.js';
 
 /**
- * The ports over sockets of Node that speak ZeroMQ's protocol, ZMTP 3.1 with the NULL mechanism: every ZeroMQ socket
- * may be at the other end, and no thread stands between a message and the system. A link's `send` never waits and never
- * throws.
+ * Transport that implements ZeroMQ's wire protocol (ZMTP 3.1, NULL mechanism) directly on Node.js sockets. It
+ * interoperates with ZeroMQ sockets and needs no I/O thread. A link's `send` never blocks or throws.
  */
 export class ZmtpTransport extends SocketTransport<Settings> {
   protected readonly schemes = zmqSchemes;
