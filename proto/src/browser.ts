@@ -7,24 +7,24 @@ import { Flusher } from './sessions/flusher.js';
 import type { SessionContext } from './sessions/session-types.js';
 import { Turns } from './sessions/turns.js';
 import { type Alarm, MAX_DELAY, Timers } from './timers.js';
-import { PageTransport } from './transports/ws/page.js';
+import { BrowserTransport } from './transports/ws/browser-transport.js';
 
 // Browser and web worker counterpart of `connect.ts` and `node.ts`. This file must not import any Node.js module.
 
 export type { ConnectCurve, ConnectOptions, ConnectTarget } from './connect-options.js';
 
 /** The browser globals used here that Node.js lacks. A web worker has no `document`. */
-interface PageGlobals {
+interface BrowserGlobals {
   readonly document?: { readonly visibilityState: string };
   addEventListener?(name: string, listener: () => void, capture: boolean): void;
   removeEventListener?(name: string, listener: () => void, capture: boolean): void;
 }
-const page = globalThis as unknown as PageGlobals;
+const page = globalThis as unknown as BrowserGlobals;
 
 /**
  * Events that indicate that the page may have been suspended. A capturing listener on the window receives all of them.
  */
-const WAKING = ['visibilitychange', 'pageshow', 'resume', 'online'];
+const WAKE_EVENTS = ['visibilitychange', 'pageshow', 'resume', 'online'];
 
 const clock: Clock = { now: () => performance.now() };
 
@@ -50,7 +50,7 @@ export function collectGarbageEarly(): void {}
  * Calls `advance` at the deadline. A deadline that is already due uses a MessageChannel, because browsers throttle
  * `setTimeout`.
  */
-class PageAlarm implements Alarm {
+class BrowserAlarm implements Alarm {
   private timeout: ReturnType<typeof setTimeout> | undefined = undefined;
   private at = 0;
   private posted = false;
@@ -104,11 +104,11 @@ function contextOf({ name = 'browser', limits }: ConnectOptions, timers: Timers)
 }
 
 /** The timers and transport of one browser connection. */
-class PageRuntime {
-  readonly timers: Timers = new Timers(clock, new PageAlarm(() => this.timers.advance()));
+class BrowserRuntime {
+  readonly timers: Timers = new Timers(clock, new BrowserAlarm(() => this.timers.advance()));
   // Incoming data also advances the timers. A hidden page's own timers fire only once a minute, which would time out
   // the session.
-  private readonly transport = new PageTransport(() => this.timers.advance());
+  private readonly transport = new BrowserTransport(() => this.timers.advance());
   connection: Connection | undefined = undefined;
 
   private readonly wake = (): void => {
@@ -117,12 +117,12 @@ class PageRuntime {
 
   open(): Transport & { close(): Promise<void> } {
     const { transport, wake } = this;
-    for (const name of WAKING) page.addEventListener?.(name, wake, true);
+    for (const name of WAKE_EVENTS) page.addEventListener?.(name, wake, true);
     return {
       listen: () => transport.listen(),
       dial: (address, events) => transport.dial(address, events),
       close: () => {
-        for (const name of WAKING) page.removeEventListener?.(name, wake, true);
+        for (const name of WAKE_EVENTS) page.removeEventListener?.(name, wake, true);
         return transport.close();
       },
     };
@@ -135,7 +135,7 @@ class PageRuntime {
   private woken(): void {
     const { transport, connection } = this;
     this.timers.advance();
-    transport.hurry();
+    transport.reconnectNow();
     const session = connection?.session;
     if (connection === undefined || session?.state !== 'open') return;
     session.ping();
@@ -159,9 +159,9 @@ export function openConnection(target: ConnectTarget, options: ConnectOptions = 
       'curve is not supported in browsers: use a wss:// address for encryption',
     );
   }
-  let runtime: PageRuntime | undefined;
+  let runtime: BrowserRuntime | undefined;
   const made = () => {
-    runtime ??= new PageRuntime();
+    runtime ??= new BrowserRuntime();
     return runtime;
   };
   const connection = connectionOf(target, options, {

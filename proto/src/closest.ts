@@ -1,4 +1,4 @@
-const MIN_BEGINNING = 3;
+const MIN_PREFIX = 3;
 
 /** Returns the known word that is closest to a misspelled one, for "did you mean" hints. */
 export function closest(word: string, known: Iterable<string>): string | undefined {
@@ -13,13 +13,13 @@ export function closest(word: string, known: Iterable<string>): string | undefin
       bound = distance - 1;
     }
   }
-  return best ?? begunBy(word, known);
+  return best ?? uniqueCompletion(word, known);
 }
 
 /** Returns the only known word that starts with `word`, such as `timeoutMs` for `timeout`. */
-function begunBy(word: string, known: Iterable<string>): string | undefined {
+function uniqueCompletion(word: string, known: Iterable<string>): string | undefined {
   const begun = [...known].filter((candidate) => candidate !== word && candidate.startsWith(word));
-  return word.length >= MIN_BEGINNING && begun.length === 1 ? begun[0] : undefined;
+  return word.length >= MIN_PREFIX && begun.length === 1 ? begun[0] : undefined;
 }
 
 /** Returns the edit distance between two words, counting insertions, deletions, substitutions and adjacent swaps. */

@@ -1,6 +1,6 @@
 /** An empty ring buffer with more slots than this releases its memory. */
-const MAX_IDLE_PLACES = 1024;
-const FIRST_PLACES = 8;
+const MAX_IDLE_SLOTS = 1024;
+const INITIAL_SLOTS = 8;
 
 /**
  * FIFO queue backed by a ring buffer. Slots are reused, so `shift` moves no items and a queue that is repeatedly filled
@@ -11,7 +11,7 @@ const FIRST_PLACES = 8;
  *           the next push       head: the next shift
  */
 export class Fifo<Item> {
-  private places: (Item | undefined)[] = [];
+  private slots: (Item | undefined)[] = [];
   private head = 0;
   private count = 0;
 
@@ -20,23 +20,23 @@ export class Fifo<Item> {
   }
 
   push(item: Item): void {
-    if (this.count === this.places.length) this.grow();
-    this.places[(this.head + this.count) & (this.places.length - 1)] = item;
+    if (this.count === this.slots.length) this.grow();
+    this.slots[(this.head + this.count) & (this.slots.length - 1)] = item;
     this.count++;
   }
 
   /** Doubles the capacity. The capacity is a power of two, so that a bit mask can wrap an index. */
   private grow(): void {
-    const places: (Item | undefined)[] = this.values();
-    places.length = Math.max(FIRST_PLACES, places.length * 2);
-    this.places = places;
+    const slots: (Item | undefined)[] = this.values();
+    slots.length = Math.max(INITIAL_SLOTS, slots.length * 2);
+    this.slots = slots;
     this.head = 0;
   }
 
   /** Returns the item at `index`, counted from the front of the queue. */
   at(index: number): Item | undefined {
     if (index < 0 || index >= this.count) return undefined;
-    return this.places[(this.head + index) & (this.places.length - 1)];
+    return this.slots[(this.head + index) & (this.slots.length - 1)];
   }
 
   peek(): Item | undefined {
@@ -45,11 +45,11 @@ export class Fifo<Item> {
 
   shift(): Item | undefined {
     if (this.count === 0) return undefined;
-    const item = this.places[this.head];
-    this.places[this.head] = undefined;
-    this.head = (this.head + 1) & (this.places.length - 1);
+    const item = this.slots[this.head];
+    this.slots[this.head] = undefined;
+    this.head = (this.head + 1) & (this.slots.length - 1);
     this.count--;
-    if (this.count === 0 && this.places.length > MAX_IDLE_PLACES) this.places = [];
+    if (this.count === 0 && this.slots.length > MAX_IDLE_SLOTS) this.slots = [];
     return item;
   }
 
@@ -64,18 +64,18 @@ export class Fifo<Item> {
     }
     for (let from = index + count; from < this.count; from++) this.move(from, from - count);
     for (let left = count; left > 0; left--)
-      this.places[(this.head + --this.count) & (this.places.length - 1)] = undefined;
+      this.slots[(this.head + --this.count) & (this.slots.length - 1)] = undefined;
   }
 
   private move(from: number, to: number): void {
-    const { places, head } = this;
+    const { slots: places, head } = this;
     places[(head + to) & (places.length - 1)] = places[(head + from) & (places.length - 1)];
   }
 
   /** Removes and returns all items, in order. */
   take(): Item[] {
     const items = this.values();
-    this.places = [];
+    this.slots = [];
     this.head = 0;
     this.count = 0;
     return items;
@@ -87,7 +87,7 @@ export class Fifo<Item> {
   }
 
   values(): Item[] {
-    const { places, head } = this;
+    const { slots: places, head } = this;
     const end = head + this.count;
     const items =
       end <= places.length ? places.slice(head, end) : [...places.slice(head), ...places.slice(0, end - places.length)];

@@ -1,10 +1,10 @@
 const BITS = 5;
-const PLACES = 1 << BITS;
-const MASK = PLACES - 1;
+const BLOCK_SIZE = 1 << BITS;
+const MASK = BLOCK_SIZE - 1;
 
 /** Holds the values of a block of consecutive IDs. */
 class Block<T extends object> {
-  readonly items: (T | undefined)[] = new Array<T | undefined>(PLACES).fill(undefined);
+  readonly items: (T | undefined)[] = new Array<T | undefined>(BLOCK_SIZE).fill(undefined);
   count = 0;
 }
 

@@ -7,13 +7,13 @@ const MAX_WAITING = 1024 * 1024;
 const FULL_PAUSE = 20;
 const FAILED_PAUSE = 1000;
 /** Time after which a pending write counts as stuck, in milliseconds. */
-const PATIENCE = 200;
+const WRITE_TIMEOUT = 200;
 const NOTHING = Buffer.alloc(0);
 
 /** The file descriptor that log lines are written to, and whether writing to it can block. */
-interface Place {
+interface LogTarget {
   readonly fd: number;
-  readonly waits: boolean;
+  readonly blocking: boolean;
 }
 
 /**
@@ -26,8 +26,8 @@ interface Place {
 export class LogOutput {
   /** Called for each dropped line. */
   onDropped: () => void = () => {};
-  private untold = 0;
-  private place: Place | undefined = undefined;
+  private unreported = 0;
+  private target: LogTarget | undefined = undefined;
   private waiting: Buffer[] = [];
   private waitingBytes = 0;
   /** The bytes being written, or the remainder of a partial write. */
@@ -37,9 +37,9 @@ export class LogOutput {
   private retry: NodeJS.Timeout | undefined = undefined;
   private ended: (() => void) | undefined = undefined;
 
-  /** @param onRoom Called with the number of dropped lines once the buffer has drained. */
+  /** @param onDrained Called with the number of dropped lines once the buffer has drained. */
   constructor(
-    private readonly onRoom: (dropped: number) => void,
+    private readonly onDrained: (dropped: number) => void,
     private readonly fd = 2,
   ) {
     process.on('exit', () => this.finish());
@@ -49,7 +49,7 @@ export class LogOutput {
   write(text: string): void {
     const bytes = Buffer.from(text);
     if (this.waitingBytes + bytes.length > MAX_WAITING) {
-      this.untold++;
+      this.unreported++;
       this.onDropped();
       return;
     }
@@ -63,14 +63,14 @@ export class LogOutput {
    * process.
    */
   get stuck(): boolean {
-    return this.writingSince !== undefined && performance.now() - this.writingSince >= PATIENCE;
+    return this.writingSince !== undefined && performance.now() - this.writingSince >= WRITE_TIMEOUT;
   }
 
   /** Waits briefly for the buffered lines to be written. Resolves with false if some remain. */
   async end(): Promise<boolean> {
     if (this.idle) return true;
     await new Promise<void>((resolve) => {
-      const limit = setTimeout(resolve, PATIENCE);
+      const limit = setTimeout(resolve, WRITE_TIMEOUT);
       this.ended = () => {
         clearTimeout(limit);
         resolve();
@@ -85,20 +85,20 @@ export class LogOutput {
 
   private next(): void {
     if (this.writingSince !== undefined || this.retry !== undefined) return;
-    this.place ??= placeOf(this.fd);
+    this.target ??= openTarget(this.fd);
     while (this.fill()) {
-      if (this.place.waits) {
-        this.writeInThread(this.place.fd);
+      if (this.target.blocking) {
+        this.writeInThread(this.target.fd);
         return;
       }
       try {
-        this.written(writeSync(this.place.fd, this.current));
+        this.written(writeSync(this.target.fd, this.current));
       } catch (error) {
         this.failed(error);
         return;
       }
     }
-    this.tellDropped();
+    this.reportDropped();
     if (this.idle) this.ended?.();
   }
 
@@ -142,19 +142,19 @@ export class LogOutput {
     this.retry.unref();
   }
 
-  private tellDropped(): void {
-    const { untold } = this;
+  private reportDropped(): void {
+    const { unreported: untold } = this;
     if (untold === 0) return;
-    this.untold = 0;
-    this.onRoom(untold);
+    this.unreported = 0;
+    this.onDrained(untold);
   }
 
   /** Runs at process exit and writes as much of the buffer as possible without blocking. */
   private finish(): void {
-    if (this.stuck || this.place === undefined) return;
+    if (this.stuck || this.target === undefined) return;
     try {
       while (this.writingSince === undefined ? this.fill() : this.skipCurrent()) {
-        this.written(writeSync(this.place.fd, this.current));
+        this.written(writeSync(this.target.fd, this.current));
       }
     } catch {
       // There is nowhere left to report a failure to write the log.
@@ -174,16 +174,16 @@ export class LogOutput {
  * would affect other processes, which could also clear it. If reopening fails, `process.stderr` is used, which makes
  * pipes and sockets non-blocking.
  */
-function placeOf(fd: number): Place {
+function openTarget(fd: number): LogTarget {
   const kind = fstatSync(fd);
-  if (kind.isFile() || kind.isBlockDevice() || process.platform === 'win32') return { fd, waits: true };
+  if (kind.isFile() || kind.isBlockDevice() || process.platform === 'win32') return { fd, blocking: true };
   if (!kind.isSocket()) {
     try {
       const flags = constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY;
-      return { fd: openSync(`/proc/self/fd/${fd}`, flags), waits: false };
+      return { fd: openSync(`/proc/self/fd/${fd}`, flags), blocking: false };
     } catch {
       // Reopening fails on systems other than Linux, and for a pipe owned by another user.
     }
   }
-  return { fd: process.stderr.fd, waits: kind.isCharacterDevice() };
+  return { fd: process.stderr.fd, blocking: kind.isCharacterDevice() };
 }

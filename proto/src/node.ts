@@ -13,14 +13,14 @@ export const systemClock: Clock = { now: () => performance.now() };
 let run: string | undefined;
 
 export function systemUptime(): Uptime {
-  run ??= runOfMachine();
+  run ??= readBootId();
   // Use the larger value: `os.uptime` restarts with some containers, and `process.hrtime` pauses while the machine
   // sleeps.
   const ms = Math.max(os.uptime() * 1000, process.platform === 'linux' ? process.hrtime()[0] * 1000 : 0);
   return { ms, run };
 }
 
-function runOfMachine(): string {
+function readBootId(): string {
   try {
     return readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim();
   } catch {

@@ -56,7 +56,7 @@ const LEVELS = 11;
 /** Index of the extra slot for timers that are started during `advance` and are already due. */
 const FRESH = LEVELS * SLOTS;
 
-const nobody: TimerOwner = { onTimer() {} };
+const noOwner: TimerOwner = { onTimer() {} };
 
 /** A timing wheel that starts and stops timers in constant time. */
 export class Timers {
@@ -82,7 +82,7 @@ export class Timers {
     this.#clock = clock;
     this.#alarm = alarm;
     this.#origin = Math.floor(clock.now());
-    for (let index = 0; index <= FRESH; index++) this.#heads.push(new Timer(nobody, index));
+    for (let index = 0; index <= FRESH; index++) this.#heads.push(new Timer(noOwner, index));
   }
 
   /** Number of active timers. */

@@ -10,7 +10,7 @@ export * from './core.js';
 
 import { TrunklineError } from '@trunkline/proto';
 import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } from '@trunkline/proto/browser';
-import { type OfferOptions, openedProvider } from './opened.js';
+import { type OfferOptions, openProvider } from './open-provider.js';
 import type { Provider } from './provider.js';
 
 export { TrunklineError };
@@ -24,7 +24,7 @@ export { TrunklineError };
  * dispatcher rejected the session.
  */
 export async function connect(target: ConnectTarget, options: ConnectOptions & OfferOptions = {}): Promise<Provider> {
-  return openedProvider<ConnectOptions>(openConnection, target, options, options.log ?? consoleLog);
+  return openProvider<ConnectOptions>(openConnection, target, options, options.log ?? consoleLog);
 }
 
 /**

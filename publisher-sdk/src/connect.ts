@@ -1,5 +1,5 @@
 import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } from '@trunkline/proto/connect';
-import { type OfferOptions, openedProvider } from './opened.js';
+import { type OfferOptions, openProvider } from './open-provider.js';
 import type { Provider } from './provider.js';
 
 /**
@@ -11,5 +11,5 @@ import type { Provider } from './provider.js';
  * dispatcher rejected the session.
  */
 export async function connect(target: ConnectTarget, options: ConnectOptions & OfferOptions = {}): Promise<Provider> {
-  return openedProvider<ConnectOptions>(openConnection, target, options, options.log ?? consoleLog);
+  return openProvider<ConnectOptions>(openConnection, target, options, options.log ?? consoleLog);
 }

@@ -1,6 +1,6 @@
 /** The exports that do not depend on Node.js. The caller supplies the provider's connection or transport. */
 
-export type { OfferOptions } from './opened.js';
+export type { OfferOptions } from './open-provider.js';
 export * from './provider.js';
 export type { Reply } from './provider-session.js';
 export { PublishManyError, type PublishMessage } from './publish-many.js';

@@ -53,9 +53,9 @@ interface Addressed {
  * Maximum number of ended lines to remember, so that a REQUEST that crossed with the end does not restart the
  * subscription.
  */
-const REMEMBERED = 1024;
+const MAX_ENDED_LINES = 1024;
 /** Maximum number of entries in one OFFER. */
-const OFFERED_AT_ONCE = 1000;
+const MAX_OFFER_ENTRIES = 1000;
 
 const encoder = new MessageEncoder();
 
@@ -76,10 +76,10 @@ export class ProviderSession {
   // ---- Messages to the dispatcher ----
 
   offer(registrations: readonly Registration[], type: number = Type.OFFER): void {
-    for (let first = 0; first < registrations.length; first += OFFERED_AT_ONCE) {
+    for (let first = 0; first < registrations.length; first += MAX_OFFER_ENTRIES) {
       const codes: number[] = [];
       const ranges: number[] = [];
-      for (const { from, to } of registrations.slice(first, first + OFFERED_AT_ONCE)) {
+      for (const { from, to } of registrations.slice(first, first + MAX_OFFER_ENTRIES)) {
         if (from === to) codes.push(from);
         else ranges.push(from, to);
       }
@@ -98,7 +98,7 @@ export class ProviderSession {
     this.session.sendEncoded(singleMessage({ type: Type.RESPONSE, flags, code, line, generation }));
   }
 
-  hasRoom(): boolean {
+  hasCredit(): boolean {
     return this.session.credit > 0;
   }
 
@@ -277,7 +277,7 @@ export class ProviderSession {
   remember({ line, generation }: ProviderSubscription): void {
     this.ended.delete(line);
     this.ended.set(line, generation);
-    if (this.ended.size > REMEMBERED) this.ended.delete(this.ended.keys().next().value!);
+    if (this.ended.size > MAX_ENDED_LINES) this.ended.delete(this.ended.keys().next().value!);
   }
 
   /** Ends all subscriptions of this session. */

@@ -25,7 +25,7 @@ import type { Handler } from './subscription.js';
 
 /** Connection state of a provider. It is `connected` while it has at least one session, and `closed` is final. */
 export type ProviderState = 'disconnected' | 'connected' | 'closed';
-const moves: Record<ProviderState, readonly ProviderState[]> = {
+const transitions: Record<ProviderState, readonly ProviderState[]> = {
   disconnected: ['connected', 'closed'],
   connected: ['disconnected', 'closed'],
   closed: [],
@@ -401,7 +401,7 @@ export class Provider implements AsyncDisposable {
   }
 
   private move(next: ProviderState): void {
-    if (!moves[this.state].includes(next)) {
+    if (!transitions[this.state].includes(next)) {
       throw new TrunklineError('STATE_INVALID', `invalid provider state transition from ${this.state} to ${next}`);
     }
     this.state = next;

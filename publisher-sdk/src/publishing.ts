@@ -85,7 +85,7 @@ export class Publishing {
       };
       const entry = this.add(code, body, options, timeout, stored, failed);
       done = onAbort(signal, () =>
-        this.giveUp(entry, new TrunklineError('ABORTED', unknown(entry), { cause: signal.reason })),
+        this.fail(entry, new TrunklineError('ABORTED', outcomeMessage(entry), { cause: signal.reason })),
       );
     });
   }
@@ -120,7 +120,7 @@ export class Publishing {
       const cause = { cause: signal!.reason };
       this.batches.delete(batch);
       for (const entry of batch.entries) {
-        this.settle(entry)?.failed(new TrunklineError('ABORTED', unknown(entry), cause));
+        this.settle(entry)?.failed(new TrunklineError('ABORTED', outcomeMessage(entry), cause));
       }
       batch.refuseRest(new TrunklineError('ABORTED', NOT_SENT, cause));
       this.shift();
@@ -139,7 +139,7 @@ export class Publishing {
    */
   drained(): Promise<void> {
     if (this.closedBy !== undefined) return Promise.reject(this.closedBy);
-    if (this.hasRoom) return Promise.resolve();
+    if (this.hasCapacity) return Promise.resolve();
     return new Promise((resolve, reject) => this.waiters.push({ resolve, reject }));
   }
 
@@ -148,7 +148,7 @@ export class Publishing {
   }
 
   /** Whether `publish` may add a message. Pending `publishMany` messages take priority. */
-  private get hasRoom(): boolean {
+  private get hasCapacity(): boolean {
     return !this.isFull && this.batches.size === 0;
   }
 
@@ -165,15 +165,15 @@ export class Publishing {
   }
 
   /** Passes freed capacity to pending `publishMany` calls first, then to `drained` callers. */
-  private roomCame(): void {
+  private capacityFreed(): void {
     if (this.batches.size > 0) this.takeBatches();
     const half = this.count <= MAX_UNCONFIRMED / 2 && this.bytes <= MAX_UNCONFIRMED_BYTES / 2;
-    if (this.waiters.length === 0 || !half || !this.hasRoom) return;
+    if (this.waiters.length === 0 || !half || !this.hasCapacity) return;
     for (const { resolve } of this.waiters.splice(0)) resolve();
   }
 
-  private checkRoom(): void {
-    if (this.hasRoom) return;
+  private checkCapacity(): void {
+    if (this.hasCapacity) return;
     const message = `${this.count} messages are already unconfirmed: await drained() before publishing more`;
     throw new TrunklineError('LIMIT_EXCEEDED', message, { retryable: true });
   }
@@ -195,7 +195,7 @@ export class Publishing {
     stored: (sequence: number) => void,
     failed: (error: TrunklineError) => void,
   ): UnconfirmedPublish {
-    this.checkRoom();
+    this.checkCapacity();
     return this.take(code, body, meta, this.now + timeout, stored, failed);
   }
 
@@ -277,7 +277,7 @@ export class Publishing {
     this.session = session;
     for (const backlog of this.backlogs.values()) backlog.next = backlog.first;
     this.sendAll();
-    this.roomCame();
+    this.capacityFreed();
   }
 
   lost(session: Session): void {
@@ -347,7 +347,7 @@ export class Publishing {
     if (backlog === undefined || session !== this.session) return true;
     backlog.next = backlog.first;
     this.sendAll();
-    this.roomCame();
+    this.capacityFreed();
     return true;
   }
 
@@ -371,7 +371,7 @@ export class Publishing {
         this.settle(backlog.at(number))?.failed(error);
     }
     backlog.shift();
-    this.roomCame();
+    this.capacityFreed();
     return true;
   }
 
@@ -385,14 +385,14 @@ export class Publishing {
     return entry;
   }
 
-  private giveUp(entry: UnconfirmedPublish, error: TrunklineError): void {
+  private fail(entry: UnconfirmedPublish, error: TrunklineError): void {
     this.settle(entry)?.failed(error);
     this.shift();
   }
 
   private shift(): void {
     for (const backlog of this.backlogs.values()) backlog.shift();
-    this.roomCame();
+    this.capacityFreed();
   }
 
   private expire(): void {
@@ -400,7 +400,7 @@ export class Publishing {
     let next = Number.POSITIVE_INFINITY;
     for (const backlog of this.backlogs.values()) {
       for (const entry of backlog.open()) {
-        if (entry.deadline <= now) this.settle(entry)?.failed(new TrunklineError('TIMEOUT', unknown(entry)));
+        if (entry.deadline <= now) this.settle(entry)?.failed(new TrunklineError('TIMEOUT', outcomeMessage(entry)));
         else next = Math.min(next, entry.deadline);
       }
     }
@@ -422,7 +422,7 @@ export class Publishing {
     this.closedBy = reason;
     for (const backlog of this.backlogs.values()) {
       for (const entry of backlog.open()) {
-        const error = new TrunklineError('DISCONNECTED', unknown(entry), { cause: reason });
+        const error = new TrunklineError('DISCONNECTED', outcomeMessage(entry), { cause: reason });
         this.settle(entry)?.failed(error);
       }
       backlog.shift();
@@ -437,6 +437,6 @@ export class Publishing {
 const NOTHING = new Uint8Array(0);
 const NOT_SENT = 'the message was not sent';
 
-function unknown({ sent }: UnconfirmedPublish): string {
+function outcomeMessage({ sent }: UnconfirmedPublish): string {
   return sent ? 'no confirmation was received: the message may have been stored' : NOT_SENT;
 }

@@ -99,7 +99,7 @@ export interface Subscription {
 }
 
 type State = 'starting' | 'accepted' | 'over';
-const moves: Record<State, readonly State[]> = {
+const transitions: Record<State, readonly State[]> = {
   starting: ['accepted', 'over'],
   accepted: ['over'],
   over: [],
@@ -120,7 +120,7 @@ export class ProviderSubscription implements Subscription {
   private reason: TrunklineError | undefined = undefined;
   private cleanup: (() => unknown) | undefined = undefined;
   private controller: AbortController | undefined = undefined;
-  private room: Deferred | undefined = undefined;
+  private draining: Deferred | undefined = undefined;
   private probing: Deferred | undefined = undefined;
   /** Whether the handler has sent a response with a key. */
   private keyed = false;
@@ -128,7 +128,7 @@ export class ProviderSubscription implements Subscription {
    * Whether a response was dropped under backpressure without a later `drained` call, so the set of keys may be
    * incomplete.
    */
-  private leftOut = false;
+  private dropped = false;
 
   constructor(
     private readonly peer: ProviderSession,
@@ -170,7 +170,7 @@ export class ProviderSubscription implements Subscription {
   // ---- Lifecycle ----
 
   private move(next: State): void {
-    if (!moves[this.state].includes(next)) {
+    if (!transitions[this.state].includes(next)) {
       throw new TrunklineError('STATE_INVALID', `invalid subscription state transition from ${this.state} to ${next}`);
     }
     this.state = next;
@@ -203,7 +203,7 @@ export class ProviderSubscription implements Subscription {
       this.answer(value);
       return;
     }
-    if (this.keyed && !this.leftOut && this.accepted) this.peer.loaded(this);
+    if (this.keyed && !this.dropped && this.accepted) this.peer.loaded(this);
   }
 
   /** Sends the handler's return value as the final response, waiting for credit if necessary. */
@@ -231,17 +231,17 @@ export class ProviderSubscription implements Subscription {
     if (this.state === 'over' && isReason(this.reason, error)) return;
     if (error instanceof TrunklineError) {
       if (this.state !== 'starting') this.peer.report(error);
-      this.giveUp(error);
+      this.refuseOrEnd(error);
       return;
     }
-    const said = error instanceof Error ? error.message : String(error);
+    const detail = error instanceof Error ? error.message : String(error);
     this.peer.report(
-      new TrunklineError('HANDLER_FAILED', `the handler of service ${this.code} failed: ${said}`, { cause: error }),
+      new TrunklineError('HANDLER_FAILED', `the handler of service ${this.code} failed: ${detail}`, { cause: error }),
     );
-    this.giveUp(new TrunklineError('HANDLER_FAILED'));
+    this.refuseOrEnd(new TrunklineError('HANDLER_FAILED'));
   }
 
-  private giveUp(error: TrunklineError): void {
+  private refuseOrEnd(error: TrunklineError): void {
     const { code, retryable } = error;
     // An error message may contain lone surrogates, which cannot be encoded as UTF-8.
     const message = error.message.toWellFormed();
@@ -255,7 +255,7 @@ export class ProviderSubscription implements Subscription {
     this.move('over');
     this.reason = reason;
     this.peer.forget(this);
-    this.room?.reject(reason);
+    this.draining?.reject(reason);
     this.probing?.reject(reason);
     this.controller?.abort(reason);
     this.clean();
@@ -294,7 +294,7 @@ export class ProviderSubscription implements Subscription {
       (options.json === true ? Flag.JSON : 0) |
       (options.removed === true ? Flag.REMOVED : 0);
     if (!this.peer.write(Type.RESPONSE, this, flags, body, options)) {
-      this.leftOut = true;
+      this.dropped = true;
       return false;
     }
     if (options.key) this.keyed = true;
@@ -307,19 +307,19 @@ export class ProviderSubscription implements Subscription {
 
   drained(): Promise<void> {
     if (this.state === 'over') return Promise.reject(this.reason);
-    this.leftOut = false;
-    if (this.peer.hasRoom()) return Promise.resolve();
-    if (this.room === undefined) {
-      this.room = deferred();
+    this.dropped = false;
+    if (this.peer.hasCredit()) return Promise.resolve();
+    if (this.draining === undefined) {
+      this.draining = deferred();
       this.peer.waiting.add(this);
     }
-    return this.room.promise;
+    return this.draining.promise;
   }
 
   /** Resolves pending `drained` calls when credit is available again. */
   drain(): void {
-    const { room } = this;
-    this.room = undefined;
+    const { draining: room } = this;
+    this.draining = undefined;
     room?.resolve();
   }
 

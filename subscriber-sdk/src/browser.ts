@@ -10,7 +10,7 @@ export * from './core.js';
 
 import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } from '@trunkline/proto/browser';
 import type { Client } from './client.js';
-import { openedClient } from './opened.js';
+import { openClient } from './open-client.js';
 
 /**
  * Connects to a dispatcher over the browser's WebSocket and resolves with a client once the first session is open. The
@@ -21,5 +21,5 @@ import { openedClient } from './opened.js';
  * with which the dispatcher rejected the session.
  */
 export async function connect(target: ConnectTarget, options: ConnectOptions = {}): Promise<Client> {
-  return openedClient(openConnection(target, options), options, options.log ?? consoleLog);
+  return openClient(openConnection(target, options), options, options.log ?? consoleLog);
 }

@@ -16,8 +16,8 @@ import {
   Type,
   type WaitingEvent,
 } from '@trunkline/proto';
+import type { Consumer, QueueHandler } from './consumers/consumer.js';
 import { ConsumerTable } from './consumers/consumer-table.js';
-import type { Consumption, QueueHandler } from './consumers/consumption.js';
 import { QueueAdmin } from './consumers/queue-admin.js';
 import { Events } from './events.js';
 import { hold, Message, release, settle } from './message.js';
@@ -187,20 +187,20 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
    * @param handler Called for each message. Without a handler, read the consumer with a `for await` loop.
    * @throws TrunklineError CLOSED, OPTION_INVALID or ABORTED.
    */
-  consume(code: number, options: ConsumeOptions = {}, handler?: QueueHandler): Consumption {
+  consume(code: number, options: ConsumeOptions = {}, handler?: QueueHandler): Consumer {
     this.#assertOpen();
     if (handler !== undefined && typeof handler !== 'function') {
       throw new TrunklineError('OPTION_INVALID', 'the handler must be a function');
     }
-    const consumption = this.#consumers.add(consumeFields(code, options, this.log), handler);
+    const consumer = this.#consumers.add(consumeFields(code, options, this.log), handler);
     const { signal } = options;
     if (signal !== undefined) {
-      const unlisten = onAbort(signal, () => void consumption.close());
-      consumption.on('state', (state) => {
+      const unlisten = onAbort(signal, () => void consumer.close());
+      consumer.on('state', (state) => {
         if (state === 'ended') unlisten();
       });
     }
-    return consumption;
+    return consumer;
   }
 
   /**

@@ -1,11 +1,11 @@
 // The exports that do not depend on Node.js. The caller supplies the client's connection.
 export { Client, type ClientEvents, type ClientOptions, type ClientState } from './client.js';
 export {
-  Consumption,
-  type ConsumptionEvents,
-  type ConsumptionState,
+  Consumer,
+  type ConsumerEvents,
+  type ConsumerState,
   type QueueHandler,
-} from './consumers/consumption.js';
+} from './consumers/consumer.js';
 export {
   type GroupInfo,
   type PeekedMessage,
@@ -14,6 +14,7 @@ export {
   type QueueOptions,
 } from './consumers/queue-admin.js';
 export { type ExtendOptions, type NackOptions, QueueMessage } from './consumers/queue-message.js';
+export { Consumption, type ConsumptionEvents, type ConsumptionState } from './deprecated.js';
 export type { MessageIterator } from './iterator.js';
 export { Message } from './message.js';
 export type { ConsumeOptions, RequestOptions, StartOption, SubscribeOptions } from './options.js';

@@ -12,15 +12,15 @@ export interface CreditSink {
 }
 
 /** Symbol keys that hide these fields from copies, JSON and logs, as in `DataMessage`. */
-const CREDITOR = Symbol('creditor');
-const HOLDERS = Symbol('holders');
+const CREDIT_SINK = Symbol('creditSink');
+const REFERENCES = Symbol('references');
 const BODY = Symbol('body');
 
 /** Increments the message's reference count. The credit is returned only after a matching `release`. */
 export let hold: (message: Message) => void;
 export let release: (message: Message) => void;
 /** Changes the sink to which the message's credit is returned. */
-export let charge: (message: Message, creditor: CreditSink) => void;
+export let charge: (message: Message, sink: CreditSink) => void;
 /**
  * Drops the initial reference after delivery. Returns true if no reference remains, in which case the caller returns
  * the credit.
@@ -33,28 +33,28 @@ export let settle: (message: Message) => boolean;
  * §6).
  */
 export class Message extends DataMessage {
-  private [CREDITOR]: CreditSink;
+  private [CREDIT_SINK]: CreditSink;
   /** Reference count. The initial reference belongs to the delivery and is dropped by `settle`. */
-  private [HOLDERS] = 1;
+  private [REFERENCES] = 1;
 
-  constructor(creditor: CreditSink, batch: Uint8Array, at: number) {
+  constructor(sink: CreditSink, batch: Uint8Array, at: number) {
     super(batch, at);
-    this[CREDITOR] = creditor;
+    this[CREDIT_SINK] = sink;
   }
 
   static {
     hold = (message) => {
-      message[HOLDERS]++;
+      message[REFERENCES]++;
     };
-    charge = (message, creditor) => {
-      message[CREDITOR] = creditor;
+    charge = (message, sink) => {
+      message[CREDIT_SINK] = sink;
     };
     release = (message) => {
-      if (settle(message)) message[CREDITOR].consume(message.length);
+      if (settle(message)) message[CREDIT_SINK].consume(message.length);
     };
     settle = (message) => {
-      if (--message[HOLDERS] !== 0) return false;
-      message[HOLDERS] = SPENT;
+      if (--message[REFERENCES] !== 0) return false;
+      message[REFERENCES] = SPENT;
       return true;
     };
   }
@@ -76,7 +76,7 @@ export class Message extends DataMessage {
 }
 
 /** A response that is delivered to several recipients. Each gets a private copy of the body, which it may modify. */
-class OwnMessage extends Message {
+class CopiedMessage extends Message {
   private [BODY]: Uint8Array | undefined = undefined;
 
   override get body(): Uint8Array {
@@ -85,9 +85,9 @@ class OwnMessage extends Message {
   }
 }
 
-const NOBODY: CreditSink = { consume() {} };
+const NO_CREDIT: CreditSink = { consume() {} };
 
 /** Returns an independent copy of a message that holds no flow-control credit. */
 export function separate({ batch, at }: Pick<Message, 'batch' | 'at'>): Message {
-  return new OwnMessage(NOBODY, batch, at);
+  return new CopiedMessage(NO_CREDIT, batch, at);
 }

@@ -192,7 +192,7 @@ const overflows: readonly unknown[] = ['dropOldest', 'latest', 'disconnect', 'bl
 const nothing = new Uint8Array(0);
 const KEPT: payload.Start = Object.freeze({ from: payload.StartFrom.KEPT, sequence: 0, epoch: nothing });
 /** Shared by all subscriptions that use the default delivery options, to save memory. */
-const USUAL: payload.Terms = Object.freeze({ filter: '', returnHandler: '', group: '', rate: 0, overflow: '' });
+const DEFAULT_TERMS: payload.Terms = Object.freeze({ filter: '', returnHandler: '', group: '', rate: 0, overflow: '' });
 const LIVE: payload.Start = Object.freeze({ from: payload.StartFrom.LIVE, sequence: 0, epoch: nothing });
 
 /**
@@ -227,7 +227,7 @@ export function requestFields(code: number, options: SubscribeOptions, log: Log)
 
 function terms({ filter, return: returnHandler, group, rate, overflow }: SubscribeOptions): payload.Terms {
   const given = filter !== undefined || returnHandler !== undefined || group !== undefined;
-  if (!given && rate === undefined && overflow === undefined) return USUAL;
+  if (!given && rate === undefined && overflow === undefined) return DEFAULT_TERMS;
   if (overflow !== undefined && !overflows.includes(overflow)) {
     throw new TrunklineError('OPTION_INVALID', `overflow must be one of ${overflows.join(', ')}`);
   }

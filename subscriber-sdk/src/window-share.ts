@@ -1,5 +1,5 @@
 import { payload, type Session, type SessionContext, Timer, type TimerOwner, Type } from '@trunkline/proto';
-import type { Consumption } from './consumers/consumption.js';
+import type { Consumer } from './consumers/consumer.js';
 import type { CreditSink } from './message.js';
 import type { Subscription } from './subscriptions/subscription.js';
 
@@ -7,7 +7,7 @@ import type { Subscription } from './subscriptions/subscription.js';
 interface WindowUser {
   readonly code: number;
   readonly request: number;
-  readonly subscription: Subscription | Consumption;
+  readonly subscription: Subscription | Consumer;
 }
 
 /**
@@ -16,25 +16,25 @@ interface WindowUser {
  */
 export interface SlowEvent {
   /** The slow subscription or consumer. */
-  readonly subscription: Subscription | Consumption;
+  readonly subscription: Subscription | Consumer;
   /** Total size of the messages that are buffered or still being processed, in bytes. */
   readonly heldBytes: number;
 }
 
 /** Interval between checks for slow subscriptions while much of the receive window is held, in milliseconds. */
-const REVIEW = 100;
+const REVIEW_INTERVAL = 100;
 /** Number of consecutive idle checks after which a slow subscription is no longer throttled. */
 const IDLE_REVIEWS = 3;
 /**
  * While handlers hold more than this fraction of the window, subscriptions that were busy since the last check are
  * throttled.
  */
-const MUCH = 1 / 4;
+const SOFT_LIMIT = 1 / 4;
 /**
  * Above this fraction of the window, the largest holders are throttled immediately so that they cannot block other
  * subscriptions.
  */
-const TOO_MUCH = 1 / 2;
+const HARD_LIMIT = 1 / 2;
 /**
  * Maximum amount that slow subscriptions may buffer beyond the session's receive window, in multiples of that window.
  * Above this limit, backpressure affects all subscriptions.
@@ -51,9 +51,9 @@ export class WindowShare implements CreditSink {
   held = 0;
   isSlow = false;
   /** Whether this share is excluded from the window's total, because the subscription is slow or closed. */
-  private isApart = false;
+  private isExcluded = false;
   /** Whether the `slow` event has been emitted. */
-  isNoticed = false;
+  isReported = false;
   /** Whether the share was empty at some point since the last check. */
   wasIdle = true;
   /** Number of consecutive checks at which the share was empty. */
@@ -61,7 +61,7 @@ export class WindowShare implements CreditSink {
   /** The part of `held` whose credit has already been returned to the session, in bytes. */
   private lent = 0;
   /** Number of bytes that the last FLOW message allowed the dispatcher to send. */
-  private room = 0;
+  private allowance = 0;
   private received = 0;
 
   constructor(
@@ -76,7 +76,7 @@ export class WindowShare implements CreditSink {
       this.lent += bytes;
       this.window.lent += bytes;
     }
-    if (this.isApart) this.lend();
+    if (this.isExcluded) this.lend();
     else this.window.grow(this, bytes);
   }
 
@@ -90,12 +90,12 @@ export class WindowShare implements CreditSink {
     this.held -= bytes;
     this.lent -= bytes - back;
     this.window.lent -= bytes - back;
-    if (!this.isApart) this.window.held -= bytes;
+    if (!this.isExcluded) this.window.held -= bytes;
     if (heir !== undefined) heir.inherit(back);
     else if (back > 0) this.window.session.consume(back);
     if (this.held === 0) this.wasIdle = true;
     if (!this.isSlow) return;
-    this.ask();
+    this.renewAllowance();
     // The handlers may have caught up, so schedule a check.
     if (this.held === 0) this.window.watch();
   }
@@ -105,14 +105,14 @@ export class WindowShare implements CreditSink {
     this.lent -= taken;
     this.window.lent -= taken;
     if (bytes > taken) this.window.session.consume(bytes - taken);
-    if (this.isApart) this.lend();
+    if (this.isExcluded) this.lend();
   }
 
   /** Counts a delivered run of `bytes` against the allowance of a throttled subscription. */
   arrived(bytes: number): void {
     if (!this.isSlow) return;
     this.received += bytes;
-    this.ask();
+    this.renewAllowance();
   }
 
   /** Returns the held credit to the session early, up to the limit for all slow subscriptions. */
@@ -127,45 +127,45 @@ export class WindowShare implements CreditSink {
     window.session.consume(bytes);
   }
 
-  slowDown(): void {
-    this.setApart(true);
+  throttle(): void {
+    this.setExcluded(true);
     this.isSlow = true;
-    this.isNoticed = false;
+    this.isReported = false;
     this.idleReviews = 0;
     this.window.slowCount++;
-    this.room = 0;
+    this.allowance = 0;
     this.received = 0;
     // Send FLOW before returning the credit, so that the dispatcher spends the credit on other subscriptions.
-    this.tell(false);
+    this.sendFlow(false);
     this.lend();
   }
 
-  speedUp(): void {
+  unthrottle(): void {
     this.isSlow = false;
     this.window.slowCount--;
-    this.setApart(false);
-    this.tell(true);
+    this.setExcluded(false);
+    this.sendFlow(true);
   }
 
-  private setApart(isApart: boolean): void {
-    if (this.isApart === isApart) return;
-    this.isApart = isApart;
-    this.window.held += isApart ? -this.held : this.held;
+  private setExcluded(isExcluded: boolean): void {
+    if (this.isExcluded === isExcluded) return;
+    this.isExcluded = isExcluded;
+    this.window.held += isExcluded ? -this.held : this.held;
   }
 
   /** Renews the allowance once half of it has arrived and the handlers hold at most half of their quota. */
-  private ask(): void {
+  private renewAllowance(): void {
     const { quota } = this.window;
-    if (this.received < this.room / 2 || this.held > quota / 2) return;
-    this.room = quota - this.held;
+    if (this.received < this.allowance / 2 || this.held > quota / 2) return;
+    this.allowance = quota - this.held;
     this.received = 0;
-    this.tell(false);
+    this.sendFlow(false);
   }
 
-  private tell(open: boolean): void {
+  private sendFlow(open: boolean): void {
     const { session, canPause } = this.window;
     if (!canPause) return;
-    const { room, held } = this;
+    const { allowance: room, held } = this;
     const { request, code } = this.user;
     session.send({ type: Type.FLOW, code }, payload.flow.encode({ request, room, held, open }));
   }
@@ -178,7 +178,7 @@ export class WindowShare implements CreditSink {
     this.window.forget(this);
     if (this.isSlow) this.window.slowCount--;
     this.isSlow = false;
-    this.setApart(true);
+    this.setExcluded(true);
     this.lend();
   }
 }
@@ -240,13 +240,13 @@ export class SharedWindow implements TimerOwner {
     // Start tracking a share that was empty until now.
     if (share.held === bytes) this.shares.add(share);
     this.held += bytes;
-    if (!this.isMoreThan(MUCH)) return;
+    if (!this.isMoreThan(SOFT_LIMIT)) return;
     this.watch();
-    if (this.isMoreThan(TOO_MUCH)) this.slowDown([...this.shares].filter(({ isSlow }) => !isSlow));
+    if (this.isMoreThan(HARD_LIMIT)) this.throttle([...this.shares].filter(({ isSlow }) => !isSlow));
   }
 
   watch(): void {
-    if (!this.timer.active && this.session.state === 'open') this.context.timers.start(this.timer, REVIEW);
+    if (!this.timer.active && this.session.state === 'open') this.context.timers.start(this.timer, REVIEW_INTERVAL);
   }
 
   forget(share: WindowShare): void {
@@ -267,30 +267,30 @@ export class SharedWindow implements TimerOwner {
       else if (!share.wasIdle) busy.push(share);
       share.wasIdle = isIdle;
     }
-    if (this.isMoreThan(MUCH)) this.slowDown(busy);
-    if (isOpen || this.isMoreThan(MUCH)) this.watch();
+    if (this.isMoreThan(SOFT_LIMIT)) this.throttle(busy);
+    if (isOpen || this.isMoreThan(SOFT_LIMIT)) this.watch();
   }
 
   /** Checks a throttled share. Returns true if another check is needed. */
   private reviewSlow(share: WindowShare, isIdle: boolean): boolean {
     share.idleReviews = isIdle ? share.idleReviews + 1 : 0;
     if (share.idleReviews >= IDLE_REVIEWS) {
-      share.speedUp();
+      share.unthrottle();
       return false;
     }
-    if (!share.isNoticed && !share.wasIdle) {
-      share.isNoticed = true;
+    if (!share.isReported && !share.wasIdle) {
+      share.isReported = true;
       this.onSlow({ subscription: share.user.subscription, heldBytes: share.held });
     }
-    return isIdle || !share.isNoticed;
+    return isIdle || !share.isReported;
   }
 
   /** Throttles the largest holders until the remaining subscriptions hold little of the window. */
-  private slowDown(shares: WindowShare[]): void {
+  private throttle(shares: WindowShare[]): void {
     shares.sort((one, other) => other.held - one.held);
     for (const share of shares) {
-      if (!this.isMoreThan(MUCH / 2)) break;
-      share.slowDown();
+      if (!this.isMoreThan(SOFT_LIMIT / 2)) break;
+      share.throttle();
     }
     this.watch();
   }

@@ -62,15 +62,15 @@ export interface ConnectionOptions {
 }
 
 /** Time without a session before the `waiting` event, in milliseconds. A quick restart of the peer is not reported. */
-const QUIET = 1000;
+const WAITING_DELAY = 1000;
 
 /** A session that lasts this many milliseconds counts as stable and resets the reconnect backoff. */
-const STEADY = 1000;
-const PATIENCE = 5;
+const STABLE_AFTER = 1000;
+const SINGLE_ADDRESS_FACTOR = 5;
 /**
  * Time after which an address that has not connected is skipped once, if all addresses are equivalent, in milliseconds.
  */
-const HURRY = 300;
+const FAST_FAILOVER = 300;
 
 export type ConnectionState = 'connecting' | 'open' | 'closed';
 
@@ -95,8 +95,8 @@ export class Connection implements TimerOwner {
   private fetching = false;
   private index = 0;
   /** Number of addresses that may still be skipped after the short failover timeout. */
-  private hurried = 0;
-  private readonly hurryTimer = new Timer(this);
+  private fastFailovers = 0;
+  private readonly failoverTimer = new Timer(this);
   /** Start time of the attempt on the current address. */
   private triedSince = 0;
   /** Number of consecutive failed attempts and short-lived sessions, which determines the backoff. */
@@ -105,11 +105,11 @@ export class Connection implements TimerOwner {
   /** Addresses that refused the handshake since the last session. */
   private readonly refusedBy = new Set<string>();
   /** Reason for the failure of each address tried since the last session. */
-  private readonly troubles = new Map<string, string>();
+  private readonly problems = new Map<string, string>();
   /** Reason with which the peer at the current address rejected HELLO. */
   private refusal = '';
   /** Delays the `waiting` event while there is no session. */
-  private readonly quietTimer = new Timer(this);
+  private readonly waitingTimer = new Timer(this);
   private readonly attemptTimer = new Timer(this);
   private readonly helloTimer = new Timer(this);
   private readonly events: SessionEvents;
@@ -135,9 +135,9 @@ export class Connection implements TimerOwner {
       onDown: (link, reason) => this.down(link, reason),
       onStepEnd: () => this.options.context.flusher.endStep(),
     };
-    if (options.order === 'shuffled') this.hurried = options.addresses.length - 1;
+    if (options.order === 'shuffled') this.fastFailovers = options.addresses.length - 1;
     this.dial();
-    options.context.timers.start(this.quietTimer, QUIET);
+    options.context.timers.start(this.waitingTimer, WAITING_DELAY);
   }
 
   get address(): string {
@@ -182,20 +182,20 @@ export class Connection implements TimerOwner {
 
   /** Describes why there is no session, for example `no dispatcher at tcp://127.0.0.1:7400 (ECONNREFUSED)`. */
   get missing(): string {
-    this.noteTrouble();
-    const places = [...this.troubles].map(([address, trouble]) => `${address} (${trouble})`);
+    this.recordProblem();
+    const places = [...this.problems].map(([address, trouble]) => `${address} (${trouble})`);
     return `no ${this.options.seeks ?? 'dispatcher'} at ${places.join(', ')}`;
   }
 
   /** Records why the current address has not produced a session. */
-  private noteTrouble(): void {
+  private recordProblem(): void {
     const unanswered = this.linkUp ? 'connected, but no reply' : '';
     const trouble = this.refusal || unanswered || this.link?.trouble || this.lastDown || 'no connection';
-    this.troubles.set(this.address, trouble);
+    this.problems.set(this.address, trouble);
   }
 
   /** Emits the `waiting` event once per outage, or logs it if no role has a listener. */
-  private tellWaiting(): void {
+  private reportWaiting(): void {
     const yet = this.openedAt === 0 ? ' yet' : '';
     const waiting = { code: 'DISCONNECTED', message: `${this.missing}${yet}; still trying` } as const;
     let notified = false;
@@ -207,9 +207,9 @@ export class Connection implements TimerOwner {
     this.linkUp = false;
     this.link = this.options.transport.dial(this.address, this.linkEvents);
     this.startAttempt();
-    if (this.hurried === 0) return;
-    this.hurried--;
-    this.context.timers.start(this.hurryTimer, HURRY);
+    if (this.fastFailovers === 0) return;
+    this.fastFailovers--;
+    this.context.timers.start(this.failoverTimer, FAST_FAILOVER);
   }
 
   /**
@@ -225,7 +225,7 @@ export class Connection implements TimerOwner {
 
   private get attempt(): number {
     const { attempt = 2000 } = this.options;
-    return this.single ? attempt * PATIENCE : attempt;
+    return this.single ? attempt * SINGLE_ADDRESS_FACTOR : attempt;
   }
 
   private get single(): boolean {
@@ -235,9 +235,9 @@ export class Connection implements TimerOwner {
   private up(link: Link): void {
     if (link !== this.link || this.state === 'closed') return;
     this.linkUp = true;
-    this.context.timers.stop(this.hurryTimer);
+    this.context.timers.stop(this.failoverTimer);
     if (this.single && this.state === 'connecting') this.startAttempt();
-    if (this.session === undefined) this.helloSoon();
+    if (this.session === undefined) this.scheduleHello();
     else this.session.ping();
   }
 
@@ -274,7 +274,7 @@ export class Connection implements TimerOwner {
   lastDown = '';
 
   /** Sends HELLO immediately on the first attempt, and with jittered exponential backoff after failures. */
-  private helloSoon(): void {
+  private scheduleHello(): void {
     const { clock, timers, random } = this.options.context;
     if (this.failures === 0) {
       this.begin();
@@ -292,7 +292,7 @@ export class Connection implements TimerOwner {
   private begin(): void {
     if (this.session !== undefined || this.link === undefined || this.state === 'closed') return;
     const { token = '' } = this.options;
-    if (typeof token === 'string') this.greet(token);
+    if (typeof token === 'string') this.sendHello(token);
     else if (!this.fetching) this.fetch(token);
   }
 
@@ -316,16 +316,16 @@ export class Connection implements TimerOwner {
     this.fetching = false;
     if (this.session !== undefined || !this.linkUp || this.state === 'closed') return;
     if (typeof token === 'string' && isWellFormed(token)) {
-      this.greet(token);
+      this.sendHello(token);
       return;
     }
     const reason = error instanceof Error ? error.message : 'the token function did not return a valid string';
     this.refusal = `cannot obtain a token: ${reason}`;
     this.failures++;
-    this.helloSoon();
+    this.scheduleHello();
   }
 
-  private greet(token: string): void {
+  private sendHello(token: string): void {
     if (this.link === undefined) return;
     const { context, prove } = this.options;
     const nonce = context.random.bytes(8);
@@ -336,8 +336,8 @@ export class Connection implements TimerOwner {
   }
 
   onTimer(timer: Timer): void {
-    if (timer === this.quietTimer) {
-      this.tellWaiting();
+    if (timer === this.waitingTimer) {
+      this.reportWaiting();
       return;
     }
     if (timer === this.helloTimer) {
@@ -351,11 +351,11 @@ export class Connection implements TimerOwner {
   private nextAddress(): void {
     const { addresses, context } = this.options;
     context.timers.stop(this.helloTimer);
-    context.timers.stop(this.hurryTimer);
+    context.timers.stop(this.failoverTimer);
     const { session, link } = this;
     this.session = undefined;
     this.link = undefined;
-    this.noteTrouble();
+    this.recordProblem();
     this.refusal = '';
     session?.lost('no reply');
     link?.close();
@@ -372,14 +372,14 @@ export class Connection implements TimerOwner {
   private opened(session: Session): void {
     if (this.session !== session) return;
     this.state = 'open';
-    this.hurried = 0;
+    this.fastFailovers = 0;
     this.previous = session.nonce;
     this.openedAt = this.options.context.clock.now();
     this.refusedBy.clear();
-    this.troubles.clear();
+    this.problems.clear();
     this.refusal = '';
     this.options.context.timers.stop(this.attemptTimer);
-    this.options.context.timers.stop(this.quietTimer);
+    this.options.context.timers.stop(this.waitingTimer);
     this.options.log.info({ address: this.address, peer: session.peer.name }, 'connected');
     for (const role of [...this.roles]) if (session.state === 'open') role.onOpen(session);
     this.waiting.resolve();
@@ -413,10 +413,10 @@ export class Connection implements TimerOwner {
       for (const role of [...this.roles]) role.onLost(reason, false);
       if (this.closedBy !== undefined) return;
       this.startAttempt();
-      this.options.context.timers.start(this.quietTimer, QUIET);
+      this.options.context.timers.start(this.waitingTimer, WAITING_DELAY);
       const { order, addresses } = this.options;
       if (!this.single && (order === 'shuffled' || (order === undefined && session.peerFeatures.includes('node')))) {
-        this.hurried = addresses.length - 2;
+        this.fastFailovers = addresses.length - 2;
         this.nextAddress();
         return;
       }
@@ -425,7 +425,7 @@ export class Connection implements TimerOwner {
       this.nextAddress();
       return;
     }
-    if (this.linkUp && this.session === undefined) this.helloSoon();
+    if (this.linkUp && this.session === undefined) this.scheduleHello();
   }
 
   /**
@@ -433,7 +433,7 @@ export class Connection implements TimerOwner {
    * loop.
    */
   private countFailure(wasOpen: boolean, reason: TrunklineError): void {
-    const steady = wasOpen && this.options.context.clock.now() - this.openedAt >= STEADY;
+    const steady = wasOpen && this.options.context.clock.now() - this.openedAt >= STABLE_AFTER;
     if (steady) this.failures = 0;
     if (!steady || !this.linkUp || reason.code !== 'SESSION_LOST') this.failures++;
   }
@@ -445,8 +445,8 @@ export class Connection implements TimerOwner {
     const { timers } = this.options.context;
     timers.stop(this.attemptTimer);
     timers.stop(this.helloTimer);
-    timers.stop(this.hurryTimer);
-    timers.stop(this.quietTimer);
+    timers.stop(this.failoverTimer);
+    timers.stop(this.waitingTimer);
     this.link?.close();
     this.link = undefined;
     this.session = undefined;

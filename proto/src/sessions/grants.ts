@@ -23,7 +23,7 @@ export class Grants implements TimerOwner {
   constructor(
     private readonly context: SessionContext,
     /** Sends a CREDIT message with the new limit in bytes. */
-    private readonly tell: (limit: number) => void,
+    private readonly sendCredit: (limit: number) => void,
   ) {
     this.announced = context.limits.receiveWindow;
   }
@@ -50,7 +50,7 @@ export class Grants implements TimerOwner {
     timers.stop(this.timer);
     this.announcedAt = now;
     this.announced = limit;
-    this.tell(limit);
+    this.sendCredit(limit);
   }
 
   /** Stops sending CREDIT messages when the session ends. */

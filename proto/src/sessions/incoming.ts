@@ -9,7 +9,7 @@ const BOUNDARY_FLAGS = Flag.FINAL | Flag.SNAPSHOT | Flag.SNAPSHOT_END;
  * Number of messages between clock reads while their processing cost is unknown: initially, and when the line ID
  * changes.
  */
-const UNKNOWN = 32;
+const INITIAL_STRETCH = 32;
 /** Placeholder line ID for control messages, whose processing cost is always unknown. */
 const CONTROL = -1;
 /** Target duration of a stretch (the messages processed between two clock reads), in milliseconds. */
@@ -36,10 +36,10 @@ export class Incoming implements Resumable {
   /** 0-based index of the current batch within the session (PROTOCOL.md M-26). */
   number = 0;
   /** Whether the peer's BYE is among the deferred messages, which means that no message is missing. */
-  saidBye = false;
+  receivedBye = false;
   /** Number of batches received in this session. */
   private received = 0;
-  private handing = false;
+  private dispatching = false;
   /** The batch being processed. `at` is the offset of its next message. */
   private batch: Uint8Array | undefined = undefined;
   private at = 0;
@@ -53,9 +53,9 @@ export class Incoming implements Resumable {
   private readonly maxWaitingBytes: number;
 
   /** Maximum number of messages to process before the next clock read. */
-  private stretch = UNKNOWN;
+  private stretch = INITIAL_STRETCH;
   /** Maximum number of messages to process before the next clock read when the line ID changes. */
-  private unknown = UNKNOWN;
+  private unknown = INITIAL_STRETCH;
   /** Line ID of the last processed message. */
   private line = CONTROL;
   /** Whether the messages since the last clock read had several line IDs, so that the cost per line is unknown. */
@@ -71,7 +71,7 @@ export class Incoming implements Resumable {
 
   /** Whether received messages are deferred to a later time slice. */
   get behind(): boolean {
-    return this.batch !== undefined && !this.handing;
+    return this.batch !== undefined && !this.dispatching;
   }
 
   /** Counts a dropped batch. */
@@ -91,7 +91,7 @@ export class Incoming implements Resumable {
     this.batch = batch;
     this.at = 0;
     this.number = number;
-    if (this.hand(now, now + LONGEST_TURN)) this.context.turns.add(this);
+    if (this.dispatch(now, now + LONGEST_TURN)) this.context.turns.add(this);
   }
 
   private wait(entry: DeferredBatch, now: number): void {
@@ -99,15 +99,15 @@ export class Incoming implements Resumable {
     else this.last.next = entry;
     this.last = entry;
     this.waitingBytes += entry.batch.length + ENTRY_BYTES;
-    if (entry.batch[OFFSET.type] === Type.BYE) this.saidBye = true;
+    if (entry.batch[OFFSET.type] === Type.BYE) this.receivedBye = true;
     // Process the excess over the limit synchronously, so that the transport applies backpressure to a peer that keeps
     // sending.
-    if (this.waitingBytes > this.maxWaitingBytes && !this.handing && !this.hand(now, now))
+    if (this.waitingBytes > this.maxWaitingBytes && !this.dispatching && !this.dispatch(now, now))
       this.context.turns.remove(this);
   }
 
   resume(until: number): boolean {
-    return this.hand(this.context.clock.now(), until);
+    return this.dispatch(this.context.clock.now(), until);
   }
 
   /** Drops the deferred messages when the session ends. */
@@ -120,16 +120,16 @@ export class Incoming implements Resumable {
   }
 
   /** Processes messages inside the only try/catch on the receive path. An exception ends the session. */
-  private hand(now: number, until: number): boolean {
-    this.handing = true;
+  private dispatch(now: number, until: number): boolean {
+    this.dispatching = true;
     try {
-      return this.handOn(now, until);
+      return this.dispatchUntil(now, until);
     } catch (error) {
       this.clear();
       this.session.failed(error);
       return false;
     } finally {
-      this.handing = false;
+      this.dispatching = false;
     }
   }
 
@@ -137,16 +137,16 @@ export class Incoming implements Resumable {
    * Processes messages until time `until`, and longer while the deferred batches exceed their limit. Returns true if
    * messages remain.
    */
-  private handOn(began: number, until: number): boolean {
+  private dispatchUntil(began: number, until: number): boolean {
     let now = began;
     for (let { batch } = this; batch !== undefined; batch = this.batch) {
       const before = this.messages;
-      this.handStretch(batch);
+      this.dispatchStretch(batch);
       if (this.batch === undefined) return false;
       if (this.at === batch.length) this.next();
       const then = now;
       now = this.context.clock.now();
-      this.learn(now - then, this.messages - before);
+      this.adaptStretch(now - then, this.messages - before);
       if (now >= until && this.waitingBytes <= this.maxWaitingBytes) return this.batch !== undefined;
     }
     return false;
@@ -163,7 +163,7 @@ export class Incoming implements Resumable {
     if (this.first === undefined) this.last = undefined;
   }
 
-  private handStretch(batch: Uint8Array): void {
+  private dispatchStretch(batch: Uint8Array): void {
     let left = this.mixed && this.stretch > this.unknown ? this.unknown : this.stretch;
     const begin = this.at;
     this.mixed = false;
@@ -180,11 +180,11 @@ export class Incoming implements Resumable {
         if (at > begin || line === CONTROL) this.mixed = true;
         this.line = line;
       }
-      left -= line === CONTROL ? this.handControl(batch, at, type) : this.handRun(batch, at, type, line, left);
+      left -= line === CONTROL ? this.dispatchControl(batch, at, type) : this.dispatchRun(batch, at, type, line, left);
     }
   }
 
-  private handControl(batch: Uint8Array, at: number, type: number): number {
+  private dispatchControl(batch: Uint8Array, at: number, type: number): number {
     this.messages++;
     this.at = at + readU32(batch, at);
     if (type >= Type.HELLO && type <= Type.CREDIT) this.session.receiveOwn(batch, at, type);
@@ -196,7 +196,7 @@ export class Incoming implements Resumable {
    * Passes on the longest run of up to `max` messages with the same type, line ID and generation. Returns the number of
    * messages.
    */
-  private handRun(batch: Uint8Array, start: number, type: number, line: number, max: number): number {
+  private dispatchRun(batch: Uint8Array, start: number, type: number, line: number, max: number): number {
     let end = start + readU32(batch, start);
     let count = 1;
     if ((batch[start + OFFSET.flags]! & BOUNDARY_FLAGS) === 0) {
@@ -220,12 +220,12 @@ export class Incoming implements Resumable {
   }
 
   /** Adapts the number of messages between clock reads, given that `count` messages took `elapsed` milliseconds. */
-  private learn(elapsed: number, count: number): void {
+  private adaptStretch(elapsed: number, count: number): void {
     const fits = elapsed > 0 ? Math.max(1, Math.floor((count * STRETCH) / elapsed)) : Number.POSITIVE_INFINITY;
     if (fits < this.stretch) this.stretch = fits;
     else if (count >= this.stretch) this.stretch = Math.min(fits, this.stretch * GROWTH);
     // Shrink immediately after expensive messages but grow slowly, because cheap and expensive lines may alternate.
     if (fits < this.unknown) this.unknown = fits;
-    else if (this.unknown < UNKNOWN) this.unknown++;
+    else if (this.unknown < INITIAL_STRETCH) this.unknown++;
   }
 }

@@ -44,7 +44,7 @@ export abstract class SendingEnd implements Flushable {
   /** Queues a control message, which needs no credit. */
   send(header: Header, bytes?: Uint8Array): void {
     if (this.state !== 'open') return;
-    this.makeWay();
+    this.flushIfFull();
     this.outgoing.message(header, bytes);
     this.messagesOut++;
     this.touch();
@@ -53,7 +53,7 @@ export abstract class SendingEnd implements Flushable {
   /** Queues a control message whose payload is in a scratch buffer. */
   sendWritten(header: Header, { bytes, length }: payload.Written): void {
     if (this.state !== 'open') return;
-    this.makeWay();
+    this.flushIfFull();
     this.outgoing.message(header, bytes, length);
     this.messagesOut++;
     this.touch();
@@ -91,7 +91,7 @@ export abstract class SendingEnd implements Flushable {
       this.exhausted = this.credit <= 0;
       return -1;
     }
-    this.makeWay();
+    this.flushIfFull();
     const at = this.outgoing.reserve(length);
     this.spend(length, 1);
     return at;
@@ -125,7 +125,7 @@ export abstract class SendingEnd implements Flushable {
   }
 
   /** Flushes early when much data is buffered, so that the peer can work in parallel. */
-  private makeWay(): void {
+  private flushIfFull(): void {
     if (this.outgoing.bytes >= MAX_WAITING) this.flush();
   }
 

@@ -25,7 +25,7 @@ export type Admission = TrunklineError | object | undefined;
 
 /** Maximum length of the nonce and instance ID in a HELLO, in bytes. Both are stored for the whole session. */
 const MAX_ID = 64;
-const CUT_TEXT =
+const LONE_SURROGATE =
   'the name or token contains a lone surrogate: check whether it was truncated in the middle of a character';
 /** Number of sessions pinged per burst when the transport reports a disconnect without identifying the link. */
 const PING_BURST = 256;
@@ -41,7 +41,7 @@ export class SessionHost implements LinkEvents, TimerOwner {
   private readonly newest = new Map<string, Session>();
   private readonly busy = new Set<Session>();
   /** Links whose authentication is pending, with the nonce of their HELLO. */
-  private readonly asking = new Map<Link, Uint8Array>();
+  private readonly authenticating = new Map<Link, Uint8Array>();
   private readonly events: SessionEvents;
   private stopping = false;
   /** Iterator over the sessions that remain to be pinged in the current sweep. */
@@ -93,7 +93,7 @@ export class SessionHost implements LinkEvents, TimerOwner {
     const session = this.sessions.get(link);
     if (batch.length > OFFSET.type && batch[OFFSET.type] === Type.HELLO) this.receiveHello(link, session, batch);
     else if (session !== undefined) session.receive(batch);
-    else if (!this.asking.has(link)) this.receiveStranger(link, batch);
+    else if (!this.authenticating.has(link)) this.receiveWithoutSession(link, batch);
   }
 
   private receiveHello(link: Link, session: Session | undefined, batch: Uint8Array): void {
@@ -106,8 +106,8 @@ export class SessionHost implements LinkEvents, TimerOwner {
     const hello = this.readHello(batch);
     if (hello === undefined) {
       if (session !== undefined) session.countFault('payload');
-      else if (this.isCut(batch)) this.refuse(link, new TrunklineError('REQUEST_INVALID', CUT_TEXT));
-      else this.receiveStranger(link, new Uint8Array(1));
+      else if (this.hasLoneSurrogate(batch)) this.refuse(link, new TrunklineError('REQUEST_INVALID', LONE_SURROGATE));
+      else this.receiveWithoutSession(link, new Uint8Array(1));
       return;
     }
     if (session !== undefined && sameBytes(session.nonce, hello.nonce)) {
@@ -121,25 +121,25 @@ export class SessionHost implements LinkEvents, TimerOwner {
       this.sessions.delete(link);
       session.lost('the peer started a new session');
     }
-    const asked = this.asking.get(link);
+    const asked = this.authenticating.get(link);
     if (asked !== undefined && sameBytes(asked, hello.nonce)) return;
-    this.asking.delete(link);
+    this.authenticating.delete(link);
     const refusal = this.refusal(hello);
     if (refusal?.code === 'LIMIT_EXCEEDED') this.options.onFull?.(link, refusal.message);
     const admission = refusal ?? this.options.authenticate?.(hello, link);
-    if (admission instanceof Promise) this.ask(link, hello, admission);
+    if (admission instanceof Promise) this.awaitAdmission(link, hello, admission);
     else this.decide(link, hello, admission);
   }
 
-  private ask(link: Link, given: payload.Hello, admission: Promise<Admission>): void {
+  private awaitAdmission(link: Link, given: payload.Hello, admission: Promise<Admission>): void {
     // Copy these fields, because the HELLO outlives its batch.
     const hello = { ...given, nonce: given.nonce.slice(), instance: given.instance.slice() };
-    this.asking.set(link, hello.nonce);
+    this.authenticating.set(link, hello.nonce);
     const { flusher, onFault } = this.options.context;
     const answer = (result: Admission) => {
       // Ignore the result if the peer has disconnected or sent a new HELLO in the meantime.
-      if (this.asking.get(link) !== hello.nonce) return;
-      this.asking.delete(link);
+      if (this.authenticating.get(link) !== hello.nonce) return;
+      this.authenticating.delete(link);
       flusher.beginStep();
       this.decide(link, hello, this.stopping ? this.refusal(hello) : result);
       flusher.endStep();
@@ -189,7 +189,7 @@ export class SessionHost implements LinkEvents, TimerOwner {
    * Detects a HELLO whose name or token contains a lone surrogate. Without an explicit rejection, the peer would retry
    * forever.
    */
-  private isCut(batch: Uint8Array): boolean {
+  private hasLoneSurrogate(batch: Uint8Array): boolean {
     return (
       headerFault(batch, 0, batch.length, this.maxMessage) === undefined && payload.hasCutText(payload.hello, batch, 0)
     );
@@ -198,7 +198,7 @@ export class SessionHost implements LinkEvents, TimerOwner {
   private refusal(hello: payload.Hello): TrunklineError | undefined {
     if (this.stopping) return new TrunklineError('SHUTTING_DOWN', undefined, { retryable: true });
     if (hello.heartbeatMs === 0) return new TrunklineError('REQUEST_INVALID', 'heartbeat_ms must not be 0');
-    if (this.sessions.size + this.asking.size >= this.options.maxSessions) {
+    if (this.sessions.size + this.authenticating.size >= this.options.maxSessions) {
       return new TrunklineError('LIMIT_EXCEEDED', `the limit of ${this.options.maxSessions} sessions is reached`, {
         retryable: true,
       });
@@ -206,7 +206,7 @@ export class SessionHost implements LinkEvents, TimerOwner {
     return undefined;
   }
 
-  private receiveStranger(link: Link, batch: Uint8Array): void {
+  private receiveWithoutSession(link: Link, batch: Uint8Array): void {
     const { maxMessage } = this;
     let valid = batch.length > 0;
     for (let at = 0; valid && at < batch.length; at += readU32(batch, at)) {
@@ -220,7 +220,7 @@ export class SessionHost implements LinkEvents, TimerOwner {
   }
 
   onDown(link: Link, reason: string): void {
-    this.asking.delete(link);
+    this.authenticating.delete(link);
     this.sessions.get(link)?.down(reason);
   }
 
@@ -263,7 +263,7 @@ export class SessionHost implements LinkEvents, TimerOwner {
   /** Ends every session with BYE. */
   close(code: 'SHUTTING_DOWN' | 'CLOSED' = 'SHUTTING_DOWN'): void {
     this.stopping = true;
-    this.asking.clear();
+    this.authenticating.clear();
     this.sweep = undefined;
     this.options.context.timers.stop(this.sweepTimer);
     for (const session of [...this.sessions.values()]) session.close(code, '', true);

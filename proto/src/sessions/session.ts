@@ -13,7 +13,7 @@ import { SendingEnd } from './sending-end.js';
 import type { FaultCounters, Identity, SessionContext, SessionEvents, SessionState } from './session-types.js';
 
 /** Allowed state transitions of a session (PROTOCOL.md §5). An accepted session opens immediately. */
-const moves: Record<SessionState, readonly SessionState[]> = {
+const transitions: Record<SessionState, readonly SessionState[]> = {
   connecting: ['open', 'closed'],
   open: ['leaving', 'closed'],
   leaving: ['closed'],
@@ -24,7 +24,7 @@ const NO_FEATURES: readonly Feature[] = [];
 const NO_NONCE = new Uint8Array(0);
 const NO_CREDENTIALS: ShownCredentials = {};
 /** Factor by which `beatOften` increases the heartbeat rate. */
-const CLOSE_BEATS = 3;
+const FAST_HEARTBEAT_FACTOR = 3;
 /** Maximum length of a peer's name, in characters. Longer names are truncated. */
 const MAX_NAME = 256;
 
@@ -42,7 +42,7 @@ export class Session extends SendingEnd implements TimerOwner {
   /** Whether the peer has missed its heartbeats but is still connected. A busy peer is sent no data messages. */
   busy = false;
   /** Reason for the BYE that this side sent, while the session is `leaving`. */
-  private farewell: TrunklineError | undefined = undefined;
+  private leaveReason: TrunklineError | undefined = undefined;
   /** Whether all of the peer's in-flight messages have arrived after this side's BYE. Some may still be unprocessed. */
   private complete = false;
   /** Slot in which the session's owner stores its own state. */
@@ -196,7 +196,7 @@ export class Session extends SendingEnd implements TimerOwner {
    */
   finishes(): boolean {
     if (this.state === 'leaving') this.complete = true;
-    return this.incoming.saidBye || (this.complete && this.behind);
+    return this.incoming.receivedBye || (this.complete && this.behind);
   }
 
   /** Whether all of the peer's in-flight messages have been processed after `leave`. */
@@ -303,7 +303,7 @@ export class Session extends SendingEnd implements TimerOwner {
    */
   beatOften(): void {
     if (this.state !== 'open') return;
-    this.beatAfter = this.context.limits.heartbeat / CLOSE_BEATS;
+    this.beatAfter = this.context.limits.heartbeat / FAST_HEARTBEAT_FACTOR;
     this.context.timers.start(this.heartbeatTimer, this.beatAfter);
   }
 
@@ -311,7 +311,7 @@ export class Session extends SendingEnd implements TimerOwner {
 
   /** Changes the state. For an invalid transition, reports an internal error and returns false. */
   private move(next: SessionState): boolean {
-    if (moves[this.state].includes(next)) {
+    if (transitions[this.state].includes(next)) {
       this.state = next;
       return true;
     }
@@ -375,7 +375,7 @@ export class Session extends SendingEnd implements TimerOwner {
   /** Ends the session without BYE, because the peer is gone or no longer knows the session. */
   lost(reason: string): void {
     if (this.state === 'closed') return;
-    this.end(this.farewell ?? new TrunklineError('SESSION_LOST', reason, { retryable: true }));
+    this.end(this.leaveReason ?? new TrunklineError('SESSION_LOST', reason, { retryable: true }));
   }
 
   /**
@@ -386,14 +386,14 @@ export class Session extends SendingEnd implements TimerOwner {
    */
   leave(code: ErrorCode, accepted: boolean): void {
     if (this.state !== 'open') return;
-    this.sayBye(code, '', true);
+    this.sendBye(code, '', true);
     if (accepted) this.beat();
     this.move('leaving');
-    this.farewell = new TrunklineError(code, undefined, { retryable: true });
+    this.leaveReason = new TrunklineError(code, undefined, { retryable: true });
     this.context.timers.stop(this.heartbeatTimer);
   }
 
-  private sayBye(code: ErrorCode, message: string, retryable: boolean): void {
+  private sendBye(code: ErrorCode, message: string, retryable: boolean): void {
     this.flush();
     this.link.send(singleMessage({ type: Type.BYE }, payload.bye.encode({ code, message, retryable })));
   }
@@ -401,7 +401,7 @@ export class Session extends SendingEnd implements TimerOwner {
   /** Flushes, sends BYE and ends the session. Does nothing if the session is already closed. */
   close(code: ErrorCode = 'CLOSED', message = '', retryable = false): void {
     if (this.state === 'closed') return;
-    if (this.state !== 'leaving') this.sayBye(code, message, retryable);
+    if (this.state !== 'leaving') this.sendBye(code, message, retryable);
     const text = message || (code === 'CLOSED' ? 'the session was closed locally' : undefined);
     this.end(new TrunklineError(code, text, { retryable }));
   }

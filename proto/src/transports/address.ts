@@ -69,7 +69,7 @@ function invalid(text: string, reason: string): TrunklineError {
 }
 
 function parseTcp(text: string, rest: string, listen: boolean): Address {
-  return { scheme: 'tcp', ...parsePlace(text, rest, listen) };
+  return { scheme: 'tcp', ...parseHostPort(text, rest, listen) };
 }
 
 function parseWeb(text: string, scheme: 'ws' | 'wss', rest: string, listen: boolean): Address {
@@ -79,11 +79,11 @@ function parseWeb(text: string, scheme: 'ws' | 'wss', rest: string, listen: bool
   // Reject query strings, because a token placed there would end up in proxy logs.
   if (!/^[A-Za-z0-9._~!$&'()*+,;=:@%/-]+$/.test(path)) throw invalid(text, `"${path}" is not a valid URL path`);
   const named = listen || /:[^\]]*$/.test(place);
-  return { scheme, ...parsePlace(text, named ? place : `${place}:${webPorts[scheme]}`, listen), path };
+  return { scheme, ...parseHostPort(text, named ? place : `${place}:${webPorts[scheme]}`, listen), path };
 }
 
 /** Parses the `host:port` part of an address. */
-function parsePlace(text: string, rest: string, listen: boolean): { readonly host: string; readonly port: number } {
+function parseHostPort(text: string, rest: string, listen: boolean): { readonly host: string; readonly port: number } {
   const match = /^(\[[^\]]*\]|[^:[\]]*):([^:[\]]*)$/.exec(rest);
   if (match === null) {
     throw invalid(text, rest.includes(':') ? 'an IPv6 host must be in brackets, such as [::1]' : 'the port is missing');

@@ -3,7 +3,7 @@ import { runInNewContext } from 'node:vm';
 
 const MiB = 1024 * 1024;
 /** Number of bytes received or allocated for sending between two memory checks. */
-const LOOK = MiB / 2;
+const CHECK_BYTES = MiB / 2;
 /**
  * Growth of external (off-heap) memory that triggers a minor collection, in bytes. With a small heap, V8 would
  * otherwise run several full collections per second from about 8 MiB.
@@ -55,7 +55,7 @@ interface Memory {
 type Collect = (options?: { type: 'minor' }) => void;
 
 let collect: Collect | undefined;
-let left = LOOK;
+let left = CHECK_BYTES;
 /** Lowest external memory use since the last collection, in bytes. */
 let min = Number.POSITIVE_INFINITY;
 const UNKNOWN: Memory = { outside: Number.POSITIVE_INFINITY, heap: Number.POSITIVE_INFINITY };
@@ -64,10 +64,10 @@ let leftNow = UNKNOWN;
 let leftAtFirst = UNKNOWN;
 let periodBegan = 0;
 
-let looks = 0;
+let checks = 0;
 let rest: NodeJS.Timeout | undefined;
 
-let asked = false;
+let enabled = false;
 /** Current value of V8's `--heap-growing-percent`. 0 leaves the choice to V8. */
 let growth = 0;
 
@@ -77,12 +77,12 @@ let growth = 0;
  * whole process, so it is opt-in and suits processes that mainly send or receive messages.
  */
 export function collectGarbageEarly(): void {
-  asked = true;
-  letGrow(GROWTH);
+  enabled = true;
+  setHeapGrowth(GROWTH);
 }
 
 /** Sets the heap growth percentage, which V8 reads at the end of each full collection. */
-function letGrow(percent: number): void {
+function setHeapGrowth(percent: number): void {
   if (percent === growth) return;
   growth = percent;
   setFlagsFromString(`--heap-growing-percent=${percent}`);
@@ -95,24 +95,24 @@ function letGrow(percent: number): void {
  * collection too. With 16 KiB messages, a dispatcher forwards 53,000 messages per second instead of 33,000.
  */
 export function collectYoung(bytes: number): void {
-  if (!asked) return;
+  if (!enabled) return;
   left -= bytes;
   if (left > 0) return;
-  left = LOOK;
+  left = CHECK_BYTES;
   // Check in a microtask, when the batches of the current call are no longer referenced.
-  queueMicrotask(look);
+  queueMicrotask(checkMemory);
 }
 
-function rested(): void {
-  if (looks >= BURST && getHeapStatistics().used_heap_size <= GROWING_HEAP) collectNow();
-  looks = 0;
+function onIdle(): void {
+  if (checks >= BURST && getHeapStatistics().used_heap_size <= GROWING_HEAP) collectNow();
+  checks = 0;
 }
 
-function look(): void {
-  looks++;
-  rest = rest?.refresh() ?? setTimeout(rested, REST).unref();
+function checkMemory(): void {
+  checks++;
+  rest = rest?.refresh() ?? setTimeout(onIdle, REST).unref();
   const { external_memory: outside, used_heap_size: heap } = getHeapStatistics();
-  letGrow(heap <= GROWING_HEAP ? GROWTH : heap <= MIDDLE_HEAP ? MIDDLE_GROWTH : 0);
+  setHeapGrowth(heap <= GROWING_HEAP ? GROWTH : heap <= MIDDLE_HEAP ? MIDDLE_GROWTH : 0);
   min = Math.min(min, outside);
   const young = youngBytes();
   if (outside - min + young < MAX_NEW && young < MAX_YOUNG) return;

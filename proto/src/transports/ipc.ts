@@ -13,7 +13,7 @@ import { TrunklineError } from '../errors.js';
 /** Age in milliseconds after which a lock file is assumed to belong to a crashed process. */
 const staleLockMs = 5000;
 /** Timeout for acquiring the lock file, in milliseconds. */
-const lockPatienceMs = 2000;
+const lockTimeoutMs = 2000;
 /** Timeout for the test connection to an existing socket, in milliseconds. */
 const probeMs = 1000;
 
@@ -77,7 +77,7 @@ async function clear(path: string): Promise<void> {
       `cannot listen on "ipc://${path}": the file exists and is not a socket`,
     );
   }
-  if (await served(path)) throw inUse(path, 'another process is listening on it');
+  if (await isListening(path)) throw inUse(path, 'another process is listening on it');
   await unlink(path).catch((error: unknown) => {
     if (codeOf(error) === 'ENOENT') return;
     throw new TrunklineError('ADDRESS_INVALID', `cannot remove the stale socket ${path}: ${codeOf(error)}`);
@@ -85,7 +85,7 @@ async function clear(path: string): Promise<void> {
 }
 
 /** Resolves with true if a process is listening on the socket, or if the test is inconclusive. */
-function served(path: string): Promise<boolean> {
+function isListening(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ path });
     const settle = (answer: boolean) => {
@@ -118,7 +118,7 @@ async function acquire(path: string, lock: string): Promise<void> {
         throw new TrunklineError('ADDRESS_INVALID', `cannot listen on "ipc://${path}": ${codeOf(error)} for ${lock}`);
       }
     }
-    if (waited >= lockPatienceMs) throw inUse(path, `another process is about to bind it (${lock})`);
+    if (waited >= lockTimeoutMs) throw inUse(path, `another process is about to bind it (${lock})`);
     if (!(await dropStale(lock))) await pause(20);
   }
 }

@@ -93,7 +93,7 @@ export function parseKeys(text: string): { readonly keys: readonly string[] } | 
     .replace(/^\ufeff/, '')
     .split(/\r\n|\n|\r/)
     .entries()) {
-    const [first, rest] = divided(line.trim());
+    const [first, rest] = splitFirstWord(line.trim());
     if (curveKeyBytes(first) !== undefined && (rest === '' || rest.startsWith('#'))) keys.push(first);
     else if (first !== '' && !first.startsWith('#')) {
       return { line: index + 1, message: 'expected a key of 40 characters (Z85)' };
@@ -102,7 +102,7 @@ export function parseKeys(text: string): { readonly keys: readonly string[] } | 
   return { keys };
 }
 
-function divided(line: string): [string, string] {
+function splitFirstWord(line: string): [string, string] {
   const end = line.search(/\s/);
   return end < 0 ? [line, ''] : [line.slice(0, end), line.slice(end).trim()];
 }

@@ -37,12 +37,12 @@ export abstract class SocketLink implements Dialled, StepOwner {
     if (this.closed) return;
     this.closed = true;
     clearTimeout(this.timer);
-    this.hangUp();
+    this.disconnect();
     void this.ended.then(() => this.over(this));
   }
 
   /** Closes the connection or cancels the pending attempt. */
-  protected abstract hangUp(): void;
+  protected abstract disconnect(): void;
 
   gone(): Promise<void> {
     return this.ended;

@@ -1,13 +1,13 @@
 import { TrunklineError } from '../errors.js';
 import type { Bindable } from './listening.js';
-import { RareWarnings } from './rare-warnings.js';
+import { RateLimitedWarnings } from './rate-limited-warnings.js';
 import type { Settings } from './settings.js';
 
 /**
  * Base class for listeners on Node.js sockets. It starts and closes at most once, in whichever order the calls arrive.
  */
 export abstract class SocketListener<S extends Settings> implements Bindable {
-  protected readonly warnings: RareWarnings;
+  protected readonly warnings: RateLimitedWarnings;
   private starting: Promise<number> | undefined = undefined;
   private closing: Promise<void> | undefined = undefined;
   private release: () => Promise<void> = async () => {};
@@ -16,7 +16,7 @@ export abstract class SocketListener<S extends Settings> implements Bindable {
     public address: string,
     readonly settings: S,
   ) {
-    this.warnings = new RareWarnings(settings.log);
+    this.warnings = new RateLimitedWarnings(settings.log);
   }
 
   async start(): Promise<number> {

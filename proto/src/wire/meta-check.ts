@@ -8,7 +8,7 @@ import { decodeMeta } from './meta.js';
 
 /** Returns true if a receiver can decode the metadata. Typical metadata is validated without allocating. */
 export function isReadableMeta(bytes: Uint8Array, start: number, end: number): boolean {
-  if (start === end || isUsual(bytes, start, end)) return true;
+  if (start === end || isTypical(bytes, start, end)) return true;
   try {
     decodeMeta(bytes, start, end);
     return true;
@@ -21,7 +21,7 @@ export function isReadableMeta(bytes: Uint8Array, start: number, end: number): b
  * Fast check for typical metadata: short fields, ASCII strings and values as the SDKs encode them. False does not imply
  * invalid.
  */
-function isUsual(bytes: Uint8Array, start: number, end: number): boolean {
+function isTypical(bytes: Uint8Array, start: number, end: number): boolean {
   let at = start;
   while (at + 2 <= end) {
     const field = bytes[at]!;
@@ -29,7 +29,7 @@ function isUsual(bytes: Uint8Array, start: number, end: number): boolean {
     const from = at + 2;
     at = from + length;
     if (length > 127 || at > end) return false;
-    if (field === 0x1a ? !isUsualAttribute(bytes, from, at) : !isTextField(field) || !isAscii(bytes, from, at)) {
+    if (field === 0x1a ? !isTypicalAttribute(bytes, from, at) : !isTextField(field) || !isAscii(bytes, from, at)) {
       return false;
     }
   }
@@ -40,14 +40,14 @@ function isTextField(field: number): boolean {
   return field === 0x0a || field === 0x12 || field === 0x22;
 }
 
-function isUsualAttribute(bytes: Uint8Array, start: number, end: number): boolean {
+function isTypicalAttribute(bytes: Uint8Array, start: number, end: number): boolean {
   if (end - start < 4 || bytes[start] !== 0x0a) return false;
   const value = start + 2 + bytes[start + 1]!;
   if (value + 2 > end || bytes[value] !== 0x12 || value + 2 + bytes[value + 1]! !== end) return false;
-  return isAscii(bytes, start + 2, value) && isUsualValue(bytes, value + 2, end);
+  return isAscii(bytes, start + 2, value) && isTypicalValue(bytes, value + 2, end);
 }
 
-function isUsualValue(bytes: Uint8Array, start: number, end: number): boolean {
+function isTypicalValue(bytes: Uint8Array, start: number, end: number): boolean {
   switch (bytes[start]) {
     case 0x0a:
       return start + 2 <= end && start + 2 + bytes[start + 1]! === end && isAscii(bytes, start + 2, end);

@@ -13,13 +13,13 @@ export function sameText(given: string, expected: string): boolean {
 }
 
 /** Characters that a terminal interprets: control characters and bidirectional text controls. */
-const OBEYED = /[\p{Cc}\p{Bidi_Control}]/gu;
+const TERMINAL_CONTROLS = /[\p{Cc}\p{Bidi_Control}]/gu;
 
 const hex = (char: string, digits: number): string => char.charCodeAt(0).toString(16).padStart(digits, '0');
 
 /** Escapes the control characters in untrusted text, except tabs, so that it is safe to print to a terminal. */
 export function printable(text: string): string {
-  return text.replaceAll(OBEYED, (char) => {
+  return text.replaceAll(TERMINAL_CONTROLS, (char) => {
     if (char === '\t') return char;
     return char > '\xff' ? `\\u${hex(char, 4)}` : `\\x${hex(char, 2)}`;
   });
@@ -40,5 +40,5 @@ export function printableMessage(text: string): string {
 
 /** Escapes the control characters in newline-delimited JSON for a terminal, without changing the JSON values. */
 export function printableJson(lines: string): string {
-  return lines.replaceAll(OBEYED, (char) => (char === '\t' || char === '\n' ? char : `\\u${hex(char, 4)}`));
+  return lines.replaceAll(TERMINAL_CONTROLS, (char) => (char === '\t' || char === '\n' ? char : `\\u${hex(char, 4)}`));
 }

@@ -13,17 +13,17 @@ import {
 } from '@trunkline/proto';
 import type { ConsumeFields } from '../options.js';
 import { type SharedWindow, WindowShare } from '../window-share.js';
-import { Consumption, type QueueHandler } from './consumption.js';
+import { Consumer, type QueueHandler } from './consumer.js';
 
 interface ConsumerEntry {
   readonly request: number;
-  readonly consumption: Consumption;
+  readonly consumer: Consumer;
 }
 
 /** Holds a client's queue consumers and routes messages from the dispatcher to them. */
 export class ConsumerTable {
   private readonly entries = new Map<number, ConsumerEntry>();
-  private readonly lines = new Map<number, Consumption>();
+  private readonly lines = new Map<number, Consumer>();
   private session: Session | undefined = undefined;
   private window: SharedWindow | undefined = undefined;
 
@@ -39,24 +39,24 @@ export class ConsumerTable {
     return this.entries.size;
   }
 
-  add(fields: ConsumeFields, handler: QueueHandler | undefined): Consumption {
+  add(fields: ConsumeFields, handler: QueueHandler | undefined): Consumer {
     const { context, log } = this;
-    const consumption = new Consumption(fields, handler, { context, log, leave: () => this.leave(entry) });
+    const consumer = new Consumer(fields, handler, { context, log, leave: () => this.leave(entry) });
     const request = this.reserve();
-    const entry: ConsumerEntry = { request, consumption };
+    const entry: ConsumerEntry = { request, consumer };
     this.entries.set(request, entry);
     this.send(entry);
-    return consumption;
+    return consumer;
   }
 
   /** Sends the consumer's REQUEST. A REQUEST is never repeated within a session (PROTOCOL.md M-56). */
   private send(entry: ConsumerEntry): void {
     const { session } = this;
     if (session === undefined) return;
-    const { fields } = entry.consumption;
+    const { fields } = entry.consumer;
     const { code, group, filter, window, concurrency } = fields;
-    const after = entry.consumption.resumeAfter();
-    const again = { from: payload.StartFrom.AFTER, sequence: after ?? 0, epoch: entry.consumption.epoch };
+    const after = entry.consumer.resumeAfter();
+    const again = { from: payload.StartFrom.AFTER, sequence: after ?? 0, epoch: entry.consumer.epoch };
     const start = after === undefined ? fields.start : again;
     const request = { request: entry.request, group, filter, window, concurrency, start };
     const bytes = payload.request.encode(request);
@@ -65,7 +65,7 @@ export class ConsumerTable {
       this.remove(entry);
       const text = `the request is ${length} bytes, but the dispatcher accepts at most ${session.peerMaxMessage}`;
       // End the consumer in a microtask, so that the caller of `consume` can add listeners first.
-      Promise.resolve().then(() => entry.consumption.ended(new TrunklineError('MESSAGE_TOO_LARGE', text)));
+      Promise.resolve().then(() => entry.consumer.ended(new TrunklineError('MESSAGE_TOO_LARGE', text)));
       return;
     }
     session.send({ type: Type.REQUEST, code }, bytes);
@@ -74,10 +74,10 @@ export class ConsumerTable {
   private remove(entry: ConsumerEntry): void {
     this.entries.delete(entry.request);
     this.release(entry.request);
-    this.closeLine(entry.consumption);
+    this.closeLine(entry.consumer);
   }
 
-  private closeLine({ target }: Consumption): void {
+  private closeLine({ target }: Consumer): void {
     if (target === undefined) return;
     this.lines.delete(target.line);
     target.share.close();
@@ -88,7 +88,7 @@ export class ConsumerTable {
     this.remove(entry);
     if (this.session?.state !== 'open') return;
     const bytes = payload.cancel.encode({ request: entry.request });
-    this.session.send({ type: Type.CANCEL, code: entry.consumption.code }, bytes);
+    this.session.send({ type: Type.CANCEL, code: entry.consumer.code }, bytes);
   }
 
   open(session: Session, window: SharedWindow): void {
@@ -102,12 +102,12 @@ export class ConsumerTable {
   lost(): void {
     this.session = undefined;
     this.lines.clear();
-    for (const { consumption } of [...this.entries.values()]) consumption.lost();
+    for (const { consumer } of [...this.entries.values()]) consumer.lost();
   }
 
   /** Sends the pending acknowledgements of all consumers. */
   flush(): void {
-    for (const { consumption } of this.entries.values()) consumption.flush();
+    for (const { consumer } of this.entries.values()) consumer.flush();
   }
 
   /** @param failed True if the client was closed by a failure or by the peer, not by the application. */
@@ -115,8 +115,8 @@ export class ConsumerTable {
     this.session = undefined;
     for (const entry of [...this.entries.values()]) {
       this.remove(entry);
-      if (failed) entry.consumption.ended(error);
-      else void entry.consumption.close();
+      if (failed) entry.consumer.ended(error);
+      else void entry.consumer.close();
     }
     this.lines.clear();
   }
@@ -129,23 +129,23 @@ export class ConsumerTable {
     if (type === Type.REFUSED) return this.refused(session, batch, at);
     if (type === Type.AGAIN) return this.again(session, batch, at);
     if (type === Type.NOTICE) return this.notice(session, batch, at);
-    const consumption = this.lines.get(readU32(batch, at + OFFSET.line));
+    const consumer = this.lines.get(readU32(batch, at + OFFSET.line));
     if (type === Type.SETTLED) {
       const settled = session.decode(payload.settled, batch, at);
-      if (settled !== undefined) consumption?.settledBy(settled);
+      if (settled !== undefined) consumer?.settledBy(settled);
       return true;
     }
     // In other message types the line ID can mean something else. In PUBLISHED, for example, it identifies a publisher.
-    if (consumption === undefined || (type !== Type.GAP && type !== Type.END && type !== Type.RECALL)) return false;
+    if (consumer === undefined || (type !== Type.GAP && type !== Type.END && type !== Type.RECALL)) return false;
     if (type === Type.RECALL) {
       const recall = session.decode(payload.recall, batch, at);
-      if (recall !== undefined) consumption.recalled(recall);
+      if (recall !== undefined) consumer.recalled(recall);
     } else if (type === Type.GAP) {
       const gap = session.decode(payload.gap, batch, at);
-      if (gap !== undefined) consumption.gap(gap);
+      if (gap !== undefined) consumer.gap(gap);
     } else {
       const end = session.decode(payload.end, batch, at);
-      if (end !== undefined) this.end(consumption, end.code, end.message);
+      if (end !== undefined) this.end(consumer, end.code, end.message);
     }
     return true;
   }
@@ -156,9 +156,9 @@ export class ConsumerTable {
    */
   private again(session: Session, batch: Uint8Array, at: number): boolean {
     const entry = this.entries.get(session.decode(payload.again, batch, at)?.request ?? 0);
-    if (entry?.consumption.target === undefined) return false;
-    this.closeLine(entry.consumption);
-    entry.consumption.lost();
+    if (entry?.consumer.target === undefined) return false;
+    this.closeLine(entry.consumer);
+    entry.consumer.lost();
     // A state listener may have closed the consumer.
     if (this.entries.get(entry.request) === entry) this.send(entry);
     return true;
@@ -167,15 +167,15 @@ export class ConsumerTable {
   /** Handles a NOTICE. A NOTICE for a consumer contains only that consumer's request ID. */
   private notice(session: Session, batch: Uint8Array, at: number): boolean {
     const { ranges = [], code = '', message = '' } = session.decode(payload.notice, batch, at) ?? {};
-    const consumption = this.entries.get(ranges[0] ?? 0)?.consumption;
-    if (consumption?.code !== readU32(batch, at + OFFSET.code)) return false;
-    consumption.waits({ code: knownCode(code, 'DISCONNECTED'), message });
+    const consumer = this.entries.get(ranges[0] ?? 0)?.consumer;
+    if (consumer?.code !== readU32(batch, at + OFFSET.code)) return false;
+    consumer.waits({ code: knownCode(code, 'DISCONNECTED'), message });
     return true;
   }
 
-  private end(consumption: Consumption, code: string, message: string): void {
-    for (const entry of this.entries.values()) if (entry.consumption === consumption) this.remove(entry);
-    consumption.ended(new TrunklineError(knownCode(code, 'SERVICE_REMOVED'), message || undefined));
+  private end(consumer: Consumer, code: string, message: string): void {
+    for (const entry of this.entries.values()) if (entry.consumer === consumer) this.remove(entry);
+    consumer.ended(new TrunklineError(knownCode(code, 'SERVICE_REMOVED'), message || undefined));
   }
 
   private accepted(session: Session, batch: Uint8Array, at: number): boolean {
@@ -185,13 +185,13 @@ export class ConsumerTable {
     if (entry === undefined) return false;
     const line = readU32(batch, at + OFFSET.line);
     // Ignore a duplicate ACCEPTED.
-    if (entry.consumption.target?.line === line) return true;
-    this.lines.set(line, entry.consumption);
+    if (entry.consumer.target?.line === line) return true;
+    this.lines.set(line, entry.consumer);
     const { epoch, snapshot, resumed } = answer;
     const sequence = readU53(batch, at + OFFSET.sequence);
-    const { request, consumption: subscription } = entry;
+    const { request, consumer: subscription } = entry;
     const share = new WindowShare(this.window!, { code: subscription.code, request, subscription });
-    entry.consumption.acceptedIn({ session, line, share }, { sequence, epoch, generation: 0, snapshot, resumed });
+    entry.consumer.acceptedIn({ session, line, share }, { sequence, epoch, generation: 0, snapshot, resumed });
     return true;
   }
 
@@ -203,19 +203,19 @@ export class ConsumerTable {
     this.remove(entry);
     const { code, message, retryable, position } = answer;
     const more = { retryable, position: position === 0 ? undefined : position };
-    entry.consumption.ended(new TrunklineError(knownCode(code, 'REFUSED'), message || undefined, more));
+    entry.consumer.ended(new TrunklineError(knownCode(code, 'REFUSED'), message || undefined, more));
     return true;
   }
 
   /** Delivers a run of messages. Returns false if no consumer has the run's line ID. */
   data(batch: Uint8Array, start: number, end: number): boolean {
     if (this.lines.size === 0) return false;
-    const consumption = this.lines.get(readU32(batch, start + OFFSET.line));
-    if (consumption === undefined) return false;
-    consumption.target?.share.hold(end - start);
-    for (let at = start; at < end; at += readU32(batch, at)) consumption.receive(batch, at);
-    consumption.received();
-    consumption.target?.share.arrived(end - start);
+    const consumer = this.lines.get(readU32(batch, start + OFFSET.line));
+    if (consumer === undefined) return false;
+    consumer.target?.share.hold(end - start);
+    for (let at = start; at < end; at += readU32(batch, at)) consumer.receive(batch, at);
+    consumer.received();
+    consumer.target?.share.arrived(end - start);
     return true;
   }
 }

@@ -124,7 +124,7 @@ export interface PeekedMessage {
   readonly size?: number;
 }
 
-type AskDispatcher = (code: number, options: RequestOptions) => Promise<Message>;
+type AdminRequest = (code: number, options: RequestOptions) => Promise<Message>;
 
 /**
  * Declares, inspects and changes the dispatcher's queues. Available as `client.queues`. A method that changes a queue
@@ -135,9 +135,9 @@ type AskDispatcher = (code: number, options: RequestOptions) => Promise<Message>
  */
 export class QueueAdmin {
   /** @internal Use `client.queues` instead of creating an instance. */
-  constructor(private readonly request: AskDispatcher) {}
+  constructor(private readonly request: AdminRequest) {}
 
-  private async ask<T>(params: object): Promise<T> {
+  private async call<T>(params: object): Promise<T> {
     return (await this.request(0, { params })).json() as T;
   }
 
@@ -146,12 +146,12 @@ export class QueueAdmin {
    * @param name Display name of the queue.
    */
   async declare(code: number, options: QueueOptions = {}, name?: string): Promise<void> {
-    await this.ask({ do: 'declareQueue', code, options, ...(name === undefined ? {} : { name }) });
+    await this.call({ do: 'declareQueue', code, options, ...(name === undefined ? {} : { name }) });
   }
 
   /** Deletes a queue with its messages and consumer groups. Resolves with false if the queue does not exist. */
   async delete(code: number): Promise<boolean> {
-    return (await this.ask<{ deleted: boolean }>({ do: 'deleteQueue', code })).deleted;
+    return (await this.call<{ deleted: boolean }>({ do: 'deleteQueue', code })).deleted;
   }
 
   /**
@@ -159,7 +159,7 @@ export class QueueAdmin {
    * false if the group does not exist.
    */
   async deleteGroup(code: number, group: string): Promise<boolean> {
-    return (await this.ask<{ deleted: boolean }>({ do: 'deleteGroup', code, group })).deleted;
+    return (await this.call<{ deleted: boolean }>({ do: 'deleteGroup', code, group })).deleted;
   }
 
   /**
@@ -167,27 +167,27 @@ export class QueueAdmin {
    * group was already paused.
    */
   async pauseGroup(code: number, group: string): Promise<boolean> {
-    return (await this.ask<{ changed: boolean }>({ do: 'pauseGroup', code, group })).changed;
+    return (await this.call<{ changed: boolean }>({ do: 'pauseGroup', code, group })).changed;
   }
 
   /** Resumes delivery to a paused consumer group. Resolves with false if the group was not paused. */
   async resumeGroup(code: number, group: string): Promise<boolean> {
-    return (await this.ask<{ changed: boolean }>({ do: 'resumeGroup', code, group })).changed;
+    return (await this.call<{ changed: boolean }>({ do: 'resumeGroup', code, group })).changed;
   }
 
   /** Deletes all messages of a queue and resolves with their number. */
   async purge(code: number): Promise<number> {
-    return (await this.ask<{ purged: number }>({ do: 'purge', code })).purged;
+    return (await this.call<{ purged: number }>({ do: 'purge', code })).purged;
   }
 
   /** Deletes one message from a queue. Resolves with false if the queue has no message with this sequence. */
   async remove(code: number, sequence: number): Promise<boolean> {
-    return (await this.ask<{ removed: boolean }>({ do: 'remove', code, sequence })).removed;
+    return (await this.call<{ removed: boolean }>({ do: 'remove', code, sequence })).removed;
   }
 
   /** Redelivers a consumer group's unacknowledged and delayed messages now, and resolves with their number. */
   async redeliver(code: number, group: string): Promise<number> {
-    return (await this.ask<{ redelivered: number }>({ do: 'redeliver', code, group })).redelivered;
+    return (await this.call<{ redelivered: number }>({ do: 'redeliver', code, group })).redelivered;
   }
 
   /**
@@ -195,14 +195,14 @@ export class QueueAdmin {
    * `after`.
    */
   async peek(code: number, options: { after?: number; limit?: number } = {}): Promise<readonly PeekedMessage[]> {
-    return (await this.ask<{ items: PeekedMessage[] }>({ do: 'peek', code, exact: true, ...options })).items;
+    return (await this.call<{ items: PeekedMessage[] }>({ do: 'peek', code, exact: true, ...options })).items;
   }
 
   /** Lists all queues with their consumer groups. */
   async list(): Promise<readonly QueueInfo[]> {
     const queues: QueueInfo[] = [];
     for (let after: number | undefined = 0; after !== undefined; ) {
-      const page: { items: QueueInfo[]; next?: number } = await this.ask({ show: 'queues', after });
+      const page: { items: QueueInfo[]; next?: number } = await this.call({ show: 'queues', after });
       queues.push(...page.items);
       after = page.next;
     }

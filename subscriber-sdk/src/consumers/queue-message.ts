@@ -1,6 +1,6 @@
 import { DataMessage, Flag, integer, TrunklineError } from '@trunkline/proto';
 import { text } from '../options.js';
-import type { Consumption } from './consumption.js';
+import type { Consumer } from './consumer.js';
 
 const MAX_TIME = 2 ** 31 - 1;
 /** Maximum length of the reason given to `nack`, in characters. */
@@ -21,17 +21,17 @@ export interface ExtendOptions {
 }
 
 /** Symbol key that hides the consumer field from copies, JSON and logs, as in `DataMessage`. */
-const CONSUMPTION = Symbol('consumption');
+const CONSUMER = Symbol('consumer');
 
 /** A message delivered from a queue. Unless acknowledged, the message is redelivered to the consumer group. */
 export class QueueMessage extends DataMessage {
   /** Whether the message has been acknowledged or rejected, explicitly or automatically. */
   settled = false;
 
-  private readonly [CONSUMPTION]: Consumption;
+  private readonly [CONSUMER]: Consumer;
 
   constructor(
-    consumption: Consumption,
+    consumer: Consumer,
     /** @internal Identifies the session that delivered the message. 0 if the dispatcher has recalled the message. */
     public life: number,
     /** @internal 1-based index of the message among those delivered to the consumer in this session. */
@@ -40,7 +40,7 @@ export class QueueMessage extends DataMessage {
     at: number,
   ) {
     super(batch, at);
-    this[CONSUMPTION] = consumption;
+    this[CONSUMER] = consumer;
   }
 
   /**
@@ -63,7 +63,7 @@ export class QueueMessage extends DataMessage {
    * session or the consumer ended before the reply. In both cases the message may be redelivered.
    */
   ack(): Promise<void> {
-    return optional(this.settle(() => this[CONSUMPTION].ack(this)));
+    return ignoreUnhandled(this.settle(() => this[CONSUMER].ack(this)));
   }
 
   /**
@@ -73,7 +73,7 @@ export class QueueMessage extends DataMessage {
   nack(options: NackOptions = {}): Promise<void> {
     return checked(
       () => nackTerms(options),
-      (terms) => this.settle(() => this[CONSUMPTION].nack(this, terms)),
+      (terms) => this.settle(() => this[CONSUMER].nack(this, terms)),
     );
   }
 
@@ -86,7 +86,7 @@ export class QueueMessage extends DataMessage {
       () => (timeMs === undefined ? 0 : integer('timeMs', timeMs, 1, MAX_TIME)),
       async (time) => {
         if (this.settled) throw notHeld(this.sequence);
-        await this[CONSUMPTION].extend(this, time);
+        await this[CONSUMER].extend(this, time);
       },
     );
   }
@@ -112,14 +112,14 @@ function checked<Terms>(check: () => Terms, call: (terms: Terms) => Promise<void
   } catch (error) {
     return Promise.reject(error);
   }
-  return optional(call(terms));
+  return ignoreUnhandled(call(terms));
 }
 
 /**
  * Suppresses the unhandled rejection of a promise that the caller may ignore. A failed acknowledgement only causes a
  * redelivery and must not crash the process.
  */
-function optional(answer: Promise<void>): Promise<void> {
+function ignoreUnhandled(answer: Promise<void>): Promise<void> {
   answer.catch(() => {});
   return answer;
 }

@@ -14,23 +14,23 @@ interface SettleWaiter {
 }
 
 /** Type and options of an ACK, NACK or EXTEND. Consecutive calls with equal values are merged. */
-interface Terms {
+interface SettleOptions {
   readonly type: number;
   readonly delayMs: number;
   readonly reason: string;
 }
 
-const ACK: Terms = { type: Type.ACK, delayMs: 0, reason: '' };
+const ACK: SettleOptions = { type: Type.ACK, delayMs: 0, reason: '' };
 
 /** An ACK, NACK or EXTEND message that is being assembled. */
 interface SettleCall {
-  readonly terms: Terms;
+  readonly terms: SettleOptions;
   readonly ranges: number[];
   readonly waiters: SettleWaiter[];
 }
 
 /** A consumer's progress through the messages delivered to it in the current session. */
-export interface ConsumptionProgress {
+export interface ConsumerProgress {
   /** 1-based index of the last message that a handler has started processing. */
   begun: number;
   received: number;
@@ -49,7 +49,7 @@ export class Settlements implements Flushable {
     private readonly flusher: Flusher,
     private readonly code: number,
     private readonly target: () => { session: Session; line: number } | undefined,
-    private readonly progress: Readonly<ConsumptionProgress>,
+    private readonly progress: Readonly<ConsumerProgress>,
     /** Callback for failures of calls that have no promise. */
     private readonly failed: (error: TrunklineError) => void,
   ) {}
@@ -79,15 +79,15 @@ export class Settlements implements Flushable {
     return this.wait({ type: Type.EXTEND, delayMs, reason: '' }, sequence);
   }
 
-  private wait(terms: Terms, sequence: number): Promise<void> {
+  private wait(terms: SettleOptions, sequence: number): Promise<void> {
     return new Promise((resolve, reject) => this.add(terms, sequence, { sequence, resolve, reject }));
   }
 
-  private add(terms: Terms, sequence: number, waiter?: SettleWaiter): void {
+  private add(terms: SettleOptions, sequence: number, waiter?: SettleWaiter): void {
     let call = this.calls[this.calls.length - 1];
     const joins =
       call !== undefined &&
-      sameTerms(call.terms, terms) &&
+      sameOptions(call.terms, terms) &&
       call.waiters.length > 0 === (waiter !== undefined) &&
       call.ranges.length < MAX_RANGES;
     if (call === undefined || !joins) {
@@ -114,7 +114,7 @@ export class Settlements implements Flushable {
     this.calls = [];
     const target = this.target();
     if (target === undefined) {
-      for (const { waiters } of calls) for (const waiter of waiters) waiter.reject(gone());
+      for (const { waiters } of calls) for (const waiter of waiters) waiter.reject(disconnectedError());
       return;
     }
     const { session, line } = target;
@@ -162,16 +162,16 @@ export class Settlements implements Flushable {
     this.reported = 0;
     const waiting = [...this.waiting.values()];
     this.waiting.clear();
-    for (const waiters of waiting) for (const waiter of waiters) waiter.reject(gone());
-    for (const { waiters } of this.calls.splice(0)) for (const waiter of waiters) waiter.reject(gone());
+    for (const waiters of waiting) for (const waiter of waiters) waiter.reject(disconnectedError());
+    for (const { waiters } of this.calls.splice(0)) for (const waiter of waiters) waiter.reject(disconnectedError());
   }
 }
 
-function sameTerms(one: Terms, other: Terms): boolean {
+function sameOptions(one: SettleOptions, other: SettleOptions): boolean {
   return one.type === other.type && one.delayMs === other.delayMs && one.reason === other.reason;
 }
 
-function gone(): TrunklineError {
+function disconnectedError(): TrunklineError {
   const message = 'the session or the consumer ended before the dispatcher replied: the message may be redelivered';
   return new TrunklineError('DISCONNECTED', message, { retryable: true });
 }

@@ -89,7 +89,7 @@ export class Calls {
 
   private wait(key: string, call: Call, timeout: number, signal: AbortSignal | undefined): Promise<Message> {
     return new Promise((resolve, reject) => {
-      const giveUp = (error: TrunklineError) => {
+      const cancel = (error: TrunklineError) => {
         waiter.reject(error);
         if (call.waiting.size > 0) return;
         if (this.calls.get(key) === call) this.calls.delete(key);
@@ -98,7 +98,7 @@ export class Calls {
       const timer = new Timer({
         onTimer: () => {
           const text = `no final response within ${timeout} ms: ${this.reason(call.subscription)}`;
-          giveUp(new TrunklineError('TIMEOUT', text, again));
+          cancel(new TrunklineError('TIMEOUT', text, RETRYABLE));
         },
       });
       const done = () => {
@@ -118,12 +118,12 @@ export class Calls {
       };
       call.waiting.add(waiter);
       this.context.timers.start(timer, timeout);
-      const unlisten = signal && onAbort(signal, () => giveUp(aborted(signal)));
+      const unlisten = signal && onAbort(signal, () => cancel(aborted(signal)));
     });
   }
 }
 
-const again = { retryable: true };
+const RETRYABLE = { retryable: true };
 
 /** Returns the deduplication key of a request: its service code and exact params bytes (rule 1). */
 function identity(code: number, params: Uint8Array): string {

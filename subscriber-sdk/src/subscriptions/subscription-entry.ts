@@ -5,7 +5,7 @@ import type { GapEvent, Subscription, SubscriptionInput, SubscriptionOwner } fro
 import type { RequestBatch } from './unanswered.js';
 
 /** Resume position of a subscription that has no position in the stream yet. */
-const NOWHERE = -1;
+const NO_POSITION = -1;
 /**
  * Maximum number of out-of-order sequences remembered between two POSITION messages. Beyond this limit, some responses
  * may be delivered twice after a reconnect.
@@ -14,7 +14,7 @@ const MAX_AHEAD = 10_000;
 const HISTORY_LOST: GapEvent = Object.freeze({ count: 0, first: 0, last: 0, reason: 'history lost' });
 
 /** State flags of an entry, packed into one number because an application may have a million subscriptions. */
-const Is = { OVER: 1, LATE: 2, RESUMING: 4, GAP_DUE: 8, NODE_BEHIND: 16 } as const;
+const EntryFlag = { OVER: 1, LATE: 2, RESUMING: 4, GAP_DUE: 8, NODE_BEHIND: 16 } as const;
 
 /** The subscription table, as seen by its entries. */
 export interface EntryOwner {
@@ -81,11 +81,11 @@ export class Line {
 /** Protocol state of one subscription: its request, line and resume position. */
 export class SubscriptionEntry implements SubscriptionOwner {
   line: Line | undefined = undefined;
-  private is = 0;
+  private flags = 0;
   /** Epoch that the resume position belongs to, as a binary string (one character per byte). */
   epoch = '';
   /** Resume position: every response for this subscription up to this sequence has been received. */
-  resume = NOWHERE;
+  resume = NO_POSITION;
   /** Responses up to this sequence predate the subscription. */
   private since = 0;
   /** Sequences received beyond the resume position, for deduplication when responses can arrive out of order. */
@@ -95,7 +95,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
   /** Last sequence of the stream when the subscription joined it. */
   joined = 0;
   /** Number of snapshot responses received since the subscription joined the stream. */
-  keptCount = 0;
+  snapshotCount = 0;
   /** The part of the receive window held by this subscription's handlers. Created on first use. */
   share: WindowShare | undefined = undefined;
 
@@ -126,7 +126,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
   }
 
   get over(): boolean {
-    return (this.is & Is.OVER) !== 0;
+    return (this.flags & EntryFlag.OVER) !== 0;
   }
 
   /**
@@ -134,12 +134,12 @@ export class SubscriptionEntry implements SubscriptionOwner {
    * complete.
    */
   private get late(): boolean {
-    return (this.is & Is.LATE) !== 0;
+    return (this.flags & EntryFlag.LATE) !== 0;
   }
 
   /** Whether the last REQUEST carried a resume position. */
   private get resuming(): boolean {
-    return (this.is & Is.RESUMING) !== 0;
+    return (this.flags & EntryFlag.RESUMING) !== 0;
   }
 
   /**
@@ -147,7 +147,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
    * count.
    */
   get gapDue(): boolean {
-    return (this.is & Is.GAP_DUE) !== 0;
+    return (this.flags & EntryFlag.GAP_DUE) !== 0;
   }
 
   /**
@@ -155,20 +155,20 @@ export class SubscriptionEntry implements SubscriptionOwner {
    * The floor is 0 when resuming, if responses delayed in the previous session can still arrive.
    */
   private get floor(): number {
-    return this.resuming && this.late && (this.is & Is.NODE_BEHIND) === 0 ? 0 : this.joined;
+    return this.resuming && this.late && (this.flags & EntryFlag.NODE_BEHIND) === 0 ? 0 : this.joined;
   }
 
   private set(bit: number, on: boolean): void {
-    this.is = on ? this.is | bit : this.is & ~bit;
+    this.flags = on ? this.flags | bit : this.flags & ~bit;
   }
 
   end(): void {
-    this.set(Is.OVER, true);
+    this.set(EntryFlag.OVER, true);
   }
 
   /** Records that the lost history has been reported. */
   gapNotified(): void {
-    this.set(Is.GAP_DUE, false);
+    this.set(EntryFlag.GAP_DUE, false);
   }
 
   /** @param signal Aborting this signal ends the subscription. */
@@ -204,8 +204,8 @@ export class SubscriptionEntry implements SubscriptionOwner {
   start(exact: boolean): payload.Start {
     const { from: start, resume: sequence, count } = this;
     const { LIVE, AFTER } = payload.StartFrom;
-    const again = sequence !== NOWHERE && (start.from !== LIVE || exact);
-    this.set(Is.RESUMING, again || start.from === AFTER);
+    const again = sequence !== NO_POSITION && (start.from !== LIVE || exact);
+    this.set(EntryFlag.RESUMING, again || start.from === AFTER);
     return again ? { from: start.from === LIVE ? LIVE : AFTER, sequence, epoch: keyBytes(this.epoch), count } : start;
   }
 
@@ -218,30 +218,30 @@ export class SubscriptionEntry implements SubscriptionOwner {
 
   /** Applies an ACCEPTED message. Returns true if history was lost and no GAP will report the loss. */
   begin({ epoch, late, snapshot, resumed }: payload.KeyedAccepted): boolean {
-    const another = this.epoch !== '' && this.epoch !== epoch;
+    const epochChanged = this.epoch !== '' && this.epoch !== epoch;
     // No gap is reported if neither the old history nor the new one is known to contain a response.
-    const empty = this.resume !== NOWHERE && !this.hasBegun && this.joined === 0;
-    if (another) {
+    const empty = this.resume !== NO_POSITION && !this.hasBegun && this.joined === 0;
+    if (epochChanged) {
       this.ahead = undefined;
-      this.resume = NOWHERE;
+      this.resume = NO_POSITION;
     }
     let known = true;
-    if (this.resume === NOWHERE) {
+    if (this.resume === NO_POSITION) {
       const { from, sequence, epoch: named } = this.from;
       known = named.length === 0 || paramsKey(named) === epoch;
-      const goesOn = from === payload.StartFrom.AFTER && known;
-      this.resume = goesOn ? sequence : 0;
-      this.since = goesOn ? sequence : this.joined;
+      const resumes = from === payload.StartFrom.AFTER && known;
+      this.resume = resumes ? sequence : 0;
+      this.since = resumes ? sequence : this.joined;
     }
     // After a failover, the new node may lag behind the previous one and send responses that were already received.
-    const isBehind = this.resuming && !another && this.resume > this.joined;
-    this.set(Is.NODE_BEHIND, isBehind);
+    const isBehind = this.resuming && !epochChanged && this.resume > this.joined;
+    this.set(EntryFlag.NODE_BEHIND, isBehind);
     if (isBehind) this.joined = this.resume;
     if (!snapshot) this.resume = this.joined;
     this.epoch = epoch;
-    this.set(Is.LATE, late);
-    this.set(Is.GAP_DUE, !empty && (another || (this.resuming && !resumed)));
-    return this.gapDue && (another || !known);
+    this.set(EntryFlag.LATE, late);
+    this.set(EntryFlag.GAP_DUE, !empty && (epochChanged || (this.resuming && !resumed)));
+    return this.gapDue && (epochChanged || !known);
   }
 
   /** Records a live response. Returns false if the response is a duplicate or predates the subscription. */
@@ -255,11 +255,11 @@ export class SubscriptionEntry implements SubscriptionOwner {
   }
 
   /** Records a snapshot response, and returns false for a duplicate. Snapshot responses arrive in sequence order. */
-  takeKept(sequence: number): boolean {
+  takeSnapshot(sequence: number): boolean {
     this.since = Math.min(this.since, sequence);
     if (this.late && this.resuming && !this.takeAhead(sequence)) return false;
     if (!this.late || !this.resuming) this.moveTo(sequence);
-    this.keptCount++;
+    this.snapshotCount++;
     return true;
   }
 

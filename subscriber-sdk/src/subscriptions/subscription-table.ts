@@ -31,9 +31,9 @@ export class SubscriptionTable implements EntryOwner {
   /** Whether the dispatcher reports positions and gaps exactly (PROTOCOL.md §18.4). */
   private exact = false;
   private lastRequest = 0;
-  private roundAgain = false;
+  private wrapped = false;
   /** Request IDs reserved by queue consumers. */
-  private readonly taken = new Set<number>();
+  private readonly reserved = new Set<number>();
   readonly unanswered = new Unanswered();
   /**
    * The dispatcher's last reason for pending requests, by service code. Cleared when a request for the code is
@@ -64,22 +64,22 @@ export class SubscriptionTable implements EntryOwner {
 
   private freeRequest(): number {
     // Until the counter wraps around, every new ID is unused.
-    if (!this.roundAgain && this.lastRequest < 0xffffffff) return ++this.lastRequest;
-    this.roundAgain = true;
+    if (!this.wrapped && this.lastRequest < 0xffffffff) return ++this.lastRequest;
+    this.wrapped = true;
     do this.lastRequest = (this.lastRequest % 0xffffffff) + 1;
-    while (this.entries.has(this.lastRequest) || this.taken.has(this.lastRequest));
+    while (this.entries.has(this.lastRequest) || this.reserved.has(this.lastRequest));
     return this.lastRequest;
   }
 
   /** Reserves a request ID for a queue consumer, until `release` is called. */
   reserve(): number {
     const request = this.freeRequest();
-    this.taken.add(request);
+    this.reserved.add(request);
     return request;
   }
 
   release(request: number): void {
-    this.taken.delete(request);
+    this.reserved.delete(request);
   }
 
   /**
@@ -282,11 +282,11 @@ export class SubscriptionTable implements EntryOwner {
 
   /** Moves an entry to another line. `reading` is true if the rest of its snapshot arrives on the new line. */
   private move(entry: SubscriptionEntry, id: number, sequence: number, reading: boolean): void {
-    const { joined, keptCount } = entry;
+    const { joined, snapshotCount: keptCount } = entry;
     this.join(entry, id, sequence, reading);
     if (!reading) return;
     entry.joined = joined;
-    entry.keptCount = keptCount;
+    entry.snapshotCount = keptCount;
   }
 
   private join(entry: SubscriptionEntry, id: number, sequence: number, snapshot: boolean): void {
@@ -294,7 +294,7 @@ export class SubscriptionTable implements EntryOwner {
     const known = this.lines.get(id);
     const joining = snapshot ? entry : undefined;
     entry.joined = sequence;
-    entry.keptCount = 0;
+    entry.snapshotCount = 0;
     if (known === undefined) {
       entry.line = new Line(id, entry, joining);
       this.lines.set(id, entry.line);
@@ -406,14 +406,14 @@ export class SubscriptionTable implements EntryOwner {
       session.consume(readU32(batch, at));
       if (entry === undefined) return;
       entry.complete();
-      if (!entry.over) entry.input.kept(entry.keptCount, entry.joined);
+      if (!entry.over) entry.input.kept(entry.snapshotCount, entry.joined);
       return;
     }
     const message = new Message(session, batch, at);
     if (entry !== undefined) {
       entry.reportGap();
       const { sequence, generation } = message;
-      if (!entry.over && entry.takeKept(sequence)) entry.input.message(message, sequence, generation);
+      if (!entry.over && entry.takeSnapshot(sequence)) entry.input.message(message, sequence, generation);
     }
     if (settle(message)) session.consume(message.length);
     else if (entry !== undefined) this.hold(entry, message);

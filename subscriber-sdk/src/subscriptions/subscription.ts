@@ -143,7 +143,7 @@ export interface SubscriptionOwner {
   ended(): void;
 }
 
-const moves: Record<SubscriptionState, readonly SubscriptionState[]> = {
+const transitions: Record<SubscriptionState, readonly SubscriptionState[]> = {
   pending: ['live', 'stale', 'disconnected', 'ended'],
   live: ['stale', 'disconnected', 'ended'],
   stale: ['live', 'disconnected', 'ended'],
@@ -403,7 +403,7 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
   }
 
   #move(next: SubscriptionState): void {
-    if (!moves[this.#state].includes(next)) {
+    if (!transitions[this.#state].includes(next)) {
       throw new TrunklineError('STATE_INVALID', `invalid subscription state transition from ${this.#state} to ${next}`);
     }
     this.#state = next;

@@ -6,24 +6,24 @@ export interface RequestBatch {
 
 /** Counts requests that have no reply yet, so that one promise can wait for any number of them. */
 export class Unanswered {
-  private wave: RequestBatch = { left: 0, done: undefined };
+  private batch: RequestBatch = { left: 0, done: undefined };
   private before: Promise<void> = Promise.resolve();
 
   /** Counts a new request. Pass the result to `answered` exactly once. */
   add(): RequestBatch {
-    this.wave.left++;
-    return this.wave;
+    this.batch.left++;
+    return this.batch;
   }
 
-  answered(wave: RequestBatch): void {
-    if (--wave.left === 0) wave.done?.();
+  answered(batch: RequestBatch): void {
+    if (--batch.left === 0) batch.done?.();
   }
 
   /** Resolves when every request added so far has a reply. */
   all(): Promise<void> {
-    const { wave, before } = this;
+    const { batch: wave, before } = this;
     if (wave.left === 0) return before;
-    this.wave = { left: 0, done: undefined };
+    this.batch = { left: 0, done: undefined };
     const answered = new Promise<void>((resolve) => {
       wave.done = resolve;
     });

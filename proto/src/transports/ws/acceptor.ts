@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { WebSocket, WebSocketServer } from 'ws';
 import type { Link, LinkEvents } from '../../ports.js';
-import type { RareWarnings } from '../rare-warnings.js';
+import type { RateLimitedWarnings } from '../rate-limited-warnings.js';
 import { SocketStep, type StepOwner } from '../step.js';
 import { WsPeer, type WsPeerOwner } from './peer.js';
 import type { WsSettings } from './settings.js';
@@ -98,7 +98,7 @@ export class WsAcceptor implements StepOwner {
     private readonly server: WebSocketServer,
     readonly events: LinkEvents,
     private readonly settings: WsSettings,
-    private readonly warnings: RareWarnings,
+    private readonly warnings: RateLimitedWarnings,
   ) {
     this.step = new SocketStep(this, settings);
     server.on('wsClientError', (error, socket) => {
@@ -112,7 +112,7 @@ export class WsAcceptor implements StepOwner {
     address: () => string,
     events: LinkEvents,
     settings: WsSettings,
-    warnings: RareWarnings,
+    warnings: RateLimitedWarnings,
   ): Promise<WsAcceptor> {
     const { WebSocketServer } = await import('ws');
     const options = {

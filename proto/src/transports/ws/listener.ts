@@ -12,7 +12,7 @@ import { isForwarded, Origins, ownHosts } from './origins.js';
 import { certificateOf, type WsSettings } from './settings.js';
 
 /** Interval at which the HTTP server checks for timed-out requests, in milliseconds. */
-const lookMs = 2000;
+const checkIntervalMs = 2000;
 const keepAliveMs = 60_000;
 
 /** Listener on one `ws://` or `wss://` address. */
@@ -65,7 +65,7 @@ export class WsListener extends SocketListener<WsSettings> {
     const options = {
       headersTimeout: strangerMs,
       requestTimeout: strangerMs,
-      connectionsCheckingInterval: Math.min(lookMs, strangerMs),
+      connectionsCheckingInterval: Math.min(checkIntervalMs, strangerMs),
       maxHeaderSize: 16 * 1024,
       keepAlive: true,
       keepAliveInitialDelay: keepAliveMs,

@@ -11,7 +11,7 @@ import { UNREAD, UnreadLimit } from '../unread-limit.js';
  */
 const MAX_COPIED = 16 * 1024;
 /** Estimated garbage left by a closed connection, in bytes. */
-const LEFT_BEHIND = 64 * 1024;
+const GARBAGE_PER_CONNECTION = 64 * 1024;
 
 /** WebSocket close codes (RFC 6455 §7.4.1). */
 const CloseCode = { done: 1000, leaving: 1001, unsupported: 1003 } as const;
@@ -63,7 +63,7 @@ export class WsPeer {
       this.closed = true;
       // If batches are deferred, report the close only after they have been processed.
       if (!this.overdue || this.done) this.gone();
-      settings.received(LEFT_BEHIND);
+      settings.received(GARBAGE_PER_CONNECTION);
     });
   }
 
@@ -125,10 +125,10 @@ export class WsPeer {
   private receive(batch: Uint8Array): void {
     if (this.done) return;
     if (this.overdue) this.waiting.push(batch);
-    else this.hand(batch);
+    else this.dispatch(batch);
   }
 
-  private hand(batch: Uint8Array): void {
+  private dispatch(batch: Uint8Array): void {
     const { step } = this;
     step.begin();
     try {

@@ -1,10 +1,10 @@
 import type { LinkEvents } from '../../ports.js';
 import type { Address, WebAddress } from '../address.js';
-import { RareWarnings } from '../rare-warnings.js';
+import { RateLimitedWarnings } from '../rate-limited-warnings.js';
 import { type Dialled, SocketTransport } from '../socket-transport.js';
 import { WsAcceptor } from './acceptor.js';
-import { WsDialledLink } from './dialled.js';
 import { WsListener } from './listener.js';
+import { WsOutgoingLink } from './outgoing-link.js';
 import { MAX_GREETING, type WebOptions, type WsSettings, type WsTransportOptions, wsSettings } from './settings.js';
 
 export { refuseUpgrade, WsAcceptor } from './acceptor.js';
@@ -41,8 +41,8 @@ export class WsTransport extends SocketTransport<WsSettings> {
     target: Address,
     events: LinkEvents,
     over: (link: Dialled) => void,
-  ): WsDialledLink {
-    return new WsDialledLink(target as WebAddress, events, this.settings, over);
+  ): WsOutgoingLink {
+    return new WsOutgoingLink(target as WebAddress, events, this.settings, over);
   }
 }
 
@@ -56,5 +56,5 @@ export function acceptUpgrades(
   options: Pick<WsTransportOptions, 'log' | 'strangerMs'>,
 ): Promise<WsAcceptor> {
   const settings = wsSettings({ ...options, strangerBytes: MAX_GREETING });
-  return WsAcceptor.open(() => address, events, settings, new RareWarnings(settings.log));
+  return WsAcceptor.open(() => address, events, settings, new RateLimitedWarnings(settings.log));
 }

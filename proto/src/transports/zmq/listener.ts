@@ -3,7 +3,7 @@ import { type Event, Router, type SocketOptions } from 'zeromq';
 import { TrunklineError } from '../../errors.js';
 import type { Link, LinkEvents } from '../../ports.js';
 import { type Bindable, SEVERAL_FRAMES } from '../listening.js';
-import { RareWarnings } from '../rare-warnings.js';
+import { RateLimitedWarnings } from '../rate-limited-warnings.js';
 import { ended, monitorLoop, plainBytes, receiveLoop } from './receive.js';
 import { socketOptions, type ZmqSettings } from './settings.js';
 
@@ -80,7 +80,7 @@ export class ZmqListener implements Bindable {
   readonly #links = new Map<number | string, ZmqAcceptedLink>();
   #suspectTimer: NodeJS.Timeout | undefined;
   #suspectAgain = false;
-  readonly #warnings: RareWarnings;
+  readonly #warnings: RateLimitedWarnings;
   #gone: Promise<unknown> = Promise.resolve();
   #closing: Promise<void> | undefined;
   #release: () => Promise<void> = async () => {};
@@ -96,7 +96,7 @@ export class ZmqListener implements Bindable {
     this.#endpoint = endpoint;
     this.#events = events;
     this.#settings = settings;
-    this.#warnings = new RareWarnings(settings.log);
+    this.#warnings = new RateLimitedWarnings(settings.log);
     this.encrypted = more.curveServer === true;
     scatterRoutingIds(settings);
     this.#socket = new Router({ ...socketOptions(settings), mandatory: true, handover: true, ...more });

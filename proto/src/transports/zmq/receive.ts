@@ -18,7 +18,7 @@ export interface Receiver {
 }
 
 /** Maximum polling interval of an idle socket, in milliseconds. */
-const longestPauseMs = 8;
+const maxPollIntervalMs = 8;
 
 /**
  * Reads a socket in steps of limited size until it is closed. Exceptions from the receiver do not end the loop.
@@ -35,7 +35,7 @@ export async function receiveLoop(socket: Router | Dealer, receiver: Receiver, s
       if (receiver.ended) return;
       if (!socket.readable) {
         await pause(idleMs);
-        idleMs = Math.min(idleMs * 2, longestPauseMs);
+        idleMs = Math.min(idleMs * 2, maxPollIntervalMs);
         continue;
       }
       idleMs = 1;

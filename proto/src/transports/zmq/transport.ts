@@ -5,8 +5,8 @@ import { type Address, formatAddress, hostText, isIPv6 } from '../address.js';
 import type { CurveOptions } from '../settings.js';
 import { type Dialled, SocketTransport, zmqSchemes } from '../socket-transport.js';
 import { checkCurve, clientSecurity, KeyGuard, serverSecurity } from './curve.js';
-import { ZmqDialledLink } from './dialled.js';
 import { ZmqListener } from './listener.js';
+import { ZmqOutgoingLink } from './outgoing-link.js';
 import { type ZmqSettings, type ZmqTransportOptions, zmqSettings } from './settings.js';
 
 export { curveKeyPair } from 'zeromq';
@@ -26,7 +26,7 @@ export class ZmqTransport extends SocketTransport<ZmqSettings> {
   protected readonly schemes = zmqSchemes;
   #curve: CurveOptions | undefined;
   #guard: KeyGuard | undefined;
-  readonly #dialled = new Set<ZmqDialledLink>();
+  readonly #dialled = new Set<ZmqOutgoingLink>();
 
   /** @throws TrunklineError OPTION_INVALID */
   constructor(options: ZmqTransportOptions = {}) {
@@ -77,9 +77,9 @@ export class ZmqTransport extends SocketTransport<ZmqSettings> {
     target: Address,
     events: LinkEvents,
     over: (link: Dialled) => void,
-  ): ZmqDialledLink {
+  ): ZmqOutgoingLink {
     if (this.#curve !== undefined) clientSecurity(this.#curve, text);
-    const link = new ZmqDialledLink(target, events, this.settings, {
+    const link = new ZmqOutgoingLink(target, events, this.settings, {
       security: () => (this.#curve === undefined ? {} : clientSecurity(this.#curve, text)),
       over: (closed) => {
         this.#dialled.delete(closed);

@@ -6,7 +6,7 @@ export interface FrameOwner {
   /** A complete single-frame message arrived. The bytes may be a view of the read buffer, but are never overwritten. */
   onMessage(batch: Uint8Array): void;
   /** A multipart message arrived and was discarded, because a batch is always a single frame. */
-  onForeign(): void;
+  onMultipart(): void;
   onCommand(body: Buffer): void;
   /** The peer violated the protocol. The owner must stop reading. */
   onFault(reason: string): void;
@@ -27,7 +27,7 @@ const MIN_COMMAND = 64 * 1024;
  * Initial buffer size for a large message. The buffer grows as data arrives, so a forged length cannot force a large
  * allocation.
  */
-const FIRST_ROOM = 256 * 1024;
+const INITIAL_CAPACITY = 256 * 1024;
 
 /**
  * Splits a byte stream into ZMTP frames. A message that is contiguous in memory is passed on as a view, even if it
@@ -44,8 +44,8 @@ export class FrameReader {
   private size = 0;
   private flags = 0;
   /** Number of bytes received so far of a multipart message that is being discarded. */
-  private foreign = 0;
-  private inForeign = false;
+  private multipartBytes = 0;
+  private inMultipart = false;
 
   constructor(
     private readonly owner: FrameOwner,
@@ -87,7 +87,7 @@ export class FrameReader {
     // A command may arrive between the frames of a multipart message.
     const isCommand = (this.flags & COMMAND) !== 0;
     if (!isCommand && !this.owner.ready) return 'the peer did not complete the handshake';
-    const size = isCommand ? this.size : this.size + this.foreign;
+    const size = isCommand ? this.size : this.size + this.multipartBytes;
     const maxSize = isCommand ? Math.max(this.maxBytes, MIN_COMMAND) : this.maxBytes;
     return size > maxSize ? `a message exceeds the limit of ${maxSize} bytes` : undefined;
   }
@@ -150,8 +150,8 @@ export class FrameReader {
   private join(tail: Buffer, chunk: Buffer): number {
     this.tail = undefined;
     if (tail.buffer !== chunk.buffer || tail.byteOffset + tail.length !== chunk.byteOffset) {
-      const room = Math.min(this.size, Math.max(FIRST_ROOM, tail.length));
-      this.body = new Uint8Array(Buffer.allocUnsafeSlow(room).buffer);
+      const capacity = Math.min(this.size, Math.max(INITIAL_CAPACITY, tail.length));
+      this.body = new Uint8Array(Buffer.allocUnsafeSlow(capacity).buffer);
       this.fill(this.body, tail, 0);
       return 0;
     }
@@ -166,35 +166,35 @@ export class FrameReader {
 
   private fill(body: Uint8Array, chunk: Buffer, at: number): number {
     const end = Math.min(chunk.length, at + this.size - this.filled);
-    let room = body;
-    if (this.filled + end - at > room.length) {
-      const more = Math.min(this.size, Math.max(room.length * 2, this.filled + end - at));
-      room = new Uint8Array(Buffer.allocUnsafeSlow(more).buffer);
-      room.set(body.subarray(0, this.filled));
-      this.body = room;
+    let target = body;
+    if (this.filled + end - at > target.length) {
+      const more = Math.min(this.size, Math.max(target.length * 2, this.filled + end - at));
+      target = new Uint8Array(Buffer.allocUnsafeSlow(more).buffer);
+      target.set(body.subarray(0, this.filled));
+      this.body = target;
     }
-    room.set(chunk.subarray(at, end), this.filled);
+    target.set(chunk.subarray(at, end), this.filled);
     this.filled += end - at;
     if (this.filled === this.size) {
       this.body = undefined;
       this.filled = 0;
-      this.whole(room.buffer as ArrayBuffer, 0);
+      this.whole(target.buffer as ArrayBuffer, 0);
     }
     return end;
   }
 
   /** Passes a complete frame to the owner. */
   private whole(buffer: ArrayBufferLike, offset: number): void {
-    const { flags, size, inForeign } = this;
+    const { flags, size, inMultipart: inForeign } = this;
     if (flags & COMMAND) {
       this.owner.onCommand(Buffer.from(buffer as ArrayBuffer, offset, size));
       return;
     }
-    this.inForeign = (flags & MORE) !== 0;
-    if (this.inForeign) this.foreign += size;
+    this.inMultipart = (flags & MORE) !== 0;
+    if (this.inMultipart) this.multipartBytes += size;
     else if (inForeign) {
-      this.foreign = 0;
-      this.owner.onForeign();
+      this.multipartBytes = 0;
+      this.owner.onMultipart();
     } else this.owner.onMessage(new Uint8Array(buffer, offset, size));
   }
 }

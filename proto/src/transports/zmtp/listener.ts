@@ -29,7 +29,7 @@ class ZmtpAcceptedLink implements Link {
 
   send(batch: Uint8Array): void {
     const { peer } = this.connection;
-    peer.mind();
+    peer.checkUnread();
     if (this.closed) this.settings.counters.droppedSends++;
     else peer.send(batch);
   }
@@ -112,7 +112,7 @@ class ZmtpConnection implements PeerOwner {
     if (this.limit !== undefined && this.link !== undefined) this.stopWaiting();
   }
 
-  onForeign(): void {
+  onMultipart(): void {
     this.owner.dropped();
   }
 
@@ -156,7 +156,7 @@ export class ZmtpListener extends SocketListener<Settings> implements StepOwner 
     this.assertOpen();
     // Bind to a temporary path and rename it, because on close Node.js unlinks the bound path even if another process
     // has taken it over.
-    const made = path === undefined ? undefined : besides(path);
+    const made = path === undefined ? undefined : temporaryPath(path);
     // `exclusive` prevents `node:cluster` workers from sharing the port and splitting the connections.
     this.server.listen({ ...this.place, exclusive: true, ...(made === undefined ? {} : { path: made }) });
     await once(this.server, 'listening');
@@ -216,9 +216,9 @@ export class ZmtpListener extends SocketListener<Settings> implements StepOwner 
  * Returns a temporary socket path in the same directory as `path`. The result stays within the length limit, because
  * the system silently truncates longer paths.
  */
-function besides(path: string): string {
+function temporaryPath(path: string): string {
   const folder = join(dirname(path), '/');
-  const room = maxIpcPathBytes - Buffer.byteLength(folder);
+  const available = maxIpcPathBytes - Buffer.byteLength(folder);
   const name = randomBytes(4).toString('hex');
-  return folder + (room > name.length ? `.${name}` : name.slice(0, room));
+  return folder + (available > name.length ? `.${name}` : name.slice(0, available));
 }

@@ -4,6 +4,7 @@ import { guarded, receiverFailed } from '../guarded.js';
 import type { Settings } from '../settings.js';
 import type { SocketStep } from '../step.js';
 import { MAX_UNREAD, UNREAD, UnreadLimit } from '../unread-limit.js';
+import { FrameWriter } from './frame-writer.js';
 import { type FrameOwner, FrameReader } from './frames.js';
 import {
   GREETING_BYTES,
@@ -16,7 +17,6 @@ import {
   type SocketType,
   timeToLive,
 } from './handshake.js';
-import { Sending } from './sending.js';
 import { TimeToLive } from './time-to-live.js';
 
 /** Callbacks for the events of a `ZmtpPeer`. */
@@ -25,7 +25,7 @@ export interface PeerOwner {
   onReady(peer: ZmtpPeer): void;
   onMessage(peer: ZmtpPeer, batch: Uint8Array): void;
   /** A multipart message arrived and was dropped. */
-  onForeign?(): void;
+  onMultipart?(): void;
   /**
    * Called once, as the last callback, when the connection closes. `fault` is the reason if this side aborted the
    * connection.
@@ -48,7 +48,7 @@ const REST_OF_GREETING_MS = 100;
  */
 const MAX_WAITING = 64 * 1024;
 /** Estimated garbage left by a closed connection, including its buffers, in bytes. */
-const LEFT_BEHIND = 256 * 1024;
+const GARBAGE_PER_CONNECTION = 256 * 1024;
 
 /** One ZMTP connection, incoming or outgoing. */
 export class ZmtpPeer implements FrameOwner {
@@ -72,7 +72,7 @@ export class ZmtpPeer implements FrameOwner {
   private restTimer: NodeJS.Timeout | undefined = undefined;
   private readonly life = new TimeToLive(() => this.refuse('the peer sent nothing within the TTL of its PING'));
   readonly reader: FrameReader;
-  private readonly sending: Sending;
+  private readonly writer: FrameWriter;
   /** Time at which part of an incomplete frame last arrived, in milliseconds. */
   private partAt = Number.NEGATIVE_INFINITY;
   private readonly limit: UnreadLimit;
@@ -85,14 +85,14 @@ export class ZmtpPeer implements FrameOwner {
     private readonly settings: Settings,
   ) {
     this.reader = new FrameReader(this, settings.maxBatchBytes);
-    this.sending = new Sending(socket);
+    this.writer = new FrameWriter(socket);
     this.limit = new UnreadLimit(settings);
     socket.on('data', (chunk: Buffer) => this.receive(chunk));
     socket.on('error', () => {});
     socket.on('close', () => {
       this.closed = true;
       if (!this.overdue || this.done) this.gone();
-      settings.received(LEFT_BEHIND);
+      settings.received(GARBAGE_PER_CONNECTION);
     });
     if (type === 'ROUTER') socket.write(greeting);
     else {
@@ -106,7 +106,7 @@ export class ZmtpPeer implements FrameOwner {
 
   /** Sends a batch, or drops it if the connection is closed. */
   send(batch: Uint8Array): void {
-    if (this.socket.writable) this.sending.add(batch);
+    if (this.socket.writable) this.writer.add(batch);
     else this.settings.counters.droppedSends++;
   }
 
@@ -121,7 +121,7 @@ export class ZmtpPeer implements FrameOwner {
     this.notified = true;
     const { socket } = this;
     if (socket.destroyed) return;
-    this.sending.flush();
+    this.writer.flush();
     socket.end();
     socket.resume();
     const limit = setTimeout(() => socket.destroy(), lingerMs).unref();
@@ -151,7 +151,7 @@ export class ZmtpPeer implements FrameOwner {
   }
 
   /** Disconnects a peer whose send buffer has stayed over the limit for too long. Call it before sending each batch. */
-  mind(): void {
+  checkUnread(): void {
     if (this.limit.exceeded(this.socket.writableLength)) this.refuse(UNREAD);
   }
 
@@ -171,9 +171,9 @@ export class ZmtpPeer implements FrameOwner {
     return this.done || this.overdue;
   }
 
-  onForeign(): void {
+  onMultipart(): void {
     this.settings.counters.droppedFrames++;
-    this.owner.onForeign?.();
+    this.owner.onMultipart?.();
   }
 
   onCommand(body: Buffer): void {

@@ -24,10 +24,10 @@ export class TimeToLive {
   private begin(): void {
     clearTimeout(this.timer);
     this.received = false;
-    this.timer = this.limitMs === 0 ? undefined : setTimeout(() => this.look(), this.limitMs).unref();
+    this.timer = this.limitMs === 0 ? undefined : setTimeout(() => this.check(), this.limitMs).unref();
   }
 
-  private look(): void {
+  private check(): void {
     // Timers run before I/O after a blocked event loop, so read pending input before deciding that the peer timed out.
     setImmediate(() => {
       if (this.limitMs === 0) return;

@@ -2,8 +2,8 @@ import type { LinkEvents } from '../../ports.js';
 import type { Address } from '../address.js';
 import { type Settings, settingsOf, type TransportOptions } from '../settings.js';
 import { type Dialled, SocketTransport, zmqSchemes } from '../socket-transport.js';
-import { ZmtpDialledLink } from './dialled.js';
 import { ZmtpListener } from './listener.js';
+import { ZmtpOutgoingLink } from './outgoing-link.js';
 
 export type { TransportCounters, TransportOptions } from '../settings.js';
 
@@ -32,7 +32,7 @@ export class ZmtpTransport extends SocketTransport<Settings> {
     target: Address,
     events: LinkEvents,
     over: (link: Dialled) => void,
-  ): ZmtpDialledLink {
-    return new ZmtpDialledLink(target, events, this.settings, over);
+  ): ZmtpOutgoingLink {
+    return new ZmtpOutgoingLink(target, events, this.settings, over);
   }
 }

@@ -6,7 +6,7 @@ import { MessageStates } from '../../../../dispatcher/dist/queues/groups/message
 import { PublishBuffer } from '../../../../dispatcher/dist/queues/publish/publish-buffer.js';
 import { Publisher, type Run } from '../../../../dispatcher/dist/queues/publish/publisher.js';
 import { QueueGroups } from '../../../../dispatcher/dist/queues/queue-groups.js';
-import { Consumption } from '../../../../subscriber-sdk/dist/consumers/consumption.js';
+import { Consumer } from '../../../../subscriber-sdk/dist/consumers/consumer.js';
 import type { Canary } from '../canaries.js';
 import { patch } from '../patch.js';
 
@@ -139,7 +139,7 @@ export const queueCanaries: readonly Canary[] = [
     name: 'an old handle settles a new delivery (§17)',
     checkers: ['settled'],
     world: 'queues',
-    break: () => patch(Consumption, 'takeBack', ignore),
+    break: () => patch(Consumer, 'takeBack', ignore),
   },
   {
     name: 'every page of a group is stored with each commit (§17)',

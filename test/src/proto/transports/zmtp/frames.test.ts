@@ -22,7 +22,7 @@ class Owner implements FrameOwner {
     this.hear(`message ${Buffer.from(batch).toString('hex')}`);
   }
 
-  onForeign(): void {
+  onMultipart(): void {
     this.hear('foreign');
   }
 

@@ -72,7 +72,7 @@ class Kept implements FrameOwner {
   onMessage(batch: Uint8Array): void {
     this.messages.push(batch);
   }
-  onForeign(): void {}
+  onMultipart(): void {}
   onCommand(): void {}
   onFault(reason: string): void {
     assert.fail(reason);

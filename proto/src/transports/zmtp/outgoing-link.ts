@@ -14,7 +14,7 @@ import { ReadBuffer } from './read-buffer.js';
 const keepAliveMs = 60_000;
 
 /** Outgoing ZMTP link. It reconnects after a lost or refused connection. */
-export class ZmtpDialledLink extends SocketLink implements PeerOwner {
+export class ZmtpOutgoingLink extends SocketLink implements PeerOwner {
   private peer: ZmtpPeer | undefined = undefined;
   private socket: Socket | undefined = undefined;
 
@@ -40,7 +40,7 @@ export class ZmtpDialledLink extends SocketLink implements PeerOwner {
     return this.peer?.partSilence() ?? Number.POSITIVE_INFINITY;
   }
 
-  protected hangUp(): void {
+  protected disconnect(): void {
     const { peer, socket } = this;
     this.peer = undefined;
     if (peer === undefined || socket === undefined) return;
@@ -62,7 +62,7 @@ export class ZmtpDialledLink extends SocketLink implements PeerOwner {
     clearTimeout(this.timer);
     this.peer = undefined;
     if (fault !== undefined) this.trouble = fault;
-    this.again(!peer.ready && fault?.startsWith(REFUSES));
+    this.scheduleReconnect(!peer.ready && fault?.startsWith(REFUSES));
     const refused = !peer.ready && fault !== undefined && fault !== NO_CONNECTION;
     if (refused) this.settings.counters.refusedHandshakes++;
     const notified = !peer.ready && (!refused || this.refusalNotified);
@@ -82,19 +82,19 @@ export class ZmtpDialledLink extends SocketLink implements PeerOwner {
     if (host === undefined) {
       this.trouble = 'the host name cannot be resolved';
       this.settings.log.warn({ link: this.label }, this.trouble);
-      return this.again();
+      return this.scheduleReconnect();
     }
     this.connect({ host, port: target.port, noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs });
   }
 
   private connect(where: NetConnectOpts): void {
     const { connectTimeoutMs, handshakeTimeoutMs } = this.settings;
-    const room = new ReadBuffer();
+    const readBuffer = new ReadBuffer();
     let reader: FrameReader | undefined;
     const onread = {
-      buffer: () => room.next(reader),
+      buffer: () => readBuffer.next(reader),
       callback: (bytes: number) => {
-        peer.receive(room.take(bytes, reader));
+        peer.receive(readBuffer.take(bytes, reader));
         return true;
       },
     };
@@ -117,7 +117,7 @@ export class ZmtpDialledLink extends SocketLink implements PeerOwner {
     this.timer = setTimeout(() => peer.refuse(reason), limitMs);
   }
 
-  private again(unwanted = false): void {
+  private scheduleReconnect(unwanted = false): void {
     const pause = reconnectPause(this.attempts++, this.settings);
     this.timer = setTimeout(() => void this.dial(), unwanted ? spread(this.settings.refusedMs) : pause);
   }

@@ -15,7 +15,7 @@ interface DialledOptions {
   /** Returns the CURVE socket options. Called for each attempt, so that changed keys apply to the next connection. */
   security(): SocketOptions<Dealer>;
   /** Called once when the link has fully closed. */
-  over(link: ZmqDialledLink): void;
+  over(link: ZmqOutgoingLink): void;
 }
 
 /**
@@ -23,7 +23,7 @@ interface DialledOptions {
  * stops permanently after a protocol error (oversized batch, wrong server, refused handshake), and it resolves a host
  * name only once, in its I/O thread.
  */
-export class ZmqDialledLink implements Dialled {
+export class ZmqOutgoingLink implements Dialled {
   readonly label: string;
   trouble = '';
   readonly #target: Address;
@@ -38,7 +38,7 @@ export class ZmqDialledLink implements Dialled {
   #draining = false;
   #refusalNotified = false;
   /** Whether the peer rejected this side's keys in the last attempt. */
-  #unwanted = false;
+  #keysRejected = false;
   #timer: NodeJS.Timeout | undefined;
   /** Number of attempts since the link was last up. It selects the backoff and one of the host's IP addresses. */
   #attempts = 0;
@@ -78,9 +78,9 @@ export class ZmqDialledLink implements Dialled {
 
   /** Reconnects immediately after a key change if the peer had rejected the old keys. */
   keysChanged(): void {
-    if (!this.#unwanted || this.#socket !== undefined || this.#closed) return;
+    if (!this.#keysRejected || this.#socket !== undefined || this.#closed) return;
     clearTimeout(this.#timer);
-    this.#unwanted = false;
+    this.#keysRejected = false;
     void this.#dial();
   }
 
@@ -91,7 +91,7 @@ export class ZmqDialledLink implements Dialled {
 
   async #dial(): Promise<void> {
     if (this.#closed) return;
-    this.#unwanted = false;
+    this.#keysRejected = false;
     const target = this.#target;
     if (target.scheme === 'ipc') return this.#connect(formatAddress(target), false);
     const host = await numericHost(target.host, this.#attempts);
@@ -99,7 +99,7 @@ export class ZmqDialledLink implements Dialled {
     if (host === undefined) {
       this.trouble = 'the host name cannot be resolved';
       this.#settings.log.warn({ link: this.label }, this.trouble);
-      return this.#again();
+      return this.#scheduleReconnect();
     }
     this.#connect(`tcp://${hostText(host)}:${target.port}`, isIPv6(host));
   }
@@ -167,7 +167,7 @@ export class ZmqDialledLink implements Dialled {
     else if (event.type === 'close') this.#lost(socket, NO_CONNECTION);
     else if (event.type === 'disconnect') this.#lost(socket, this.#up ? 'connection lost' : NO_CONNECTION);
     else if (event.type.startsWith('handshake:error')) {
-      this.#unwanted = event.type === 'handshake:error:auth';
+      this.#keysRejected = event.type === 'handshake:error:auth';
       this.#lost(socket, this.#refusal(event.type));
     }
   }
@@ -221,17 +221,17 @@ export class ZmqDialledLink implements Dialled {
     socket.close();
     const refused = reason === HANDSHAKE_REFUSED || reason === UNANSWERED;
     if (refused) this.#settings.counters.refusedHandshakes++;
-    const tell = wasUp || (refused && !this.#refusalNotified);
+    const notify = wasUp || (refused && !this.#refusalNotified);
     this.#refusalNotified ||= refused;
-    this.#again();
-    if (!tell) return;
+    this.#scheduleReconnect();
+    if (!notify) return;
     this.#settings.log.warn({ link: this.label, reason }, 'link down');
     this.#events.onDown?.(this, reason);
   }
 
-  #again(): void {
+  #scheduleReconnect(): void {
     const pause = reconnectPause(this.#attempts++, this.#settings);
-    this.#timer = setTimeout(() => void this.#dial(), this.#unwanted ? spread(this.#settings.refusedMs) : pause);
+    this.#timer = setTimeout(() => void this.#dial(), this.#keysRejected ? spread(this.#settings.refusedMs) : pause);
   }
 
   #limit(socket: Dealer, limitMs: number, reason: string): void {

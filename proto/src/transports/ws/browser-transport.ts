@@ -8,7 +8,7 @@ import { SUBPROTOCOL } from './subprotocol.js';
 const pauses = { reconnectMs: 100, reconnectMaxMs: 5000 };
 
 /** The part of the browser's WebSocket API that this file uses. */
-interface PageSocket {
+interface BrowserSocket {
   binaryType: string;
   readonly readyState: number;
   onopen: (() => void) | null;
@@ -17,16 +17,16 @@ interface PageSocket {
   send(data: Uint8Array): void;
   close(): void;
 }
-const browser = globalThis as unknown as { readonly WebSocket: new (url: string, protocol: string) => PageSocket };
+const browser = globalThis as unknown as { readonly WebSocket: new (url: string, protocol: string) => BrowserSocket };
 
 const OPEN = 1;
 
 /** Outgoing link over the browser's WebSocket. It reconnects after a lost connection. */
-class PageLink implements Link {
+class BrowserLink implements Link {
   trouble = '';
   /** Time of the last received data, from `Date.now()`, because monotonic clocks may pause while the machine sleeps. */
   receivedAt = 0;
-  private socket: PageSocket | undefined = undefined;
+  private socket: BrowserSocket | undefined = undefined;
   private up = false;
   private closed = false;
   /** Number of connection attempts since the link was last up. */
@@ -37,7 +37,7 @@ class PageLink implements Link {
     readonly label: string,
     private readonly events: LinkEvents,
     private readonly wake: () => void,
-    private readonly over: (link: PageLink) => void,
+    private readonly over: (link: BrowserLink) => void,
   ) {
     // Connect in a microtask, so that no event fires before the caller has the link.
     queueMicrotask(() => this.dial());
@@ -55,7 +55,7 @@ class PageLink implements Link {
   }
 
   /** Reconnects immediately if a reconnect is scheduled. */
-  hurry(): void {
+  reconnectNow(): void {
     if (this.timer === undefined || this.closed) return;
     clearTimeout(this.timer);
     this.dial();
@@ -92,7 +92,7 @@ class PageLink implements Link {
     } catch (error) {
       // The page's security policy may forbid the connection.
       this.trouble = (error as Error).message;
-      this.again();
+      this.scheduleReconnect();
     }
   }
 
@@ -118,7 +118,7 @@ class PageLink implements Link {
     this.socket = undefined;
     this.wake();
     this.trouble = code === 1006 ? 'no connection' : `closed with code ${code}`;
-    this.again();
+    this.scheduleReconnect();
     if (this.up) this.down('connection lost');
   }
 
@@ -129,7 +129,7 @@ class PageLink implements Link {
   }
 
   /** Schedules a reconnect. The first retry is immediate, because a 100 ms timer can take a minute in a hidden page. */
-  private again(): void {
+  private scheduleReconnect(): void {
     if (this.closed) return;
     const pause = this.attempts === 0 ? 0 : reconnectPause(this.attempts, pauses);
     this.attempts++;
@@ -139,8 +139,8 @@ class PageLink implements Link {
 }
 
 /** Transport for outgoing connections over the browser's WebSocket. */
-export class PageTransport implements Transport {
-  private readonly links = new Set<PageLink>();
+export class BrowserTransport implements Transport {
+  private readonly links = new Set<BrowserLink>();
 
   /**
    * @param wake Called on every socket event to advance timers, which a hidden page may otherwise delay by a minute.
@@ -159,14 +159,14 @@ export class PageTransport implements Transport {
         `a browser can connect only to ws:// and wss:// addresses, not "${address}"`,
       );
     }
-    const link = new PageLink(formatAddress(target), events, this.wake, (closed) => this.links.delete(closed));
+    const link = new BrowserLink(formatAddress(target), events, this.wake, (closed) => this.links.delete(closed));
     this.links.add(link);
     return link;
   }
 
   /** Runs all scheduled reconnects immediately. */
-  hurry(): void {
-    for (const link of this.links) link.hurry();
+  reconnectNow(): void {
+    for (const link of this.links) link.reconnectNow();
   }
 
   /** Time of the last data received on any link, from `Date.now()`. */

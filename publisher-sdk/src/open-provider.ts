@@ -23,7 +23,7 @@ type ProviderTarget = string | readonly string[] | Connection;
 /**
  * Creates a provider and waits for its first session. If `Connection.ready` rejects, closes the provider and rethrows.
  */
-export async function openedProvider<Options extends ProviderOpening>(
+export async function openProvider<Options extends ProviderOpening>(
   open: (target: ProviderTarget, options: Options) => Connection,
   target: ProviderTarget,
   given: Options & OfferOptions,

@@ -5,10 +5,10 @@ import { WsPeer, type WsPeerOwner } from './peer.js';
 import { SUBPROTOCOL } from './subprotocol.js';
 
 /** Outgoing link to a `ws://` or `wss://` address. It reconnects after a lost or refused connection. */
-export class WsDialledLink extends SocketLink implements WsPeerOwner {
+export class WsOutgoingLink extends SocketLink implements WsPeerOwner {
   private peer: WsPeer | undefined = undefined;
   /** Cancels the pending connection attempt. */
-  private giveUp: (() => void) | undefined = undefined;
+  private cancelAttempt: (() => void) | undefined = undefined;
 
   send(batch: Uint8Array): void {
     if (this.peer === undefined) this.settings.counters.droppedSends++;
@@ -19,8 +19,8 @@ export class WsDialledLink extends SocketLink implements WsPeerOwner {
     return this.peer?.partSilence() ?? Number.POSITIVE_INFINITY;
   }
 
-  protected hangUp(): void {
-    this.giveUp?.();
+  protected disconnect(): void {
+    this.cancelAttempt?.();
     this.peer?.end(this.settings.lingerMs);
     this.peer = undefined;
   }
@@ -32,7 +32,7 @@ export class WsDialledLink extends SocketLink implements WsPeerOwner {
   onGone(fault: string | undefined): void {
     this.peer = undefined;
     this.trouble = fault ?? '';
-    this.again(reconnectPause(this.attempts++, this.settings));
+    this.scheduleReconnect(reconnectPause(this.attempts++, this.settings));
     this.down('connection lost', fault);
   }
 
@@ -47,7 +47,7 @@ export class WsDialledLink extends SocketLink implements WsPeerOwner {
     });
     this.ended = new Promise((resolve) => socket.once('close', () => resolve()));
     let refusal: string | undefined;
-    this.giveUp = () => socket.terminate();
+    this.cancelAttempt = () => socket.terminate();
     socket.once('unexpected-response', (request, { statusCode = 0 }) => {
       // A 5xx status is not a refusal, because a proxy returns 502 to 504 while the dispatcher behind it is down.
       if (statusCode < 500) refusal = `HTTP status ${statusCode}`;
@@ -65,7 +65,7 @@ export class WsDialledLink extends SocketLink implements WsPeerOwner {
     socket.once('upgrade', ({ socket: wire }) => {
       socket.once('open', () => {
         socket.off('close', failed);
-        this.giveUp = undefined;
+        this.cancelAttempt = undefined;
         this.peer = new WsPeer(socket, wire, this, this.step, this.settings);
         this.up();
       });
@@ -77,23 +77,23 @@ export class WsDialledLink extends SocketLink implements WsPeerOwner {
    * @param refusal The reason, if the peer was reachable but the handshake was rejected.
    */
   private failed(refusal: string | undefined): void {
-    this.giveUp = undefined;
+    this.cancelAttempt = undefined;
     if (this.closed) return;
     const pause = reconnectPause(this.attempts++, this.settings);
     if (refusal === undefined) {
       this.trouble ||= NO_CONNECTION;
-      this.again(pause);
+      this.scheduleReconnect(pause);
       return;
     }
     this.trouble = refusal;
-    this.again(spread(this.settings.refusedMs));
+    this.scheduleReconnect(spread(this.settings.refusedMs));
     this.settings.counters.refusedHandshakes++;
     if (this.refusalNotified) return;
     this.refusalNotified = true;
     this.down(HANDSHAKE_REFUSED, refusal);
   }
 
-  private again(pauseMs: number): void {
+  private scheduleReconnect(pauseMs: number): void {
     if (!this.closed) this.timer = setTimeout(() => void this.dial(), pauseMs);
   }
 }

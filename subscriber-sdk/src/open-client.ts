@@ -9,7 +9,7 @@ export interface OpeningOptions {
 }
 
 /** Creates a client and waits for its first session. If `Connection.ready` rejects, closes the client and rethrows. */
-export async function openedClient(connection: Connection, options: OpeningOptions, log: Log): Promise<Client> {
+export async function openClient(connection: Connection, options: OpeningOptions, log: Log): Promise<Client> {
   const client = new Client(connection, { log });
   if (options.onWaiting !== undefined) client.on('waiting', options.onWaiting);
   try {

@@ -19,7 +19,7 @@ import type { ConsumeFields } from '../options.js';
 import type { AcceptedEvent, GapEvent, ReadingEvents } from '../subscriptions/subscription.js';
 import type { WindowShare } from '../window-share.js';
 import { MAX_REASON, type NackOptions, notHeld, QueueMessage } from './queue-message.js';
-import { type ConsumptionProgress, Settlements } from './settlements.js';
+import { type ConsumerProgress, Settlements } from './settlements.js';
 
 /**
  * Handles one queue message and may return a promise. With `ack: 'auto'`, returning acknowledges the message. Throwing
@@ -31,10 +31,10 @@ export type QueueHandler = (message: QueueMessage) => unknown;
  * State of a consumer: `pending` until the dispatcher first accepts it, `active` while it can receive messages,
  * `disconnected` until it is accepted again after a lost session, and finally `ended`.
  */
-export type ConsumptionState = 'pending' | 'active' | 'disconnected' | 'ended';
+export type ConsumerState = 'pending' | 'active' | 'disconnected' | 'ended';
 
 /** Events of a `Consumer`, with the arguments that their listeners receive. */
-export interface ConsumptionEvents extends ReadingEvents<ConsumptionState> {
+export interface ConsumerEvents extends ReadingEvents<ConsumerState> {
   /**
    * The consumer ended without the application closing it: the request was refused, the queue was deleted, or the
    * connection closed permanently. The error has all fields of a subscription's `end` event.
@@ -43,15 +43,15 @@ export interface ConsumptionEvents extends ReadingEvents<ConsumptionState> {
 }
 
 /** The parts of the client that a consumer depends on. */
-export interface ConsumptionSide {
+export interface ConsumerSide {
   readonly context: SessionContext;
   readonly log: Log;
   /** Called when the application closes the consumer. */
-  leave(consumption: Consumption): void;
+  leave(consumer: Consumer): void;
 }
 
 /** The session and line ID on which a consumer currently receives messages. */
-interface ConsumptionTarget {
+interface ConsumerTarget {
   readonly session: Session;
   readonly line: number;
   /** The part of the receive window taken by messages that are buffered for the handler. */
@@ -70,18 +70,18 @@ const MAX_UNTIMED = 8;
  * delivered in order to the handler or to a `for await` loop. When the session is lost, unacknowledged messages return
  * to the group for redelivery, and the consumer resumes after the reconnect.
  */
-export class Consumption
-  extends Events<ConsumptionEvents>
+export class Consumer
+  extends Events<ConsumerEvents>
   implements AsyncIterable<QueueMessage>, AsyncDisposable, Resumable
 {
   /** Current state of the consumer. */
-  state: ConsumptionState = 'pending';
+  state: ConsumerState = 'pending';
   /** @internal The session and line ID on which messages arrive. Undefined until the consumer is accepted. */
-  target: ConsumptionTarget | undefined = undefined;
+  target: ConsumerTarget | undefined = undefined;
   private readonly waiting = new Fifo<QueueMessage>();
   /** Messages whose processing has started and that are not yet acknowledged or rejected. */
   private readonly unsettled = new Set<QueueMessage>();
-  private readonly progress: ConsumptionProgress = { begun: 0, received: 0 };
+  private readonly progress: ConsumerProgress = { begun: 0, received: 0 };
   private readonly settlements: Settlements;
   /** Pending `accepted` calls. */
   private readonly acceptance = new Waiters();
@@ -89,23 +89,23 @@ export class Consumption
   /**
    * Highest sequence received by a consumer without a group. Each message up to it is acknowledged or still in flight.
    */
-  private seen = 0;
+  private highestSequence = 0;
   /** Whether a consumer without a group has been accepted before, and so has a position to resume from. */
-  private begun = false;
+  private hasPosition = false;
   /** @internal Epoch of the queue history that the received sequences belong to. */
   epoch: Uint8Array = NOTHING;
   /** Sequence after which the consumer last requested to resume. */
-  private askedAfter = 0;
-  private readonly open = new Set<number>();
+  private requestedAfter = 0;
+  private readonly inFlight = new Set<number>();
   private wasAccepted = false;
   private running = 0;
   /**
    * Set after a slow handler call. Delivery resumes in a later time slice, so that pending acknowledgements are sent
    * first.
    */
-  private rests = false;
+  private yielded = false;
   /** Number of messages to handle before the next clock read. */
-  private untimed = 1;
+  private clockInterval = 1;
   private life = 0;
   private loop: MessageIterator<QueueMessage> | undefined = undefined;
   /** Reason why the consumer ended. */
@@ -118,7 +118,7 @@ export class Consumption
     /** @internal */
     readonly fields: ConsumeFields,
     private readonly handler: QueueHandler | undefined,
-    private readonly side: ConsumptionSide,
+    private readonly side: ConsumerSide,
   ) {
     super(side.log);
     this.private = fields.group === '';
@@ -159,22 +159,22 @@ export class Consumption
 
   /** @internal */
   ack(message: QueueMessage): Promise<void> {
-    if (!this.holds(message)) return Promise.reject(this.late(message));
-    this.open.delete(message.sequence);
+    if (!this.holds(message)) return Promise.reject(this.notHeldError(message));
+    this.inFlight.delete(message.sequence);
     this.unsettled.delete(message);
     return this.settlements.ack(message.sequence);
   }
 
   /** @internal */
   async nack(message: QueueMessage, { delayMs, reason }: Required<NackOptions>): Promise<void> {
-    if (!this.holds(message)) throw this.late(message);
+    if (!this.holds(message)) throw this.notHeldError(message);
     this.unsettled.delete(message);
     await this.settlements.nack(message.sequence, delayMs, reason);
   }
 
   /** @internal Extends the acknowledgement timeout. A `timeMs` of 0 selects the queue's `ackTimeout`. */
   async extend(message: QueueMessage, timeMs: number): Promise<void> {
-    if (!this.holds(message)) throw this.late(message);
+    if (!this.holds(message)) throw this.notHeldError(message);
     await this.settlements.extend(message.sequence, timeMs);
   }
 
@@ -182,7 +182,7 @@ export class Consumption
     return this.target !== undefined && message.life === this.life;
   }
 
-  private late({ sequence, life }: QueueMessage): TrunklineError {
+  private notHeldError({ sequence, life }: QueueMessage): TrunklineError {
     const reason = life === 0 ? 'exceeded the acknowledgement timeout' : 'was delivered in a session that has ended';
     return notHeld(sequence, `${reason} and will be redelivered`);
   }
@@ -200,7 +200,7 @@ export class Consumption
     if (!this.holds(message)) return;
     if (this.unsettled.size > 0) this.unsettled.delete(message);
     if (failure === undefined) {
-      this.open.delete(message.sequence);
+      this.inFlight.delete(message.sequence);
       this.settlements.ackSilently(message.sequence);
     } else {
       this.settlements.nackSilently(message.sequence, failure.message.slice(0, MAX_REASON));
@@ -211,7 +211,7 @@ export class Consumption
 
   private drain(): void {
     const { handler } = this;
-    if (handler === undefined || this.rests || this.waiting.size === 0) return;
+    if (handler === undefined || this.yielded || this.waiting.size === 0) return;
     const { clock } = this.side.context;
     const share = this.target?.share;
     let bytes = 0;
@@ -221,15 +221,15 @@ export class Consumption
       const message = this.waiting.shift()!;
       bytes += message.length;
       this.call(handler, message);
-      if (++count < this.untimed || this.waiting.size === 0) continue;
+      if (++count < this.clockInterval || this.waiting.size === 0) continue;
       const now = clock.now();
       if (now - began >= LONGEST_TURN) {
-        this.untimed = 1;
-        this.rests = true;
+        this.clockInterval = 1;
+        this.yielded = true;
         this.side.context.turns.add(this);
         break;
       }
-      this.untimed = Math.min(MAX_UNTIMED, this.untimed * 2);
+      this.clockInterval = Math.min(MAX_UNTIMED, this.clockInterval * 2);
       count = 0;
       began = now;
     }
@@ -238,7 +238,7 @@ export class Consumption
 
   /** @internal */
   resume(): boolean {
-    this.rests = false;
+    this.yielded = false;
     this.drain();
     return false;
   }
@@ -323,10 +323,10 @@ export class Consumption
 
   /** @internal Returns the sequence after which a consumer without a group resumes in the next session. */
   resumeAfter(): number | undefined {
-    if (!this.private || !this.begun) return undefined;
-    let after = this.seen;
-    for (const sequence of this.open) after = Math.min(after, sequence - 1);
-    this.askedAfter = after;
+    if (!this.private || !this.hasPosition) return undefined;
+    let after = this.highestSequence;
+    for (const sequence of this.inFlight) after = Math.min(after, sequence - 1);
+    this.requestedAfter = after;
     return after;
   }
 
@@ -380,9 +380,9 @@ export class Consumption
    * the oldest unacknowledged message onwards.
    */
   private isNew({ sequence }: QueueMessage): boolean {
-    if (sequence <= this.seen && !this.open.has(sequence)) return false;
-    this.seen = Math.max(this.seen, sequence);
-    this.open.add(sequence);
+    if (sequence <= this.highestSequence && !this.inFlight.has(sequence)) return false;
+    this.highestSequence = Math.max(this.highestSequence, sequence);
+    this.inFlight.add(sequence);
     return true;
   }
 
@@ -393,7 +393,7 @@ export class Consumption
   }
 
   /** @internal */
-  acceptedIn(target: ConsumptionTarget, accepted: AcceptedEvent): void {
+  acceptedIn(target: ConsumerTarget, accepted: AcceptedEvent): void {
     this.life++;
     this.target = target;
     Object.assign(this.progress, { begun: 0, received: 0 });
@@ -409,14 +409,14 @@ export class Consumption
    * messages.
    */
   private checkHistory(epoch: Uint8Array, position: number): void {
-    const other = this.begun && !sameBytes(this.epoch, epoch);
-    const anew = other || position < this.askedAfter;
+    const other = this.hasPosition && !sameBytes(this.epoch, epoch);
+    const restarted = other || position < this.requestedAfter;
     this.epoch = epoch.slice();
-    if (this.begun && !anew) return;
-    this.askedAfter = 0;
-    this.seen = position;
-    this.open.clear();
-    if (!this.begun) this.begun = true;
+    if (this.hasPosition && !restarted) return;
+    this.requestedAfter = 0;
+    this.highestSequence = position;
+    this.inFlight.clear();
+    if (!this.hasPosition) this.hasPosition = true;
     else this.gap({ count: 0, first: 0, last: 0, reason: 'history lost' });
   }
 
@@ -432,15 +432,16 @@ export class Consumption
    */
   private reopen(failed: readonly number[]): void {
     for (let index = 0; index + 1 < failed.length; index += 2) {
-      const last = Math.min(failed[index + 1]!, this.seen, failed[index]! + this.fields.window);
-      for (let sequence = failed[index]!; sequence <= last; sequence++) this.open.add(sequence);
+      const last = Math.min(failed[index + 1]!, this.highestSequence, failed[index]! + this.fields.window);
+      for (let sequence = failed[index]!; sequence <= last; sequence++) this.inFlight.add(sequence);
     }
   }
 
   /** @internal */
   gap(gap: GapEvent): void {
     // Lost messages are never redelivered, so a later resume need not go back to them.
-    for (const sequence of this.open) if (sequence >= gap.first && sequence <= gap.last) this.open.delete(sequence);
+    for (const sequence of this.inFlight)
+      if (sequence >= gap.first && sequence <= gap.last) this.inFlight.delete(sequence);
     // A gap that has sequences but no count refers to dead-lettered messages and is not reported.
     if (gap.count > 0 || gap.first === 0) this.emit('gap', gap);
   }
@@ -453,11 +454,11 @@ export class Consumption
   /** @internal Called when the session is lost. The dispatcher redelivers the unacknowledged messages. */
   lost(): void {
     if (this.state === 'ended') return;
-    this.forget();
+    this.resetSession();
     if (this.state === 'active') this.move('disconnected');
   }
 
-  private forget(): void {
+  private resetSession(): void {
     const share = this.target?.share;
     this.target = undefined;
     this.life++;
@@ -469,7 +470,7 @@ export class Consumption
   /** @internal Ends the consumer because of a refusal or failure. */
   ended(error: TrunklineError): void {
     if (this.state === 'ended') return;
-    this.forget();
+    this.resetSession();
     this.endedBy = error;
     this.failure = error;
     this.move('ended');
@@ -478,7 +479,7 @@ export class Consumption
     if (!this.emit('end', error)) this.report(error);
   }
 
-  private move(state: ConsumptionState): void {
+  private move(state: ConsumerState): void {
     if (this.state === state) return;
     this.state = state;
     this.emit('state', state);
@@ -492,7 +493,7 @@ export class Consumption
     if (this.state === 'ended') return;
     this.flush();
     this.side.leave(this);
-    this.forget();
+    this.resetSession();
     this.endedBy = new TrunklineError('CLOSED', 'the consumer was closed');
     this.move('ended');
     this.acceptance.reject(this.endedBy);

@@ -22,7 +22,7 @@ let scratch = Buffer.allocUnsafeSlow(COPIED);
  * Writes batches to a socket as ZMTP frames. Writes are coalesced until the next microtask, or until the buffer limit
  * is reached.
  */
-export class Sending {
+export class FrameWriter {
   private batches: Uint8Array[] = [];
   /** Size of the buffered batches including frame headers, in bytes. */
   private bytes = 0;
