@@ -1,61 +1,76 @@
-// Runs the built tests under node:test: `node test/run.mjs [--long] [--coverage] [folder or file …]`. Coverage is measured
-// only on request, as every process that a test starts writes its own: a quarter more time, and 2 GB in `coverage`.
+// Runs the compiled tests with node:test. `node test/run.mjs --help` lists the options.
 import { spawnSync } from 'node:child_process';
-import { existsSync, readdirSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { installOnDemand } from '../scripts/on-demand.mjs';
-import { ensureSystemPackages } from './system-packages.mjs';
 
-const here = dirname(fileURLToPath(import.meta.url));
-const root = join(here, '..');
-const long = process.argv.includes('--long');
-const wanted = process.argv.slice(2).filter((word) => !word.startsWith('--'));
-const ending = long ? '.long.js' : '.test.js';
-/** Longest that the tests of one file may take, ms. */
-const FILE_LIMIT = 900_000;
-/** What was compiled from a file that is gone is no test any more. */
-const hasSource = (name) => existsSync(join(here, 'src', name.replace(/\.js$/, '.ts')));
-if (!existsSync(join(here, 'dist'))) {
-  console.error('the tests are not built: npm run build');
+const root = fileURLToPath(new URL('..', import.meta.url));
+const testFolder = join(root, 'test');
+const reporter = new URL('dist/runner/reporter.js', import.meta.url);
+if (!existsSync(reporter)) {
+  console.error('The tests are not built. Run: npm run build');
   process.exit(1);
 }
-const files = readdirSync(join(here, 'dist'), { recursive: true })
-  .filter((name) => name.endsWith(ending) && (wanted.length === 0 || wanted.some((word) => name.includes(word))))
-  .filter(hasSource)
-  .sort()
-  .map((name) => join(here, 'dist', name));
-if (files.length === 0) {
-  console.error('no test matches');
-  process.exit(1);
+const { installSystemPackages } = await import('./dist/runner/install.js');
+const { parseOptions, usage } = await import('./dist/runner/options.js');
+const { selectFiles, writeShards } = await import('./dist/runner/selection.js');
+const { REQUIRE_ALL_VARIABLE } = await import('./dist/support/requirements.js');
+
+/** Time limit for one test file. A file that hangs fails, and the other files still run. */
+const FILE_TIMEOUT_MS = 900_000;
+
+/** Command prefix that measures coverage. The patterns match the source paths in the source maps. */
+function coverageCommand() {
+  installOnDemand(new URL('tools/', import.meta.url));
+  const c8 = join(testFolder, 'tools/node_modules/c8/bin/c8.js');
+  const patterns = ['--include=*/src/**', '--exclude=test/**', '--exclude=**/generated/**', '--exclude-after-remap'];
+  return [process.execPath, c8, '--reporter=text', ...patterns];
 }
-if (!ensureSystemPackages(files)) process.exit(1);
-installOnDemand(new URL('tools/', import.meta.url));
-const c8 = join(here, 'tools/node_modules/c8/bin/c8.js');
-const coverage = [
-  '--reporter',
-  'text',
-  // the folders of the sources, as the source maps of what runs name them
-  '--include',
-  '*/src/**',
-  '--exclude',
-  'test/**',
-  '--exclude',
-  '**/generated/**',
-  '--exclude-after-remap',
-];
-const runner = [
-  process.execPath,
-  '--enable-source-maps',
-  '--test',
-  '--test-reporter',
-  'spec',
-  '--test-concurrency',
-  '2',
-  // a file that hangs fails, and the others are run all the same
-  ...(long ? [] : ['--test-timeout', String(FILE_LIMIT)]),
-  ...files,
-];
-const command = process.argv.includes('--coverage') ? [process.execPath, c8, ...coverage, ...runner] : runner;
-const { status } = spawnSync(command[0], command.slice(1), { cwd: root, stdio: 'inherit' });
-process.exit(status ?? 1);
+
+function runFiles(files, options) {
+  const [program, ...args] = [
+    ...(options.coverage ? coverageCommand() : []),
+    process.execPath,
+    '--enable-source-maps',
+    '--test',
+    `--test-reporter=${reporter.href}`,
+    `--test-concurrency=${options.concurrency}`,
+    ...(options.suite === 'long' ? [] : [`--test-timeout=${FILE_TIMEOUT_MS}`]),
+    ...files,
+  ];
+  const env = { ...process.env, [REQUIRE_ALL_VARIABLE]: options.requireAll ? '1' : '' };
+  return spawnSync(program, args, { cwd: root, env, stdio: 'inherit' }).status ?? 1;
+}
+
+function runSharded(files, options) {
+  const folder = mkdtempSync(join(tmpdir(), 'trunkline-unit-'));
+  try {
+    return runFiles(writeShards(files, options.concurrency, folder), options);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+function main() {
+  const options = parseOptions(process.argv.slice(2));
+  if (options.help) {
+    console.log(usage);
+    return 0;
+  }
+  const files = selectFiles(testFolder, options);
+  if (files.length === 0) throw new Error(`No test file matches: ${options.words.join(' ')}`);
+  if (options.install) {
+    installSystemPackages();
+    for (const folder of ['tools/', '../bench/']) installOnDemand(new URL(folder, import.meta.url));
+  }
+  return options.suite === 'unit' ? runSharded(files, options) : runFiles(files, options);
+}
+
+try {
+  process.exitCode = main();
+} catch (error) {
+  console.error(error.message);
+  process.exitCode = 1;
+}

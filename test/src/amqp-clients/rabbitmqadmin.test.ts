@@ -6,7 +6,7 @@ import amqplib from 'amqplib';
 import { root } from '../docs/repository.js';
 import { startAmqp, startClient } from '../support/amqp-daemon.js';
 import { logOf } from '../support/cli-daemon.js';
-import { findPython, findRabbitmqadmin, requires } from '../support/requirements.js';
+import { findPrograms, findPython, requires } from '../support/requirements.js';
 
 const fixture = join(root, 'test', 'fixtures', 'rabbitmq-3.10.json');
 
@@ -15,7 +15,14 @@ async function start(context: TestContext, more: object = {}) {
   const http = String(logOf(daemon.process).find(({ msg }) => msg === 'HTTP port open')!.http);
   const port = new URL(http).port;
   const admin = async (...args: readonly string[]) => {
-    const run = startClient(context, findPython()!, [findRabbitmqadmin()!, '-H', '127.0.0.1', '-P', port, ...args]);
+    const run = startClient(context, findPython()!, [
+      findPrograms('rabbitmqadmin')[0]!,
+      '-H',
+      '127.0.0.1',
+      '-P',
+      port,
+      ...args,
+    ]);
     assert.equal(await run.done, 0, `${args.join(' ')}: ${run.output}`);
     return run.output;
   };

@@ -17,8 +17,8 @@ export interface Requirement {
 export const RELEASED = '2d09149';
 /** Search path for servers. Debian installs them in `/usr/sbin`, which is not on the PATH of ordinary users. */
 export const SERVER_PATH = `${process.env.PATH}${delimiter}/usr/sbin`;
-/** Location of `rabbitmqadmin` after the test runner has extracted it from the Debian package. */
-export const EXTRACTED_RABBITMQADMIN = join(repository, 'node_modules', '.cache', 'rabbitmqadmin');
+/** Environment variable that turns a missing requirement into an error. The runner sets it for `--require-all`. */
+export const REQUIRE_ALL_VARIABLE = 'TRUNKLINE_TEST_REQUIRE_ALL';
 /** Start of the skip reason of a test with missing requirements. Their comma-separated names follow. */
 export const SKIP_PREFIX = 'requires ';
 
@@ -56,10 +56,6 @@ export function findPython(...modules: string[]): string | undefined {
   return interpreters.get(program);
 }
 
-export function findRabbitmqadmin(): string | undefined {
-  return existsSync(EXTRACTED_RABBITMQADMIN) ? EXTRACTED_RABBITMQADMIN : findPrograms('rabbitmqadmin')[0];
-}
-
 const programs = (names: readonly string[], packages = names, path?: string): Requirement => ({
   isMet: () => names.every((name) => findPrograms(name, path).length > 0),
   packages,
@@ -75,10 +71,10 @@ const npmPackage = (folder: string, name: string): Requirement => ({
   remedy: `run: npm ci --prefix ${folder} --ignore-scripts`,
 });
 
-/** Creates a network namespace that ends with the probe, and checks that nftables works in it. */
+/** Checks that `ip` and `nft` can configure a network, inside namespaces that end with the probe. */
 const canCreateNetworks = (): boolean =>
   process.getuid?.() === 0 &&
-  findPrograms('ip', SERVER_PATH).length > 0 &&
+  succeeds('unshare', ['--net', '--mount', 'ip', 'link', 'add', 'type', 'veth'], SERVER_PATH) &&
   succeeds('unshare', ['--net', 'nft', 'list', 'ruleset'], SERVER_PATH);
 
 const isGitClone = (): boolean => succeeds('git', ['ls-files', '--error-unmatch', 'package.json']);
@@ -102,16 +98,17 @@ export const requirements = {
   protoc: programs(['protoc'], ['protobuf-compiler']),
   'amqp-tools': programs(['amqp-publish'], ['amqp-tools']),
   'nats-server': programs(['nats-server'], ['nats-server'], SERVER_PATH),
+  'redis-server': programs(['redis-server'], ['redis-server'], SERVER_PATH),
+  mosquitto: programs(['mosquitto'], ['mosquitto'], SERVER_PATH),
+  'rabbitmq-server': programs(['rabbitmq-server', 'epmd'], ['rabbitmq-server'], SERVER_PATH),
   python: pythonModules([], ['python3']),
   pyzmq: pythonModules(['zmq', 'google.protobuf'], ['python3-zmq', 'python3-protobuf']),
   pika: pythonModules(['pika'], ['python3-pika']),
   celery: pythonModules(['kombu', 'celery'], ['python3-kombu', 'python3-celery']),
   bunny: { isMet: () => succeeds('ruby', ['-e', 'require "bunny"']), packages: ['ruby-bunny'] },
-  rabbitmqadmin: {
-    isMet: () => findRabbitmqadmin() !== undefined,
-    remedy: 'put rabbitmqadmin (version 1, part of RabbitMQ) on the PATH',
-  },
+  rabbitmqadmin: programs(['rabbitmqadmin'], ['rabbitmq-server']),
   'axe-core': npmPackage('test/tools', 'axe-core'),
+  'bench-clients': npmPackage('bench', 'ioredis'),
   'network-namespaces': {
     isMet: canCreateNetworks,
     packages: ['iproute2', 'nftables'],
@@ -136,8 +133,16 @@ function isMet(name: RequirementName): boolean {
   return results.get(name) === true;
 }
 
-/** Returns options for `test()` that skip the test unless all the requirements are met. */
+/**
+ * Returns options for `test()` that skip the test unless all the requirements are met.
+ * @throws Error if a requirement is missing and the runner was started with `--require-all`.
+ */
 export function requires(...names: RequirementName[]): { readonly skip: string | false } {
   const missing = names.filter((name) => !isMet(name));
+  if (missing.length > 0 && process.env[REQUIRE_ALL_VARIABLE]) {
+    throw new Error(
+      `Missing test requirements: ${missing.join(', ')}. Run without --require-all to see how to meet them.`,
+    );
+  }
   return { skip: missing.length > 0 && `${SKIP_PREFIX}${missing.join(', ')}` };
 }

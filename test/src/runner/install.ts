@@ -1,0 +1,61 @@
+import { spawnSync } from 'node:child_process';
+import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { findPrograms, type Requirement, requirements } from '../support/requirements.js';
+import { aptCommand } from './report.js';
+
+/** Returns the Debian packages of the requirements that are not met. */
+export function missingPackages(all: readonly Requirement[]): string[] {
+  const missing = all.filter((requirement) => requirement.packages !== undefined && !requirement.isMet());
+  return [...new Set(missing.flatMap(({ packages = [] }) => packages))].sort();
+}
+
+/** Returns the symbolic links that make systemd or SysV init start a service at boot. */
+function autostartLinks(root: string): string[] {
+  const list = (folder: string, pattern: RegExp): string[] => {
+    const names = existsSync(folder) ? readdirSync(folder) : [];
+    return names.filter((name) => pattern.test(name)).map((name) => join(folder, name));
+  };
+  return [
+    ...list(join(root, 'etc/systemd/system'), /\.wants$/).flatMap((folder) => list(folder, /./)),
+    ...list(join(root, 'etc'), /^rc[0-6S]\.d$/).flatMap((folder) => list(folder, /^S\d\d/)),
+  ];
+}
+
+/**
+ * Runs an installation and undoes Debian's default of starting and enabling every service that it installs. The tests
+ * start their own servers. Services that were already enabled and an existing `policy-rc.d` are left unchanged.
+ */
+export function withoutServices(root: string, install: () => void): void {
+  const policy = join(root, 'usr/sbin/policy-rc.d');
+  const hadPolicy = existsSync(policy);
+  const enabled = new Set(autostartLinks(root));
+  // Exit code 101 tells the package scripts that starting a service is not allowed.
+  if (!hadPolicy) writeFileSync(policy, '#!/bin/sh\nexit 101\n', { mode: 0o755 });
+  try {
+    install();
+  } finally {
+    if (!hadPolicy) rmSync(policy);
+    for (const link of autostartLinks(root)) if (!enabled.has(link)) rmSync(link);
+  }
+}
+
+function run([program = '', ...args]: readonly string[]): boolean {
+  const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive' };
+  return spawnSync(program, args, { env, stdio: 'inherit' }).status === 0;
+}
+
+/** @throws Error if packages are missing and this process cannot install them. */
+export function installSystemPackages(): void {
+  const packages = missingPackages(Object.values(requirements));
+  if (packages.length === 0) return;
+  if (process.getuid?.() !== 0 || findPrograms('apt-get').length === 0) {
+    throw new Error(`--install requires root and apt-get. Missing Debian packages: ${packages.join(' ')}`);
+  }
+  console.log(`Installing Debian packages for the tests: ${packages.join(' ')}`);
+  // The update fails if any package source is unreachable, even one that the installation does not need.
+  run(['apt-get', 'update']);
+  withoutServices('/', () => {
+    if (!run([...aptCommand(packages), '--yes'])) throw new Error(`apt-get could not install: ${packages.join(' ')}`);
+  });
+}

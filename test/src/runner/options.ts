@@ -1,0 +1,55 @@
+import { availableParallelism } from 'node:os';
+import { parseArgs } from 'node:util';
+
+export const usage = `Usage: npm test -- [options] [WORD…]
+
+Runs the test files whose path contains one of the words, or all test files.
+
+  --unit           Run only the in-memory tests
+  --long           Run the long tests (*.long.ts) instead of the regular ones
+  --install        Install the missing Debian and npm packages first (requires root)
+  --require-all    Fail instead of skipping a test whose requirements are missing
+  --concurrency N  Number of test processes (default: number of CPUs)
+  --coverage       Measure coverage (takes 25% longer and writes 2 GB to coverage/)`;
+
+export interface RunOptions {
+  readonly suite: 'regular' | 'unit' | 'long';
+  readonly words: readonly string[];
+  readonly concurrency: number;
+  readonly install: boolean;
+  readonly requireAll: boolean;
+  readonly coverage: boolean;
+  readonly help: boolean;
+}
+
+/** @throws Error with a message for the user if an option is unknown or invalid. */
+export function parseOptions(args: string[]): RunOptions {
+  const flag = { type: 'boolean' } as const;
+  const { values, positionals } = parseArgs({
+    args,
+    allowPositionals: true,
+    options: {
+      unit: flag,
+      long: flag,
+      install: flag,
+      'require-all': flag,
+      coverage: flag,
+      help: flag,
+      concurrency: { type: 'string' },
+    },
+  });
+  if (values.unit && values.long) throw new Error('--unit and --long cannot be combined');
+  const concurrency = Number(values.concurrency ?? availableParallelism());
+  if (!Number.isInteger(concurrency) || concurrency < 1) {
+    throw new Error(`--concurrency must be a positive integer, got "${values.concurrency}"`);
+  }
+  return {
+    suite: values.unit ? 'unit' : values.long ? 'long' : 'regular',
+    words: positionals,
+    concurrency,
+    install: values.install === true,
+    requireAll: values['require-all'] === true,
+    coverage: values.coverage === true,
+    help: values.help === true,
+  };
+}

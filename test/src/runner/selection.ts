@@ -1,0 +1,56 @@
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join, sep } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import type { RunOptions } from './options.js';
+
+/** Modules that an in-memory test may import. None of them opens a socket, starts a process or waits in real time. */
+const IN_MEMORY_MODULES = [
+  /^node:(assert\/strict|buffer|crypto|events|fs|fs\/promises|module|path|stream|test|url|util|zlib)$/,
+  /^@trunkline\/(cli|dispatcher)(\/|$)/,
+  /^@trunkline\/proto(\/(address|errors))?$/,
+  /^@trunkline\/(publisher|subscriber)\/core$/,
+  /^(@marcbachmann\/cel-js|ajv|fast-check|jose|protobufjs)(\/|$)/,
+];
+
+/** The simulator and the fuzzers run in memory too, but take too long for the unit suite. */
+const SLOW_FOLDERS = ['sim/', 'fuzz/'];
+
+/** Checks the imports of a compiled test file and of all the helpers that the file imports. */
+function runsInMemory(file: string, visited = new Set<string>()): boolean {
+  if (visited.has(file)) return true;
+  visited.add(file);
+  const imports = readFileSync(file, 'utf8').matchAll(/^(?:import|export) (?:[^;']* from )?'([^']+)';$/gm);
+  return [...imports].every(([, name = '']) =>
+    name.startsWith('.')
+      ? runsInMemory(join(dirname(file), name), visited)
+      : IN_MEMORY_MODULES.some((pattern) => pattern.test(name)),
+  );
+}
+
+/** Returns the compiled test files to run, sorted by path. Compiled files whose source was deleted are ignored. */
+export function selectFiles(testFolder: string, { suite, words }: Pick<RunOptions, 'suite' | 'words'>): string[] {
+  const compiled = (name: string) => join(testFolder, 'dist', name);
+  const isUnitTest = (name: string) =>
+    !SLOW_FOLDERS.some((folder) => name.startsWith(folder)) && runsInMemory(compiled(name));
+  return readdirSync(join(testFolder, 'dist'), { recursive: true, encoding: 'utf8' })
+    .map((name) => name.replaceAll(sep, '/'))
+    .filter((name) => name.endsWith(suite === 'long' ? '.long.js' : '.test.js'))
+    .filter((name) => words.length === 0 || words.some((word) => name.includes(word)))
+    .filter((name) => existsSync(join(testFolder, 'src', name.replace(/\.js$/, '.ts'))))
+    .filter((name) => suite !== 'unit' || isUnitTest(name))
+    .sort()
+    .map(compiled);
+}
+
+/**
+ * Distributes test files over at most `count` modules that import them, and returns the paths of those modules. Loading
+ * the packages once per shard instead of once per file makes the unit suite four times faster.
+ */
+export function writeShards(files: readonly string[], count: number, folder: string): string[] {
+  return Array.from({ length: Math.min(count, files.length) }, (_, shard) => {
+    const path = join(folder, `shard-${shard + 1}.mjs`);
+    const urls = files.filter((_, index) => index % count === shard).map((file) => pathToFileURL(file).href);
+    writeFileSync(path, urls.map((url) => `import ${JSON.stringify(url)};\n`).join(''));
+    return path;
+  });
+}
