@@ -1,4 +1,4 @@
-# Work queue, topic exchange and confirms with Bunny, against the address in the first argument.
+# Tests a work queue, a topic exchange and confirms with Bunny. The first argument is the broker URL.
 require 'bunny'
 require 'timeout'
 

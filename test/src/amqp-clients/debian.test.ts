@@ -12,7 +12,7 @@ async function succeed(run: ClientRun): Promise<string> {
 const tool = (context: TestContext, name: string, args: readonly string[], input?: string): Promise<string> =>
   succeed(startClient(context, name, args, input === undefined ? {} : { input }));
 
-test("pika does what RabbitMQ's tutorials do", requires('pika'), async (context) => {
+test("pika runs RabbitMQ's tutorials", requires('pika'), async (context) => {
   const { url } = await startAmqp(context);
   const output = await tool(context, findPython('pika')!, ['tutorials.py', url]);
   assert.deepEqual(output.trim().split('\n'), [
@@ -31,25 +31,21 @@ test('kombu works with a simple queue and a topic exchange', requires('celery'),
   assert.match(await tool(context, findPython('kombu', 'celery')!, ['kombu_queue.py', url]), /kombu/);
 });
 
-test(
-  'a Celery worker does its tasks, with retries, a countdown and remote control',
-  requires('celery'),
-  async (context) => {
-    const { url } = await startAmqp(context);
-    const env = { AMQP_URL: url };
-    const options = ['--pool', 'solo', '--loglevel', 'info'];
-    const worker = startClient(
-      context,
-      findPython('kombu', 'celery')!,
-      ['-m', 'celery', '-A', 'tasks', 'worker', ...options],
-      { env },
-    );
-    await until(() => worker.output.includes('ready.'), 'the worker is ready', 60_000);
-    assert.match(await succeed(startClient(context, findPython('kombu', 'celery')!, ['tasks.py'], { env })), /celery/);
-    worker.child.kill('SIGTERM');
-    assert.equal(await worker.done, 0, worker.output);
-  },
-);
+test('a Celery worker runs tasks with retries, a countdown and remote control', requires('celery'), async (context) => {
+  const { url } = await startAmqp(context);
+  const env = { AMQP_URL: url };
+  const options = ['--pool', 'solo', '--loglevel', 'info'];
+  const worker = startClient(
+    context,
+    findPython('kombu', 'celery')!,
+    ['-m', 'celery', '-A', 'tasks', 'worker', ...options],
+    { env },
+  );
+  await until(() => worker.output.includes('ready.'), 'the worker is ready', 60_000);
+  assert.match(await succeed(startClient(context, findPython('kombu', 'celery')!, ['tasks.py'], { env })), /celery/);
+  worker.child.kill('SIGTERM');
+  assert.equal(await worker.done, 0, worker.output);
+});
 
 test('Bunny works with a durable queue, a topic exchange and confirms', requires('bunny'), async (context) => {
   const { url } = await startAmqp(context);
@@ -57,7 +53,7 @@ test('Bunny works with a durable queue, a topic exchange and confirms', requires
 });
 
 test(
-  'the tools of rabbitmq-c declare, publish, get, consume and delete',
+  'the rabbitmq-c tools declare, publish, get, consume and delete',
   requires('amqp-tools', 'coreutils'),
   async (context) => {
     const { url } = await startAmqp(context);

@@ -5,7 +5,7 @@ import { startAmqp } from '../support/amqp-daemon.js';
 import { logOf } from '../support/cli-daemon.js';
 import { until } from '../support/wait.js';
 
-test('what the configuration defines is there before the first client comes', async (context) => {
+test('declares the configured definitions before the first client connects', async (context) => {
   const definitions = {
     exchanges: [{ name: 'orders', type: 'topic' }],
     queues: [
@@ -31,6 +31,6 @@ test('what the configuration defines is there before the first client comes', as
   await connection.close();
   await until(
     () => logOf(daemon.process).some(({ definition }) => /"lost".*no vhost/.test(String(definition))),
-    'a line',
+    'the skipped definition is logged',
   );
 });

@@ -1,6 +1,6 @@
 import { test } from 'node:test';
 import { killOverAmqp } from './kills.js';
 
-test('kill -9 of the dispatcher under load over AMQP, 3 times: nothing confirmed is lost, nothing acknowledged comes again', async (context) => {
+test('loses no confirmed AMQP publish and no stored acknowledgement across 3 kills under load', async (context) => {
   context.diagnostic(await killOverAmqp(3));
 });

@@ -4,13 +4,13 @@ import amqplib from 'amqplib';
 import { SeededRandom } from '../support/memory-link.js';
 import { freePort, ProcessSystem } from '../support/process-system.js';
 import { until } from '../support/wait.js';
-import { AmqpClientBook } from './amqp-book.js';
+import { DeliveryLedger } from './delivery-ledger.js';
 import { BINDINGS, LoadConsumer, LoadPublisher } from './load.js';
 
 const PUBLISHERS = ['p0', 'p1', 'p2'];
 const CONSUMED = ['everything', 'shared', 'shared', 'first'];
 
-/** Declares an exchange and a queue behind it without end, and knows which of them were answered. */
+/** Continuously declares exchanges with bound queues, and records which declarations were confirmed. */
 class Declarer {
   readonly answered: string[] = [];
   count = 0;
@@ -48,7 +48,10 @@ class Declarer {
     await this.over;
   }
 
-  /** Whatever was answered is there and bound; the others can be declared again. Everything goes away afterwards. */
+  /**
+   * Checks that confirmed declarations exist with their bindings and that the others can be repeated. Then deletes them
+   * all.
+   */
   async check(): Promise<void> {
     const connection = await amqplib.connect(this.url);
     const channel = await connection.createConfirmChannel();
@@ -59,7 +62,7 @@ class Declarer {
       channel.publish(name, 'key', Buffer.from(name), { persistent: true, mandatory: true });
     }
     await channel.waitForConfirms();
-    assert.deepEqual(returned, [], 'bindings are lost');
+    assert.deepEqual(returned, [], 'bindings were lost');
     for (let number = 1; number <= this.count; number++) {
       const name = `declared.${number}`;
       await channel.assertExchange(name, 'direct', { durable: true });
@@ -72,52 +75,52 @@ class Declarer {
 }
 
 /**
- * The dispatcher is killed so many times, at any moment, while clients of AMQP publish, consume and declare. Returns the figures.
- * Nothing that was confirmed is lost, nothing whose acknowledgement is stored comes again, order and marks are right, and nothing is
- * half declared.
+ * Kills the dispatcher `rounds` times at random moments while AMQP clients publish, consume and declare, and returns a
+ * summary. Asserts that confirmed publishes and stored acknowledgements survive, that ordering and redelivered flags
+ * are correct, and that declarations are atomic.
  */
 export async function killOverAmqp(rounds: number): Promise<string> {
   const address = `127.0.0.1:${await freePort()}`;
   const url = `amqp://${address}`;
   await using world = await ProcessSystem.start({ services: [], dataDirectory: 'data', amqp: { address } });
   const random = new SeededRandom(rounds);
-  const book = new AmqpClientBook();
+  const ledger = new DeliveryLedger();
   const declarer = new Declarer(url);
-  const consumers = CONSUMED.map((queue) => new LoadConsumer(url, queue, book));
-  const publishers = PUBLISHERS.map((name) => new LoadPublisher(url, name, book));
+  const consumers = CONSUMED.map((queue) => new LoadConsumer(url, queue, ledger));
+  const publishers = PUBLISHERS.map((name) => new LoadPublisher(url, name, ledger));
   try {
     const began = performance.now();
     for (let round = 1; round <= rounds; round++) {
-      const before = { confirmed: book.confirmed.size, acked: book.acked, declared: declarer.answered.length };
+      const before = { confirmed: ledger.confirmed.size, acked: ledger.acked, declared: declarer.answered.length };
       const flows = () =>
-        book.confirmed.size > before.confirmed + 500 &&
-        book.acked > before.acked + 500 &&
+        ledger.confirmed.size > before.confirmed + 500 &&
+        ledger.acked > before.acked + 500 &&
         declarer.answered.length > before.declared;
-      await until(flows, `round ${round}: ${book}`, 60_000);
+      await until(flows, `round ${round}: ${ledger}`, 60_000);
       await pause(random.next() * 60);
       await world.restartDispatcher();
-      assert.deepEqual(book.faults.slice(0, 5), [], `round ${round}`);
+      assert.deepEqual(ledger.faults.slice(0, 5), [], `round ${round}`);
     }
     const seconds = (performance.now() - began) / 1000;
     for (const publisher of publishers) publisher.finish();
     await until(() => publishers.every(({ isDone }) => isDone), 'all publishes are answered', 60_000);
     const missing = () =>
       Object.entries(BINDINGS).flatMap(([queue, pattern]) =>
-        book.missing(queue, (body) => pattern !== 'p0' || body.startsWith('p0.')),
+        ledger.missing(queue, (body) => pattern !== 'p0' || body.startsWith('p0.')),
       );
     for (let left = missing().length; left > 0; ) {
       const before = left;
-      const goesOn = () => {
+      const progresses = () => {
         left = missing().length;
         return left < before;
       };
-      await until(goesOn, `the other ${before} messages come, such as ${missing()[0]}`, 60_000);
+      await until(progresses, `the remaining ${before} messages arrive, such as ${missing()[0]}`, 60_000);
     }
     await declarer.stop();
     await declarer.check();
-    assert.deepEqual(book.faults.slice(0, 5), []);
-    assert.equal(book.refused, 0);
-    return `${rounds} kills in ${seconds.toFixed(1)} s: ${book}, ${declarer.answered.length} queues declared`;
+    assert.deepEqual(ledger.faults.slice(0, 5), []);
+    assert.equal(ledger.refused, 0);
+    return `${rounds} kills in ${seconds.toFixed(1)} s: ${ledger}, ${declarer.answered.length} queues declared`;
   } finally {
     await Promise.all([declarer.stop(), ...[...publishers, ...consumers].map((peer) => peer.close())]);
   }

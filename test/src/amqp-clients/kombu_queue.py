@@ -1,4 +1,4 @@
-"""A simple queue and a topic exchange with kombu, against the address in the first argument."""
+"""Tests a simple queue and a topic exchange with kombu. The first argument is the broker URL."""
 
 import socket
 import sys

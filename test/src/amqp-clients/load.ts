@@ -1,15 +1,15 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import amqplib, { type ChannelModel, type ConfirmChannel } from 'amqplib';
-import type { AmqpClientBook } from './amqp-book.js';
+import type { DeliveryLedger } from './delivery-ledger.js';
 
 export const EXCHANGE = 'load';
-/** Queues and how they are bound. A publisher's name is its routing key. */
+/** Binding pattern of each queue. Each publisher uses its own name as the routing key. */
 export const BINDINGS: Readonly<Record<string, string>> = { everything: '#', shared: '*', first: 'p0' };
-/** Consumers say here that they have acknowledged something. */
+/** Queue to which consumers publish a receipt after acknowledging messages. */
 const RECEIPTS = 'receipts';
-/** Publishers wait for consumers that are so many messages behind. */
+/** Consumer backlog above which publishers pause, in messages. */
 const MAX_BEHIND = 20_000;
-/** Wait before another attempt to connect, ms. */
+/** Delay between reconnection attempts, in milliseconds. */
 const RETRY = 50;
 
 export async function declare(channel: ConfirmChannel): Promise<void> {
@@ -21,7 +21,7 @@ export async function declare(channel: ConfirmChannel): Promise<void> {
   await channel.assertQueue(RECEIPTS, { durable: true, arguments: { 'x-max-length': 10 } });
 }
 
-/** A client of amqplib that connects again whenever its connection is gone. */
+/** An amqplib client that reconnects whenever it loses its connection. */
 abstract class AmqpPeer {
   protected running = true;
   private connection: ChannelModel | undefined = undefined;
@@ -43,13 +43,13 @@ abstract class AmqpPeer {
         await this.use(channel);
         await closed;
       } catch {
-        // the dispatcher is not there, or went while something was declared
+        // The dispatcher is down, or was killed during a declaration.
       }
       if (this.running) await pause(RETRY);
     }
   }
 
-  /** Sets everything up on a new connection. */
+  /** Declares the topology and starts work on a new connection. */
   protected abstract use(channel: ConfirmChannel): Promise<void>;
 
   async close(): Promise<void> {
@@ -59,7 +59,10 @@ abstract class AmqpPeer {
   }
 }
 
-/** Publishes numbered messages, so many at a time. What a lost connection leaves open is not sent again. */
+/**
+ * Publishes numbered messages with up to `atOnce` in flight. Publishes left unconfirmed by a lost connection are not
+ * retried.
+ */
 export class LoadPublisher extends AmqpPeer {
   private next = 1;
   private open = 0;
@@ -68,7 +71,7 @@ export class LoadPublisher extends AmqpPeer {
   constructor(
     url: string,
     private readonly name: string,
-    private readonly book: AmqpClientBook,
+    private readonly ledger: DeliveryLedger,
     private readonly atOnce = 200,
   ) {
     super(url);
@@ -82,7 +85,7 @@ export class LoadPublisher extends AmqpPeer {
     });
     const publish = () => {
       if (isOver || this.ending) return;
-      if (this.book.behind('everything') > MAX_BEHIND) {
+      if (this.ledger.behind('everything') > MAX_BEHIND) {
         setTimeout(publish, 100);
         return;
       }
@@ -90,9 +93,9 @@ export class LoadPublisher extends AmqpPeer {
       this.open++;
       channel.publish(EXCHANGE, this.name, Buffer.from(body), { persistent: true }, (error: unknown) => {
         this.open--;
-        if (error === null) this.book.confirmed.add(body);
-        else if (String(error).includes('nacked')) this.book.refused++;
-        else this.book.unknown++;
+        if (error === null) this.ledger.confirmed.add(body);
+        else if (String(error).includes('nacked')) this.ledger.refused++;
+        else this.ledger.unknown++;
         setImmediate(publish);
       });
     };
@@ -103,21 +106,21 @@ export class LoadPublisher extends AmqpPeer {
     return this.open === 0;
   }
 
-  /** Publishes no more. `isDone` says when all answers are there. */
+  /** Stops publishing. `isDone` becomes true when no publish is in flight. */
   finish(): void {
     this.ending = true;
   }
 }
 
 /**
- * Reads a queue and acknowledges what it gets. Nobody confirms acknowledgements, so it publishes a receipt behind them: once that is
- * confirmed, they are stored, too.
+ * Consumes and acknowledges messages. AMQP does not confirm acknowledgements, so the consumer publishes a receipt after
+ * them. Once the receipt is confirmed, the acknowledgements are also stored.
  */
 export class LoadConsumer extends AmqpPeer {
   constructor(
     url: string,
     private readonly queue: string,
-    private readonly book: AmqpClientBook,
+    private readonly ledger: DeliveryLedger,
   ) {
     super(url);
   }
@@ -126,33 +129,33 @@ export class LoadConsumer extends AmqpPeer {
     await declare(channel);
     await channel.prefetch(100);
     const newest = new Map<string, number>();
-    const { book, queue } = this;
+    const { ledger, queue } = this;
     let acked: string[] = [];
     const receipt = () => {
       const bodies = acked;
       acked = [];
       try {
         channel.sendToQueue(RECEIPTS, Buffer.from('done'), { persistent: true }, (error: unknown) => {
-          if (error === null) book.stored(queue, bodies);
+          if (error === null) ledger.stored(queue, bodies);
         });
       } catch {
-        // the channel is closed
+        // The channel is closed.
       }
     };
     await channel.consume(queue, (message) => {
       if (message === null) return;
       const body = message.content.toString();
-      book.deliver(queue, body, message.fields.redelivered, newest);
+      ledger.deliver(queue, body, message.fields.redelivered, newest);
       const ack = () => {
         try {
           channel.ack(message);
         } catch {
-          return; // the channel is closed
+          return; // The channel is closed.
         }
         acked.push(body);
         if (acked.length === 1) setImmediate(receipt);
       };
-      // some are acknowledged out of order
+      // Acknowledge every third message late, out of order.
       if (message.fields.deliveryTag % 3 === 0) setTimeout(ack, message.fields.deliveryTag % 20);
       else ack();
     });

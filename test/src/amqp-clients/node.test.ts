@@ -6,7 +6,7 @@ import { Connection } from 'rabbitmq-client';
 import { startAmqp } from '../support/amqp-daemon.js';
 import { until } from '../support/wait.js';
 
-test("amqplib does what RabbitMQ's first tutorial does", async (context) => {
+test("amqplib runs RabbitMQ's first tutorial", async (context) => {
   const { url } = await startAmqp(context);
   const [sender, receiver] = [await amqplib.connect(url), await amqplib.connect(url)];
   const channel = await sender.createChannel();
@@ -16,12 +16,12 @@ test("amqplib does what RabbitMQ's first tutorial does", async (context) => {
   const other = await receiver.createChannel();
   await other.assertQueue('hello', { durable: false });
   await other.consume('hello', (message) => void got.push(message!.content.toString()), { noAck: true });
-  await until(() => got.length === 1, 'the message comes');
+  await until(() => got.length === 1, 'the message arrives');
   assert.deepEqual(got, ['Hello World!']);
   await Promise.all([sender.close(), receiver.close()]);
 });
 
-test('amqplib: what is confirmed is there after a kill, and what was not acknowledged comes again', async (context) => {
+test('amqplib: confirmed messages survive a kill, and unacknowledged messages are redelivered', async (context) => {
   const amqp = await startAmqp(context);
   const connection = await amqplib.connect(amqp.url);
   connection.on('error', () => {});
@@ -37,8 +37,8 @@ test('amqplib: what is confirmed is there after a kill, and what was not acknowl
   await channel.prefetch(10);
   const first: ConsumeMessage[] = [];
   await channel.consume('paid', (message) => void first.push(message!));
-  await until(() => first.length === 10, 'the window is full');
-  // `once` would reject with the error that comes first
+  await until(() => first.length === 10, 'the prefetch limit is reached');
+  // `events.once` would reject with the error that precedes the close event.
   const closed = new Promise((resolve) => connection.on('close', resolve));
   await amqp.daemon.kill();
   await closed;
@@ -50,7 +50,7 @@ test('amqplib: what is confirmed is there after a kill, and what was not acknowl
     got.push(message!);
     reader.ack(message!);
   });
-  await until(() => got.length === 100, 'all messages come');
+  await until(() => got.length === 100, 'all messages arrive');
   assert.deepEqual(
     got.map(({ content, properties, fields }) => [`${content}`, properties.headers?.index, fields.routingKey]),
     Array.from({ length: 100 }, (_, index) => [`${index}`, index, `${index}.paid`]),
@@ -59,7 +59,7 @@ test('amqplib: what is confirmed is there after a kill, and what was not acknowl
   await again.close();
 });
 
-test('amqplib: errors of the broker have the numbers of RabbitMQ', async (context) => {
+test("amqplib: broker errors have RabbitMQ's reply codes", async (context) => {
   const { url } = await startAmqp(context);
   const connection = await amqplib.connect(url);
   const failing = async (use: (channel: amqplib.Channel) => Promise<unknown>) => {
@@ -76,7 +76,7 @@ test('amqplib: errors of the broker have the numbers of RabbitMQ', async (contex
   await assert.rejects(amqplib.connect(url.replace('amqp://', 'amqp://guest:wrong@')), /403/);
 });
 
-test('rabbitmq-client publishes with confirms, consumes and calls', async (context) => {
+test('rabbitmq-client publishes with confirms, consumes and makes RPC calls', async (context) => {
   const { url } = await startAmqp(context);
   const connection = new Connection(url.replace('amqp://', 'amqp://guest:guest@'));
   const publisher = connection.createPublisher({
@@ -97,7 +97,7 @@ test('rabbitmq-client publishes with confirms, consumes and calls', async (conte
   );
   await once(consumer, 'ready');
   for (let id = 0; id < 5; id++) await publisher.send({ exchange: 'events', routingKey: 'users.visit' }, { id });
-  await until(() => got.length === 5, 'all events come');
+  await until(() => got.length === 5, 'all events arrive');
   assert.deepEqual(
     got,
     [0, 1, 2, 3, 4].map((id) => ({ id })),

@@ -89,7 +89,7 @@ test(
 );
 
 test(
-  'rabbitmqadmin imports what RabbitMQ 3.10 exports, and exports it again',
+  'rabbitmqadmin imports a RabbitMQ 3.10 export and exports it again',
   requires('rabbitmqadmin', 'python'),
   async (context) => {
     const { admin, list, daemon } = await start(context);
@@ -106,7 +106,7 @@ test(
 );
 
 test(
-  'rabbitmqadmin lists clients of AMQP, and closes a connection',
+  'rabbitmqadmin lists AMQP clients and closes a connection',
   requires('rabbitmqadmin', 'python'),
   async (context) => {
     const { admin, list, url } = await start(context);
@@ -127,7 +127,7 @@ test(
 );
 
 test(
-  'a name and a password get the answers of RabbitMQ, everything else gets the views',
+  'serves the management API to requests with Basic authentication, and the admin views to all others',
   requires('rabbitmqadmin', 'python'),
   async (context) => {
     const { http, admin } = await start(context);
@@ -157,8 +157,8 @@ test(
   },
 );
 
-test('roles hold for the tools of RabbitMQ', async (context) => {
-  const sha256 = '2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b'; // of "secret"
+test('the management API enforces role permissions', async (context) => {
+  const sha256 = '2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b'; // SHA-256 of "secret".
   const access = {
     roles: {
       watcher: { admin: ['view'], amqp: { '/': 'all' } },

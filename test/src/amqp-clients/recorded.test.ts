@@ -12,20 +12,20 @@ const SERVICE = 1001;
 const PARAMS = { market: 'XETR' };
 
 interface Quote {
-  /** Counts the requests that the provider had. */
+  /** Number of the provider's subscription that produced the quote. */
   readonly run: number;
-  /** Counts the quotes of one kind. */
+  /** Position of the quote among those of its kind. */
   readonly number: number;
 }
 
-/** What a program has printed: the key and the body of each message. */
+/** Parses the quotes of one kind from a client's output, which has one key and body per line. */
 function quotes(output: string, kind: string): Quote[] {
   const lines = output.split('\n').slice(0, -1);
   return lines.filter((line) => line.startsWith(`${kind}.`)).map((line) => JSON.parse(line.slice(line.indexOf(' '))));
 }
 
 test(
-  'a live service recorded into an exchange: subscribers see all, a pika consumer its part, and a kill loses nothing confirmed',
+  'a live service recorded to an exchange reaches subscribers and a bound pika consumer, and a kill loses no confirmed message',
   requires('pika'),
   async (context) => {
     const definitions = {
@@ -58,17 +58,17 @@ test(
       const isNew = (quote: Quote) => quote.run > since && quote.number > 50;
       await until(
         () => quotes(watch.output, 'stock').some(isNew),
-        `pika gets quotes: ${watch.output.slice(-300)}`,
+        `pika receives quotes: ${watch.output.slice(-300)}`,
         60_000,
       );
       await sub.until(
         () => ['stock', 'bond'].every((kind) => quotes(sub.out, kind).some(isNew)),
-        'trunkline sub prints',
+        'trunkline sub prints quotes',
       );
     };
     await flows(0);
 
-    // beside it a publisher that knows what was confirmed
+    // Add an AMQP publisher that tracks its confirms.
     const connection = await amqplib.connect(url);
     connection.on('error', () => {});
     const channel = await connection.createConfirmChannel();
@@ -80,7 +80,7 @@ test(
         if (error === null) confirmed.push(body);
       });
     }
-    await until(() => confirmed.length > 1000, 'some are confirmed');
+    await until(() => confirmed.length > 1000, 'over 1000 publishes are confirmed');
     await daemon.kill();
     await closed;
     const before = run;
@@ -88,11 +88,11 @@ test(
     await flows(before);
     await until(
       () => confirmed.every((body) => watch.output.includes(`stock.OTHER ${body}\n`)),
-      'all confirmed ones come',
+      'all confirmed messages arrive',
     );
 
-    assert.deepEqual(quotes(watch.output, 'bond'), [], 'no binding wants them');
-    // nothing is missing within what the provider said to one request
+    assert.deepEqual(quotes(watch.output, 'bond'), [], 'no binding matches bond quotes');
+    // The quotes of each provider subscription must have no gaps.
     const numbers = new Map<number, Set<number>>();
     for (const quote of quotes(watch.output, 'stock')) {
       numbers.set(quote.run, (numbers.get(quote.run) ?? new Set()).add(quote.number));

@@ -1,4 +1,4 @@
-"""A Celery application: tasks for a worker, and, run as a program, who calls them."""
+"""A Celery application that defines tasks for a worker, and calls them when run as a script."""
 
 import os
 import sys

@@ -1,4 +1,4 @@
-"""The patterns of RabbitMQ's six tutorials with pika, against the address in the first argument."""
+"""Runs RabbitMQ's six tutorials with pika. The first argument is the broker URL."""
 
 import sys
 import time
@@ -13,7 +13,7 @@ def connect():
 
 
 def take(connection, got, count):
-    """Handles what comes until there are so many."""
+    """Processes events until the expected number of messages has arrived."""
     until = time.monotonic() + 20
     while len(got) < count and time.monotonic() < until:
         connection.process_data_events(time_limit=0.1)
@@ -58,7 +58,7 @@ def work_queues(connection, channel):
 
 
 def subscribed(channel, exchange, keys):
-    """A queue of one's own, bound by each key, and what comes into it."""
+    """Binds an exclusive queue with each key, and returns the list that collects its messages."""
     queue = channel.queue_declare(queue="", exclusive=True).method.queue
     for key in keys:
         channel.queue_bind(exchange=exchange, queue=queue, routing_key=key)

@@ -1,4 +1,4 @@
-"""Prints routing key and body of what comes into a queue, and connects again when the broker is gone: watch.py URL QUEUE"""
+"""Prints the routing key and body of each message in a queue, reconnecting as needed. Usage: watch.py URL QUEUE"""
 
 import sys
 import time

@@ -46,7 +46,7 @@ async function provide(
   return publisher;
 }
 
-test('each role may do what stands in it, and a forbidden code looks like one that nobody has', async (t) => {
+test('enforces role permissions, and does not reveal whether a forbidden service code exists', async (t) => {
   const local = await InProcessDaemon.start(t, services, { access });
   await assert.rejects(connect(local.address, { ...quiet, token: 'other' }), code('UNAUTHENTICATED'));
   await assert.rejects(connect(local.address, quiet), code('UNAUTHENTICATED'));
@@ -68,7 +68,7 @@ test('each role may do what stands in it, and a forbidden code looks like one th
   await assert.rejects(feed.publish(9999, 'x'), code('FORBIDDEN'));
   const got: string[] = [];
   await viewer.consume(4001, { group: 'g' }, (message) => void got.push(message.text())).accepted();
-  await until(() => got.length === 1, 'a message comes');
+  await until(() => got.length === 1, 'a message arrives');
   await assert.rejects(viewer.consume(4002, { group: 'g' }, () => undefined).accepted(), code('FORBIDDEN'));
   const { audit } = local.dispatcher.core;
   assert.equal(audit.results.get('UNAUTHENTICATED'), 2);
@@ -80,22 +80,22 @@ test('each role may do what stands in it, and a forbidden code looks like one th
   assert.doesNotMatch(JSON.stringify(audit.newest()), new RegExp(hash('viewer')));
 });
 
-test('a provider is asked for the codes of its role only, and is told', async (t) => {
+test("ignores a provider's offers outside its role, and notifies the provider", async (t) => {
   const local = await InProcessDaemon.start(t, services, { access });
   const publisher = await connectPublisher(local.address, { ...quiet, token: 'feed' });
   t.after(() => publisher.close());
-  const told: string[] = [];
-  publisher.on('waiting', ({ code: reason, message }) => told.push(`${reason} ${message}`));
+  const reported: string[] = [];
+  publisher.on('waiting', ({ code: reason, message }) => reported.push(`${reason} ${message}`));
   publisher.provide(1001, () => 'mine');
   publisher.provide(1002, () => 'not mine');
   const owner = await enter(t, local, 'owner');
   assert.equal((await owner.request(1001)).text(), 'mine');
-  await until(() => told.length > 0, 'the provider is told');
-  assert.deepEqual(told, ['FORBIDDEN provided and not asked for: the role "feed" may not use 1002']);
+  await until(() => reported.length > 0, 'the provider is notified');
+  assert.deepEqual(reported, ['FORBIDDEN provided and not asked for: the role "feed" may not use 1002']);
   assert.equal(local.dispatcher.registry.offers.of(1002).length, 0);
 });
 
-test('the filter of a role holds whatever a subscriber asks for, and the upstream subscription stays shared', async (t) => {
+test("applies a role's filter to every subscription while sharing the upstream subscription", async (t) => {
   const limited = {
     roles: { ...roles, viewer: { subscribe: [1001], filter: 'key == "eu" // ours' } },
     tokens: access.tokens,
@@ -118,7 +118,10 @@ test('the filter of a role holds whatever a subscriber asks for, and the upstrea
   viewer.subscribe(1001, {}, gather(seen.viewer));
   viewer.subscribe(1001, { filter: 'tag == "a" // all' }, gather(seen.filtered));
   owner.subscribe(1001, {}, gather(seen.owner));
-  await until(() => seen.owner.size === 2 && seen.viewer.size === 1 && seen.filtered.size === 1, 'all get theirs');
+  await until(
+    () => seen.owner.size === 2 && seen.viewer.size === 1 && seen.filtered.size === 1,
+    'every subscriber receives its messages',
+  );
   assert.deepEqual([...seen.viewer, ...seen.filtered], ['eu', 'eu']);
   assert.equal(asked, 1);
   for (const filter of ['true) || (true', 'true // )', 'tag == "a") || (key == "us"']) {
@@ -129,7 +132,7 @@ test('the filter of a role holds whatever a subscriber asks for, and the upstrea
   assert.deepEqual([...seen.filtered], ['eu']);
 });
 
-test('a signed token is let in with the role that it names, and any other is not', async (t) => {
+test('accepts a valid JWT with the role in its claim, and rejects invalid JWTs', async (t) => {
   const { publicKey, privateKey } = generateKeyPairSync('ed25519');
   const other = generateKeyPairSync('ed25519');
   const keysFile = join(folder(t), 'keys.pem');
@@ -165,7 +168,7 @@ test('a signed token is let in with the role that it names, and any other is not
   assert.equal(session?.principal.role.name, 'viewer');
 });
 
-test('a reload ends what is not allowed any more, for those whom it concerns', async (t) => {
+test('a reload ends only the subscriptions and sessions that lost access', async (t) => {
   const file = join(folder(t), 'new', 'audit.jsonl');
   const local = await InProcessDaemon.start(t, services, { access: { ...access, audit: { file } } });
   const listen = [local.address];
@@ -182,7 +185,7 @@ test('a reload ends what is not allowed any more, for those whom it concerns', a
   assert.equal(await ended, 'FORBIDDEN');
   assert.equal(subscriptions[1]!.state, 'live');
   assert.equal((await first.request(1002)).text(), '{"code":1002,"kept":true}');
-  // a token that is taken out ends its sessions
+  // Removing a token closes the sessions that use it.
   const gone = new Promise((resolve) =>
     first.on('state', (state, reason) => state === 'closed' && resolve(reason?.code)),
   );
@@ -191,6 +194,6 @@ test('a reload ends what is not allowed any more, for those whom it concerns', a
   assert.equal(await gone, 'UNAUTHENTICATED');
   await until(
     () => readFileSync(file, 'utf8').includes('"action":"subscribe","target":"1001","result":"FORBIDDEN"'),
-    'it is written',
+    'the audit entry is written',
   );
 });

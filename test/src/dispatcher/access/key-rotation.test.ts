@@ -10,7 +10,7 @@ import { folder, InProcessDaemon, quiet } from '../../support/in-process-daemon.
 import { writeKeys } from '../../support/keys.js';
 import { until } from '../../support/wait.js';
 
-test('a key that is taken away leaves what runs; a new session with it is refused, and told; a new key comes in (F105)', async (t) => {
+test('revoking a key keeps existing sessions and rejects new ones, while a newly allowed key connects (F105)', async (t) => {
   const { transport, address, options } = await secured(t);
   const provider = await connectProvider(address, options(known));
   provider.provide(100, (subscription) => subscription.respond('item'));
@@ -21,33 +21,33 @@ test('a key that is taken away leaves what runs; a new session with it is refuse
   transport.setCurve({ ...server, allowedKeys: [other.publicKey] });
   assert.equal((await new Promise<{ text(): string }>((got) => client.subscribe(100, {}, got))).text(), 'item');
   await assert.rejects(connect(address, options(known)), { code: 'HANDSHAKE_REFUSED' });
-  // a key that is renewed in place counts from the next attempt
+  // A replaced client key takes effect at the next connection attempt.
   mine.transport.setCurve({ ...other, serverKey: server.publicKey });
   const renewed = await connect(address, options(other));
   await Promise.all([renewed.close(), provider.close(), client.close()]);
   assert.deepEqual(errors, []);
 });
 
-test('a client whose key was taken away hears why it does not come back, once, and comes back with a new one (F105)', async (t) => {
+test('a client with a revoked key gets one error, keeps retrying and reconnects with a new key (F105)', async (t) => {
   const first = await secured(t);
   const mine = first.options(known);
   const client = await connect(first.address, mine);
   const errors: string[] = [];
   client.on('error', ({ code }) => errors.push(code));
-  // the dispatcher restarts with another list at the same address
+  // Restart the dispatcher on the same address with a different allowlist.
   await first.transport.close();
   await secured(t, first.address, other);
-  await until(() => errors.length > 0, 'the refusal was told');
-  await until(() => mine.transport.counters.refusedHandshakes >= 2, 'it is tried on');
+  await until(() => errors.length > 0, 'the rejection is reported');
+  await until(() => mine.transport.counters.refusedHandshakes >= 2, 'the client retries');
   assert.deepEqual([errors, client.state], [['HANDSHAKE_REFUSED'], 'disconnected']);
   mine.transport.setCurve({ ...other, serverKey: server.publicKey });
-  await until(() => client.state === 'connected', 'it is back');
+  await until(() => client.state === 'connected', 'the client reconnects');
   await client.close();
 });
 
 const renewed = curveKeyPair();
 
-/** A daemon with keys in files, and how a client comes in with a pair. */
+/** Starts a daemon with key files, and returns a function that connects a client with a given key pair. */
 async function daemon(t: TestContext, services: object[] = [{ code: 100 }], more: object = {}) {
   const keys = folder(t);
   const { curve } = writeKeys(keys, { own: server, allowed: [known.publicKey] });
@@ -60,7 +60,7 @@ async function daemon(t: TestContext, services: object[] = [{ code: 100 }], more
   return { local, keys, curve, enter };
 }
 
-test('SIGHUP reads the list anew: new connections are held to it, running ones go on (F105)', async (t) => {
+test('a reload applies a new key allowlist to new connections and keeps existing ones (F105)', async (t) => {
   const { local, keys, enter } = await daemon(t);
   const provider = await connectProvider(local.address, {
     ...quiet,
@@ -81,28 +81,28 @@ test('SIGHUP reads the list anew: new connections are held to it, running ones g
   assert.equal((await local.daemon.reload())?.diff.unchanged, true);
 });
 
-test('a key file that became bad refuses the reload, says why, and the old keys stay (F105)', async (t) => {
+test('an invalid key file fails the reload with a reason, and the old keys stay in effect (F105)', async (t) => {
   const { local, keys, curve, enter } = await daemon(t);
-  const faults: [spoil: () => void, says: RegExp][] = [
-    [() => rmSync(curve.allowedKeysFile), /allowedKeysFile: .*no such file/],
+  const faults: [corrupt: () => void, expected: RegExp][] = [
+    [() => rmSync(curve.allowedKeysFile), /allowedKeysFile: .*the file does not exist/],
     [() => writeFileSync(curve.allowedKeysFile, 'nonsense\n'), /allowedKeysFile: .*line 1: this is no key/],
-    [() => writeFileSync(curve.allowedKeysFile, ''), /nobody could come in/],
-    [() => writeFileSync(curve.secretKeyFile, other.secretKey), /does not belong to the public key/],
-    [() => rmSync(curve.publicKeyFile), /publicKeyFile: .*no such file/],
+    [() => writeFileSync(curve.allowedKeysFile, ''), /no client could connect/],
+    [() => writeFileSync(curve.secretKeyFile, other.secretKey), /does not match the public key/],
+    [() => rmSync(curve.publicKeyFile), /publicKeyFile: .*the file does not exist/],
   ];
-  for (const [spoil, says] of faults) {
+  for (const [corrupt, expected] of faults) {
     writeKeys(keys, { own: server, allowed: [other.publicKey] });
-    spoil();
+    corrupt();
     assert.equal(await local.daemon.reload(), undefined);
     const { error } = local.logged.findLast(({ msg }) => /refused/.test(String(msg)) && msg !== 'handshake refused')!;
-    assert.match(String(error), says);
+    assert.match(String(error), expected);
     assert.ok(!JSON.stringify(local.logged).includes(server.secretKey));
     await enter(known);
   }
   await assert.rejects(enter(other), { code: 'HANDSHAKE_REFUSED' });
 });
 
-test('a new pair of the dispatcher, and switching keys on or off, says that it needs a restart; the list counts (F105)', async (t) => {
+test("changing the dispatcher's key pair or toggling CURVE requires a restart, while allowlist changes apply at once (F105)", async (t) => {
   const { local, keys, curve, enter } = await daemon(t);
   writeKeys(keys, { own: renewed, allowed: [other.publicKey] });
   for (let round = 0; round < 2; round++) {
@@ -120,13 +120,13 @@ test('a new pair of the dispatcher, and switching keys on or off, says that it n
   await assert.rejects(enter(known), { code: 'HANDSHAKE_REFUSED' });
 });
 
-test('the key of a provider that is dialled is renewed by a reload; a wrong one is logged and never plain text (F105)', async (t) => {
+test("a reload updates a static provider's key, and a wrong key is logged without a plaintext fallback (F105)", async (t) => {
   const provider = await bind('tcp://127.0.0.1:0', { ...quiet, curve: { ...other, allowedKeys: [server.publicKey] } });
   t.after(() => provider.close());
   provider.provide(100, () => 'here');
   const services = (serverKey: string) => [{ code: 100, providers: [{ address: provider.address!, serverKey }] }];
   const { local, curve, enter } = await daemon(t, services(renewed.publicKey));
-  await until(() => local.logged.some(({ msg }) => msg === 'provider refuses us'), 'the refusal is logged');
+  await until(() => local.logged.some(({ msg }) => msg === 'provider refuses us'), 'the rejection is logged');
   local.write({ listen: [local.address], services: services(other.publicKey), curve });
   assert.deepEqual((await local.daemon.reload())?.diff.live, ['serverKey']);
   const client = await enter(known);

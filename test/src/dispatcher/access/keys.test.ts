@@ -12,7 +12,7 @@ const [server, known, listed, other] = [curveKeyPair(), curveKeyPair(), curveKey
 const nonce = Uint8Array.of(1, 2, 3);
 const bytes = ({ publicKey }: Pair) => curveKeyBytes(publicKey)!;
 
-test('only the owner of a key can show it, to one dispatcher and for one session', () => {
+test('a key proof requires the secret key and is valid for only one dispatcher and one session', () => {
   const proof = proveKey(known.secretKey, server.publicKey, nonce)!;
   const shown = { key: bytes(known), proof, nonce };
   assert.ok(hasKey(server.secretKey, shown));
@@ -22,14 +22,14 @@ test('only the owner of a key can show it, to one dispatcher and for one session
   for (const wrong of [new Uint8Array(0), proof.slice(1), proveKey(listed.secretKey, server.publicKey, nonce)!]) {
     assert.ok(!hasKey(server.secretKey, { ...shown, proof: wrong }));
   }
-  // with these keys everybody has the same secret
+  // These degenerate keys would give every peer the same shared secret.
   for (const key of [new Uint8Array(32), Uint8Array.of(1, ...Array(31).fill(0)), new Uint8Array(3)]) {
     assert.equal(proveKey(server.secretKey, key, nonce), undefined);
     assert.ok(!hasKey(server.secretKey, { key, proof, nonce }));
   }
 });
 
-test('a key has a name and a role; an unknown one has neither, and a token goes first', async (t) => {
+test('a listed key grants its name and role, an unlisted key is rejected, and a token takes precedence', async (t) => {
   const access = {
     roles: { viewer: { subscribe: [1] }, owner: { subscribe: 'all', admin: ['view'] } },
     keys: [known, other].map(({ publicKey }, index) => ({
@@ -53,7 +53,7 @@ test('a key has a name and a role; an unknown one has neither, and a token goes 
   const code = (wanted: string) => (error: TrunklineError) => error.code === wanted;
 
   const warned = local.logged.filter(({ path }) => path === '$.access.keys[1].key').map(({ msg }) => msg);
-  assert.deepEqual(warned, ['nobody comes in with this key: it is not in "curve.allowedKeysFile"']);
+  assert.deepEqual(warned, ['this key cannot connect because it is not listed in "curve.allowedKeysFile"']);
   const client = await enter(known);
   assert.deepEqual(whoIs(), ['plant 7: viewer']);
   await assert.rejects(client.request(2), code('FORBIDDEN'));
@@ -61,7 +61,7 @@ test('a key has a name and a role; an unknown one has neither, and a token goes 
   await enter(known, 'token');
   assert.deepEqual(whoIs(), ['plant 7: viewer', 'ada: owner']);
 
-  // a wrong proof, and a right one where others could have listened
+  // Send an invalid proof, and then a valid proof over an unencrypted link.
   const { dispatcher } = local;
   const hello = { nonce, instance: nonce, heartbeatMs: 1000, key: bytes(known) };
   const answer = (proof: Uint8Array, encrypted: boolean) => {
@@ -73,7 +73,7 @@ test('a key has a name and a role; an unknown one has neither, and a token goes 
   assert.equal(answer(nonce, true), 'UNAUTHENTICATED');
   assert.equal(answer(proveKey(known.secretKey, server.publicKey, nonce)!, false), 'UNAUTHENTICATED');
 
-  // a reload gives the key another role; without an entry its sessions have to show something else
+  // A reload can change the key's role. Removing the key closes its sessions.
   const listen = [local.address];
   const keys = [{ ...access.keys[0]!, role: 'owner' }];
   local.write({ listen, services, curve, access: { ...access, keys } });

@@ -6,7 +6,7 @@ import { configure, MemoryDispatcher, noHandlers, nothing, type RawPeer } from '
 
 const services = [{ code: 100 }];
 
-/** Peers that connect from one address after the other; returns those that got in. */
+/** Connects `count` peers from one address in sequence, and returns the peers that were accepted. */
 async function enter(made: MemoryDispatcher, from: string, count: number, token = ''): Promise<RawPeer[]> {
   const peers: RawPeer[] = [];
   for (let index = 0; index < count; index++) {
@@ -16,7 +16,7 @@ async function enter(made: MemoryDispatcher, from: string, count: number, token 
   return peers.filter(({ session, closed }) => session.state === 'open' && closed === undefined);
 }
 
-test('whoever has an address of IPv6 has its network; one of IPv4 stands for itself', () => {
+test('groups IPv6 addresses by /64 prefix and treats IPv4 addresses individually', () => {
   const same = ['2001:db8:0:7::1', '2001:db8:0:7:ffff::2', '2001:db8:0:7:1:2:3:4'];
   assert.deepEqual(same.map(networkOf), Array(3).fill('2001:db8:0:7'));
   assert.notEqual(networkOf('2001:db8:0:8::1'), networkOf('2001:db8:0:7::1'));
@@ -29,16 +29,16 @@ test('whoever has an address of IPv6 has its network; one of IPv4 stands for its
   ]);
 });
 
-test('who was away for long is forgotten, and who has a session is not', () => {
-  const visitors = new ClientQuotas();
-  visitors.find('address', 'stays', 0).users++;
-  for (let index = 0; index < 1000; index++) visitors.find('address', `10.0.0.${index}`, 1000 + index);
-  assert.equal(visitors.size, 1001);
-  visitors.find('name', 'new', 3000 + BURST_SECONDS * 1000);
-  assert.equal(visitors.size, 2);
+test('evicts idle quotas but keeps those with open sessions', () => {
+  const quotas = new ClientQuotas();
+  quotas.find('address', 'stays', 0).users++;
+  for (let index = 0; index < 1000; index++) quotas.find('address', `10.0.0.${index}`, 1000 + index);
+  assert.equal(quotas.size, 1001);
+  quotas.find('name', 'new', 3000 + BURST_SECONDS * 1000);
+  assert.equal(quotas.size, 2);
 });
 
-test('one address begins so many sessions a second, and what it saved up; others are let in meanwhile', async () => {
+test('rate limits new sessions per address with a burst, without affecting other addresses', async () => {
   const made = await MemoryDispatcher.start(services, { limits: { sessionsPerSecond: 2 } });
   assert.equal((await enter(made, '10.0.0.1', 30)).length, 2 * BURST_SECONDS);
   assert.equal((await enter(made, '10.0.0.2', 1)).length, 1);
@@ -46,12 +46,12 @@ test('one address begins so many sessions a second, and what it saved up; others
   assert.equal(limits.reached.sessions, 10);
   await made.advance(600);
   assert.equal((await enter(made, '10.0.0.1', 2)).length, 1);
-  const told = audit.newest().filter(({ action }) => action === 'limit');
-  assert.ok(told.length > 0 && told.length <= 2, 'not one for each');
-  assert.equal(`${told[0]!.target} ${told[0]!.result}`, 'sessions LIMIT_EXCEEDED');
+  const reported = audit.newest().filter(({ action }) => action === 'limit');
+  assert.ok(reported.length > 0 && reported.length <= 2, 'rejections are merged in the audit log');
+  assert.equal(`${reported[0]!.target} ${reported[0]!.result}`, 'sessions LIMIT_EXCEEDED');
 });
 
-test('one name may do so much from wherever it comes, and a reload changes how much', async () => {
+test('rate limits requests per name across addresses, and applies a reloaded limit', async () => {
   const access = {
     roles: { all: { subscribe: 'all' } },
     tokens: ['ada', 'bob'].map((name) => ({
@@ -81,7 +81,7 @@ test('one name may do so much from wherever it comes, and a reload changes how m
   assert.deepEqual(await refused(second!, 6, 50), []);
 });
 
-test('one session has so many different filters; equal ones count once, and those that are given up no more', async () => {
+test('limits the distinct filters per session, counting duplicates once and releasing cancelled ones', async () => {
   const made = await MemoryDispatcher.start([{ code: '100-199' }], { session: { maxFilters: 2 } });
   const peer = await made.peer();
   const ask = async (request: number, filter: string, code = 100) => {
@@ -95,7 +95,7 @@ test('one session has so many different filters; equal ones count once, and thos
   assert.deepEqual(await ask(4, 'key == "a"', 101), []);
   assert.deepEqual(await ask(5, ''), []);
   peer.cancel(1);
-  assert.deepEqual(await ask(6, 'key == "c"'), ['LIMIT_EXCEEDED'], 'the first is still in use');
+  assert.deepEqual(await ask(6, 'key == "c"'), ['LIMIT_EXCEEDED'], 'the first filter is still in use');
   peer.cancel(4, 101);
   assert.deepEqual(await ask(7, 'key == "c"'), []);
   assert.equal(made.dispatcher.core.limits.reached.filters, 2);
@@ -104,7 +104,7 @@ test('one session has so many different filters; equal ones count once, and thos
   assert.deepEqual(made.leftovers(), nothing);
 });
 
-test('sessions beyond the bound of all of them are counted and told, too', async () => {
+test('counts and audits sessions rejected by maxSessions', async () => {
   const made = await MemoryDispatcher.start(services, { session: { maxSessions: 2 } });
   assert.equal((await enter(made, '10.0.0.1', 5)).length, 2);
   const { limits, audit } = made.dispatcher.core;

@@ -7,8 +7,8 @@ import { rights } from '../../../../dispatcher/dist/access/role.js';
 import { actions, views } from '../../../../dispatcher/dist/admin/index.js';
 import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
 
-test('every role, every view and action, both doors: allowed is what the role says, and each refusal is noted', async (t) => {
-  // a role for each right, one with all and one with none
+test('enforces admin permissions for every view and action over the protocol and HTTP, and audits each denial', async (t) => {
+  // Define one role per permission, one role with all permissions and one with none.
   const roles = Object.fromEntries([...rights.map((right) => [right, [right]]), ['all', rights], ['none', []]]);
   const access = {
     roles: Object.fromEntries(Object.entries(roles).map(([name, admin]) => [name, { admin }])),
@@ -20,7 +20,7 @@ test('every role, every view and action, both doors: allowed is what the role sa
   };
   const local = await InProcessDaemon.start(t, [{ code: 1 }], { access, http: '127.0.0.1:0' });
   const http = local.dispatcher.httpAddress!;
-  const questions = [
+  const requests = [
     ...Object.entries(views).map(([name, { right }]) => ({ ask: { show: name }, right })),
     ...Object.entries(actions).map(([name, { right }]) => ({ ask: { do: name }, right })),
   ];
@@ -29,7 +29,7 @@ test('every role, every view and action, both doors: allowed is what the role sa
     const client = await connect(local.address, { ...quiet, token: role });
     t.after(() => client.close());
     const headers = { authorization: `Bearer ${role}`, 'content-type': 'application/json' };
-    for (const { ask, right } of questions) {
+    for (const { ask, right } of requests) {
       const wanted = (allowed as readonly string[]).includes(right);
       const error = await client.request(0, { params: ask }).then(
         () => undefined,
@@ -47,8 +47,8 @@ test('every role, every view and action, both doors: allowed is what the role sa
     assert.equal(metrics.status, (allowed as readonly string[]).includes('metrics') ? 200 : 403, role);
   }
   assert.equal(local.dispatcher.core.audit.results.get('FORBIDDEN'), refused);
-  const stranger = await fetch(`${http}/api/status`, { headers: { authorization: 'Bearer wrong' } });
-  assert.equal(stranger.status, 401);
+  const unauthenticated = await fetch(`${http}/api/status`, { headers: { authorization: 'Bearer wrong' } });
+  assert.equal(unauthenticated.status, 401);
   const [newest] = local.dispatcher.core.audit.newest();
   assert.equal(`${newest?.action} ${newest?.target} ${newest?.result}`, 'enter http UNAUTHENTICATED');
 });

@@ -8,7 +8,7 @@ import { folder, InProcessDaemon, quiet } from '../../support/in-process-daemon.
 import { writeKeys } from '../../support/keys.js';
 import { until } from '../../support/wait.js';
 
-test('a wrong server key, a key that is not on the list and none at all are told, and not as a timeout (F43)', async (t) => {
+test('reports a wrong server key, an unlisted key and a missing key as HANDSHAKE_REFUSED instead of a timeout (F43)', async (t) => {
   const { transport, address, options } = await secured(t);
   const wrong = {
     'wrong server key': options(known, other.publicKey),
@@ -19,13 +19,13 @@ test('a wrong server key, a key that is not on the list and none at all are told
     await assert.rejects(connect(address, each), { code: 'HANDSHAKE_REFUSED' }, what);
   }
   await assert.rejects(connectProvider(address, options(other)), { code: 'HANDSHAKE_REFUSED' });
-  // the accepting end hears of it by an event of its own
-  await until(() => transport.counters.refusedHandshakes >= 4, 'all four are counted');
+  // The server learns of each failed handshake asynchronously.
+  await until(() => transport.counters.refusedHandshakes >= 4, 'all four failures are counted');
   const client = await connect(address, options(known));
   await client.close();
 });
 
-test('of several addresses the one that takes the keys is found (F43)', async (t) => {
+test("connects to the address that accepts the client's key when given several (F43)", async (t) => {
   const [one, two] = [await secured(t), await secured(t)];
   one.transport.setCurve({ ...server, allowedKeys: [other.publicKey] });
   const client = await connect([one.address, two.address], { ...one.options(known), attemptMs: 60_000 });
@@ -33,7 +33,7 @@ test('of several addresses the one that takes the keys is found (F43)', async (t
   await client.close();
 });
 
-test('the configured dispatcher refuses a wrong server key and a key that is not listed, and logs and counts it (F43)', async (t) => {
+test('the dispatcher rejects, logs and counts handshakes with a wrong server key or an unlisted key (F43)', async (t) => {
   const { curve } = writeKeys(folder(t), { own: server, allowed: [known.publicKey] });
   const local = await InProcessDaemon.start(t, [{ code: 100 }], { curve });
   const refused = () => local.logged.filter(({ msg }) => msg === 'handshake refused').length;
@@ -44,7 +44,7 @@ test('the configured dispatcher refuses a wrong server key and a key that is not
     'a pair of nobody': { serverKey: server.publicKey },
   };
   for (const [what, keys] of Object.entries(wrong)) {
-    // within 3 seconds
+    // The rejection must arrive within 3 seconds.
     const signal = AbortSignal.timeout(3000);
     await assert.rejects(
       connect(local.address, { ...quiet, curve: keys, signal }),
@@ -55,7 +55,7 @@ test('the configured dispatcher refuses a wrong server key and a key that is not
       code: 'HANDSHAKE_REFUSED',
     });
   }
-  assert.ok(refused() > 0, 'it is logged');
+  assert.ok(refused() > 0, 'the rejection is logged');
   const provider = await connectProvider(local.address, { ...quiet, curve: mine });
   t.after(() => provider.close());
   provider.provide(100, () => 'here');
@@ -68,7 +68,7 @@ test('the configured dispatcher refuses a wrong server key and a key that is not
   assert.ok(status.transport.refusedHandshakes >= 4, JSON.stringify(status));
 });
 
-test('keys that cannot be used are refused before anything is dialled (F43)', async () => {
+test('rejects invalid key options before connecting (F43)', async () => {
   const dial = (curve: ConnectOptions['curve'], more: object = {}) =>
     assert.rejects(connect('tcp://127.0.0.1:1', { ...quiet, ...more, ...(curve === undefined ? {} : { curve }) }), {
       code: 'OPTION_INVALID',

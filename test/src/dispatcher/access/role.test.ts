@@ -4,7 +4,7 @@ import { AccessRole, allCodes, joinedCodes } from '../../../../dispatcher/dist/a
 import { Expiry } from '../../../../dispatcher/dist/peers/expiry.js';
 import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
 
-test('ranges are joined, and a role agrees with a look at each of them', () => {
+test('permission checks on merged code ranges agree with a linear search of the original ranges', () => {
   let seed = 7;
   const next = (max: number) => {
     seed = (seed * 48271) % 0x7fffffff;
@@ -31,7 +31,7 @@ test('ranges are joined, and a role agrees with a look at each of them', () => {
   }
 });
 
-test('a session ends when its token does, and its peer may come back', async () => {
+test('closes a session when its token expires', async () => {
   const made = await MemoryDispatcher.start([{ code: 100 }]);
   const peer = await made.peer();
   const [state] = made.dispatcher.peers.values();

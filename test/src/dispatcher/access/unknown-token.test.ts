@@ -9,7 +9,7 @@ const service = (code: number | string, more: object = {}) => ({
   ...more,
 });
 
-test('credentials that are not among the tokens are refused before anything exists', async () => {
+test('rejects a peer without a valid token before creating any state for it', async () => {
   const made = await MemoryDispatcher.start([service(100)], { tokens: ['right'] });
   const peer = await made.peer();
   assert.equal(peer.closed, 'UNAUTHENTICATED');

@@ -1,8 +1,8 @@
 import { fileURLToPath } from 'node:url';
 
-/** The parts of amqplib that its package does not export: a second opinion on every method of the protocol. */
+/** amqplib's internal codec, used as a reference implementation for every AMQP method. */
 interface AmqplibDefinitions {
-  /** @param args what stands behind class and method */
+  /** @param args The method payload after the class and method IDs. */
   decode(id: number, args: Buffer): Record<string, unknown>;
   encodeMethod(id: number, channel: number, fields: object): Buffer;
   encodeProperties(id: number, channel: number, size: number, fields: object): Buffer;

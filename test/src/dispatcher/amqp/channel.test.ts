@@ -23,7 +23,7 @@ const consume = async (client: RawClient, more: Partial<MethodArguments<'basic.c
   return client.expect('basic.consume-ok');
 };
 
-/** Takes so many deliveries, with their bodies. */
+/** Reads `count` deliveries, including their bodies. */
 async function deliveries(
   client: RawClient,
   count: number,
@@ -31,11 +31,11 @@ async function deliveries(
   const found = [];
   for (let index = 0; index < count; index++) {
     const { deliveryTag, redelivered } = await client.expect('basic.deliver');
-    await until(() => client.frames.length > 0, 'its header');
+    await until(() => client.frames.length > 0, 'the content header arrives');
     const size = Number(client.frames.shift()!.payload.readBigUInt64BE(4));
     let body = '';
     while (Buffer.byteLength(body) < size) {
-      await until(() => client.frames.length > 0, 'its body');
+      await until(() => client.frames.length > 0, 'the body arrives');
       body += client.frames.shift()!.payload.toString();
     }
     found.push({ tag: Number(deliveryTag), redelivered, body });
@@ -43,11 +43,11 @@ async function deliveries(
   return found;
 }
 
-test('a message is the same however its frames come', async (context) => {
+test('assembles a message regardless of how it is split into frames', async (context) => {
   const { client } = await withQueue(context);
   await consume(client, { noAck: true });
   const bodies = ['', 'x', 'text', 'y'.repeat(10_000), 'é'.repeat(200_000)];
-  // in one piece, in several frames, and byte by byte over the socket
+  // Send bodies in one frame, in several frames, and then one byte at a time.
   for (const [index, body] of bodies.entries()) client.send(publish(1, 'q', body, [4000, 100_000][index % 2]));
   assert.deepEqual(
     (await deliveries(client, bodies.length)).map(({ body }) => body.length),
@@ -62,23 +62,23 @@ test('a message is the same however its frames come', async (context) => {
   assert.equal((await deliveries(client, 1))[0]!.body, 'a body');
 });
 
-test('a message is handed on with its last byte, wherever the stream is cut', async (context) => {
+test('publishes a message as soon as its last byte arrives, wherever the input is split', async (context) => {
   const { server, client } = await withQueue(context);
   await consume(client, { noAck: true });
   const [connection] = server.listener.connections;
   const bytes = publish(1, 'q', 'a body', 4);
   for (let cut = 1; cut < bytes.length; cut++) {
-    // as the connection does with what it reads
-    const cutter = new FrameDecoder(connection!, 4096);
+    // Feed the decoder in the same way as the connection does.
+    const decoder = new FrameDecoder(connection!, 4096);
     for (const part of [bytes.subarray(0, cut), bytes.subarray(cut)]) {
-      cutter.read(part);
+      decoder.read(part);
       connection!.channels.flushInput();
     }
     assert.equal((await deliveries(client, 1))[0]!.body, 'a body', `cut at ${cut}`);
   }
 });
 
-test('frames of other channels may come between those of a message', async (context) => {
+test('allows frames of other channels between the frames of a message', async (context) => {
   const { client } = await withQueue(context);
   await consume(client, { noAck: true });
   client.send(method(2, 'channel.open', {}));
@@ -97,7 +97,7 @@ test('frames of other channels may come between those of a message', async (cont
   assert.deepEqual((await deliveries(client, 2)).map(({ body }) => body).sort(), ['one', 'two']);
 });
 
-test('a channel error closes the channel alone, and what was under way is no error', async (context) => {
+test('a channel error closes only that channel, and frames still in flight are ignored', async (context) => {
   const { client } = await withQueue(context);
   client.send(publish(1, 'q', 'text', 4000, 'no such exchange'), publish(1, 'q', 'more'));
   const { replyCode, replyText, classId, methodId, channel } = await client.expect('channel.close');
@@ -108,7 +108,7 @@ test('a channel error closes the channel alone, and what was under way is no err
   assert.equal((await client.expect('queue.declare-ok')).messageCount, 0);
 });
 
-test('an unknown or second acknowledgement is 406, and everything is given back', async (context) => {
+test('an unknown or duplicate acknowledgement closes the channel with 406 and requeues its messages', async (context) => {
   const { client } = await withQueue(context);
   await consume(client);
   client.send(publish(1, 'q', 'one'), publish(1, 'q', 'two'));
@@ -126,7 +126,7 @@ test('an unknown or second acknowledgement is 406, and everything is given back'
   assert.deepEqual(await deliveries(client, 1), [{ tag: 1, redelivered: true, body: 'two' }]);
 });
 
-test('acknowledgements in any order settle what they name', async (context) => {
+test('acknowledgements in random order settle exactly the given delivery tags', async (context) => {
   const { server, client } = await withQueue(context);
   await consume(client);
   const random = seededRandom(4);
@@ -153,11 +153,11 @@ test('acknowledgements in any order settle what they name', async (context) => {
       break;
     }
   }
-  await until(() => server.broker.find('q').inFlight.size === 0, 'all are settled');
+  await until(() => server.broker.find('q').inFlight.size === 0, 'all deliveries are settled');
   assert.equal(client.methods.includes('channel.close'), false);
 });
 
-test('reject and nack give back or make dead letters; recover gives back all', async (context) => {
+test('reject and nack requeue or dead-letter a message, and recover requeues all messages', async (context) => {
   const { server, client } = await withQueue(context);
   await consume(client);
   client.send(...['1', '2', '3', '4'].map((body) => publish(1, 'q', body)));
@@ -180,7 +180,7 @@ test('reject and nack give back or make dead letters; recover gives back all', a
   );
 });
 
-test('get gives one message with what is left, or says that there is none', async (context) => {
+test('basic.get returns one message with the remaining count, or get-empty', async (context) => {
   const { client } = await withQueue(context);
   client.send(publish(1, 'q', 'one'), publish(1, 'q', 'two'), method(1, 'basic.get', { queue: 'q', noAck: true }));
   const { messageCount, redelivered, routingKey, exchange } = await client.expect('basic.get-ok');
@@ -190,7 +190,7 @@ test('get gives one message with what is left, or says that there is none', asyn
   await client.expect('basic.get-empty');
 });
 
-test('publishes are confirmed together where that is possible, and refused ones are named', async (context) => {
+test('coalesces publisher confirms, and nacks rejected messages individually', async (context) => {
   const { server, client } = await withQueue(context);
   client.send(method(1, 'confirm.select', { noWait: false }));
   await client.expect('confirm.select-ok');
@@ -205,11 +205,11 @@ test('publishes are confirmed together where that is possible, and refused ones 
   assert.equal(server.broker.find('q').ready.length, 4);
 });
 
-test('a mandatory message that nobody wants comes back before it is confirmed', async (context) => {
+test('returns an unroutable mandatory message before confirming it', async (context) => {
   const { client } = await withQueue(context);
   client.send(method(1, 'confirm.select', { noWait: true }));
   const bytes = publish(1, 'nowhere', 'text');
-  // the bits stand at the end of the first frame
+  // Set the mandatory bit, which is in the last payload byte of the method frame.
   bytes[7 + bytes.readUInt32BE(3) - 1] = 1;
   client.send(bytes);
   const { replyCode, replyText, routingKey } = await client.expect('basic.return');
@@ -217,7 +217,7 @@ test('a mandatory message that nobody wants comes back before it is confirmed', 
   assert.equal((await client.expect('basic.ack')).deliveryTag, 1);
 });
 
-test('a transaction counts with its commit, and not at all after a rollback', async (context) => {
+test('a transaction takes effect on commit and is discarded on rollback', async (context) => {
   const { server, client } = await withQueue(context);
   const { ready, inFlight } = server.broker.find('q');
   client.send(publish(1, 'q', 'one'), publish(1, 'q', 'two'));
@@ -245,7 +245,7 @@ test('a transaction counts with its commit, and not at all after a rollback', as
   assert.equal((await client.expect('channel.close')).replyCode, 406);
 });
 
-test('a consumer hears when its queue is gone, and a tag is used once', async (context) => {
+test('notifies a consumer when its queue is deleted, and rejects a reused consumer tag', async (context) => {
   const { client } = await withQueue(context);
   const { consumerTag } = await consume(client, { consumerTag: '' });
   assert.match(consumerTag, /^amq\.ctag-/);
@@ -262,7 +262,7 @@ test('a consumer hears when its queue is gone, and a tag is used once', async (c
   assert.match(replyText, /attempt to reuse consumer tag 'c'/);
 });
 
-test('what is said while a method waits is done after it, and other channels go on', async (context) => {
+test('processes frames received during a pending method afterwards, in order', async (context) => {
   const { server, client } = await withQueue(context);
   client.send(
     method(1, 'queue.declare', { ...QUEUE, queue: 'other', arguments: new Map() }),
@@ -278,7 +278,7 @@ test('what is said while a method waits is done after it, and other channels go 
   assert.equal(server.broker.find('other').inFlight.size, 0);
 });
 
-test('a stuck consumer gets a bounded number of bytes, and the rest when it reads again', async (context) => {
+test('limits the data buffered for a stalled consumer, and resumes when the consumer reads again', async (context) => {
   const { server, client } = await withQueue(context);
   await consume(client, { noAck: true });
   client.socket.pause();

@@ -28,7 +28,7 @@ const names = Object.keys(methodTable) as MethodName[];
 const bytesOf = (hex: string) => Uint8Array.from(Buffer.from(hex.replaceAll(' ', ''), 'hex'));
 const plain = (value: unknown): unknown => (Buffer.isBuffer(value) ? value.toString() : value);
 
-/** A value for each kind of argument, and what amqplib calls it. */
+/** Generates a random value for an argument kind, in both Trunkline's and amqplib's representation. */
 function sample(kind: string, random: () => number): { ours: unknown; theirs: unknown } {
   const both = (value: unknown) => ({ ours: value, theirs: value });
   switch (kind) {
@@ -49,7 +49,7 @@ function sample(kind: string, random: () => number): { ours: unknown; theirs: un
   }
 }
 
-test('every method is read and written as amqplib does it', () => {
+test('encodes and decodes every method like amqplib', () => {
   const random = seededRandom(1);
   assert.equal(names.length, 66);
   for (let round = 0; round < 20; round++) {
@@ -65,7 +65,7 @@ test('every method is read and written as amqplib does it', () => {
         const { theirs } = samples[index]!;
         if (theirs !== undefined) assert.deepEqual(plain(value), theirs, `${name}: ${Object.keys(decoded)[index]}`);
       }
-      // what it encodes from these values is the same
+      // amqplib must encode the decoded values to the same bytes.
       const again = definitions.encodeMethod(methodId(name), 0, decoded);
       assert.equal(again.subarray(7, -1).toString('hex'), Buffer.from(payload).toString('hex'), name);
       const known = Object.entries(args).filter(([field]) => !field.startsWith('reserved'));
@@ -74,7 +74,7 @@ test('every method is read and written as amqplib does it', () => {
   }
 });
 
-test('a table keeps the types that it has on the wire', () => {
+test('a field table preserves its wire types in a round trip', () => {
   const table: FieldTable = new Map<string, FieldValue>([
     ['text', { type: 'S', value: 'é' }],
     ['no text', { type: 'S', value: bytesOf('ff fe') }],
@@ -111,7 +111,7 @@ test('a table keeps the types that it has on the wire', () => {
   assert.deepEqual(encodeTable(decodeTable(bytes)), bytes);
 });
 
-test('tables are read and written as amqplib does it', () => {
+test('encodes and decodes field tables like amqplib', () => {
   const theirs = {
     text: 'é',
     number: 7,
@@ -133,7 +133,7 @@ test('tables are read and written as amqplib does it', () => {
   assert.deepEqual(tables.decodeFields(Buffer.from(encodeTable(table))), theirs);
 });
 
-test('properties are read and written as amqplib does it', () => {
+test('encodes and decodes message properties like amqplib', () => {
   const ours: ContentProperties = {
     contentType: 'text/plain',
     contentEncoding: 'gzip',
@@ -156,7 +156,7 @@ test('properties are read and written as amqplib does it', () => {
     const header = encodeHeader(some, 2 ** 40);
     const theirs = { ...some, ...(some.headers === undefined ? {} : { headers: { a: 'b' } }) };
     const frame = definitions.encodeProperties(definitions.BasicProperties, 1, 0, theirs);
-    // all but the size of the body, which amqplib writes into the finished frame
+    // Skip the body size, which amqplib fills in later.
     assert.equal(Buffer.from(header.subarray(12)).toString('hex'), frame.subarray(19, -1).toString('hex'));
     assert.deepEqual(decodeProperties(header), some);
     assert.ok(isWholeHeader(header, 0, header.length));
@@ -164,7 +164,7 @@ test('properties are read and written as amqplib does it', () => {
   }
 });
 
-test('what is written may be much longer than expected', () => {
+test("encodes values larger than the writer's initial buffer", () => {
   const headers: FieldTable = new Map([['x'.repeat(255), { type: 'S', value: 'y'.repeat(5000) }]]);
   assert.deepEqual(decodeProperties(encodeHeader({ headers, appId: 'app' }, 1)), { headers, appId: 'app' });
   const args = { newSecret: 'z'.repeat(300), reason: '' };
@@ -174,7 +174,7 @@ test('what is written may be much longer than expected', () => {
   });
 });
 
-test('nested tables, unknown types and methods, and everything that is cut are refused', () => {
+test('rejects deeply nested tables, unknown types, unknown methods and truncated input', () => {
   let deep: FieldValue = { type: 'V', value: undefined };
   for (let depth = 0; depth < 100; depth++) deep = { type: 'A', value: [deep] };
   const refused = [
@@ -190,7 +190,7 @@ test('nested tables, unknown types and methods, and everything that is cut are r
   for (const read of refused) assert.throws(read, AmqpError);
 });
 
-test('malformed tables and methods are refused or read, and nothing else happens', () => {
+test('decoding mutated input either succeeds or throws an AmqpError', () => {
   const random = seededRandom(2);
   const table: FieldTable = new Map<string, FieldValue>([
     ['x-death', { type: 'A', value: [{ type: 'F', value: new Map([['count', { type: 'l', value: 3 }]]) }] }],

@@ -9,7 +9,7 @@ import { frame, HEADER, method, publish, RawClient, text } from './raw-client.js
 
 const TUNE = { channelMax: 2047, frameMax: 131_072, heartbeat: 0 };
 
-test('a client that speaks something else is told what is spoken here', async (context) => {
+test('replies to an unsupported protocol header with the supported header', async (context) => {
   const server = await AmqpTestServer.open(context);
   for (const header of ['AMQP\0\x01\0\0', 'GET / HTTP/1.1\r\n\r\n']) {
     const client = await RawClient.connect(server.port);
@@ -19,7 +19,7 @@ test('a client that speaks something else is told what is spoken here', async (c
   }
 });
 
-test('clients of AMQP 0-9 and 0-8 come in', async (context) => {
+test('accepts the protocol headers of AMQP 0-9 and 0-8', async (context) => {
   const server = await AmqpTestServer.open(context);
   for (const version of [
     [1, 1, 0, 9],
@@ -32,7 +32,7 @@ test('clients of AMQP 0-9 and 0-8 come in', async (context) => {
   }
 });
 
-test('the server says what clients look for', async (context) => {
+test('advertises the mechanisms, product and capabilities that clients expect', async (context) => {
   const server = await AmqpTestServer.open(context);
   const client = await RawClient.connect(server.port);
   client.send(HEADER);
@@ -44,7 +44,7 @@ test('the server says what clients look for', async (context) => {
   client.socket.destroy();
 });
 
-test('AMQPLAIN is a table without its length', async (context) => {
+test('accepts an AMQPLAIN response, which is a table without a length prefix', async (context) => {
   const server = await AmqpTestServer.open(context);
   const client = await RawClient.connect(server.port);
   client.send(HEADER);
@@ -67,7 +67,7 @@ test('AMQPLAIN is a table without its length', async (context) => {
   client.socket.destroy();
 });
 
-test('a wrong password is 403 for those who understand it, and the end of the socket for others', async (context) => {
+test('rejects a wrong password with 403 if the client supports it, and otherwise closes the socket', async (context) => {
   const server = await AmqpTestServer.open(context);
   const told = await RawClient.connect(server.port);
   await told.login('guest', 'wrong', ['authentication_failure_close']);
@@ -82,7 +82,7 @@ test('a wrong password is 403 for those who understand it, and the end of the so
   assert.deepEqual(silent.methods, []);
 });
 
-test('what a client may not choose in tune-ok is refused with 530', async (context) => {
+test('rejects out-of-range values in tune-ok with 530', async (context) => {
   const server = await AmqpTestServer.open(context);
   const wrong: [Partial<MethodArguments<'connection.tune-ok'>>, RegExp][] = [
     [{ channelMax: 0 }, /channel_max = 0 \(no limit\) is higher than the maximum allowed value \(2047\)/],
@@ -102,7 +102,7 @@ test('what a client may not choose in tune-ok is refused with 530', async (conte
   }
 });
 
-test('a virtual host that does not exist is refused with 530', async (context) => {
+test('rejects an unknown virtual host with 530', async (context) => {
   const server = await AmqpTestServer.open(context);
   const client = await RawClient.connect(server.port);
   await client.login('guest', 'guest');
@@ -112,16 +112,16 @@ test('a virtual host that does not exist is refused with 530', async (context) =
   client.socket.destroy();
 });
 
-test('what breaks the protocol ends the connection with its number', async (context) => {
+test('closes the connection with the matching reply code on a protocol violation', async (context) => {
   const server = await AmqpTestServer.open(context);
   const declare = { queue: 'q', passive: true, durable: false, exclusive: false, autoDelete: false, noWait: false };
   const wrong: [string, number, Uint8Array][] = [
     ['a frame that is too long', 501, frame(3, 1, Buffer.alloc(131_073))],
-    ['a frame without its end', 501, Buffer.from([8, 0, 0, 0, 0, 0, 0, 7])],
+    ['a frame with an invalid frame-end byte', 501, Buffer.from([8, 0, 0, 0, 0, 0, 0, 7])],
     ['a channel that was never open', 504, method(7, 'queue.declare', { ...declare, arguments: new Map() })],
     ['a channel that is open already', 504, method(1, 'channel.open', {})],
     ['a body without a message', 505, frame(3, 1, Buffer.from('x'))],
-    ['a header behind a method without content', 505, frame(2, 1, publish(1, 'q', '').subarray(30, 60))],
+    ['a content header without a preceding publish', 505, frame(2, 1, publish(1, 'q', '').subarray(30, 60))],
     ['a heartbeat on a channel', 505, frame(8, 1, Buffer.alloc(0))],
     ['a method that does not exist', 503, frame(1, 1, Buffer.from([0, 60, 0, 99, 0]))],
     ['recover without requeue', 540, method(1, 'basic.recover', { requeue: false })],
@@ -132,14 +132,14 @@ test('what breaks the protocol ends the connection with its number', async (cont
     const client = await server.client(context);
     client.send(bytes);
     assert.equal((await client.expect('connection.close')).replyCode, code, what);
-    // nothing counts behind it but the end
+    // After the error, every method except `close-ok` is ignored.
     client.send(method(1, 'channel.open', {}), method(0, 'connection.close-ok', {}));
     await client.end();
     assert.deepEqual(client.methods, [], what);
   }
 });
 
-test('a connection that ends in any way ends at the broker', async (context) => {
+test('releases the broker connection after both a graceful close and a lost socket', async (context) => {
   const server = await AmqpTestServer.open(context);
   const polite = await server.client(context);
   polite.send(method(0, 'connection.close', { replyCode: 200, replyText: 'bye', classId: 0, methodId: 0 }));
@@ -147,14 +147,14 @@ test('a connection that ends in any way ends at the broker', async (context) => 
   await polite.end();
   const lost = await server.client(context);
   lost.socket.destroy();
-  await until(() => server.listener.connections.size === 0, 'both are gone');
+  await until(() => server.listener.connections.size === 0, 'both connections are closed');
   assert.deepEqual(
     server.broker.connections.map(({ made }) => made.closed),
     [true, true],
   );
 });
 
-test('clients are told that the store takes nothing, once they publish and if they want to know', async (context) => {
+test('sends connection.blocked only to publishing clients that support it', async (context) => {
   const server = await AmqpTestServer.open(context);
   const [publisher, deaf] = [await server.client(context, ['connection.blocked']), await server.client(context)];
   const idle = await server.client(context, ['connection.blocked']);
@@ -171,19 +171,19 @@ test('clients are told that the store takes nothing, once they publish and if th
   }
 });
 
-test('nothing is read while the queues are behind', async (context) => {
+test('stops reading from a connection under backpressure', async (context) => {
   const server = await AmqpTestServer.open(context);
   const client = await server.client(context);
   server.broker.congested = true;
   client.send(publish(1, 'q', 'text'));
-  await until(() => server.listener.reading === 0, 'it stops reading');
+  await until(() => server.listener.reading === 0, 'the connection stops reading');
   client.send(method(2, 'channel.open', {}));
   server.broker.congested = false;
   for (const { port } of server.broker.connections) port.resume();
   await client.expect('channel.open-ok');
 });
 
-test('a secret that expires is renewed, and one that does not needs no other', async (context) => {
+test('update-secret renews an expiring token, and is ignored for credentials that do not expire', async (context) => {
   const logIn: AmqpSettings['logIn'] = async ({ user, password }) =>
     password === 'wrong'
       ? undefined
@@ -199,7 +199,7 @@ test('a secret that expires is renewed, and one that does not needs no other', a
   }
 });
 
-test('silent clients are sent heartbeats, and are gone after two that they owe', async (context) => {
+test('sends heartbeats to an idle client, and disconnects it after two missed heartbeats', async (context) => {
   const server = await AmqpTestServer.open(context);
   const client = await RawClient.connect(server.port);
   await client.login('guest', 'guest');
@@ -209,11 +209,11 @@ test('silent clients are sent heartbeats, and are gone after two that they owe',
     method(0, 'connection.open', { virtualHost: '/' }),
   );
   await client.expect('connection.open-ok');
-  await until(() => client.frames.some(({ type }) => type === 8), 'a heartbeat comes');
+  await until(() => client.frames.some(({ type }) => type === 8), 'a heartbeat arrives');
   await client.end();
 });
 
-test('the end of the server is told to every client', async (context) => {
+test('sends connection.close with 320 to every client on shutdown', async (context) => {
   const server = await AmqpTestServer.open(context);
   const client = await server.client(context);
   const closed = server.listener.close();

@@ -5,7 +5,7 @@ import { FrameDecoder, type FrameSink } from '../../../../dispatcher/dist/amqp/c
 import { below, mutate, randomBytes, seededRandom } from '../../fuzz/random.js';
 import { frame } from './raw-client.js';
 
-/** Notes the frames it gets, those in parts as one. */
+/** Records the decoded frames, reassembling body frames that arrive in parts. */
 class Frames implements FrameSink {
   readonly got: string[] = [];
   parts = true;
@@ -42,7 +42,7 @@ const sent = [
   frame(3, 65_535, Buffer.from([206, 206])),
 ];
 
-test('frames are the same however the stream of bytes is cut', () => {
+test('decodes the same frames wherever the byte stream is split', () => {
   const stream = Buffer.concat(sent);
   const whole = new Frames();
   new FrameDecoder(whole, 4096).read(stream);
@@ -52,54 +52,54 @@ test('frames are the same however the stream of bytes is cut', () => {
       for (let second = first; second <= stream.length; second += 3) {
         const frames = new Frames();
         frames.parts = parts;
-        const cutter = new FrameDecoder(frames, 4096);
+        const decoder = new FrameDecoder(frames, 4096);
         for (const chunk of [stream.subarray(0, first), stream.subarray(first, second), stream.subarray(second)]) {
-          cutter.read(chunk);
+          decoder.read(chunk);
         }
         assert.deepEqual(frames.got, whole.got, `cut at ${first} and ${second}`);
       }
     }
     const bytewise = new Frames();
     bytewise.parts = parts;
-    const cutter = new FrameDecoder(bytewise, 4096);
-    for (const byte of stream) cutter.read(Uint8Array.of(byte));
+    const decoder = new FrameDecoder(bytewise, 4096);
+    for (const byte of stream) decoder.read(Uint8Array.of(byte));
     assert.deepEqual(bytewise.got, whole.got);
   }
 });
 
-test('a body whose frame ends wrongly is never whole, wherever it is cut', () => {
+test('never completes a body frame with an invalid frame-end byte, wherever the stream is split', () => {
   const wrong = frame(3, 1, Buffer.from('body')).fill(0, 11);
   for (let cut = 1; cut < wrong.length; cut++) {
     const frames = new Frames();
-    const cutter = new FrameDecoder(frames, 4096);
-    cutter.read(wrong.subarray(0, cut));
-    assert.throws(() => cutter.read(wrong.subarray(cut)), /FRAME_ERROR/);
+    const decoder = new FrameDecoder(frames, 4096);
+    decoder.read(wrong.subarray(0, cut));
+    assert.throws(() => decoder.read(wrong.subarray(cut)), /FRAME_ERROR/);
     assert.deepEqual(frames.got, [], `cut at ${cut}`);
   }
 });
 
-test('a frame may have 8 bytes more than was agreed on, and not one beyond', () => {
+test('accepts a frame up to 8 bytes larger than the negotiated size, and no more', () => {
   const read = (size: number) => new FrameDecoder(new Frames(), 4096).read(frame(3, 1, Buffer.alloc(size)));
   read(4096);
   assert.throws(() => read(4097), /FRAME_ERROR/);
-  // its head alone is enough
+  // The frame header alone must trigger the error.
   const head = frame(3, 1, Buffer.alloc(4097)).subarray(0, 7);
   assert.throws(() => new FrameDecoder(new Frames(), 4096).read(head), /FRAME_ERROR/);
 });
 
-test('malformed streams end in FRAME_ERROR or in whole frames, wherever they are cut', () => {
+test('decoding a malformed stream gives the same frames or FRAME_ERROR wherever the stream is split', () => {
   const random = seededRandom(3);
   for (let round = 0; round < 5000; round++) {
     const stream = random() < 0.2 ? randomBytes(random, below(random, 50)) : mutate(random, Buffer.concat(sent));
     const outcomes = [1, 2].map(() => {
       const frames = new Frames();
       frames.parts = false;
-      const cutter = new FrameDecoder(frames, 64);
+      const decoder = new FrameDecoder(frames, 64);
       let error = '';
       try {
         for (let at = 0; at < stream.length; ) {
           const next = Math.min(stream.length, at + 1 + below(random, 30));
-          cutter.read(stream.subarray(at, next));
+          decoder.read(stream.subarray(at, next));
           at = next;
         }
       } catch (thrown) {

@@ -25,13 +25,13 @@ async function open(context: TestContext, more: object) {
   return { daemon, file, configuration, plain: plain!, secure, connect };
 }
 
-test('without access guest comes in, and nobody else', async (context) => {
+test('accepts only guest/guest when access control is not configured', async (context) => {
   const { connect } = await open(context, {});
   await (await connect('guest:guest')).close();
   for (const login of ['guest:other', 'root:guest', 'root:']) await assert.rejects(connect(login), /403/, login);
 });
 
-test('a user is the name of a token with the token as its password, and may do what the role says', async (context) => {
+test("authenticates a token name with the token as password, and enforces the role's permissions", async (context) => {
   const access = {
     roles: {
       worker: { amqp: { '/': { configure: '^jobs', write: '^(jobs|amq\\.default)', read: '^jobs' } } },
@@ -55,7 +55,7 @@ test('a user is the name of a token with the token as its password, and may do w
   await connection.close();
 });
 
-test('over TLS a client may come in by its certificate', async (context) => {
+test('authenticates a client by its TLS certificate', async (context) => {
   const tls = {
     address: '127.0.0.1:0',
     certificateFile: path('one.pem'),

@@ -28,10 +28,10 @@ interface QueueConsumer {
   readonly terms: ConsumerTerms;
   readonly port: ConsumerPort;
   started: boolean;
-  room: number;
+  capacity: number;
 }
 
-/** Reads messages that stand in a list. */
+/** Iterates over an array of messages. */
 class ListContent implements StoredContent {
   bytes: Uint8Array = new Uint8Array(0);
   readonly routeStart = 0;
@@ -55,7 +55,7 @@ class ListContent implements StoredContent {
   }
 }
 
-/** A queue of the broker below. */
+/** A queue of `MemoryBroker`. */
 export class MemoryQueue implements DeliveryOrigin {
   ready: KeptMessage[] = [];
   readonly inFlight = new Map<number, { message: KeptMessage; consumer: QueueConsumer | undefined }>();
@@ -82,10 +82,10 @@ export class MemoryQueue implements DeliveryOrigin {
   take(count: number, consumer: QueueConsumer | undefined, noAck: boolean): DeliveredMessages {
     const { redelivered } = this.ready[0]!;
     let end = 1;
-    const goesOn = (index: number) =>
+    const continuesRun = (index: number) =>
       this.ready[index]?.sequence === this.ready[index - 1]!.sequence + 1 &&
       this.ready[index]!.redelivered === redelivered;
-    while (end < count && goesOn(end)) end++;
+    while (end < count && continuesRun(end)) end++;
     const messages = this.ready.splice(0, end);
     if (!noAck) for (const message of messages) this.inFlight.set(message.sequence, { message, consumer });
     const content = new ListContent(messages);
@@ -94,9 +94,9 @@ export class MemoryQueue implements DeliveryOrigin {
 
   deal(): void {
     for (const consumer of this.consumers) {
-      while (consumer.started && consumer.room > 0 && this.ready.length > 0 && consumer.port.ready) {
-        const delivery = this.take(consumer.room, consumer, consumer.terms.noAck);
-        if (!consumer.terms.noAck) consumer.room -= delivery.count;
+      while (consumer.started && consumer.capacity > 0 && this.ready.length > 0 && consumer.port.ready) {
+        const delivery = this.take(consumer.capacity, consumer, consumer.terms.noAck);
+        if (!consumer.terms.noAck) consumer.capacity -= delivery.count;
         consumer.port.deliver(delivery);
       }
     }
@@ -107,7 +107,7 @@ export class MemoryQueue implements DeliveryOrigin {
       for (let sequence = first; sequence <= last; sequence++) {
         const { message, consumer } = this.inFlight.get(sequence)!;
         this.inFlight.delete(sequence);
-        if (consumer !== undefined) consumer.room++;
+        if (consumer !== undefined) consumer.capacity++;
         each(message);
       }
     }
@@ -138,8 +138,8 @@ export class MemoryQueue implements DeliveryOrigin {
 }
 
 /**
- * The least that a connection can talk to: queues in memory behind the default exchange, and every other exchange sends to all
- * queues bound to it.
+ * A minimal broker for connection tests. Queues are in memory, the default exchange routes by queue name, and every
+ * other exchange is a fanout.
  */
 export class MemoryBroker implements BrokerPort {
   readonly queues = new Map<string, MemoryQueue>();
@@ -147,9 +147,9 @@ export class MemoryBroker implements BrokerPort {
   readonly connections: { terms: ConnectionTerms; port: ConnectionPort; made: MemoryConnection }[] = [];
   blockedReason: string | undefined = undefined;
   congested = false;
-  /** Publishes wait for `tell` until they are confirmed. */
+  /** If set, publishes are confirmed only when `sendConfirms` is called. */
   slow = false;
-  /** Publishes with this body are refused. */
+  /** Publishes with this body are rejected. */
   refusedBody = 'refuse me';
 
   connect(terms: ConnectionTerms, port: ConnectionPort): BrokerConnection {
@@ -282,11 +282,11 @@ class MemoryChannel implements BrokerChannel {
   flush(): void {
     for (const queue of this.touched) queue.deal();
     this.touched.clear();
-    if (!this.broker.slow) this.tell();
+    if (!this.broker.slow) this.sendConfirms();
   }
 
-  /** Says what became of publishes; the last ones first. */
-  tell(): void {
+  /** Confirms or rejects the pending publishes, in reverse order. */
+  sendConfirms(): void {
     for (const { number, taken } of this.confirms.splice(0).reverse()) {
       if (taken) this.port.confirmed(number, 1);
       else this.port.refused(number, 1);
@@ -299,7 +299,7 @@ class MemoryChannel implements BrokerChannel {
 
   async consume(terms: ConsumerTerms, port: ConsumerPort) {
     const queue = this.broker.find(terms.queue);
-    const consumer: QueueConsumer = { terms, port, started: false, room: this.prefetch };
+    const consumer: QueueConsumer = { terms, port, started: false, capacity: this.prefetch };
     queue.consumers.push(consumer);
     this.consumers.push(consumer);
     return {

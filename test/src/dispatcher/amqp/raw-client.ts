@@ -9,7 +9,7 @@ export { frame, HEADER, method, publish, type RawFrame } from '../../support/amq
 
 export const text = (value: string): FieldValue => ({ type: 'S', value });
 
-/** A client that says just what it is told to, right or wrong. */
+/** A low-level AMQP client that sends arbitrary frames, including invalid ones. */
 export class RawClient {
   readonly frames: RawFrame[] = [];
   closed = false;
@@ -29,7 +29,7 @@ export class RawClient {
     return new RawClient(socket);
   }
 
-  /** Connects and shakes hands. */
+  /** Connects, completes the handshake and opens channel 1. */
   static async open(port: number, capabilities: readonly string[] = []): Promise<RawClient> {
     const client = await RawClient.connect(port);
     await client.login('guest', 'guest', capabilities);
@@ -60,7 +60,7 @@ export class RawClient {
     );
   }
 
-  /** What came of the last frames that is no whole frame. */
+  /** Received bytes that do not form a complete frame. */
   get remainder(): Buffer {
     return this.reader.rest;
   }
@@ -69,13 +69,13 @@ export class RawClient {
     this.socket.write(Buffer.concat(frames));
   }
 
-  /** Waits for a method, and forgets it and everything before it. */
+  /** Waits for a method, and discards that frame and all earlier frames. */
   async expect<Name extends MethodName>(name: Name): Promise<MethodArguments<Name> & { readonly channel: number }> {
     let index = -1;
     await until(() => {
       index = this.frames.findIndex(({ type, payload }) => type === 1 && decodeMethod(payload).name === name);
       return index >= 0 || this.closed;
-    }, `${name} comes`);
+    }, `${name} arrives`);
     if (index < 0) throw new Error(`the connection was closed before ${name}`);
     const { payload, channel } = this.frames[index]!;
     const found = decodeMethod(payload);
@@ -83,7 +83,7 @@ export class RawClient {
     return { ...(found.args as MethodArguments<Name>), channel };
   }
 
-  /** Names of the methods that came and were not expected yet. */
+  /** Names of the received methods that `expect` has not consumed. */
   get methods(): string[] {
     return this.frames.filter(({ type }) => type === 1).map(({ payload }) => decodeMethod(payload).name);
   }

@@ -24,7 +24,7 @@ function problemOf(more: object): string {
 
 const tls = { certificateFile: 'one.pem', keyFile: 'one.key' };
 
-test('an empty section for AMQP is what RabbitMQ has, too', () => {
+test("an empty amqp section uses RabbitMQ's default ports", () => {
   assert.equal(parse({}).amqp, undefined);
   assert.deepEqual(parse({ amqp: {} }).amqp, {
     address: 'localhost:5672',
@@ -36,22 +36,25 @@ test('an empty section for AMQP is what RabbitMQ has, too', () => {
   assert.deepEqual([address, clientCertificates], ['localhost:5671', undefined]);
 });
 
-test('what cannot be an AMQP port is refused at its place', () => {
+test('reports invalid AMQP listener settings at their JSON paths', () => {
   const cases: [object, RegExp][] = [
     [{ address: '5672' }, /\$\.amqp\.address: must be HOST:PORT/],
-    [{ address: '*:5672' }, /\$\.amqp\.address: others than this machine can reach it: set "access" or "tokens"/],
-    [{ address: '127.0.0.1:7400' }, /\$\.amqp\.address: the same address is listened at by \$\.listen\[0\]/],
-    [{ codes: '20-10' }, /\$\.amqp\.codes: the range ends before it begins; "10-20"\?/],
-    [{ tls: { ...tls, address: 'localhost:5672' } }, /\$\.amqp\.tls\.address: the same address is listened at/],
-    [{ tls: { ...tls, keyFile: 'two.key' } }, /\$\.amqp\.tls\.keyFile: the secret key does not belong/],
-    [{ tls: { ...tls, clientCaFile: 'one.key' } }, /\$\.amqp\.tls\.clientCaFile: the file has no certificate/],
-    [{ tls: {} }, /\$\.amqp\.tls: the key "certificateFile" is missing/],
+    [
+      { address: '*:5672' },
+      /\$\.amqp\.address: other machines can reach this address without authentication: set "access" or "tokens"/,
+    ],
+    [{ address: '127.0.0.1:7400' }, /\$\.amqp\.address: this address is already used by \$\.listen\[0\]/],
+    [{ codes: '20-10' }, /\$\.amqp\.codes: the range ends before it starts; did you mean "10-20"\?/],
+    [{ tls: { ...tls, address: 'localhost:5672' } }, /\$\.amqp\.tls\.address: this address is already used/],
+    [{ tls: { ...tls, keyFile: 'two.key' } }, /\$\.amqp\.tls\.keyFile: the private key does not match/],
+    [{ tls: { ...tls, clientCaFile: 'one.key' } }, /\$\.amqp\.tls\.clientCaFile: the file contains no PEM certificate/],
+    [{ tls: {} }, /\$\.amqp\.tls: the required key "certificateFile" is missing/],
   ];
   for (const [amqp, message] of cases) assert.match(problemOf({ amqp }), message, JSON.stringify(amqp));
   assert.equal(problemOf({ amqp: { address: '*:5672' }, tokens: ['secret'] }), '');
 });
 
-test('roles say what is allowed in virtual hosts, by patterns that are checked', () => {
+test('parses and validates the virtual host permissions of roles', () => {
   const role = (amqp: unknown) => ({ access: { roles: { one: { amqp } } } });
   const allowed = (amqp: unknown) => parse(role(amqp)).access!.roles[0]!.amqp;
   assert.equal(allowed('all'), 'all');
@@ -62,5 +65,5 @@ test('roles say what is allowed in virtual hosts, by patterns that are checked',
   assert.match(problemOf(role({ '/': { read: '(' } })), /\$\.access\.roles\.one\.amqp\["?\/"?\]\.read: /);
   const certificates = [{ name: 'a', role: 'two' }];
   const other = { access: { roles: { one: {} }, certificates } };
-  assert.match(problemOf(other), /\$\.access\.certificates\[0\]\.role: no role is named "two"/);
+  assert.match(problemOf(other), /\$\.access\.certificates\[0\]\.role: unknown role "two"/);
 });

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { InProcessDaemon } from '../../support/in-process-daemon.js';
 
 const head = '{\n"listen": ["tcp://127.0.0.1:0"],\n"services": [\n';
-const bad: Record<string, [text: string, ...says: RegExp[]]> = {
+const bad: Record<string, [text: string, ...expected: RegExp[]]> = {
   'the same code twice': [
     `${head}{"code": 100},\n{"code": 101},\n{"code": 100}\n]}`,
     /services\[2\]/,
@@ -24,22 +24,22 @@ const bad: Record<string, [text: string, ...says: RegExp[]]> = {
   'a leading zero': [`${head}{"code": 0100}\n]}`, /:4:/],
   'a leading plus': [`${head}{"code": +100}\n]}`, /:4:/],
   'two commas': [`${head}{"code": 100},,\n]}`, /two commas/, /:4:/],
-  'a key twice': [`${head}{"code": 100,\n"name": "a", "code": 101}\n]}`, /same key/, /line 4/, /:5:/],
-  'a key twice in other escapes': [`${head}{"code": 100, "c\\u006fde": 101}\n]}`, /same key/],
-  'a top key twice': [`${head}],\n"services": []}`, /same key/, /line 3/, /:5:/],
+  'a key twice': [`${head}{"code": 100,\n"name": "a", "code": 101}\n]}`, /duplicate key/, /line 4/, /:5:/],
+  'a key twice in other escapes': [`${head}{"code": 100, "c\\u006fde": 101}\n]}`, /duplicate key/],
+  'a top key twice': [`${head}],\n"services": []}`, /duplicate key/, /line 3/, /:5:/],
   'something after the end': [`${head}]}\n{}`, /end/, /:5:/],
   'a comment of a shell': [`${head}# all of them\n]}`, /comment/, /:4:/],
   'single quotes': [`${head}{'code': 100}\n]}`, /:4:/],
   NaN: [`${head}{"code": 100, "latestRate": NaN}\n]}`, /NaN/, /:4:/],
 };
 
-test('double entries and what is no JSON are refused with their places, at the start and at a reload (F94)', async (t) => {
+test('rejects duplicate entries and invalid JSON with their positions, at startup and on reload (F94)', async (t) => {
   const local = await InProcessDaemon.start(t, [{ code: 7 }]);
-  for (const [what, [text, ...says]] of Object.entries(bad)) {
+  for (const [what, [text, ...expected]] of Object.entries(bad)) {
     local.write(text);
     assert.equal(await local.daemon.reload(), undefined, what);
     const { error } = local.logged.at(-1) as { error: string };
-    for (const each of says) assert.match(error, each, what);
+    for (const each of expected) assert.match(error, each, what);
     await assert.rejects(local.run(), { message: error }, what);
   }
   assert.deepEqual(

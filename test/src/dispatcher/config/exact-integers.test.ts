@@ -7,7 +7,7 @@ const parse = (services: string) => {
   return parseConfiguration(new TextEncoder().encode(text), { baseDirectory: '/' }).configuration;
 };
 
-test('params of recorded requests keep their integers, which are two requests and not one', () => {
+test('keeps large integers exact in the params of recorded requests', () => {
   const { services } = parse(`[
     {"code": 1, "record": {"queue": 2, "params": [{"id": 9007199254740993}, {"id": 9007199254740992}]}},
     {"code": 2, "kind": "queue", "storage": "memory"}
@@ -15,7 +15,7 @@ test('params of recorded requests keep their integers, which are two requests an
   assert.deepEqual(services[0]!.record!.params, [{ id: 9007199254740993n }, { id: 9007199254740992n }]);
 });
 
-test('a problem shows the number that stands in the file', () => {
+test('error messages show large integers exactly as written', () => {
   const wrong = '[{"code": 9007199254740993, "providers": [9007199254740993, 9007199254740995]}]';
   assert.throws(
     () => parse(wrong),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { InProcessDaemon } from '../../support/in-process-daemon.js';
 
-test('a byte order mark and CRLF load; other encodings are refused by their names, and the old table stays (F95)', async (t) => {
+test('accepts a byte order mark and CRLF, and rejects other encodings by name while keeping the old configuration (F95)', async (t) => {
   const local = await InProcessDaemon.start(t, [{ code: 100 }]);
   const codes = () => [...local.dispatcher.registry.allServices()].map(({ definition }) => definition.from);
   const text = JSON.stringify({ listen: ['tcp://127.0.0.1:0'], services: [{ code: 200 }] }, undefined, 2);
@@ -15,10 +15,10 @@ test('a byte order mark and CRLF load; other encodings are refused by their name
     'Latin-1': [Buffer.from(text.replace('200', '200, "name": "\u00e9"'), 'latin1'), /UTF-8: byte \d+ is E9/],
     'two marks': [Buffer.from(`\ufeff${windows}`), /./],
   };
-  for (const [what, [bytes, says]] of Object.entries(wrong)) {
+  for (const [what, [bytes, expected]] of Object.entries(wrong)) {
     local.write(bytes);
     assert.equal(await local.daemon.reload(), undefined, what);
-    assert.match((local.logged.at(-1) as { error: string }).error, says, what);
+    assert.match((local.logged.at(-1) as { error: string }).error, expected, what);
     assert.deepEqual(codes(), [100]);
   }
   local.write(windows);

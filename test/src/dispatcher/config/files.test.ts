@@ -37,17 +37,17 @@ function folder(context: TestContext): string {
   return path;
 }
 
-test('the published schema is the one that is checked (node config/schema/write.mjs writes it)', () => {
+test('the published schema matches the schema in code (regenerate it with node config/schema/write.mjs)', () => {
   assert.deepEqual(schema, JSON.parse(JSON.stringify(configurationSchema)));
 });
 
-test('the schema keeps to the rules of JSON Schema', () => {
+test('the schema is valid JSON Schema', () => {
   const ajv = new Ajv();
   assert.ok(ajv.validateSchema(schema), ajv.errorsText());
   assert.ok(!ajv.validateSchema({ type: 'strin' }));
 });
 
-test('every key in the schema is described, and unknown ones are refused', () => {
+test('every schema key has a description, and every object rejects unknown keys', () => {
   let seen = 0;
   const visit = (node: SchemaNode, path: string): void => {
     for (const [key, child] of Object.entries(node.properties ?? {})) {
@@ -64,7 +64,7 @@ test('every key in the schema is described, and unknown ones are refused', () =>
   assert.ok(seen > 60, String(seen));
 });
 
-/** The `default`s below a schema, in the shape of a file. */
+/** Collects the `default` values of a schema into the shape of a configuration file. */
 function defaultsIn(node: SchemaNode | undefined): Record<string, unknown> {
   const found: Record<string, unknown> = {};
   for (const [key, child] of Object.entries(node?.properties ?? {})) {
@@ -109,8 +109,8 @@ test("the schema's defaults are the defaults in code", () => {
   });
 });
 
-test('the documentation names every option with its default', () => {
-  // columns are aligned for people
+test('the documentation lists every option with its default', () => {
+  // Remove the padding that aligns table columns.
   const page = readFileSync(new URL('../docs/configuration.md', configFolder), 'utf8').replaceAll(/ +\|/g, ' |');
   const { limits, ...options } = serviceDefaults;
   const rows: [string, unknown][] = Object.entries(options);
@@ -126,14 +126,14 @@ test('the documentation names every option with its default', () => {
   assert.equal(parseText(example).services.length, 2);
 });
 
-test('defaults apply where a service says nothing, limits one by one', () => {
+test('applies defaults to options that a service omits, and merges limits individually', () => {
   const { services } = parse({
     ...minimal,
     defaults: { linger: '1s', keep: 'last', limits: { maxStreams: 7, maxParams: 100 } },
     services: [{ code: 1 }, { code: 2, linger: '0s', keep: 'none', limits: { maxParams: 200 } }],
   });
-  const told = services.map(({ linger, keep, limits }) => [linger, keep.mode, limits.maxStreams, limits.maxParams]);
-  assert.deepEqual(told, [
+  const actual = services.map(({ linger, keep, limits }) => [linger, keep.mode, limits.maxStreams, limits.maxParams]);
+  assert.deepEqual(actual, [
     [1000, 'last', 7, 100],
     [0, 'none', 7, 200],
   ]);
@@ -151,7 +151,7 @@ test('every shipped configuration loads', async () => {
 
 const securedExample = '../examples/secured/trunkline.json';
 
-test('the example with keys loads beside keys and a certificate, which are not shipped', async (context) => {
+test('the secured example loads once its keys and certificate are provided', async (context) => {
   const path = folder(context);
   const file = join(path, 'trunkline.json');
   copyFileSync(new URL(securedExample, configFolder), file);
@@ -165,7 +165,7 @@ test('the example with keys loads beside keys and a certificate, which are not s
 
 const securedNode = '../examples/cluster/secured.json';
 
-test('the example of a node with credentials loads beside what NATS gave it', async (context) => {
+test('the secured cluster example loads once its NATS credentials are provided', async (context) => {
   const path = folder(context);
   const file = join(path, 'trunkline.json');
   copyFileSync(new URL(securedNode, configFolder), file);
@@ -179,7 +179,7 @@ test('the example of a node with credentials loads beside what NATS gave it', as
   assert.equal(configuration.cluster?.alone, 'stop');
 });
 
-test('the full example and the secured ones use every option there is', () => {
+test('the full and secured examples together use every option', () => {
   const used = new Set<string>();
   const collect = (value: unknown): void => {
     if (typeof value !== 'object' || value === null) return;
@@ -207,31 +207,31 @@ test('the full example and the secured ones use every option there is', () => {
   );
 });
 
-test('the demo has what the demo programs count on', () => {
+test('the demo configuration has the settings that the demo programs rely on', () => {
   const { services, session, listen } = parseText(shippedBytes('demo.json'));
   assert.deepEqual(listen, [{ address: 'tcp://127.0.0.1:7400' }]);
   assert.equal(session.heartbeat, 1000);
   assert.ok(services.every(({ providers, probeAfter }) => providers === 'dynamic' && probeAfter === 2000));
 });
 
-test('F89: a file that is missing or cannot be read is named, with the reason', async (context) => {
+test('reports a missing or unreadable file with its name and the reason (F89)', async (context) => {
   const path = folder(context);
   const missing = join(path, 'none.json');
   const checked = await checkFiles([missing, path, join(path, 'none', 'x.json')]);
   assert.deepEqual(formatChecks(checked), [
-    `${missing}: $: there is no such file`,
-    `${path}: $: this is a folder, not a file`,
-    `${join(path, 'none', 'x.json')}: $: there is no such file`,
+    `${missing}: $: the file does not exist`,
+    `${path}: $: the path is a directory, not a file`,
+    `${join(path, 'none', 'x.json')}: $: the file does not exist`,
   ]);
   await assert.rejects(readConfiguration(missing), (error) => {
     assert.ok(error instanceof ConfigurationError);
     assert.equal(error.code, 'CONFIG_INVALID');
     assert.equal(error.file, missing);
-    return error.message.includes(`${missing}: $: there is no such file`);
+    return error.message.includes(`${missing}: $: the file does not exist`);
   });
 });
 
-test('checkFiles gives one line per problem, none for a good file', async (context) => {
+test('formats one line per problem, and none for a valid file', async (context) => {
   const path = folder(context);
   const good = join(path, 'good.json');
   const bad = join(path, 'bad.json');
@@ -240,12 +240,12 @@ test('checkFiles gives one line per problem, none for a good file', async (conte
   const checked = await checkFiles([good, bad]);
   assert.deepEqual(checked[0], { file: good, problems: [] });
   assert.deepEqual(formatChecks(checked), [
-    `${bad}:2:13: $.listen: the list is empty`,
-    `${bad}:3:26: $.services[0].code: must be a service code from 1 to 4294967295 (0 is the protocol itself) or a range of codes such as "5000-5999", not 0`,
+    `${bad}:2:13: $.listen: the list must not be empty`,
+    `${bad}:3:26: $.services[0].code: must be a service code from 1 to 4294967295 (0 is reserved for the protocol) or a range of codes such as "5000-5999", not 0`,
   ]);
 });
 
-test('modules are looked for beside the file', async (context) => {
+test('resolves module paths relative to the configuration file', async (context) => {
   const path = folder(context);
   const file = join(path, 'modules.json');
   writeFileSync(join(path, 'there.mjs'), '');
@@ -258,7 +258,7 @@ test('modules are looked for beside the file', async (context) => {
   );
 });
 
-test('a message about very many problems stays readable', async (context) => {
+test('truncates the error message when there are many problems', async (context) => {
   const file = join(folder(context), 'many.json');
   writeFileSync(file, JSON.stringify({ ...minimal, services: Array.from({ length: 500 }, () => ({ code: 0 })) }));
   await assert.rejects(readConfiguration(file), (error) => {
@@ -268,12 +268,12 @@ test('a message about very many problems stays readable', async (context) => {
   });
 });
 
-test('a large table loads, with its faults found', () => {
+test('loads a configuration with 20,000 services', () => {
   const services = Array.from({ length: 20_000 }, (_, index) => ({ code: index + 1, name: `service ${index}` }));
   assert.equal(parse({ ...minimal, services }).services.length, 20_000);
 });
 
-test('fuzz: changed bytes give a configuration or a ConfigurationError, nothing else', () => {
+test('fuzz: a mutated file either loads or throws a ConfigurationError', () => {
   let state = 20_240_607;
   const random = (): number => {
     state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;

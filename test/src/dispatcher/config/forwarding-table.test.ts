@@ -16,7 +16,7 @@ const [template] = parse({ ...minimal, services: [{ code: 1 }] }).services as [S
 const range = (from: number, to: number): ServiceDefinition => ({ ...template, from, to, name: `${from}-${to}` });
 const servicesOf = (...services: unknown[]): readonly ServiceDefinition[] => parse({ ...minimal, services }).services;
 
-/** The rule in its plainest form. */
+/** Reference implementation of the lookup: the narrowest range that contains the code wins. */
 function naiveFind(services: readonly ServiceDefinition[], code: number): ServiceDefinition | undefined {
   let best: ServiceDefinition | undefined;
   for (const service of services) {
@@ -29,7 +29,7 @@ function naiveFind(services: readonly ServiceDefinition[], code: number): Servic
 const aCode = fc.oneof(fc.integer({ min: 1, max: 60 }), fc.integer({ min: 0xffff_ffff - 20, max: 0xffff_ffff }));
 const aRange = fc.tuple(aCode, aCode).map(([a, b]) => range(Math.min(a, b), Math.max(a, b)));
 
-test('property: the table finds what a search through all ranges finds', () => {
+test('property: table lookups agree with a linear search of all ranges', () => {
   fc.assert(
     fc.property(fc.array(aRange, { maxLength: 12 }), fc.array(aCode, { maxLength: 20 }), (services, codes) => {
       const table = new ForwardingTable(services);
@@ -40,7 +40,7 @@ test('property: the table finds what a search through all ranges finds', () => {
   );
 });
 
-test('find answers undefined for what is no service code', () => {
+test('find returns undefined for an invalid service code', () => {
   const table = new ForwardingTable([range(1, 0xffff_ffff)]);
   for (const code of [0, -1, 1.5, Number.NaN, Number.POSITIVE_INFINITY, 0x1_0000_0000]) {
     assert.equal(table.find(code), undefined, String(code));
@@ -49,7 +49,7 @@ test('find answers undefined for what is no service code', () => {
   assert.equal(new ForwardingTable([]).find(1), undefined);
 });
 
-test('a table refuses ranges that are none', () => {
+test('a table rejects invalid code ranges', () => {
   for (const [from, to] of [
     [0, 5],
     [5, 4],
@@ -64,7 +64,7 @@ test('a table refuses ranges that are none', () => {
   }
 });
 
-test('a table keeps its services although the list it came from changes', () => {
+test('a table is not affected by later changes to its input array', () => {
   const services = [range(1, 1)];
   const table = new ForwardingTable(services);
   services.push(range(2, 2));
@@ -72,7 +72,7 @@ test('a table keeps its services although the list it came from changes', () => 
   assert.equal(table.find(2), undefined);
 });
 
-test('diffTables names what was added, removed and changed, field by field', () => {
+test('diffTables lists added, removed and changed services, with the changed fields', () => {
   const before = servicesOf({ code: 1 }, { code: 2, keep: 'last' }, { code: '10-19' }, { code: 4 });
   const after = servicesOf(
     { code: '10-19', linger: '5s', limits: { maxStreams: 5 } },
@@ -98,7 +98,7 @@ test('diffTables names what was added, removed and changed, field by field', () 
   );
 });
 
-test('F92: the same content in another order or layout, or with its defaults spelled out, is no change', () => {
+test('reordering, reformatting or spelling out defaults does not count as a change (F92)', () => {
   const one = parseText(`{"listen":["tcp://*:1","tcp://*:2"],
     "services":[{"code":1,"keep":{"ring":5},"limits":{"maxStreams":5,"maxParams":"1KiB"}},{"code":2}],
     "modules":{"onProbe":{"log":{"path":"x","options":{"a":1,"b":[1,{"c":2,"d":3}]}}}}}`);
@@ -110,7 +110,7 @@ test('F92: the same content in another order or layout, or with its defaults spe
   assert.deepEqual(diff, { services: { added: [], removed: [], changed: [] }, live: [], restart: [], unchanged: true });
 });
 
-test('the order of providers, handlers and overflow policies is a change', () => {
+test('reordering providers or overflow policies counts as a change', () => {
   const [a, b] = servicesOf(
     { code: 1, name: 'x', providers: ['tcp://a:1', 'tcp://b:1'], overflow: ['latest', 'block'] },
     { code: 2, name: 'x', providers: ['tcp://b:1', 'tcp://a:1'], overflow: ['block', 'latest'] },
@@ -119,7 +119,7 @@ test('the order of providers, handlers and overflow policies is a change', () =>
   assert.deepEqual(changedFields(a, { ...a }), []);
 });
 
-test('diffConfigurations tells what a reload applies from what needs a restart', () => {
+test('diffConfigurations separates changes applied by a reload from changes that need a restart', () => {
   const base = { ...minimal, modules: { sendHandlers: { a: { path: 'a' }, b: { path: 'b' } } } };
   const changed = {
     listen: ['tcp://127.0.0.1:7401'],
@@ -144,7 +144,7 @@ test('diffConfigurations tells what a reload applies from what needs a restart',
   assert.equal(diff.services.added.length, 1);
 });
 
-test('a single difference anywhere is seen', () => {
+test('diffConfigurations detects a change to any single setting', () => {
   const base = parse(minimal);
   const bytes = (value: unknown): Uint8Array =>
     new TextEncoder().encode(JSON.stringify({ ...minimal, ...(value as object) }));

@@ -32,21 +32,21 @@ export function problemsOfText(text: string | Uint8Array): readonly Configuratio
   return [];
 }
 
-/** `PATH: message` of every problem. */
+/** Returns every problem of a configuration text as `PATH: message`. */
 export const linesOfText = (text: string | Uint8Array): string[] =>
   problemsOfText(text).map(({ path, message }) => `${path}: ${message}`);
 
 export const linesOf = (value: unknown): string[] => linesOfText(JSON.stringify(value));
 
-/** Problems of a file with these services and nothing else unusual. */
+/** Returns the problems of a minimal configuration with these services. */
 export const linesOfServices = (...services: unknown[]): string[] => linesOf({ ...minimal, services });
 
-/** Exactly these problems, in any order; each expectation is a whole line or a pattern for one. */
+/** Asserts that exactly the expected problems occur, in any order. Each expectation is a full line or a pattern. */
 export function expectLines(actual: readonly string[], expected: readonly (string | RegExp)[]): void {
   const left = [...actual];
   for (const line of expected) {
     const index = left.findIndex((one) => (typeof line === 'string' ? one === line : line.test(one)));
-    assert.ok(index >= 0, `no problem like ${line} in\n${actual.join('\n')}`);
+    assert.ok(index >= 0, `no problem matches ${line} in\n${actual.join('\n')}`);
     left.splice(index, 1);
   }
   assert.deepEqual(left, [], 'more problems than expected');

@@ -47,7 +47,7 @@ const wrong = [
   `ipc:///tmp/${'x'.repeat(120)}`,
 ];
 
-test('an address that cannot be dialled is refused at once, by the SDKs and by the configuration (F41)', async () => {
+test('the SDKs and the configuration reject an invalid connect address immediately (F41)', async () => {
   for (const address of wrong) {
     await assert.rejects(connect(address, quiet), { code: 'ADDRESS_INVALID' }, address);
     await assert.rejects(connectProvider(address, quiet), { code: 'ADDRESS_INVALID' }, address);

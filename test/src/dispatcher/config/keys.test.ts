@@ -44,12 +44,12 @@ class Files {
 
   async lines(): Promise<string[]> {
     const [{ problems } = { problems: [] }] = await checkFiles([this.file]);
-    assert.ok(!JSON.stringify(problems).includes(own.secretKey), 'no secret key is shown');
+    assert.ok(!JSON.stringify(problems).includes(own.secretKey), 'problems do not reveal the secret key');
     return problems.map(({ path, message }) => `${path}: ${message.replaceAll(this.folder, '.')}`);
   }
 }
 
-test('key files are read beside the configuration; without a list there is none', async (context) => {
+test('reads key files relative to the configuration, with an optional allowlist', async (context) => {
   const files = new Files(context);
   const curve = async () => (await readConfiguration(files.file)).configuration.curve;
   assert.deepEqual(await curve(), { ...own, allowedKeys: [one, two] });
@@ -58,26 +58,26 @@ test('key files are read beside the configuration; without a list there is none'
   assert.equal(parse(minimal).curve, undefined);
 });
 
-test('every key file that is wrong is told at once, at the place that names it', async (context) => {
+test('reports all invalid key files at once, each at its configuration key', async (context) => {
   const files = new Files(context);
   rmSync(join(files.folder, 'dispatcher.public'));
   files.put('dispatcher.secret', `${own.secretKey}0\n`);
   files.put('allowed.keys', `${one}\n\nnonsense\n`);
   expectLines(await files.lines(), [
-    '$.curve.publicKeyFile: ./dispatcher.public: there is no such file',
+    '$.curve.publicKeyFile: ./dispatcher.public: the file does not exist',
     '$.curve.secretKeyFile: ./dispatcher.secret: line 1: this is no key of 40 characters (Z85)',
     '$.curve.allowedKeysFile: ./allowed.keys: line 3: this is no key of 40 characters (Z85)',
   ]);
 });
 
-test('a folder, a list of nobody, text that is no UTF-8, two keys and none are refused', async (context) => {
+test('rejects a directory, an empty allowlist, non-UTF-8 text and a wrong number of keys', async (context) => {
   const files = new Files(context);
   mkdirSync(join(files.folder, 'folder'));
   files.write({ publicKeyFile: 'folder' });
-  expectLines(await files.lines(), ['$.curve.publicKeyFile: ./folder: this is a folder, not a file']);
+  expectLines(await files.lines(), ['$.curve.publicKeyFile: ./folder: the path is a directory, not a file']);
   files.write();
   files.put('allowed.keys', '# nobody yet\n');
-  expectLines(await files.lines(), ['$.curve.allowedKeysFile: the file has no key: nobody could come in']);
+  expectLines(await files.lines(), ['$.curve.allowedKeysFile: the file contains no keys, so no client could connect']);
   writeFileSync(join(files.folder, 'allowed.keys'), Uint8Array.of(0xff, 0xfe, 0x30, 0));
   expectLines(await files.lines(), [/allowedKeysFile: .*UTF-16/]);
   writeKeys(files.folder, { own, allowed: [one] });
@@ -89,13 +89,13 @@ test('a folder, a list of nobody, text that is no UTF-8, two keys and none are r
   ]);
 });
 
-test('a pair has to belong together', async (context) => {
+test('rejects a secret key that does not match the public key', async (context) => {
   const files = new Files(context);
   files.put('dispatcher.public', `${one}\n`);
-  expectLines(await files.lines(), ['$.curve.secretKeyFile: the secret key does not belong to the public key']);
+  expectLines(await files.lines(), ['$.curve.secretKeyFile: the secret key does not match the public key']);
 });
 
-test('why a key file cannot be read stands in the problem', () => {
+test('includes the reason why a key file cannot be read', () => {
   const readKeyFile = () => {
     throw new Error('the file may not be read (permission denied)');
   };
@@ -108,22 +108,22 @@ test('why a key file cannot be read stands in the problem', () => {
   );
 });
 
-test('where no file is read a configuration with keys is refused, not taken without them', () => {
+test('rejects a configuration with key files if no readKeyFile option is given', () => {
   const curve = { publicKeyFile: 'a', secretKeyFile: 'b' };
   expectLines(linesOf({ ...minimal, curve }), [
-    '$.curve.publicKeyFile: /etc/trunkline/a: key files are not read here',
-    '$.curve.secretKeyFile: /etc/trunkline/b: key files are not read here',
+    '$.curve.publicKeyFile: /etc/trunkline/a: key files cannot be read without the readKeyFile option',
+    '$.curve.secretKeyFile: /etc/trunkline/b: key files cannot be read without the readKeyFile option',
   ]);
   expectLines(linesOf({ ...minimal, curve: { publicKeyFile: 'a' } }), [
-    '$.curve: the key "secretKeyFile" is missing',
-    /not read here/,
+    '$.curve: the required key "secretKeyFile" is missing',
+    /without the readKeyFile option/,
   ]);
 });
 
 const first = 'tcp://127.0.0.1:7501';
 const second = 'tcp://127.0.0.1:7502';
 
-test('providers are addresses, some with the key that they must have', async (context) => {
+test('accepts provider addresses with and without a server key', async (context) => {
   const files = new Files(context);
   const services = [
     { code: 1, providers: [{ address: first, serverKey: one }, second] },
@@ -141,7 +141,7 @@ test('providers are addresses, some with the key that they must have', async (co
   assert.deepEqual(configuration.serverKeys, { [first]: one });
 });
 
-test('a key of a provider that is none, or has another one elsewhere, or comes without curve, is refused', async (context) => {
+test("rejects a provider's server key if it is malformed, conflicting or used without curve", async (context) => {
   const files = new Files(context);
   files.write(
     {},
@@ -156,26 +156,26 @@ test('a key of a provider that is none, or has another one elsewhere, or comes w
     },
   );
   expectLines(await files.lines(), [
-    '$.services[0].providers[0].serverKey: the same address has another server key at $.defaults.providers[0].serverKey (line 1)',
+    '$.services[0].providers[0].serverKey: this address has a different server key at $.defaults.providers[0].serverKey (line 1)',
     '$.services[1].providers[0].serverKey: must be a public key of 40 characters (Z85)',
-    '$.services[2].providers[1].address: the same address is already at $.services[2].providers[0] (line 1)',
-    '$.services[2].providers[1].serverKey: the same address has another server key at $.services[1].providers[0].serverKey (line 1)',
-    '$.services[3].providers[0]: the key "address" is missing',
+    '$.services[2].providers[1].address: duplicate address; first defined at $.services[2].providers[0] (line 1)',
+    '$.services[2].providers[1].serverKey: this address has a different server key at $.services[1].providers[0].serverKey (line 1)',
+    '$.services[3].providers[0]: the required key "address" is missing',
     /services\[3\]\.providers\[1\]\.address: .*invalid/,
     /services\[3\]\.providers\[1\]\.key: unknown key/,
   ]);
   expectLines(linesOf({ ...minimal, services: [{ code: 1, providers: [{ address: first, serverKey: one }] }] }), [
-    '$.services[0].providers[0].serverKey: a server key needs "curve": the own pair of keys',
+    '$.services[0].providers[0].serverKey: a server key requires the "curve" section with the dispatcher\'s own key pair',
   ]);
 });
 
-test('a token is a text, and never shown', () => {
+test('the token must be a non-empty string, and errors do not reveal its value', () => {
   assert.equal(parse({ ...minimal, token: 'secret' }).token, 'secret');
   assert.equal(parse(minimal).token, '');
-  for (const token of ['', 5]) expectLines(linesOf({ ...minimal, token }), ['$.token: must be a text']);
+  for (const token of ['', 5]) expectLines(linesOf({ ...minimal, token }), ['$.token: must be a string']);
 });
 
-test('a reload applies the list and the tokens; the pair, and what is switched on or off, waits for a restart', () => {
+test('a reload applies the allowlist and tokens, while a new key pair or toggling CURVE needs a restart', () => {
   const bare = parse(minimal);
   const base = { ...bare, curve: { ...own, allowedKeys: [one, two] } };
   const fresh = curveKeyPair();
@@ -197,7 +197,7 @@ test('a reload applies the list and the tokens; the pair, and what is switched o
   assert.equal(keptCurve(undefined, base.curve), undefined);
 });
 
-test('a key with a role needs "curve" and a role that exists, and who is not on the list is warned of', async (context) => {
+test('an access key requires "curve" and an existing role, and warns if it is not on the allowlist', async (context) => {
   const files = new Files(context);
   const roles = { viewer: { subscribe: 'all' } };
   const entry = { name: 'a', key: one, role: 'viewer' };
@@ -207,16 +207,16 @@ test('a key with a role needs "curve" and a role that exists, and who is not on 
   };
   assert.deepEqual(await lines(entry, { ...entry, key: two }), []);
   expectLines(await lines(entry, { ...entry, name: 'b' }, { ...entry, key: 'short', role: 'vewer' }), [
-    '$.access.keys[1].key: the same key is at $.access.keys[0].key (line 1)',
+    '$.access.keys[1].key: duplicate key; first defined at $.access.keys[0].key (line 1)',
     '$.access.keys[2].key: must be a public key of 40 characters (Z85)',
-    '$.access.keys[2].role: no role is named "vewer"; did you mean "viewer"?',
+    '$.access.keys[2].role: unknown role "vewer"; did you mean "viewer"?',
   ]);
   await lines({ ...entry, key: own.publicKey });
   assert.deepEqual(
     formatChecks(await checkFiles([files.file])).map((line) => line.replace(/^.*?: /, '')),
-    ['$.access.keys[0].key: warning: nobody comes in with this key: it is not in "curve.allowedKeysFile"'],
+    ['$.access.keys[0].key: warning: this key cannot connect because it is not listed in "curve.allowedKeysFile"'],
   );
   expectLines(linesOf({ ...minimal, access: { roles, keys: [entry] } }), [
-    '$.access.keys: keys are shown to a dispatcher that has "curve"',
+    '$.access.keys: client keys require the "curve" section',
   ]);
 });

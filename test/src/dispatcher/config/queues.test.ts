@@ -19,7 +19,7 @@ function problems(services: object[], more?: object): string[] {
   }
 }
 
-test('queues stand beside the live services, with their defaults', () => {
+test('separates queues from live services and applies the queue defaults', () => {
   const { queues, services, dataDirectory } = parse([{ code: 1 }, { code: 2, kind: 'queue', maxBytes: '1KiB' }]);
   assert.equal(dataDirectory, '/etc/trunkline/data');
   assert.deepEqual(
@@ -47,7 +47,7 @@ test('queues stand beside the live services, with their defaults', () => {
   ]);
 });
 
-test('what a queue cannot have is told at its place', () => {
+test('reports invalid queue options at their JSON paths', () => {
   const expect = (service: object, pattern: RegExp, more?: object) => {
     const found = problems([{ code: 5, kind: 'queue', ...service }, { code: 9 }], more);
     assert.ok(
@@ -55,25 +55,25 @@ test('what a queue cannot have is told at its place', () => {
       `${pattern} in ${found}`,
     );
   };
-  expect({ code: '5-6' }, /services\[0\]\.code: a queue has a single code/);
-  expect({ keep: 'last' }, /services\[0\]\.keep: an option of live services only/);
-  expect({ record: 5 }, /services\[0\]\.record: an option of live services only/);
+  expect({ code: '5-6' }, /services\[0\]\.code: a queue needs a single service code/);
+  expect({ keep: 'last' }, /services\[0\]\.keep: this option applies only to live services/);
+  expect({ record: 5 }, /services\[0\]\.record: this option applies only to live services/);
   expect({ deadLetter: 5 }, /deadLetter: a queue cannot be its own/);
   expect({ deadLetter: 9 }, /deadLetter: no queue has the code 9/);
   expect({ maxAge: '600h' }, /maxAge: 600h is too long/);
   expect({ full: 'block' }, /full: must be "refuse" or "dropOldest"/);
-  expect({}, /services\[0\]: a queue on disk needs dataDirectory/, {});
+  expect({}, /services\[0\]: a queue on disk requires dataDirectory/, {});
   assert.deepEqual(problems([{ code: 5, kind: 'queue', storage: 'memory' }], {}), []);
-  assert.ok(problems([{ code: 1, storage: 'disk' }]).some((line) => /an option of queues/.test(line)));
+  assert.ok(problems([{ code: 1, storage: 'disk' }]).some((line) => /this option applies only to queues/.test(line)));
   assert.ok(problems([{ code: 1, record: 7 }]).some((line) => /record: no queue has the code 7/.test(line)));
   const range = [
     { code: '1-2', record: { queue: 5, params: [1] } },
     { code: 5, kind: 'queue' },
   ];
-  assert.ok(problems(range).some((line) => /params: which of the codes/.test(line)));
+  assert.ok(problems(range).some((line) => /params: "params" requires a single service code/.test(line)));
 });
 
-test('a queue may be larger than 2 GiB, a message may not', () => {
+test('allows a queue larger than 2 GiB, but not a message of that size', () => {
   const maxBytes = (value: unknown) => parse([{ code: 5, kind: 'queue', maxBytes: value }]).queues[0]!.options.maxBytes;
   assert.equal(maxBytes('100GiB'), 100 * 2 ** 30);
   assert.equal(maxBytes(Number.MAX_SAFE_INTEGER), Number.MAX_SAFE_INTEGER);

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { parseConfiguration } from '@trunkline/dispatcher';
 import { expectLines, linesOf, linesOfServices, minimal, parse } from './helpers.js';
 
-test('five different faults at once are five problems with their paths', () => {
+test('reports five different mistakes at once, each with its path', () => {
   const faults = {
     listen: ['tcp://127.0.0.1:99999'],
     services: [
@@ -16,52 +16,54 @@ test('five different faults at once are five problems with their paths', () => {
   expectLines(linesOf(faults), [
     /^\$\.listen\[0\]: the address "tcp:\/\/127\.0\.0\.1:99999" is invalid: the port "99999"/,
     /^\$\.services\[0\]\.probeAfter: must be a duration/,
-    '$.services[1].code: the code 1 is also at $.services[0].code (line 1)',
-    /^\$\.services\[2\]\.sendHandler: no send handler is named "failver".*did you mean "failover"\?$/,
+    '$.services[1].code: code 1 is already defined at $.services[0].code (line 1)',
+    /^\$\.services\[2\]\.sendHandler: unknown send handler "failver".*did you mean "failover"\?$/,
     '$.services[3].providrs: unknown key; did you mean "providers"?',
   ]);
 });
 
-test('what must be there, and what may not', () => {
-  expectLines(linesOf({}), ['$: the key "listen" is missing', '$: the key "services" is missing']);
+test('reports missing and unknown keys', () => {
+  expectLines(linesOf({}), ['$: the required key "listen" is missing', '$: the required key "services" is missing']);
   expectLines(linesOf([]), [/^\$: must be a Trunkline configuration/]);
   expectLines(linesOf(null), [/^\$: must be a Trunkline configuration.*null/]);
-  expectLines(linesOf({ ...minimal, listen: [] }), ['$.listen: the list is empty']);
+  expectLines(linesOf({ ...minimal, listen: [] }), ['$.listen: the list must not be empty']);
   expectLines(linesOf({ ...minimal, lsten: [] }), ['$.lsten: unknown key; did you mean "listen"?']);
   expectLines(linesOf({ ...minimal, unrelated: 1 }), ['$.unrelated: unknown key']);
-  expectLines(linesOfServices({ name: 'x' }), ['$.services[0]: the key "code" is missing']);
+  expectLines(linesOfServices({ name: 'x' }), ['$.services[0]: the required key "code" is missing']);
   expectLines(linesOfServices('x'), [/^\$\.services\[0\]: must be an object/]);
 });
 
-test('service codes: 0 is the protocol, text ranges only, bounds of u32', () => {
+test('validates service codes and code ranges', () => {
   for (const code of [0, -1, 4294967296, 1.5, '0-5', '100', '0x64', '5 - 9', '5-', true, null, []]) {
     expectLines(linesOfServices({ code }), [
       /^\$\.services\[0\]\.code: must be a service code from 1 to 4294967295 \(0/,
     ]);
   }
-  expectLines(linesOfServices({ code: '9-5' }), ['$.services[0].code: the range ends before it begins; "5-9"?']);
+  expectLines(linesOfServices({ code: '9-5' }), [
+    '$.services[0].code: the range ends before it starts; did you mean "5-9"?',
+  ]);
   expectLines(linesOfServices({ code: '1-4294967296' }), [/highest service code/]);
   const [all, one] = parse({ ...minimal, services: [{ code: '1-4294967295' }, { code: 4294967295 }] }).services;
   assert.deepEqual([all?.from, all?.to, one?.from, one?.to], [1, 4294967295, 4294967295, 4294967295]);
 });
 
-test('F94: the same code twice names both places, also as a range', () => {
+test('reports a duplicate service code or range with both locations (F94)', () => {
   expectLines(linesOfServices({ code: 5 }, { code: 6 }, { code: 5 }, { code: 5 }), [
-    '$.services[2].code: the code 5 is also at $.services[0].code (line 1)',
-    '$.services[3].code: the code 5 is also at $.services[2].code (line 1)',
+    '$.services[2].code: code 5 is already defined at $.services[0].code (line 1)',
+    '$.services[3].code: code 5 is already defined at $.services[2].code (line 1)',
   ]);
-  expectLines(linesOfServices({ code: '5-5' }, { code: 5 }), [/services\[1\]\.code: the code 5 is also/]);
+  expectLines(linesOfServices({ code: '5-5' }, { code: 5 }), [/services\[1\]\.code: code 5 is already defined/]);
   expectLines(linesOfServices({ code: '150-249' }, { code: '100-199' }), [
-    '$.services[1].code: the codes 150-199 are, in a range of the same width, also at $.services[0].code (line 1)',
+    '$.services[1].code: codes 150-199 are, in a range of the same width, already defined at $.services[0].code (line 1)',
   ]);
-  expectLines(linesOfServices({ code: '10-19' }, { code: '10-19' }), [/the codes 10-19 are/]);
+  expectLines(linesOfServices({ code: '10-19' }, { code: '10-19' }), [/codes 10-19 are/]);
 });
 
 test('ranges of different widths may overlap', () => {
   assert.deepEqual(linesOfServices({ code: '100-199' }, { code: '150-300' }, { code: '150-160' }, { code: 150 }), []);
 });
 
-test('durations: unit needed, zero only where it has a meaning (F54), no longer than a timer can wait', () => {
+test('durations need a unit, must fit a timer, and may be zero only where zero is meaningful (F54)', () => {
   for (const value of ['5', '5 s', '1.5s', '-1s', '5S', '', 5, 0, null, '05s']) {
     expectLines(linesOfServices({ code: 1, resendAfter: value }), [/resendAfter: must be a duration.*above zero/]);
     expectLines(linesOfServices({ code: 1, probeAfter: value }), [/probeAfter: must be a duration.*zero is "0s"/]);
@@ -70,7 +72,7 @@ test('durations: unit needed, zero only where it has a meaning (F54), no longer 
     expectLines(linesOfServices({ code: 1, [name]: '0s' }), [/must be a duration .*above zero, not "0s"/]);
   }
   for (const name of ['probeAfter', 'linger', 'resendCap']) {
-    expectLines(linesOfServices({ code: 1, [name]: '2147483648ms' }), [/is too long; the most is 2147483647ms/]);
+    expectLines(linesOfServices({ code: 1, [name]: '2147483648ms' }), [/is too long; the maximum is 2147483647ms/]);
     assert.deepEqual(linesOfServices({ code: 1, [name]: '2147483647ms' }), []);
     expectLines(linesOfServices({ code: 1, [name]: '597h' }), [/too long/]);
   }
@@ -86,14 +88,16 @@ test('durations: unit needed, zero only where it has a meaning (F54), no longer 
   );
 });
 
-test('sizes: bytes or with a unit, within bounds', () => {
+test('accepts sizes as bytes or with a unit, within their limits', () => {
   const session = (value: unknown): unknown => ({ ...minimal, session: { receiveWindow: value } });
   for (const value of ['4 MiB', '4MB', '0KiB', '', '1.5MiB', 0, -1, 1.5, null, []]) {
     expectLines(linesOf(session(value)), [/receiveWindow: must be a size/]);
   }
-  expectLines(linesOf(session('2GiB')), ['$.session.receiveWindow: 2GiB is too large; the most is 2147483647 bytes']);
+  expectLines(linesOf(session('2GiB')), [
+    '$.session.receiveWindow: 2GiB is too large; the maximum is 2147483647 bytes',
+  ]);
   expectLines(linesOf(session(2 ** 31)), [/receiveWindow: must be a size/]);
-  expectLines(linesOf(session(1023)), [/1023 is too small; the least is 1024 bytes/]);
+  expectLines(linesOf(session(1023)), [/1023 is too small; the minimum is 1024 bytes/]);
   for (const [value, bytes] of [
     [1024, 1024],
     ['1024B', 1024],
@@ -104,14 +108,14 @@ test('sizes: bytes or with a unit, within bounds', () => {
   }
 });
 
-test('counts, rates and other plain options', () => {
+test('validates counts, rates, names and enumerations', () => {
   for (const value of ['3', 0, -3, 1.5, 1001]) {
     expectLines(linesOfServices({ code: 1, probeMisses: value }), [
       /probeMisses: must be a whole number from 1 to 1000/,
     ]);
   }
   expectLines(linesOfServices({ code: 1, latestRate: 0 }), [/latestRate: must be a number from 0.001/]);
-  expectLines(linesOfServices({ code: 1, name: 'a\nb' }), [/name: must be a text of 1 to 128/]);
+  expectLines(linesOfServices({ code: 1, name: 'a\nb' }), [/name: must be a string of 1 to 128/]);
   expectLines(linesOfServices({ code: 1, kind: 'topic' }), [/kind: must be "live" or "queue", not "topic"/]);
   assert.deepEqual(linesOfServices({ code: 1, kind: 'live' }), []);
   expectLines(linesOf({ ...minimal, log: { level: 'wrn' } }), [/log\.level: must be one of.*did you mean "warn"/]);
@@ -119,14 +123,14 @@ test('counts, rates and other plain options', () => {
   expectLines(linesOf({ ...minimal, session: { heartbeat: '500h', livenessFactor: 3 } }), [/heartbeat times liveness/]);
 });
 
-test('tokens stay out of messages', () => {
-  expectLines(linesOf({ ...minimal, tokens: [12345] }), ['$.tokens[0]: must be a text']);
+test('error messages do not reveal tokens', () => {
+  expectLines(linesOf({ ...minimal, tokens: [12345] }), ['$.tokens[0]: must be a string']);
   expectLines(linesOf({ ...minimal, tokens: ['a', 'b', 'a'] }), [
-    '$.tokens[2]: the same value is already at $.tokens[0] (line 1)',
+    '$.tokens[2]: duplicate value; first defined at $.tokens[0] (line 1)',
   ]);
 });
 
-test('keep in all its forms', () => {
+test('accepts every form of the keep option, and rejects others', () => {
   const keepOf = (keep: unknown): unknown => parse({ ...minimal, services: [{ code: 1, keep }] }).services[0]?.keep;
   assert.deepEqual(keepOf('none'), { mode: 'none' });
   assert.deepEqual(keepOf('last'), { mode: 'last' });
@@ -141,42 +145,42 @@ test('keep in all its forms', () => {
   expectLines(problem({ rng: 5 }), ['$.services[0].keep.rng: unknown key; did you mean "ring"?']);
 });
 
-test('resendCap is not below resendAfter, wherever the two come from', () => {
+test('requires resendCap to be at least resendAfter, including values from defaults', () => {
   expectLines(linesOfServices({ code: 1, resendAfter: '5s', resendCap: '4s' }), [
-    '$.services[0].resendCap: resendCap (4s) is below resendAfter (5s)',
+    '$.services[0].resendCap: resendCap (4s) must not be less than resendAfter (5s)',
   ]);
   expectLines(linesOf({ ...minimal, defaults: { resendAfter: '1m' }, services: [{ code: 1 }, { code: 2 }] }), [
-    '$.defaults.resendAfter: resendCap (30s) is below resendAfter (1m)',
+    '$.defaults.resendAfter: resendCap (30s) must not be less than resendAfter (1m)',
   ]);
   expectLines(linesOf({ ...minimal, defaults: { resendCap: '3s' }, services: [{ code: 1, resendAfter: '4s' }] }), [
-    '$.services[0].resendAfter: resendCap (3s) is below resendAfter (4s)',
+    '$.services[0].resendAfter: resendCap (3s) must not be less than resendAfter (4s)',
   ]);
   assert.deepEqual(linesOfServices({ code: 1, resendAfter: '30s' }), []);
 });
 
-test('params fit into a message', () => {
+test('requires maxParams to be less than session.maxMessage', () => {
   expectLines(linesOfServices({ code: 1, limits: { maxParams: '64MiB' } }), [
-    '$.services[0].limits.maxParams: limits.maxParams (64MiB) is not below session.maxMessage (64MiB)',
+    '$.services[0].limits.maxParams: limits.maxParams (64MiB) must be less than session.maxMessage (64MiB)',
   ]);
   expectLines(linesOf({ ...minimal, session: { maxMessage: '32KiB' }, services: [{ code: 1 }] }), [
-    '$.session.maxMessage: limits.maxParams (64KiB) is not below session.maxMessage (32KiB)',
+    '$.session.maxMessage: limits.maxParams (64KiB) must be less than session.maxMessage (32KiB)',
   ]);
 });
 
-test('handlers are built in or configured; "block" only where it is listed', () => {
+test('handlers must be built in or configured, and "block" is allowed only if listed', () => {
   for (const sendHandler of ['failover', 'roundRobin', 'hash', 'all', 'own']) {
     const modules = { sendHandlers: { own: { path: './own.mjs' } } };
     assert.deepEqual(linesOf({ ...minimal, modules, services: [{ code: 1, sendHandler }] }), []);
   }
-  expectLines(linesOfServices({ code: 1, sendHandler: 'own' }), [
-    /no send handler is named "own"; there are: failover/,
-  ]);
+  expectLines(linesOfServices({ code: 1, sendHandler: 'own' }), [/unknown send handler "own"; available: failover/]);
   expectLines(linesOfServices({ code: 1, returnHandlers: ['broadcast', 'grop'] }), [
-    /^\$\.services\[0\]\.returnHandlers\[1\]: no return handler is named "grop".*mean "group"/,
+    /^\$\.services\[0\]\.returnHandlers\[1\]: unknown return handler "grop".*mean "group"/,
   ]);
-  expectLines(linesOfServices({ code: 1, onProbe: 'log' }), [/onProbe: no module .*none is configured/]);
-  expectLines(linesOf({ ...minimal, defaults: { sendHandler: 'x' } }), [/^\$\.defaults\.sendHandler: no send handler/]);
-  expectLines(linesOfServices({ code: 1, returnHandlers: [] }), [/returnHandlers: the list is empty/]);
+  expectLines(linesOfServices({ code: 1, onProbe: 'log' }), [/onProbe: unknown onProbe module .*none is configured/]);
+  expectLines(linesOf({ ...minimal, defaults: { sendHandler: 'x' } }), [
+    /^\$\.defaults\.sendHandler: unknown send handler/,
+  ]);
+  expectLines(linesOfServices({ code: 1, returnHandlers: [] }), [/returnHandlers: the list must not be empty/]);
   expectLines(linesOfServices({ code: 1, overflow: ['blok'] }), [/overflow\[0\]: must be one of.*mean "block"/]);
   const services = [{ code: 1 }, { code: 2, overflow: ['block', 'latest'] }];
   assert.deepEqual(
@@ -185,7 +189,7 @@ test('handlers are built in or configured; "block" only where it is listed', () 
   );
 });
 
-test('listen addresses are valid and distinct', () => {
+test('listen addresses must be valid and distinct', () => {
   const listen = (...addresses: string[]): string[] => linesOf({ ...minimal, listen: addresses });
   const good = ['tcp://*:7400', 'tcp://0.0.0.0:7401', 'tcp://[::1]:7402', 'tcp://localhost:7403', 'ipc:///tmp/x.sock'];
   assert.deepEqual(listen(...good, 'tcp://127.0.0.1:0', 'tcp://127.0.0.1:*'), []);
@@ -218,13 +222,11 @@ test('listen addresses are valid and distinct', () => {
     ['tcp://localhost:7400', 'tcp://127.0.0.1:7400'],
     ['ipc:///tmp/a', 'ipc:///tmp/a'],
   ] as const) {
-    expectLines(listen('tcp://x:1', one, two), [
-      '$.listen[2]: the same address is listened at by $.listen[1] (line 1)',
-    ]);
+    expectLines(listen('tcp://x:1', one, two), ['$.listen[2]: this address is already used by $.listen[1] (line 1)']);
   }
 });
 
-test('provider addresses can be dialled and are not the dispatcher itself', () => {
+test('provider addresses must be connectable and must not point to the dispatcher itself', () => {
   const dial = (address: unknown, listen = ['tcp://*:7400', 'ipc:///tmp/d.sock']): string[] =>
     linesOf({ listen, services: [{ code: 1, providers: [address] }] });
   assert.deepEqual(dial('tcp://127.0.0.1:7501'), []);
@@ -233,17 +235,19 @@ test('provider addresses can be dialled and are not the dispatcher itself', () =
     expectLines(dial(bad), [/^\$\.services\[0\]\.providers\[0\]: .*is invalid: /]);
   }
   for (const self of ['tcp://127.0.0.1:7400', 'tcp://0.0.0.0:7400', 'tcp://localhost:7400', 'ipc:///tmp/d.sock']) {
-    expectLines(dial(self), [/providers\[0\]: the dispatcher would dial itself: it listens at \$\.listen\[[01]\]/]);
+    expectLines(dial(self), [
+      /providers\[0\]: the dispatcher would connect to itself: it listens on this address at \$\.listen\[[01]\]/,
+    ]);
   }
   expectLines(dial(5), [/providers\[0\]: must be an address, or \{"address".*, not 5/]);
   expectLines(linesOfServices({ code: 1, providers: 'dynmic' }), [
     /providers: must be "dynamic".*did you mean "dynamic"/,
   ]);
-  expectLines(linesOfServices({ code: 1, providers: [] }), [/providers: the list is empty/]);
-  expectLines(linesOfServices({ code: 1, providers: ['tcp://x:1', 'tcp://x:1'] }), [/providers\[1\]: the same value/]);
+  expectLines(linesOfServices({ code: 1, providers: [] }), [/providers: the list must not be empty/]);
+  expectLines(linesOfServices({ code: 1, providers: ['tcp://x:1', 'tcp://x:1'] }), [/providers\[1\]: duplicate value/]);
 });
 
-test('modules: names, types 128..255, paths from the folder of the file', () => {
+test('validates module names and message types, and resolves module paths', () => {
   const modules = {
     sendHandlers: { own: { path: './handlers/own.mjs', options: { weight: 2 } } },
     returnHandlers: { sample: { path: '/opt/sample.mjs' } },
@@ -264,11 +268,11 @@ test('modules: names, types 128..255, paths from the folder of the file', () => 
   expectLines(linesOf({ ...minimal, modules: { sendHandlers: { all: { path: 'x' }, 'a b': {} } } }), [
     '$.modules.sendHandlers.all: "all" is built in; choose another name',
     /^\$\.modules\.sendHandlers\["a b"\]: the key must be a name/,
-    '$.modules.sendHandlers["a b"]: the key "path" is missing',
+    '$.modules.sendHandlers["a b"]: the required key "path" is missing',
   ]);
 });
 
-test('a module that is not there is told with its full path', () => {
+test('reports a missing module with its full path', () => {
   const text = JSON.stringify({ ...minimal, modules: { onProbe: { log: { path: './log.mjs' } } } });
   const load = (found: boolean): unknown =>
     parseConfiguration(new TextEncoder().encode(text), { baseDirectory: '/etc', moduleExists: () => found });

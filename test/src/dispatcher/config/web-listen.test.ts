@@ -9,36 +9,38 @@ import { expectLines, linesOf, minimal, parse } from './helpers.js';
 const fixtures = new URL('../../../fixtures/tls/', import.meta.url);
 const local = 'ws://127.0.0.1:7401';
 
-test('addresses for WebSocket stand beside the others, alone or with the origins that may come in', () => {
+test('accepts WebSocket listen addresses alongside others, optionally with allowed origins', () => {
   const entry = { address: local, origins: ['https://app.example.com', 'http://localhost:3000'] };
   const { listen } = parse({ ...minimal, listen: ['tcp://127.0.0.1:7400', 'ipc:///run/x', entry] });
   assert.deepEqual(listen, [{ address: 'tcp://127.0.0.1:7400' }, { address: 'ipc:///run/x' }, entry]);
   expectLines(linesOf({ ...minimal, listen: ['tcp://127.0.0.1:7400', 'ws://localhost:7400'] }), [
-    /the same address is listened at/,
+    /this address is already used/,
   ]);
 });
 
-test('origins are written as browsers do, and stand only where browsers connect', () => {
+test('origins must be in canonical form and are allowed only on WebSocket addresses', () => {
   const origins = ['https://app.example.com/', 'app.example.com', '*', 'HTTPS://app.example.com', 'https://a.b:443'];
   expectLines(
     linesOf({ ...minimal, listen: [{ address: local, origins }] }),
-    origins.map((_, index) => new RegExp(`listen\\[0\\]\\.origins\\[${index}\\]: must be written as browsers do`)),
+    origins.map(
+      (_, index) => new RegExp(`listen\\[0\\]\\.origins\\[${index}\\]: must be an origin as browsers send it`),
+    ),
   );
   expectLines(linesOf({ ...minimal, listen: [{ address: 'tcp://127.0.0.1:7400', origins: ['http://a.b'] }] }), [
-    /origins: for ws:\/\/ and wss:\/\/ only/,
+    /origins: this option applies only to ws:\/\/ and wss:\/\/ addresses/,
   ]);
 });
 
-test('who comes from other machines, or past the keys of "curve", needs a token', () => {
+test('a WebSocket listener requires authentication if it is not on loopback or "curve" is set', () => {
   const far = { ...minimal, listen: ['ws://*:7401'] };
-  expectLines(linesOf(far), [/listen\[0\]: other machines reach this address, .* it needs "access" or "tokens"/]);
+  expectLines(linesOf(far), [/listen\[0\]: other machines can reach this address .*: set "access" or "tokens"/]);
   assert.deepEqual(linesOf({ ...far, tokens: ['secret'] }), []);
   const curve = { publicKeyFile: 'a', secretKeyFile: 'b' };
-  assert.ok(linesOf({ ...minimal, listen: [local], curve }).some((line) => /"curve" does not guard/.test(line)));
-  assert.ok(!linesOf({ ...minimal, listen: [local], curve, tokens: ['x'] }).some((line) => /guard/.test(line)));
+  assert.ok(linesOf({ ...minimal, listen: [local], curve }).some((line) => /"curve" does not protect/.test(line)));
+  assert.ok(!linesOf({ ...minimal, listen: [local], curve, tokens: ['x'] }).some((line) => /protect/.test(line)));
 });
 
-test('certificates are read beside the configuration, checked, and renewed by a reload', async (context) => {
+test('reads and validates certificates relative to the configuration, and renews them on reload', async (context) => {
   const folder = temporaryFolder(context);
   const file = join(folder, 'trunkline.json');
   const put = (from: string, to: string) => copyFileSync(new URL(from, fixtures), join(folder, to));
@@ -57,7 +59,7 @@ test('certificates are read beside the configuration, checked, and renewed by a 
   const first = await read();
   assert.match(first.listen[0]!.tls!.certificate, /BEGIN CERTIFICATE/);
   put('two.pem', 'site.pem');
-  expectLines(await problems(), [/keyFile: the secret key does not belong to the certificate/]);
+  expectLines(await problems(), [/keyFile: the private key does not match the certificate/]);
   put('two.key', 'site.key');
   const { live, restart } = diffConfigurations(first, await read());
   assert.deepEqual([live, restart], [['listen.certificateFile'], []]);
@@ -65,20 +67,23 @@ test('certificates are read beside the configuration, checked, and renewed by a 
   put('two.key', 'site.pem');
   put('two.pem', 'site.key');
   expectLines(await problems(), [
-    /certificateFile: the file has no certificate/,
-    /keyFile: the file has no secret key/,
+    /certificateFile: the file contains no PEM certificate/,
+    /keyFile: the file contains no PEM private key/,
   ]);
   write({ ...entry, certificateFile: 'gone.pem' });
   put('one.key', 'site.key');
-  expectLines(await problems(), [/certificateFile: .*gone.pem: there is no such file/]);
+  expectLines(await problems(), [/certificateFile: .*gone.pem: the file does not exist/]);
   write('wss://127.0.0.1:7443');
-  expectLines(await problems(), [/needs "certificateFile"/, /needs "keyFile"/]);
+  expectLines(await problems(), [/requires "certificateFile"/, /requires "keyFile"/]);
   write({ ...entry, address: 'ws://127.0.0.1:7443' });
   put('one.pem', 'site.pem');
-  expectLines(await problems(), [/certificateFile: for wss/, /keyFile: for wss/]);
+  expectLines(await problems(), [
+    /certificateFile: this option applies only to wss/,
+    /keyFile: this option applies only to wss/,
+  ]);
 });
 
-test('a tcp address where other machines may do everything is taken with a warning', async (t) => {
+test('warns about an unauthenticated TCP listener that other machines can reach', async (t) => {
   const warned = async (more: object) => {
     const file = join(temporaryFolder(t), 'trunkline.json');
     writeFileSync(file, JSON.stringify({ ...minimal, ...more }));
@@ -87,7 +92,7 @@ test('a tcp address where other machines may do everything is taken with a warni
     return formatChecks(checked).map((line) => line.replace(file, 'FILE'));
   };
   assert.deepEqual(await warned({ listen: ['tcp://127.0.0.1:7400', 'tcp://*:7401'] }), [
-    'FILE:1:35: $.listen[1]: warning: other machines reach this address, and whoever does may do everything: set "access", "tokens" or "curve", or listen at 127.0.0.1',
+    'FILE:1:35: $.listen[1]: warning: other machines can reach this address and get full access without authentication: set "access", "tokens" or "curve", or listen on 127.0.0.1',
   ]);
   for (const fine of [{ listen: ['tcp://localhost:1', 'ipc:///run/x'] }, { listen: ['tcp://*:1'], tokens: ['a'] }]) {
     assert.deepEqual(await warned(fine), []);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MemorySystem } from '../../support/memory-system.js';
 
-// The rule (docs/filters.md): text is compared by code points, exactly; no case folding, no normalisation.
+// Strings are compared exactly by code point, without case folding or normalization. See docs/filters.md.
 const pairs = [
   ['Price', 'price'],
   ['STRASSE', 'straße'],
@@ -12,7 +12,7 @@ const pairs = [
 ] as const;
 
 for (const [one, other] of pairs) {
-  test(`${one} and ${other} are two names: as attribute, key, member of the body and param (F69)`, async () => {
+  test(`${one} and ${other} are distinct as attribute names, keys, body fields and params (F69)`, async () => {
     const system = await MemorySystem.start([{ code: 100, keep: { lastPerKey: 10 } }]);
     let asked = 0;
     system.provider().provide(100, (subscription) => {
@@ -37,7 +37,7 @@ for (const [one, other] of pairs) {
     const first = [one, { [one]: 1, [other]: 2 }, { [one]: 1, [other]: 2 }];
     const second = [other, { [one]: 3 }, { [one]: 3 }];
     assert.deepEqual(Object.values(got), [[...first, ...second], first, first, second]);
-    // and both are kept, each under its own key
+    // Both responses are retained, each under its own key.
     const late: unknown[] = [];
     system.client().subscribe(100, {}, (message) => void late.push(message.key));
     await system.settle();

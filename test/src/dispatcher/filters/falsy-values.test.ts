@@ -27,7 +27,7 @@ const others = [
   'has(attrs.absent)',
 ];
 
-test('zero, false and "" are values: in filters, in attributes and in the body as JSON (F49)', async () => {
+test('filters treat 0, false and "" as present values in attributes and JSON bodies (F49)', async () => {
   const system = await MemorySystem.start([{ code: 100, keep: 'last' }]);
   const item = { v: 0, b: false, s: '' };
   system.provider().provide(100, (subscription) => {
@@ -46,7 +46,7 @@ test('zero, false and "" are values: in filters, in attributes and in the body a
   assert.equal(system.made.dispatcher.core.counters.filterErrors, 0);
 });
 
-test('a param that is 0, false or "" is another request than one without it (F49)', async () => {
+test('params with 0, false or "" are distinct from params without the value (F49)', async () => {
   const system = await MemorySystem.start([{ code: 100 }]);
   const asked: unknown[] = [];
   system.provider().provide(100, ({ params }) => void asked.push(params));

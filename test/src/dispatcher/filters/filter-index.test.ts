@@ -15,7 +15,7 @@ function found<T>(index: FilterIndex<T>, message: FilterInput): T[] {
   return items;
 }
 
-test('items are found by tag, by key and by the rest of their filters', () => {
+test('finds items by tag, by key and by residual conditions', () => {
   const compiler = new FilterCompiler();
   const index = new FilterIndex<string>();
   const filters = ['', 'key == "A"', 'tag == "T"', 'key == "A" && attrs.x > 1', 'attrs.x > 1', 'key == "B"'];
@@ -27,7 +27,7 @@ test('items are found by tag, by key and by the rest of their filters', () => {
   assert.deepEqual(found(index, input({ key: 'A', attrs: { x: 2 } })).length, 4);
 });
 
-test('adding twice is adding once, removing what is not there does nothing', () => {
+test('ignores duplicate additions and removals of missing items', () => {
   const compiler = new FilterCompiler();
   const index = new FilterIndex<string>();
   const filter = compiler.acquire('body.x == 1');
@@ -45,7 +45,7 @@ test('adding twice is adding once, removing what is not there does nothing', () 
   assert.equal(index.usesBody, false);
 });
 
-test('a filter is evaluated once for all its items, and an indexed one not at all unless it is hit', () => {
+test('evaluates a filter once for all its items, and an indexed filter only if its equality matches', () => {
   let errors = 0;
   const compiler = new FilterCompiler({ onEvaluationError: () => errors++ });
   const index = new FilterIndex<number>();
@@ -57,7 +57,7 @@ test('a filter is evaluated once for all its items, and an indexed one not at al
   assert.equal(found(index, input({ key: '7', attrs: { x: 'b' } })).length, 11);
 });
 
-test('visiting may remove and add', () => {
+test('a visitor may add and remove items during a match', () => {
   const compiler = new FilterCompiler();
   const index = new FilterIndex<number>();
   const all = compiler.acquire('');
@@ -79,7 +79,7 @@ test('visiting may remove and add', () => {
   assert.equal(index.size, 12);
 });
 
-test('a visitor that throws leaves the index whole', () => {
+test('the index stays consistent when a visitor throws', () => {
   const compiler = new FilterCompiler();
   const index = new FilterIndex<string>();
   const all = compiler.acquire('');
@@ -108,7 +108,7 @@ function acquireSome(compiler: FilterCompiler, random: () => number, count: numb
   return filters;
 }
 
-test('property: the index finds exactly what evaluating each filter alone finds, also after removals', () => {
+test('property: the index agrees with evaluating each filter individually, also after removals', () => {
   let hits = 0;
   fc.assert(
     fc.property(fc.integer(), (seed) => {

@@ -9,7 +9,7 @@ function input(more: Partial<FilterInput> = {}): FilterInput {
   return { tag: '', key: '', attrs: {}, body: undefined, ...more };
 }
 
-/** Whether the message matches, or 'error' when the evaluation was counted as failed. */
+/** Returns whether a message matches a filter, or 'error' if the evaluation failed. */
 function evaluate(text: string, message: FilterInput = input()): boolean | 'error' {
   let errors = 0;
   const compiler = new FilterCompiler({ onEvaluationError: () => errors++ });
@@ -31,12 +31,12 @@ function refusal(text: string): TrunklineError {
   } catch (caught) {
     error = caught;
   }
-  assert.ok(error instanceof TrunklineError, `${text} is refused`);
+  assert.ok(error instanceof TrunklineError, `${text} should be rejected`);
   assert.equal(error.code, 'FILTER_INVALID');
   return error;
 }
 
-test('no filter, "" and spaces are one filter that matches everything (F67)', () => {
+test('empty and blank filters are one filter that matches every message (F67)', () => {
   const compiler = new FilterCompiler();
   const none = compiler.acquire('');
   assert.equal(compiler.acquire(' '), none);
@@ -46,7 +46,7 @@ test('no filter, "" and spaces are one filter that matches everything (F67)', ()
   assert.equal(compiler.size, 1);
 });
 
-test('equal filters compile once and go with their last holder', () => {
+test('compiles equal filters once, and evicts a filter with its last reference', () => {
   const compiler = new FilterCompiler();
   const first = compiler.acquire('attrs.x > 1');
   assert.equal(compiler.acquire(' attrs.x > 1 '), first);
@@ -60,26 +60,26 @@ test('equal filters compile once and go with their last holder', () => {
   assert.notEqual(compiler.acquire('attrs.x > 1'), first);
 });
 
-test('a bad filter is refused with reason and position', () => {
+test('rejects an invalid filter with a reason and position', () => {
   for (const [text, position, reason] of [
-    ['tag ==', 7, /the end of the filter cannot stand here/],
+    ['tag ==', 7, /the end of the filter is not expected here/],
     ['(tag == "a"', 12, /expected \), found the end of the filter/],
     ['  tag == 1', 3, /string == int/],
-    ['tag', 1, /must give bool.*string/],
-    ['size(tag)', 1, /must give bool/],
+    ['tag', 1, /must evaluate to bool.*string/],
+    ['size(tag)', 1, /must evaluate to bool/],
     ['foo == 1', 1, /foo/],
     ['tag == "a" && foo', 15, /foo/],
     ['tag.name', 5, /string has no fields/],
     ['tag == "a" && key', 15, /&& takes bool, not string/],
-    ['tag == "a" ? 1 : "b"', 1, /one type, not int and string/],
-    ['body.map(1, 2) == 3', 10, /map\(\) begins with a name for the element: map\(item, …\)/],
-    ['has(tag)', 5, /asks for a field/],
-    ['has(body.items[0])', 5, /asks for a field/],
+    ['tag == "a" ? 1 : "b"', 1, /the same type, not int and string/],
+    ['body.map(1, 2) == 3', 10, /the first argument of map\(\) must be a variable name: map\(item, …\)/],
+    ['has(tag)', 5, /takes a field selection/],
+    ['has(body.items[0])', 5, /takes a field selection/],
     ['size(1) == 1', 6, /size\(\) takes string or bytes or list or map, not int/],
-    ['tag in [1, 2]', 1, /no string in list<int>/],
-    ['1 in tag', 1, /no int in string/],
-    ['[1][1.5] == 1', 1, /index of a list/],
-    ['1 + 1u == 2', 1, /no int \+ uint/],
+    ['tag in [1, 2]', 1, /unsupported operation: string in list<int>/],
+    ['1 in tag', 1, /unsupported operation: int in string/],
+    ['[1][1.5] == 1', 1, /a list index must be an int/],
+    ['1 + 1u == 2', 1, /unsupported operation: int \+ uint/],
     ['tag.startsWith(1)', 16, /takes string, not int/],
     ['matches(tag, key)', 14, /literal/],
     ['"x', 1, /Unterminated/],
@@ -95,9 +95,9 @@ test('a bad filter is refused with reason and position', () => {
     ['tag.matches(r"\\d**")', 18, /repeat/],
     ["tag.matches('''a**''')", 18, /repeat/],
     ['attrs.a == .5 && attrs.b == b"é" && foo', 37, /foo/],
-    ['br"é" == 1', 1, /no bytes == int/],
+    ['br"é" == 1', 1, /unsupported operation: bytes == int/],
     ['body.a.all(x, x.all(y, y.all(z, z)))', 24, /nested/],
-    ['body.a[?0] == 1', 8, /\? cannot stand here/],
+    ['body.a[?0] == 1', 8, /\? is not expected here/],
     ['x'.repeat(5000), 4097, /4096/],
   ] as const) {
     const error = refusal(text);
@@ -108,7 +108,7 @@ test('a bad filter is refused with reason and position', () => {
   assert.throws(() => new FilterCompiler().acquire(5 as unknown as string), { code: 'FILTER_INVALID' });
 });
 
-test('deep and large filters are refused, long chains are not', () => {
+test('rejects deeply nested filters, but accepts long chains of && and ||', () => {
   for (const text of [
     `${'!'.repeat(3000)}true`,
     `${'('.repeat(1000)}true${')'.repeat(1000)}`,
@@ -122,7 +122,7 @@ test('deep and large filters are refused, long chains are not', () => {
   assert.equal(evaluate(Array.from({ length: 300 }, (_, i) => `tag!="${i}"`).join('&&')), true);
 });
 
-test('zero, false, "" and empty bytes are values like others (F49)', () => {
+test('treats 0, false, "" and empty bytes as ordinary values (F49)', () => {
   const sent = encodeMeta({ attrs: { v: 0, b: false, s: '', e: new Uint8Array(), d: -0 } });
   const attrs = decodeMeta(sent, 0, sent.length).attrs;
   check(input({ attrs }), {
@@ -139,7 +139,7 @@ test('zero, false, "" and empty bytes are values like others (F49)', () => {
   });
 });
 
-test('an absent field is no match and no error; has() and exists() ask for it (F67)', () => {
+test('a missing field is neither a match nor an error, and has() and exists() test for it (F67)', () => {
   const message = input({ attrs: { y: 1 }, body: { a: { b: null, c: [1] } } });
   check(message, {
     'attrs.x > 1': false,
@@ -179,7 +179,7 @@ test('an absent field is no match and no error; has() and exists() ask for it (F
   check(input(), { 'body.x == 1': false, 'has(body.x)': false, 'body == null': false, 'exists(body)': false });
 });
 
-test('nothing of a prototype is a field', () => {
+test('does not expose prototype properties as fields', () => {
   for (const name of ['__proto__', 'constructor', 'toString', 'hasOwnProperty', 'length']) {
     check(input({ attrs: {}, body: {} }), {
       [`has(attrs.${name})`]: false,
@@ -254,7 +254,7 @@ test('integers of a JSON body are exact', () => {
   assert.deepEqual((deep as unknown[]).flat(100), [9007199254740993n]);
 });
 
-test('arithmetic is exact for integers and fails beyond 64 bits; a double makes a double', () => {
+test('integer arithmetic is exact and fails on 64-bit overflow, and a double operand gives a double', () => {
   const attrs = { i: 7, d: 2.5, whole: 2, big: 2n ** 63n - 1n, u: 2n ** 63n, max: Number.MAX_SAFE_INTEGER };
   check(input({ attrs }), {
     'attrs.i / 2 == 3': true,
@@ -292,7 +292,7 @@ test('arithmetic is exact for integers and fails beyond 64 bits; a double makes 
   });
 });
 
-test('NaN equals nothing and has no order; -0 is 0', () => {
+test('NaN is unordered and unequal to everything, and -0 equals 0', () => {
   check(input({ attrs: { n: Number.NaN, z: -0 } }), {
     'attrs.n == attrs.n': false,
     'attrs.n != attrs.n': true,
@@ -308,7 +308,7 @@ test('NaN equals nothing and has no order; -0 is 0', () => {
 
 const operators = ['==', '!=', '<', '<=', '>', '>=', '+', '-', '*', '/', '%', 'in', '&&', '||'];
 
-test('every operator with every pair of types: never an exception, others are not disturbed (F66)', () => {
+test('no operator throws for any pair of types or affects the rest of the expression (F66)', () => {
   const values: Record<string, AttributeValue> = {
     bool: true,
     int32: 5,
@@ -370,7 +370,7 @@ test('every operator with every pair of types: never an exception, others are no
   });
 });
 
-test('text is compared by code points, exactly (F69)', () => {
+test('compares strings exactly by code point (F69)', () => {
   const attrs = { Price: 1, price: 2, nfc: '\u00e9', nfd: 'e\u0301', street: 'straße', astral: '😀', last: '\uffff' };
   check(input({ tag: 'X-Trace', key: 'STRASSE', attrs }), {
     'tag == "X-Trace"': true,
@@ -389,7 +389,7 @@ test('text is compared by code points, exactly (F69)', () => {
   });
 });
 
-test('functions and macros', () => {
+test('evaluates the built-in functions and macros', () => {
   const body = { list: [1, 2, 3], words: ['a', 'bb'], map: { x: 1, y: 2 }, mixed: [1, 'a', null] };
   check(
     input({ tag: 'trade', key: 'ACME', attrs: { s: '12', b: Uint8Array.of(104, 105), bad: Uint8Array.of(255) }, body }),
@@ -442,7 +442,7 @@ test('functions and macros', () => {
   );
 });
 
-test('bytes literals are the UTF-8 of their characters; escapes are single bytes', () => {
+test('bytes literals encode characters as UTF-8 and escapes as single bytes', () => {
   const attrs = {
     y: Uint8Array.of(0xc3, 0xbf),
     euro: Uint8Array.of(0xe2, 0x82, 0xac),
@@ -459,7 +459,7 @@ test('bytes literals are the UTF-8 of their characters; escapes are single bytes
   });
 });
 
-test('a number may begin with its point', () => {
+test('accepts a number that starts with a decimal point', () => {
   check(input({ attrs: { half: 0.5 }, body: { list: [0.5] } }), {
     'attrs.half == .5 && -.5 < 0 && .5e1 == 5': true,
     'body.list[0] == .5 && attrs.half in [.25, .5]': true,
@@ -467,7 +467,7 @@ test('a number may begin with its point', () => {
   assert.equal(refusal('attrs.5 == 1').position, 7);
 });
 
-test('lists and maps may mix types, and an empty one has elements of any', () => {
+test('allows mixed types in lists and maps, and any element type in empty ones', () => {
   check(input({ tag: 'a', attrs: { price: 2.5 } }), {
     'attrs.price in [1, 2.5]': true,
     'tag in [1, null, "a"] && !(tag in [1, true])': true,
@@ -478,7 +478,7 @@ test('lists and maps may mix types, and an empty one has elements of any', () =>
   });
 });
 
-test('every conversion of CEL between the types that there are', () => {
+test("supports CEL's conversions between numbers, strings and bytes", () => {
   check(input({ tag: '5' }), {
     'int(5u) == 5 && int(5) == 5 && int(5.9) == 5 && int(tag) == 5 && int(18446744073709551615u) == 5': 'error',
     'int(5u) == 5 && type(int(5u)) == int': true,
@@ -488,7 +488,7 @@ test('every conversion of CEL between the types that there are', () => {
   });
 });
 
-test('has() asks for a field behind an index, and matches() may be a function', () => {
+test('has() accepts a field after an index, and matches() can be called as a function', () => {
   check(input({ tag: 'abc', body: { items: [{ name: 'x' }, 1] } }), {
     'has(body.items[0].name)': true,
     'has(body.items[1].name) || has(body.items[2].name) || has(body["items"][0].other)': false,
@@ -497,7 +497,7 @@ test('has() asks for a field behind an index, and matches() may be a function', 
   });
 });
 
-test('the work of one evaluation is bounded', () => {
+test('limits the steps of one evaluation', () => {
   const list = Array.from({ length: 3000 }, (_, i) => i);
   const long = 'a'.repeat(65536);
   check(input({ tag: long, attrs: { half: `b${'a'.repeat(32768)}` }, body: { list, long } }), {
@@ -512,7 +512,7 @@ test('the work of one evaluation is bounded', () => {
   });
 });
 
-test('the body is looked at only by a filter that names it', () => {
+test('reads the body only if the filter needs it', () => {
   let looks = 0;
   const message = {
     ...input({ tag: 'a' }),
@@ -533,7 +533,7 @@ test('the body is looked at only by a filter that names it', () => {
   assert.ok(looks > 0);
 });
 
-test('a body getter that throws is an evaluation error, and the filter works on', () => {
+test('a throwing body getter is an evaluation error that does not affect later messages', () => {
   const errors: string[] = [];
   const filter = new FilterCompiler({ onEvaluationError: (text) => errors.push(text) }).acquire('body.x == 1');
   const broken = {
@@ -547,7 +547,7 @@ test('a body getter that throws is an evaluation error, and the filter works on'
   assert.equal(filter.matches(input({ body: { x: 1 } })), true);
 });
 
-test('the indexed equality is taken out of the conjunction', () => {
+test('extracts an indexable equality from a conjunction', () => {
   const compiler = new FilterCompiler();
   for (const [text, index, rest] of [
     ['key == "X"', { field: 'key', value: 'X' }, false],
@@ -566,7 +566,7 @@ test('the indexed equality is taken out of the conjunction', () => {
   }
 });
 
-test('fuzz: a filter compiles or is refused with a position, and never throws on a message', () => {
+test('fuzz: a filter either compiles or is rejected with a position, and evaluation never throws', () => {
   fc.assert(
     fc.property(fc.integer(), (seed) => fuzzFilter(seededRandom(seed), 20)),
     { numRuns: 300 },

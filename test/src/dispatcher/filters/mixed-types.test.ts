@@ -28,7 +28,7 @@ const constants = [
 ];
 const operators = ['==', '!=', '<', '<=', '>', '>=', '+', '-', '*', '/', '%', '&&', '||', 'in'];
 
-test('no pair of types makes an exception at delivery; who has a failing filter stops nobody (F66)', async () => {
+test('no combination of types throws during delivery, and a failing filter does not affect other subscribers (F66)', async () => {
   const system = await MemorySystem.start([{ code: 100 }]);
   system.made.world.tap = () => {};
   let respondAll = () => {};
@@ -74,7 +74,7 @@ test('no pair of types makes an exception at delivery; who has a failing filter 
   respondAll();
   await system.settle();
   assert.equal(got.length, 2 * (Object.keys(values).length + 1 + 5));
-  assert.ok(refused < count, 'some of them compile');
+  assert.ok(refused < count, 'some of the filters compile');
   assert.ok(system.made.dispatcher.core.counters.filterErrors > 0);
   assert.equal(system.made.dispatcher.core.counters.handlerErrors, 0);
   assert.equal(client.state, 'connected');

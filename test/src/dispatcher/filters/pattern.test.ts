@@ -15,10 +15,10 @@ function reason(pattern: string): string {
   } catch (error) {
     return (error as Error).message;
   }
-  assert.fail(`${pattern} is refused`);
+  assert.fail(`${pattern} should be rejected`);
 }
 
-test('patterns find what RE2 finds', () => {
+test('patterns match like RE2', () => {
   for (const [pattern, yes, no] of [
     ['', ['', 'a'], []],
     ['abc', ['abc', 'xabcx'], ['ab', 'ABC', '']],
@@ -67,21 +67,21 @@ test('patterns find what RE2 finds', () => {
   }
 });
 
-test('what the subset does not have is refused with a reason', () => {
+test('rejects invalid and unsupported patterns with a reason', () => {
   for (const [pattern, expected] of [
     ['(a)\\1', /backreference/],
     ['(a)\\18', /backreference/],
     ['(a)\\8', /backreference/],
-    ['\\C', /\\C is not available: a text has characters/],
-    ['a\\E', /\\E is not available/],
-    ['[\\Qa\\E]', /\\Q is not available/],
+    ['\\C', /\\C is not supported: patterns match characters/],
+    ['a\\E', /\\E is not supported/],
+    ['[\\Qa\\E]', /\\Q is not supported/],
     ['(?=a)', /lookaround/],
     ['(?!a)', /lookaround/],
     ['(?<=a)b', /lookaround/],
     ['(?<!a)b', /lookaround/],
-    ['(?#x)', /unknown kind/],
-    ['(?)', /unknown kind/],
-    ['(?i-)a', /unknown kind/],
+    ['(?#x)', /unknown group type/],
+    ['(?)', /unknown group type/],
+    ['(?i-)a', /unknown group type/],
     ['a**', /cannot be repeated/],
     ['a++', /cannot be repeated/],
     ['a{2}{3}', /cannot be repeated/],
@@ -92,14 +92,14 @@ test('what the subset does not have is refused with a reason', () => {
     ['[a', /not closed/],
     ['[z-a]', /range/],
     ['[\\d-a]', /range/],
-    ['[[:what:]]', /no set/],
-    ['a{3,2}', /wrong order/],
-    ['a{1001}', /count to 1000/],
+    ['[[:what:]]', /unknown character class/],
+    ['a{3,2}', /greater than its maximum/],
+    ['a{1001}', /repetition count is 1000/],
     ['(a{100}){100}', /too large/],
     ['((((a{9}){9}){9}){9}){9}', /too large/],
-    ['\\p{L}', /\\p is not available/],
-    ['\\q', /not available/],
-    ['a\\', /lone/],
+    ['\\p{L}', /\\p is not supported/],
+    ['\\q', /not supported/],
+    ['a\\', /trailing/],
     ['\\x4', /\\x/],
     ['\\x{110000}', /\\x/],
     ['('.repeat(200) + ')'.repeat(200), /groups/],
@@ -110,7 +110,10 @@ test('what the subset does not have is refused with a reason', () => {
   }
 });
 
-/** Patterns that mean the same to JavaScript; shallow ones, or it does not come back from them. */
+/**
+ * Generates patterns that have the same meaning in JavaScript. They are shallow, because JavaScript's backtracking
+ * would otherwise hang.
+ */
 const patterns = fc.letrec<{ either: string; sequence: string; repeat: string; atom: string }>((tie) => ({
   either: fc.array(tie('sequence'), { minLength: 1, maxLength: 3 }).map((parts) => parts.join('|')),
   sequence: fc.array(tie('repeat'), { maxLength: 3 }).map((parts) => parts.join('')),
@@ -124,7 +127,7 @@ const patterns = fc.letrec<{ either: string; sequence: string; repeat: string; a
   ),
 })).either;
 
-test('property: patterns find what JavaScript finds', () => {
+test('property: patterns match like JavaScript regular expressions', () => {
   let found = 0;
   let missed = 0;
   const texts = fc.string({ unit: fc.constantFrom('a', 'b', 'c', '1', ' ', '\n', '😀', 'é'), maxLength: 5 });
@@ -132,7 +135,7 @@ test('property: patterns find what JavaScript finds', () => {
     fc.property(patterns, fc.array(texts, { minLength: 3, maxLength: 8 }), (pattern, samples) => {
       const expression = new RegExp(pattern, 'u');
       for (const sample of samples) {
-        // V8 also looks between the two halves of a character
+        // V8 also tests `\B` between the two halves of a surrogate pair.
         const text = pattern.includes('\\B') ? sample.replaceAll('😀', 'é') : sample;
         const expected = expression.test(text);
         if (expected) found++;
@@ -145,12 +148,12 @@ test('property: patterns find what JavaScript finds', () => {
   assert.ok(found > 100 && missed > 100, `${found} found, ${missed} missed`);
 });
 
-test('patterns that blow up elsewhere take linear time: states remembered or not', () => {
+test('matches patterns that cause catastrophic backtracking in linear time, with or without the state cache', () => {
   const long = 'a'.repeat(20_000);
   assert.equal(finds('^(a+)+$', `${long}!`), false);
   assert.equal(finds('(a*)*(a|aa)*[^a]b', long), false);
   assert.equal(finds('(x+x+)+y', 'x'.repeat(20_000)), false);
-  // the 12th character from the end: more states than are remembered
+  // Testing the 12th character from the end needs more states than the cache holds.
   const hostile = '^(a|b)*a(a|b){11}$';
   let text = '';
   for (let i = 1; text.length < 20_000; i++) text += i.toString(2).replaceAll('0', 'a').replaceAll('1', 'b');

@@ -4,14 +4,14 @@ import { type Commit, MemoryImage, type Store, type StoreContents } from '@trunk
 import fc from 'fast-check';
 import { assertChunks, chunk, commit, put, ranges, readAll, record, rejects } from './helpers.js';
 
-/** A place where stores of one kind are opened one after the other. */
+/** A storage location at which stores can be opened repeatedly. */
 export interface Place {
   store(): Store;
 }
 
 export interface Implementation {
   readonly name: string;
-  /** What was stored is there when the next store is opened at the same place. */
+  /** Whether data survives closing the store and opening another at the same location. */
   readonly survives: boolean;
   place(context: TestContext): Place;
 }
@@ -36,7 +36,7 @@ async function open(context: TestContext, place: Place): Promise<Opened> {
   };
 }
 
-/** The contract of the port: every implementation passes it. */
+/** Registers the contract tests that every `Store` implementation must pass. */
 export function contract(implementation: Implementation): void {
   const { name, survives } = implementation;
   const check = (what: string, run: (opened: Opened, context: TestContext) => Promise<void>) =>
@@ -53,7 +53,7 @@ export function contract(implementation: Implementation): void {
 type Check = (what: string, run: (opened: Opened, context: TestContext) => Promise<void>) => void;
 
 function chunks(check: Check): void {
-  check('what was stored is read in its order, each queue for itself', async ({ store, contents }) => {
+  check('reads stored chunks in order, separately per queue', async ({ store, contents }) => {
     assert.deepEqual([...contents.records], []);
     assert.deepEqual(contents.queues, []);
     assert.deepEqual(contents.damages, []);
@@ -64,7 +64,7 @@ function chunks(check: Check): void {
     assert.deepEqual(await store.read(3, 1, 1000), []);
   });
 
-  check('commits are applied in the order of the calls, several under way', async ({ store }) => {
+  check('applies concurrent commits in call order', async ({ store }) => {
     const done: number[] = [];
     const commits = Array.from({ length: 20 }, (_, index) =>
       store.commit(commit({ append: [chunk(1, index + 1)] })).then(() => done.push(index + 1)),
@@ -80,7 +80,7 @@ function chunks(check: Check): void {
     );
   });
 
-  check('a read begins with the chunk that holds the sequence, or the first above it', async ({ store }) => {
+  check('starts a read at the chunk that contains the sequence number, or at the next chunk', async ({ store }) => {
     await store.commit(commit({ append: [chunk(1, 10, 19), chunk(1, 20, 29), chunk(1, 30, 39)] }));
     assert.equal(ranges(await store.read(1, 1, 10_000)), '10-19 20-29 30-39');
     assert.equal(ranges(await store.read(1, 15, 10_000)), '10-19 20-29 30-39');
@@ -90,7 +90,7 @@ function chunks(check: Check): void {
     assert.equal(ranges(await store.read(1, 40, 10_000)), '');
   });
 
-  check('a read returns about as much as was asked for, and at least one chunk', async ({ store }) => {
+  check('a read returns up to maxBytes, and at least one chunk', async ({ store }) => {
     const append = Array.from({ length: 10 }, (_, index) => chunk(1, index + 1, index + 1, 1000));
     await store.commit(commit({ append }));
     assert.equal(ranges(await store.read(1, 1, 0)), '1-1');
@@ -99,7 +99,7 @@ function chunks(check: Check): void {
     assert.equal((await store.read(1, 1, 1_000_000)).length, 10);
   });
 
-  check('a trim forgets whole chunks; one that reaches beyond stays', async ({ store }) => {
+  check('a trim removes only whole chunks', async ({ store }) => {
     await store.commit(commit({ append: [chunk(1, 1, 10), chunk(1, 11, 20), chunk(1, 21, 30)] }));
     await store.commit(commit({ trim: [{ queue: 1, upTo: 9 }] }));
     assert.equal(ranges(await readAll(store, 1)), '1-10 11-20 21-30');
@@ -122,28 +122,25 @@ function chunks(check: Check): void {
     assert.equal(ranges(await readAll(store, 1)), '32-33');
   });
 
-  check(
-    'chunks in the middle go if they lie within the range; the newest stays, and the queue goes on',
-    async (opened) => {
-      const append = [chunk(1, 1, 10), chunk(1, 11, 20), chunk(1, 21, 30), chunk(1, 31, 40)];
-      const bytes = [...append, chunk(1, 41)].reduce((sum, each) => sum + each.bytes.length, 0);
-      await opened.store.commit(commit({ append }));
-      await opened.store.commit(commit({ free: [{ queue: 1, first: 5, last: 29 }] }));
-      assert.equal(ranges(await readAll(opened.store, 1)), '1-10 21-30 31-40');
-      assert.equal(ranges(await opened.store.read(1, 12, 1)), '21-30');
-      await opened.store.commit(commit({ free: [{ queue: 1, first: 11, last: 1000 }] }));
-      await opened.store.commit(commit({ free: [{ queue: 7, first: 1, last: 9 }], append: [chunk(1, 41)] }));
-      const { contents, store } = await opened.reopen();
-      if (contents.queues.length > 0) {
-        assert.deepEqual(contents.queues, [{ queue: 1, first: 1, last: 41, bytes }]);
-        assert.equal(ranges(await readAll(store, 1)), '1-10 31-40 41-41');
-      }
-      await store.commit(commit({ trim: [{ queue: 1, upTo: 35 }] }));
-      assert.equal(ranges(await readAll(store, 1)), contents.queues.length > 0 ? '31-40 41-41' : '');
-    },
-  );
+  check('frees the chunks inside a range, but keeps the newest chunk so that appends continue', async (opened) => {
+    const append = [chunk(1, 1, 10), chunk(1, 11, 20), chunk(1, 21, 30), chunk(1, 31, 40)];
+    const bytes = [...append, chunk(1, 41)].reduce((sum, each) => sum + each.bytes.length, 0);
+    await opened.store.commit(commit({ append }));
+    await opened.store.commit(commit({ free: [{ queue: 1, first: 5, last: 29 }] }));
+    assert.equal(ranges(await readAll(opened.store, 1)), '1-10 21-30 31-40');
+    assert.equal(ranges(await opened.store.read(1, 12, 1)), '21-30');
+    await opened.store.commit(commit({ free: [{ queue: 1, first: 11, last: 1000 }] }));
+    await opened.store.commit(commit({ free: [{ queue: 7, first: 1, last: 9 }], append: [chunk(1, 41)] }));
+    const { contents, store } = await opened.reopen();
+    if (contents.queues.length > 0) {
+      assert.deepEqual(contents.queues, [{ queue: 1, first: 1, last: 41, bytes }]);
+      assert.equal(ranges(await readAll(store, 1)), '1-10 31-40 41-41');
+    }
+    await store.commit(commit({ trim: [{ queue: 1, upTo: 35 }] }));
+    assert.equal(ranges(await readAll(store, 1)), contents.queues.length > 0 ? '31-40 41-41' : '');
+  });
 
-  check('a trim of many chunks, and chunks after it', async ({ store }) => {
+  check('trims thousands of chunks and continues appending', async ({ store }) => {
     for (let round = 0; round < 10; round++) {
       const append = Array.from({ length: 1000 }, (_, index) => chunk(1, round * 1000 + index + 1));
       await store.commit(commit({ append }));
@@ -154,7 +151,7 @@ function chunks(check: Check): void {
     assert.equal(ranges(await readAll(store, 1)), '10000-10000 10001-10001');
   });
 
-  check('a drop forgets a queue; it may begin again at any number', async ({ store }) => {
+  check('a dropped queue loses its chunks and may restart at any sequence number', async ({ store }) => {
     await store.commit(commit({ append: [chunk(1, 1, 10), chunk(2, 1, 10)] }));
     await store.commit(commit({ append: [chunk(1, 11)], drop: [1, 9] }));
     assert.equal(ranges(await readAll(store, 1)), '');
@@ -163,7 +160,7 @@ function chunks(check: Check): void {
     assert.equal(ranges(await readAll(store, 1)), '3-4');
   });
 
-  check('numbers up to 2^53-1 are exact', async ({ store }) => {
+  check('stores sequence numbers up to 2^53-1 exactly', async ({ store }) => {
     const most = Number.MAX_SAFE_INTEGER;
     await store.commit(commit({ append: [chunk(4294967295, most - 10, most - 2), chunk(4294967295, most - 1)] }));
     await store.commit(commit({ append: [chunk(4294967295, most)] }));
@@ -174,14 +171,14 @@ function chunks(check: Check): void {
     assert.equal(ranges(await readAll(store, 4294967295)), `${most}-${most}`);
   });
 
-  check('a message of 50 MiB', async ({ store }) => {
+  check('stores a message of 50 MiB', async ({ store }) => {
     const size = 50 * 1024 * 1024;
     await store.commit(commit({ append: [chunk(1, 1, 1, size), chunk(1, 2)] }));
     assertChunks(await store.read(1, 1, 1), [chunk(1, 1, 1, size)]);
     assert.equal(ranges(await store.read(1, 2, 1)), '2-2');
   });
 
-  check('bytes in a view of a larger buffer, shared memory, and one buffer twice', async ({ store }) => {
+  check('stores bytes from a buffer view, from shared memory and from one buffer used twice', async ({ store }) => {
     const large = new Uint8Array(1000).fill(7);
     const view = large.subarray(100, 200);
     const shared = new Uint8Array(new SharedArrayBuffer(100)).fill(8);
@@ -193,7 +190,7 @@ function chunks(check: Check): void {
       bytes,
     }));
     await store.commit(commit({ append }));
-    assert.equal(large.length, 1000, 'the larger buffer is still there');
+    assert.equal(large.length, 1000, 'the underlying buffer was not detached');
     const found = [...(await readAll(store, 1)), ...(await readAll(store, 2))];
     assert.deepEqual(
       found.map(({ bytes }) => [bytes.length, bytes[0], bytes[99]]),
@@ -201,7 +198,7 @@ function chunks(check: Check): void {
     );
   });
 
-  check('use of the device is told', async ({ store }) => {
+  check('reports disk usage', async ({ store }) => {
     const before = await store.usage();
     await store.commit(commit({ append: [chunk(1, 1, 1, 100_000)] }));
     const after = await store.usage();
@@ -212,16 +209,16 @@ function chunks(check: Check): void {
 
 function refusals(check: Check): void {
   const bad: [string, Commit['append'][number]][] = [
-    ['a hole', chunk(1, 5)],
-    ['a repetition', chunk(1, 3)],
-    ['an end before the beginning', { ...chunk(1, 4), last: 3 }],
-    ['a fraction', { ...chunk(2, 1), first: 0.5 }],
-    ['nothing', { queue: 2, first: 1, last: 1, bytes: new Uint8Array(0) }],
-    ['number 0', { ...chunk(2, 1), first: 0 }],
-    ['a number beyond 2^53-1', { ...chunk(2, 1), last: 2 ** 53 }],
+    ['a sequence gap', chunk(1, 5)],
+    ['a repeated sequence number', chunk(1, 3)],
+    ['a reversed sequence range', { ...chunk(1, 4), last: 3 }],
+    ['a fractional sequence number', { ...chunk(2, 1), first: 0.5 }],
+    ['an empty chunk', { queue: 2, first: 1, last: 1, bytes: new Uint8Array(0) }],
+    ['sequence number 0', { ...chunk(2, 1), first: 0 }],
+    ['a sequence number above 2^53-1', { ...chunk(2, 1), last: 2 ** 53 }],
   ];
   for (const [what, wrong] of bad) {
-    check(`a commit with ${what} is refused wholly, and the store goes on`, async ({ store }) => {
+    check(`rejects a whole commit with ${what}, and accepts later commits`, async ({ store }) => {
       await store.commit(commit({ append: [chunk(1, 1, 3)], put: put({ a: '1' }) }));
       const refused = commit({
         append: [chunk(3, 1), wrong],
@@ -237,7 +234,7 @@ function refusals(check: Check): void {
     });
   }
 
-  check('what was under way behind a failed commit fails with it; what comes after it is taken', async ({ store }) => {
+  check('fails the commits in flight after a failed commit, and accepts later commits', async ({ store }) => {
     await store.commit(commit({ append: [chunk(1, 1)] }));
     const results = await Promise.allSettled([
       store.commit(commit({ append: [chunk(1, 2)] })),
@@ -257,7 +254,7 @@ function refusals(check: Check): void {
 }
 
 function records(check: Check): void {
-  check('an empty commit, and one of records only', async ({ store }) => {
+  check('accepts an empty commit and commits with only records', async ({ store }) => {
     await store.commit(commit({}));
     await store.commit(commit({ put: put({ 'group/1/a': 'x', '': 'empty key', Ünïcode: '' }) }));
     await store.commit(commit({ put: put({ 'group/1/a': null, unknown: null }) }));
@@ -265,7 +262,7 @@ function records(check: Check): void {
 }
 
 function lifetime(check: Check, { name, place }: Implementation): void {
-  check('close ends everything, twice and at once', async ({ store }) => {
+  check('close finishes pending commits, is idempotent and rejects later calls', async ({ store }) => {
     const stored = store.commit(commit({ append: [chunk(1, 1)] }));
     const closed = [store.close(), store.close()];
     await stored;
@@ -277,7 +274,7 @@ function lifetime(check: Check, { name, place }: Implementation): void {
     await rejects(store.open(), 'STORE_FAILED');
   });
 
-  test(`${name}: a store that was never opened refuses and closes`, async (context) => {
+  test(`${name}: a store that was never opened rejects commits and can be closed`, async (context) => {
     const store = place(context).store();
     await rejects(store.commit(commit({})), 'STORE_FAILED');
     await store.close();
@@ -285,7 +282,7 @@ function lifetime(check: Check, { name, place }: Implementation): void {
 }
 
 function reopening(check: Check): void {
-  check('everything is there after opening again', async (opened) => {
+  check('restores all chunks and records after reopening', async (opened) => {
     const most = Number.MAX_SAFE_INTEGER;
     await opened.store.commit(
       commit({
@@ -323,7 +320,7 @@ function reopening(check: Check): void {
     }
   });
 
-  check('records have any text for a key', async (opened) => {
+  check('accepts any string as a record key', async (opened) => {
     const keys = ['group/1/a\0b', 'group/1/a', 'group/1/\uFEFFÄ😀', 'group/1/'];
     await opened.store.commit(commit({ put: put(Object.fromEntries(keys.map((key) => [key, key]))) }));
     const second = await opened.reopen();
@@ -337,7 +334,7 @@ function reopening(check: Check): void {
     assert.deepEqual(new Set((await second.reopen()).contents.records.keys()), new Set(keys.slice(1)));
   });
 
-  check('1,000,000 messages are opened by their ends, however many chunks they are in', async (opened) => {
+  check('reports the range and size of a queue with 1,000,000 messages after reopening', async (opened) => {
     const append = Array.from({ length: 500 }, (_, index) => chunk(1, index * 2000 + 1, index * 2000 + 2000, 20));
     for (let at = 0; at < 500; at += 50) await opened.store.commit(commit({ append: append.slice(at, at + 50) }));
     const { contents, store } = await opened.reopen();
@@ -346,7 +343,7 @@ function reopening(check: Check): void {
   });
 }
 
-/** Any sequence of commits, reads and reopenings gives what a model in memory gives. */
+/** Registers a property test that compares random commits, reads and reopenings with an in-memory model. */
 function properties({ name, survives, place: makePlace }: Implementation): void {
   const action = fc.oneof(
     {
@@ -390,7 +387,7 @@ function properties({ name, survives, place: makePlace }: Implementation): void 
     { weight: 1, arbitrary: fc.constant('reopen' as const) },
   );
 
-  test(`${name}: any sequence of commits gives what a model gives`, async (context) => {
+  test(`${name}: agrees with an in-memory model for any sequence of commits`, async (context) => {
     const property = fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (steps) => {
       const place = makePlace(context);
       const model = new MemoryImage();

@@ -9,7 +9,7 @@ import { InProcessDaemon } from '../../support/in-process-daemon.js';
 const QUEUE = 4001;
 const MESSAGES = 500;
 
-/** What may be done to a file while the dispatcher is away. */
+/** Ways to damage a store file while the dispatcher is stopped. */
 const DAMAGES: Readonly<Record<string, (file: string) => void>> = {
   deleted: (file) => rmSync(file),
   emptied: (file) => truncateSync(file, 0),
@@ -19,7 +19,7 @@ const DAMAGES: Readonly<Record<string, (file: string) => void>> = {
 };
 
 for (const [name, damage] of Object.entries(DAMAGES)) {
-  test(`a store file that was ${name}: one clear error, or the queue is marked, and never an empty queue (F82)`, async (t) => {
+  test(`a store file that was ${name} fails startup or is logged, and never silently empties a queue (F82)`, async (t) => {
     const local = await InProcessDaemon.start(t, [{ code: QUEUE, kind: 'queue' }], { dataDirectory: 'data' });
     await using provider = await connect(local.address);
     await provider.publishMany(
@@ -45,17 +45,20 @@ for (const [name, damage] of Object.entries(DAMAGES)) {
       if (code !== undefined) assert.ok(code.startsWith('STORE_'), `${file}: ${code}`);
       else {
         const depth = local.dispatcher.queues.find(QUEUE)?.depth;
-        const told = local.logged.filter(({ level }) => level === 50).length;
-        assert.ok(depth === MESSAGES || told > 0, `${file}: ${depth} messages and no word of it`);
+        const reported = local.logged.filter(({ level }) => level === 50).length;
+        assert.ok(
+          depth === MESSAGES || reported > 0,
+          `${file}: only ${depth} messages remain, and no error was logged`,
+        );
         await local.daemon.stop();
       }
       assert.ok(local.logged.length < 50, `${file}: ${local.logged.length} lines`);
-      // as it was before the next one
+      // Restore the files for the next case.
       rmSync(data, { recursive: true });
       mkdirSync(data);
       for (const [each, content] of kept) writeFileSync(join(data, each), content);
     }
-    // the files that were put back are a sound store
+    // The restored files must form an intact store.
     await local.run();
     assert.equal(local.dispatcher.queues.find(QUEUE)!.depth, MESSAGES);
   });

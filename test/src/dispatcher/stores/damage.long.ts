@@ -1,4 +1,4 @@
 import { test } from 'node:test';
 import { everyPage } from './damaged-files.js';
 
-test('any page filled with NUL: refused, or the range that is gone is told', (context) => everyPage(context, 1));
+test('rejects the store or reports the lost range when any page is zeroed', (context) => everyPage(context, 1));

@@ -7,14 +7,14 @@ import { TrunklineError } from '@trunkline/proto';
 import {
   assertNothingSilent,
   change,
-  changeBehind,
+  checkDamagedStore,
   closedStore,
+  corruptAfter,
   databaseOf,
   everyPage,
   folder,
-  judge,
   logOf,
-  noteOf,
+  markerOf,
   opened,
   PAGE,
   salvage,
@@ -23,16 +23,16 @@ import {
 } from './damaged-files.js';
 import { assertChunks, chunk, commit, put, ranges, readAll, record, rejects } from './helpers.js';
 
-test('a directory that cannot be made is an error at once', async (context) => {
+test('fails immediately if the directory cannot be created', async (context) => {
   const file = join(folder(context), 'file');
   writeFileSync(file, '');
-  // /proc takes no directories, and Node's own way to make several never ends there
+  // No directory can be created in /proc, where Node's recursive mkdir loops forever.
   for (const place of [file, ...(existsSync('/proc/self') ? ['/proc'] : [])]) {
     await rejects(opened(context, join(place, 'a', 'b')).open(), 'STORE_FAILED', /ENOTDIR|ENOENT|EEXIST/);
   }
 });
 
-test('a directory that is missing is made', async (context) => {
+test('creates a missing directory', async (context) => {
   const directory = join(folder(context), 'a', 'b');
   const store = opened(context, directory);
   const { queues } = await store.open();
@@ -40,29 +40,29 @@ test('a directory that is missing is made', async (context) => {
   assert.ok(existsSync(databaseOf(directory)));
 });
 
-test('a database that is missing or empty, beside a note that there was one, is not taken for a first start', async (context) => {
+test('rejects a missing or empty database if the marker file shows that a store existed', async (context) => {
   for (const lose of [(file: string) => rmSync(file), (file: string) => truncateSync(file, 0)]) {
     const directory = await closedStore(context);
     lose(databaseOf(directory));
     for (let start = 0; start < 2; start++) {
-      await rejects(opened(context, directory).open(), 'STORE_DAMAGED', /there was a store before/);
+      await rejects(opened(context, directory).open(), 'STORE_DAMAGED', /previously contained a store/);
     }
   }
 });
 
-test('a log without its database is not taken for a first start', async (context) => {
+test('rejects a write-ahead log without its database', async (context) => {
   const directory = await closedStore(context);
   writeFileSync(logOf(directory), 'left over');
   rmSync(databaseOf(directory));
-  rmSync(noteOf(directory));
+  rmSync(markerOf(directory));
   await rejects(opened(context, directory).open(), 'STORE_DAMAGED', /missing/);
 });
 
-test('a note that is missing or damaged is written again', async (context) => {
+test('rewrites a missing or corrupt marker file', async (context) => {
   const directory = await closedStore(context);
-  rmSync(noteOf(directory));
+  rmSync(markerOf(directory));
   for (const text of [undefined, '', 'something else that is longer than a note']) {
-    if (text !== undefined) writeFileSync(noteOf(directory), text);
+    if (text !== undefined) writeFileSync(markerOf(directory), text);
     const store = opened(context, directory);
     const { damages } = await store.open();
     assert.deepEqual(damages, []);
@@ -74,28 +74,28 @@ test('a note that is missing or damaged is written again', async (context) => {
 const wholeFile: [string, (bytes: Buffer) => Buffer, RegExp][] = [
   ['filled with NUL', (bytes) => bytes.fill(0), /./],
   ['with a damaged header', (bytes) => bytes.fill(0xff, 0, 16), /not a database/],
-  ['of another application', (bytes) => bytes.fill(1, 68, 72), /not one of Trunkline/],
-  ['that is a text', () => Buffer.from('some text'.repeat(5000)), /not a database/],
+  ['that belongs to another application', (bytes) => bytes.fill(1, 68, 72), /not a Trunkline store/],
+  ['that is a text file', () => Buffer.from('some text'.repeat(5000)), /not a database/],
 ];
 for (const [what, edit, message] of wholeFile) {
-  test(`a database ${what} is refused, each time alike`, async (context) => {
+  test(`consistently rejects a database ${what}`, async (context) => {
     const directory = await closedStore(context);
     change(databaseOf(directory), edit);
     const before = readFileSync(databaseOf(directory));
     for (let start = 0; start < 2; start++) {
       await rejects(opened(context, directory).open(), 'STORE_DAMAGED', message);
     }
-    assert.equal(Buffer.compare(readFileSync(databaseOf(directory)), before), 0, 'the file is as it was');
+    assert.equal(Buffer.compare(readFileSync(databaseOf(directory)), before), 0, 'the file is unchanged');
   });
 }
 
-test('a database of a later format is refused', async (context) => {
+test('rejects a database with a newer format version', async (context) => {
   const directory = await closedStore(context);
   change(databaseOf(directory), (bytes) => void bytes.writeUInt32BE(999, 60));
   await rejects(opened(context, directory).open(), 'STORE_FAILED', /format 999/);
 });
 
-test('a directory in place of the file, and a file in place of the directory', async (context) => {
+test('rejects a directory in place of the database file, and a file in place of the directory', async (context) => {
   const parent = folder(context);
   mkdirSync(databaseOf(parent));
   await rejects(opened(context, parent).open(), 'STORE_FAILED', /is a directory/);
@@ -104,23 +104,23 @@ test('a directory in place of the file, and a file in place of the directory', a
   await rejects(opened(context, file).open(), 'STORE_FAILED');
 });
 
-test('any page filled with NUL: refused, or the range that is gone is told (every 10th page)', (context) =>
+test('rejects the store or reports the lost range when a page is zeroed (every 10th page)', (context) =>
   everyPage(context, 10));
 
-test('a database that was cut off anywhere: refused, or the range that is gone is told', async (context) => {
+test('rejects the store or reports the lost range when the database is truncated', async (context) => {
   const directory = await closedStore(context);
   const { size } = statSync(databaseOf(directory));
   for (const length of [100, 5000, PAGE, 3 * PAGE, Math.floor(size / 2), size - PAGE, size - 1]) {
     const damaged = snapshot(context, directory);
     truncateSync(databaseOf(damaged), length);
-    await judge(context, damaged);
+    await checkDamagedStore(context, damaged);
   }
 });
 
-test('a message that was changed is told when it is read, and everything around it goes on', async (context) => {
+test('reports a corrupt chunk when it is read, and keeps the other chunks usable', async (context) => {
   const directory = await closedStore(context);
-  changeBehind(databaseOf(directory), '1:701-710;', 100);
-  changeBehind(databaseOf(directory), '2:401-500;', 200);
+  corruptAfter(databaseOf(directory), '1:701-710;', 100);
+  corruptAfter(databaseOf(directory), '2:401-500;', 200);
   const store = opened(context, directory);
   const { damages } = await store.open();
   assert.deepEqual(damages, []);
@@ -139,7 +139,7 @@ test('a message that was changed is told when it is read, and everything around 
   assert.equal((await readAll(store, 1))[0]!.first, 711);
 });
 
-test('a queue whose pages are gone can be trimmed and dropped, and begins again', async (context) => {
+test('a queue with corrupt pages can be trimmed, dropped and recreated', async (context) => {
   const directory = await closedStore(context);
   change(databaseOf(directory), (bytes) => {
     const { bytes: inside } = written[2]![4]!;
@@ -153,7 +153,7 @@ test('a queue whose pages are gone can be trimmed and dropped, and begins again'
   let store = opened(context, directory);
   const { damages } = await store.open();
   const { damages: found } = await salvage(store, 2);
-  assert.ok(damages.length + found.length > 0, 'some of it is gone');
+  assert.ok(damages.length + found.length > 0, 'some chunks are lost');
   await store.commit(commit({ trim: [{ queue: 2, upTo: 600 }], put: put({ group: '600' }) }));
   const left = await salvage(store, 2);
   assert.ok(left.chunks.every(({ first }) => first > 600));
@@ -169,16 +169,16 @@ test('a queue whose pages are gone can be trimmed and dropped, and begins again'
   assert.equal(ranges(await readAll(store, 2)), '5-8');
 });
 
-test('a record that was changed is told by its key', async (context) => {
+test('reports a corrupt record by its key', async (context) => {
   const directory = await closedStore(context);
-  changeBehind(databaseOf(directory), 'second record', 3);
+  corruptAfter(databaseOf(directory), 'second record', 3);
   const { records, damages } = await opened(context, directory).open();
   assert.deepEqual([...records.keys()], ['one']);
   assert.equal(damages.length, 1);
-  assert.match(damages[0]!.message, /"two" was changed/);
+  assert.match(damages[0]!.message, /"two" is corrupt/);
 });
 
-test('a log that was cut off, deleted or changed: what came before is there, and the loss is told', async (context) => {
+test('recovers the intact commits and reports the loss when the write-ahead log is truncated, deleted or corrupt', async (context) => {
   const directory = folder(context);
   const store = opened(context, directory);
   await store.open();
@@ -189,14 +189,14 @@ test('a log that was cut off, deleted or changed: what came before is there, and
   await store.close();
   const { size } = statSync(logOf(killed));
   const edits: [string, (log: string) => void, number][] = [
-    ['as it was', () => {}, 20],
+    ['unchanged', () => {}, 20],
     ['deleted', (log) => rmSync(log), 0],
     ['empty', (log) => truncateSync(log, 0), 0],
     ['only a header', (log) => truncateSync(log, 32), 0],
-    ['cut to a half', (log) => truncateSync(log, Math.floor(size / 2)), 0],
+    ['truncated to half', (log) => truncateSync(log, Math.floor(size / 2)), 0],
     ['without its last byte', (log) => truncateSync(log, size - 1), 0],
-    ['changed in the middle', (log) => change(log, (bytes) => void bytes.fill(0, size / 2, size / 2 + 100)), 0],
-    ['of NUL', (log) => change(log, (bytes) => void bytes.fill(0)), 0],
+    ['corrupted in the middle', (log) => change(log, (bytes) => void bytes.fill(0, size / 2, size / 2 + 100)), 0],
+    ['filled with NUL', (log) => change(log, (bytes) => void bytes.fill(0)), 0],
   ];
   for (const [what, edit, whole] of edits) {
     const damaged = snapshot(context, killed);
@@ -206,7 +206,7 @@ test('a log that was cut off, deleted or changed: what came before is there, and
     try {
       contents = await again.open();
     } catch (error) {
-      // nothing had moved into the database yet, so there is nothing left to come up with
+      // No checkpoint had run yet, so the database has nothing to recover.
       assert.ok(error instanceof TrunklineError && error.code === 'STORE_DAMAGED', `${what}: ${error}`);
       continue;
     }
@@ -220,6 +220,6 @@ test('a log that was cut off, deleted or changed: what came before is there, and
     await again.commit(commit({ append: [chunk(1, last + 1)] }));
     await again.close();
     const third = opened(context, damaged);
-    assert.deepEqual((await third.open()).damages, [], 'told once');
+    assert.deepEqual((await third.open()).damages, [], 'the loss is reported only once');
   }
 });

@@ -18,7 +18,7 @@ export const PAGE = 8192;
 
 export const sizes = { logBytes: 256 * 1024, reserveBytes: 64 * 1024 };
 
-/** The same three queues every time: small chunks, chunks of many pages, and one chunk only. */
+/** Contents of the three test queues: many small chunks, multi-page chunks, and a single chunk. */
 export const written: Record<number, readonly Chunk[]> = {
   1: Array.from({ length: 150 }, (_, index) => chunk(1, index * 10 + 1, index * 10 + 10)),
   2: Array.from({ length: 12 }, (_, index) => chunk(2, index * 100 + 1, index * 100 + 100, 400)),
@@ -34,7 +34,7 @@ export function folder(context: TestContext): string {
 
 export const databaseOf = (directory: string): string => join(directory, 'queues.db');
 export const logOf = (directory: string): string => join(directory, 'queues.db-wal');
-export const noteOf = (directory: string): string => join(directory, 'queues.note');
+export const markerOf = (directory: string): string => join(directory, 'queues.note');
 
 export function opened(context: TestContext, directory: string): SqliteStore {
   const store = new SqliteStore({ directory, ...sizes });
@@ -42,7 +42,7 @@ export function opened(context: TestContext, directory: string): SqliteStore {
   return store;
 }
 
-/** A store that was closed in order. */
+/** Creates a populated store, closes it cleanly and returns its directory. */
 export async function closedStore(context: TestContext): Promise<string> {
   const directory = folder(context);
   const store = opened(context, directory);
@@ -56,7 +56,7 @@ export async function closedStore(context: TestContext): Promise<string> {
   return directory;
 }
 
-/** Its files, as they would be after a kill now. */
+/** Copies a store's files in the state that a kill would leave behind. */
 export function snapshot(context: TestContext, directory: string): string {
   const target = folder(context);
   cpSync(directory, target, { recursive: true });
@@ -68,8 +68,8 @@ export function change(file: string, edit: (bytes: Buffer) => Buffer | undefined
   writeFileSync(file, edit(bytes) ?? bytes);
 }
 
-/** Changes a byte somewhere behind a text that is in the file. */
-export function changeBehind(file: string, text: string, distance: number): void {
+/** Corrupts the byte at `distance` after the first occurrence of `text` in a file. */
+export function corruptAfter(file: string, text: string, distance: number): void {
   change(file, (bytes) => {
     const at = bytes.indexOf(text);
     assert.ok(at >= 0, `${text} is in ${file}`);
@@ -78,7 +78,7 @@ export function changeBehind(file: string, text: string, distance: number): void
   });
 }
 
-/** Reads a queue to its end, skipping what is damaged. */
+/** Reads a queue to its end, skipping corrupt ranges. */
 export async function salvage(store: Store, queue: number): Promise<{ chunks: Chunk[]; damages: Damage[] }> {
   const chunks: Chunk[] = [];
   const damages: Damage[] = [];
@@ -91,7 +91,7 @@ export async function salvage(store: Store, queue: number): Promise<{ chunks: Ch
     } catch (error) {
       if (!(error instanceof StoreDamage)) throw error;
       assert.equal(error.damage.queue, queue);
-      assert.ok(error.damage.last >= next, 'a damage leads on');
+      assert.ok(error.damage.last >= next, 'the corrupt range advances the read position');
       damages.push(error.damage);
       if (error.damage.last === Number.MAX_SAFE_INTEGER) break;
       next = error.damage.last + 1;
@@ -100,13 +100,16 @@ export async function salvage(store: Store, queue: number): Promise<{ chunks: Ch
   return { chunks, damages };
 }
 
-/** Each chunk that was written is either there, or in a range that was told to be damaged: nothing goes silently. */
-export async function assertNothingSilent(store: Store, told: readonly Damage[]): Promise<number> {
+/**
+ * Asserts that every written chunk is either readable or within a range reported as corrupt. Returns the number of lost
+ * chunks.
+ */
+export async function assertNothingSilent(store: Store, reported: readonly Damage[]): Promise<number> {
   let lost = 0;
   for (const [key, expected] of Object.entries(written)) {
     const queue = Number(key);
     const { chunks, damages } = await salvage(store, queue);
-    const ranges = [...damages, ...told.filter((damage) => damage.queue === queue)];
+    const ranges = [...damages, ...reported.filter((damage) => damage.queue === queue)];
     const there = new Map(chunks.map((part) => [part.first, part]));
     for (const part of expected) {
       const found = there.get(part.first);
@@ -114,15 +117,15 @@ export async function assertNothingSilent(store: Store, told: readonly Damage[])
       else {
         lost++;
         const covered = ranges.some(({ first, last }) => first <= part.first && last >= part.last);
-        assert.ok(covered, `queue ${queue}: ${part.first} to ${part.last} is gone without a word`);
+        assert.ok(covered, `queue ${queue}: ${part.first} to ${part.last} was lost without being reported`);
       }
     }
   }
   return lost;
 }
 
-/** Opens a damaged store. Either it is refused with a code, or nothing is gone without a word. */
-export async function judge(context: TestContext, directory: string): Promise<'refused' | number> {
+/** Opens a damaged store, and asserts that either opening fails with STORE_DAMAGED or every loss is reported. */
+export async function checkDamagedStore(context: TestContext, directory: string): Promise<'refused' | number> {
   const store = opened(context, directory);
   let contents: StoreContents;
   try {
@@ -132,16 +135,16 @@ export async function judge(context: TestContext, directory: string): Promise<'r
     return 'refused';
   }
   const records = ['one', 'two'].map((key) => record(contents.records.get(key)));
-  const toldRecords = contents.damages.some(
+  const recordsReported = contents.damages.some(
     ({ queue, message }) => queue === undefined && /record|commits/.test(message),
   );
-  if (!toldRecords) assert.deepEqual(records, ['first record', 'second record']);
+  if (!recordsReported) assert.deepEqual(records, ['first record', 'second record']);
   const lost = await assertNothingSilent(store, contents.damages);
   await store.close();
   return lost;
 }
 
-/** Fills one page after the other with NUL, each in a copy of its own. */
+/** Zeroes every `step`-th database page, each in a separate copy of the store, and checks the outcome. */
 export async function everyPage(context: TestContext, step: number): Promise<void> {
   const directory = await closedStore(context);
   const pages = statSync(databaseOf(directory)).size / PAGE;
@@ -149,11 +152,11 @@ export async function everyPage(context: TestContext, step: number): Promise<voi
   for (let page = 0; page < pages; page += step) {
     const damaged = snapshot(context, directory);
     change(databaseOf(damaged), (bytes) => void bytes.fill(0, page * PAGE, (page + 1) * PAGE));
-    const lost = await judge(context, damaged);
-    const outcome = lost === 'refused' ? lost : lost === 0 ? 'whole' : 'told';
+    const lost = await checkDamagedStore(context, damaged);
+    const outcome = lost === 'refused' ? lost : lost === 0 ? 'whole' : 'reported';
     outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1);
     rmSync(damaged, { recursive: true });
   }
-  assert.ok(outcomes.has('told') && outcomes.has('refused'), [...outcomes].join(', '));
+  assert.ok(outcomes.has('reported') && outcomes.has('refused'), [...outcomes].join(', '));
   context.diagnostic(`${pages} pages: ${[...outcomes].map(([outcome, count]) => `${count} ${outcome}`).join(', ')}`);
 }

@@ -1,4 +1,5 @@
-// Stores until files may not grow any more, as one process: `node file-limit-scenario.js DIRECTORY`. Prints how many.
+// Writes chunks until the file size limit is reached, and prints how many were stored. Usage: `node
+// file-limit-scenario.js DIRECTORY`.
 import assert from 'node:assert/strict';
 import { writeSync } from 'node:fs';
 import { SqliteStore } from '@trunkline/dispatcher/stores';
@@ -16,7 +17,7 @@ for (;;) {
   } catch {
     break;
   }
-  assert.ok(stored < 1000, 'files may grow');
+  assert.ok(stored < 1000, 'the file size limit is not enforced');
 }
 for (let round = 1; round <= 100; round++) {
   await rejects(publish(stored + 1), 'STORE_FULL');

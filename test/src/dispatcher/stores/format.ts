@@ -1,4 +1,5 @@
-// Everything in a store of each format is there for today's dispatcher. test/fixtures/make-store.mjs tells how they were made.
+// Tests that the current dispatcher reads stores of every format version. test/fixtures/make-store.mjs generates the
+// fixtures.
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os, { tmpdir } from 'node:os';
@@ -16,7 +17,7 @@ import { until } from '../../support/wait.js';
 interface Fixture {
   readonly name: string;
   readonly folder: URL;
-  /** When it was made, and by which process its messages were published. */
+  /** Creation time of the fixture. `instance` identifies the process that published its messages. */
   readonly date: number;
   readonly instance: string;
 }
@@ -24,10 +25,13 @@ interface Fixture {
 const [ORDERS, DEAD, LATER, RING, SHORT, DECLARED] = [4001, 4002, 4003, 4004, 4005, 77];
 const DAY = 86_400_000;
 
-/** A dispatcher with a copy of the store, so many days after that was made, and a client. */
+/**
+ * Starts a dispatcher on a copy of the fixture, with the clock set `days` after its creation, and connects a client.
+ */
 async function open(t: TestContext, made: Fixture, days = 0): Promise<{ address: string; client: Client }> {
   t.mock.method(Date, 'now', () => made.date + days * DAY);
-  // of the machine that made it, which would not believe the date alone
+  // Advance the uptime too, because the dispatcher does not trust the wall clock alone on the machine that wrote the
+  // store.
   const uptime = os.uptime() + (days * DAY) / 1000;
   t.mock.method(os, 'uptime', () => uptime);
   const folder = mkdtempSync(join(tmpdir(), 'trunkline-'));
@@ -55,7 +59,7 @@ async function open(t: TestContext, made: Fixture, days = 0): Promise<{ address:
     ],
   });
   const client = await connect(address);
-  // after the dispatcher has stopped
+  // This hook runs after the dispatcher has stopped.
   t.after(async () => {
     await client.close();
     rmSync(folder, { recursive: true });
@@ -63,31 +67,36 @@ async function open(t: TestContext, made: Fixture, days = 0): Promise<{ address:
   return { address, client };
 }
 
-/** Everything that a group gets now, which has to be `count` messages; none is acknowledged. */
+/**
+ * Consumes everything that a group can receive now without acknowledging, and asserts that there are `count` messages.
+ */
 async function take(client: Client, code: number, group: string, count: number, filter = '') {
   const taken: QueueMessage[] = [];
   const lost: number[] = [];
   const consumption = client.consume(code, { group, filter, ack: 'manual' }, (message) => void taken.push(message));
   consumption.on('gap', (gap) => lost.push(gap.count));
-  await until(() => taken.length >= count, `group ${group} of ${code} has got ${count} messages`);
-  // the answer to a later question comes behind everything that can be delivered
+  await until(() => taken.length >= count, `group ${group} of ${code} has received ${count} messages`);
+  // The response to this request arrives after all pending deliveries.
   await client.queues.list();
   assert.equal(taken.length, count);
   return { taken, lost };
 }
 
-/** Sequences with how often each was delivered, such as `3x2`. */
+/** Formats each message as its sequence number and delivery count, such as `3x2`. */
 const counts = ({ taken }: { taken: readonly QueueMessage[] }) =>
   taken.map(({ sequence, deliveries }) => `${sequence}x${deliveries}`).join(' ');
 const texts = ({ taken }: { taken: readonly QueueMessage[] }) => taken.map((message) => message.text());
 
-/** Format 1 does not tell which of the messages that were with a consumer a handler had begun with: all count. */
+/**
+ * Expected delivery counts per fixture. Format 1 does not record which in-flight messages had reached a handler, so all
+ * of them count as delivered.
+ */
 const waiting: Readonly<Record<string, string>> = {
   'store-1': '9x2 10x2 11x2',
   'store-2': '9x2 10x1 11x1',
   'store-3': '9x2 10x1 11x1',
 };
-/** How many messages the queue has that refused every second one. */
+/** Number of messages in the queue that rejected every second publish, per fixture. */
 const short: Readonly<Record<string, number>> = { 'store-3': 75 };
 const DELAYED = '3x2 5x3';
 const lives: [day: number, delaysAreOver: boolean, ofPublishers: string[]][] = [
@@ -99,7 +108,10 @@ const lives: [day: number, delaysAreOver: boolean, ofPublishers: string[]][] = [
   [1001, true, ['in 1000 days']],
 ];
 
-/** Each in a process of its own: publishers are known by their place among those of their process. */
+/**
+ * Registers the tests for one fixture. Each fixture needs its own process, because publishers are identified by their
+ * creation order within a process.
+ */
 export function testFormat(name: string): void {
   const folder = new URL(`../../../fixtures/${name}/`, import.meta.url);
   const made: Fixture = { name, folder, ...JSON.parse(readFileSync(new URL('made.json', folder), 'utf8')) };
@@ -129,7 +141,7 @@ export function testFormat(name: string): void {
     }
   });
 
-  test(`${made.name}: every group goes on where it was, with its filter, its counts and what it lost`, async (t) => {
+  test(`${made.name}: every group resumes at its position, with its filter, delivery counts and gaps`, async (t) => {
     const { client } = await open(t, made);
     const [orders] = await client.queues.list();
     assert.deepEqual(
@@ -140,14 +152,14 @@ export function testFormat(name: string): void {
         ['billing', 2, ''],
       ],
     );
-    // 3 and 5 wait for their time; 4, 6 and 7 are done with
+    // Messages 3 and 5 are delayed, and 4, 6 and 7 are already settled.
     assert.equal(counts(await take(client, ORDERS, 'billing', 3)), waiting[made.name]);
     assert.equal(counts(await take(client, ORDERS, 'audit/Ä', 4, 'key == "ACME"')), '5x2 7x1 9x1 10x1');
     const slow = await take(client, RING, 'slow', 3);
     assert.deepEqual([slow.lost, texts(slow)], [[2], ['fourth', 'fifth', 'sixth']]);
   });
 
-  test(`${made.name}: a dead letter tells where it comes from`, async (t) => {
+  test(`${made.name}: a dead letter has its origin attributes`, async (t) => {
     const { client } = await open(t, made);
     const { taken } = await take(client, DEAD, 'new', 1);
     const { deadReason, deadOrigin, deadGroup, deadSequence, deadCount, most } = taken[0]!.attrs;
@@ -158,7 +170,7 @@ export function testFormat(name: string): void {
     assert.equal(most, 2n ** 63n - 1n);
   });
 
-  test(`${made.name}: a queue that was declared at run time has its name, options and messages`, async (t) => {
+  test(`${made.name}: a queue declared at run time has its name, options and messages`, async (t) => {
     const { client } = await open(t, made);
     const queue = (await client.queues.list()).find(({ code }) => code === DECLARED);
     assert.deepEqual([queue?.name, queue?.declaredBy, queue?.messages], ['made at run time', 'admin', 2]);
@@ -167,19 +179,19 @@ export function testFormat(name: string): void {
 
   for (const [day, delaysAreOver, later] of lives) {
     const billing = delaysAreOver ? `${DELAYED} ${waiting[made.name]}` : waiting[made.name]!;
-    test(`${made.name}: delays and lifetimes are over when they were to be: day ${day}`, async (t) => {
+    test(`${made.name}: delays and TTLs expire on schedule (day ${day})`, async (t) => {
       const { client } = await open(t, made, day);
       assert.equal(counts(await take(client, ORDERS, 'billing', billing.split(' ').length)), billing);
       assert.deepEqual(texts(await take(client, LATER, 'new', later.length)).sort(), later);
     });
   }
 
-  test(`${made.name}: what a publisher sends again has the sequence it had, and is stored once`, async (t) => {
+  test(`${made.name}: a retried publish is deduplicated and keeps its sequence number`, async (t) => {
     const { address, client } = await open(t, made);
     const context = nodeContext();
     const transport = new ZmtpTransport();
     t.after(() => transport.close());
-    // both are known by the process they were in, and by their place among the publishers of it
+    // Both publishers are identified by their process instance and their creation order within it.
     const identity = { instance: Uint8Array.from(Buffer.from(made.instance, 'hex')), name: 'again' };
     const [first, second] = [new Provider(), new Provider()];
     for (const provider of [first, second]) {
@@ -190,7 +202,7 @@ export function testFormat(name: string): void {
     }
     const again = (count: number) => Array.from({ length: count }, () => ({ body: 'again' }));
     assert.deepEqual(await first.publishMany(ORDERS, again(10)), [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
-    assert.deepEqual(await second.publishMany(ORDERS, again(2)), [11, 12], 'the second one is new');
+    assert.deepEqual(await second.publishMany(ORDERS, again(2)), [11, 12], 'the second message is new');
     const { taken } = await take(client, ORDERS, 'new', 11);
     assert.equal(taken.filter(({ sequence }) => sequence > 11).length, 1);
     for (let sequence = 1; sequence <= (short[name] ?? 0); sequence++) {

@@ -1,5 +1,5 @@
-// What happens on a full device, as one process: `node full-disk-scenario.js DIRECTORY BYTES-TO-OFFER FILLER-FILE`.
-// The filler takes what the store leaves of the device, and is taken away at the end. Prints one JSON line.
+// Exercises the store on a full disk and prints one line of JSON. A filler file occupies the remaining space until the
+// final step. Usage: `node full-disk-scenario.js DIRECTORY BYTES-TO-OFFER FILLER-FILE`.
 import assert from 'node:assert/strict';
 import { closeSync, openSync, rmSync, statfsSync, writeSync } from 'node:fs';
 import { SqliteStore } from '@trunkline/dispatcher/stores';
@@ -25,7 +25,7 @@ async function publish(): Promise<boolean> {
   }
 }
 
-/** Takes all that is left of the device. */
+/** Fills all remaining disk space. */
 function fill(file: string): void {
   const open = openSync(file, 'a');
   for (const size of [65536, 4096, 1]) {
@@ -44,19 +44,19 @@ async function untilPublished(what: string): Promise<void> {
 }
 
 while (last * SIZE < Number(offer)) if (!(await publish())) break;
-assert.equal(refusals, 1, 'the device became full');
+assert.equal(refusals, 1, 'the disk became full');
 const stored = last;
 fill(filler);
 assert.equal(statfsSync(directory).bavail, 0);
 for (let round = 0; round < 20; round++) assert.equal(await publish(), false);
 
-// groups go on: records that change with every acknowledgement, many times the size of the log
+// Consumer groups must keep working. Write position records that total many times the size of the write-ahead log.
 for (let round = 1; round <= 3000; round++) {
   await store.commit(commit({ put: put({ 'group/a': `position ${round}`, 'group/b': `${'x'.repeat(300)}${round}` }) }));
 }
-assert.equal((await readAll(store, 1)).length, stored, 'everything can be read');
+assert.equal((await readAll(store, 1)).length, stored, 'all chunks can be read');
 
-// the process ends and comes back on the full device
+// Reopen the store while the disk is still full.
 await store.close();
 store = new SqliteStore({ directory });
 const contents = await store.open();
@@ -64,14 +64,14 @@ assert.deepEqual(contents.damages, []);
 assert.equal(record(contents.records.get('group/a')), 'position 3000');
 assert.equal(contents.queues[0]?.last, stored);
 
-// what every group has passed makes room
+// Trimming consumed messages frees space.
 const upTo = Math.floor(stored / 2);
 await store.commit(commit({ trim: [{ queue: 1, upTo }], put: put({ 'group/a': 'half' }) }));
 assert.equal((await readAll(store, 1))[0]?.first, upTo + 1);
 for (let round = 0; round < 20; round++) await publish();
 rmSync(filler);
-await untilPublished('when there is room again');
-for (let round = 0; round < 5; round++) await untilPublished('and goes on');
+await untilPublished('when space is available again');
+for (let round = 0; round < 5; round++) await untilPublished('and continues');
 const { bytes, free } = await store.usage();
 await store.close();
 writeSync(1, `${JSON.stringify({ stored, refusals, bytes, free })}\n`);

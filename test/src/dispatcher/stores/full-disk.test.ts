@@ -17,10 +17,10 @@ function run(command: string, args: string[]): { status: number | null; stdout: 
   return spawnSync(command, args, { encoding: 'utf8', env, timeout: 60_000 });
 }
 
-/** Where no file may grow beyond so many blocks of 512 bytes. */
+/** Runs the scenario with a file size limit of `blocks` times 512 bytes. */
 async function withFileLimit(context: TestContext, blocks: number): Promise<void> {
   const directory = folder(context);
-  // the signal that a write beyond it brings is ignored by Node
+  // Node.js ignores SIGXFSZ, so a write past the limit fails instead of killing the process.
   const shell = `ulimit -f ${blocks}; exec "$0" "$1" "$2"`;
   const { status, stdout, stderr } = run('sh', ['-c', shell, process.execPath, limited, directory]);
   assert.equal(status, 0, `${stdout}${stderr}`);
@@ -35,29 +35,29 @@ async function withFileLimit(context: TestContext, blocks: number): Promise<void
 }
 
 test(
-  'files that may not grow: publishes are refused, acknowledgements go on, all is there later',
+  'at the file size limit, rejects publishes, keeps storing acknowledgements and loses nothing',
   requires('sh'),
   (context) => withFileLimit(context, 16384),
 );
 
-/** Runs in a mount namespace of its own, where the folder is a device of 32 MiB; as root or as a user. */
-function onSmallDevice(directory: string, command: string): ReturnType<typeof run> {
+/** Runs a command in a private mount namespace in which the directory is a 32 MiB tmpfs. Works with or without root. */
+function onSmallDisk(directory: string, command: string): ReturnType<typeof run> {
   const shell = `mount -t tmpfs -o size=32m none "$2" && ${command}`;
   const namespaces = process.getuid?.() === 0 ? ['-m'] : ['-r', '-m'];
   return run('unshare', [...namespaces, 'sh', '-c', shell, process.execPath, script, directory]);
 }
 
 test(
-  'a device of 32 MiB that is full to the last byte: acknowledgements go on, publishing resumes (F85)',
+  'on a completely full 32 MiB disk, keeps storing acknowledgements and later resumes publishing (F85)',
   requires('sh'),
   async (context) => {
     const directory = folder(context);
-    if (onSmallDevice(directory, 'true').status !== 0) {
-      context.diagnostic('nothing may be mounted here: a limit of 4 MiB for each file stands in');
+    if (onSmallDisk(directory, 'true').status !== 0) {
+      context.diagnostic('mounting is not permitted here, so a file size limit of 4 MiB is used instead');
       await withFileLimit(context, 8192);
       return;
     }
-    const { status, stdout, stderr } = onSmallDevice(directory, 'exec "$0" "$1" "$2/data" 67108864 "$2/filler"');
+    const { status, stdout, stderr } = onSmallDisk(directory, 'exec "$0" "$1" "$2/data" 67108864 "$2/filler"');
     assert.equal(status, 0, `${stdout}${stderr}`);
     const { stored, bytes } = JSON.parse(stdout);
     assert.ok(stored > 100);

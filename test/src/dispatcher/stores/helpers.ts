@@ -4,7 +4,7 @@ import { type ErrorCode, TrunklineError } from '@trunkline/proto';
 
 const text = new TextEncoder();
 
-/** Stand-in messages: what a chunk holds can be told from its sequences. */
+/** Creates a chunk whose contents are derived from its queue and sequence range. */
 export function chunk(queue: number, first: number, last = first, size = 40): Chunk & { queue: number } {
   const bytes = new Uint8Array(Math.max(1, size * (last - first + 1)));
   text.encodeInto(`${queue}:${first}-${last};`, bytes);
@@ -29,7 +29,7 @@ export const rejects = (promise: Promise<unknown>, code: ErrorCode, message = /.
     return true;
   });
 
-/** Reads a queue to its end, window by window. */
+/** Reads a queue to its end, `window` bytes at a time. */
 export async function readAll(store: Store, queue: number, from = 1, window = 64 * 1024): Promise<Chunk[]> {
   const all: Chunk[] = [];
   for (let next = from; ; ) {

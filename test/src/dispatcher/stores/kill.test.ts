@@ -1,5 +1,5 @@
 import { test } from 'node:test';
 import { killRounds } from './kill.js';
 
-test('whatever was answered before kill -9 is there, whole and in order; 5 rounds (F81)', (context) =>
+test('every confirmed commit survives kill -9 intact and in order, over 5 rounds (F81)', (context) =>
   killRounds(context, 5));

@@ -10,7 +10,7 @@ import { KEPT } from './writer.js';
 
 const script = fileURLToPath(new URL('./writer.js', import.meta.url));
 
-/** Kills a storing process again and again and looks whether everything it was answered is there (F81). */
+/** Repeatedly kills a process that writes to a store, and checks that every confirmed commit survives (F81). */
 export async function killRounds(context: TestContext, rounds: number): Promise<void> {
   const directory = temporaryFolder(context);
   const random = new SeededRandom(rounds);
@@ -18,7 +18,7 @@ export async function killRounds(context: TestContext, rounds: number): Promise<
   for (let round = 0; round < rounds; round++) {
     const child = runScript(context, [script, directory]);
     const wanted = 1 + Math.floor(random.next() * 200);
-    await child.until(() => child.out.split('\n').length > wanted, `${wanted} commits were answered`);
+    await child.until(() => child.out.split('\n').length > wanted, `${wanted} commits are confirmed`);
     await child.kill('SIGKILL');
     const { lines } = child;
     commits += lines.length;
@@ -29,12 +29,12 @@ export async function killRounds(context: TestContext, rounds: number): Promise<
     const { records, queues, damages } = await store.open();
     assert.deepEqual(damages, []);
     const ends = [1, 2].map((queue) => queues.find((stored) => stored.queue === queue)!.last);
-    assert.equal(record(records.get('ends')), ends.join(' '), 'a commit is there wholly or not at all');
-    assert.ok(ends[0]! >= one! && ends[1]! >= two!, `answered up to ${one} ${two}, found up to ${ends}`);
+    assert.equal(record(records.get('ends')), ends.join(' '), 'commits are atomic');
+    assert.ok(ends[0]! >= one! && ends[1]! >= two!, `confirmed up to ${one} ${two}, found up to ${ends}`);
     for (const queue of [1, 2]) {
       const chunks = await readAll(store, queue);
       const { first, last } = queues.find((stored) => stored.queue === queue)!;
-      assert.ok(first <= Math.max(1, last - KEPT + 1), 'nothing more was trimmed than was asked for');
+      assert.ok(first <= Math.max(1, last - KEPT + 1), 'no more was trimmed than requested');
       let next = first;
       for (const part of chunks) {
         assertChunks([part], [chunk(queue, next, part.last, 100)]);
@@ -44,5 +44,5 @@ export async function killRounds(context: TestContext, rounds: number): Promise<
     }
     await store.close();
   }
-  context.diagnostic(`${rounds} kills, ${commits} commits answered, all there`);
+  context.diagnostic(`${rounds} kills, ${commits} commits confirmed, none lost`);
 }

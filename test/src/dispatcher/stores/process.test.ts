@@ -10,21 +10,21 @@ import { chunk, commit, ranges, readAll, rejects } from './helpers.js';
 
 const writer = fileURLToPath(new URL('./writer.js', import.meta.url));
 
-test('a second process is told that the store is taken, and disturbs nothing', async (context) => {
+test('a second process gets STORE_LOCKED and does not disturb the first', async (context) => {
   const directory = folder(context);
   const child = runScript(context, [writer, directory]);
-  await child.until(() => child.lines.length > 3, 'it stores');
+  await child.until(() => child.lines.length > 3, 'the writer commits');
   for (let start = 0; start < 2; start++) {
     await rejects(opened(context, directory).open(), 'STORE_LOCKED', /another process/);
   }
   const { length } = child.lines;
-  await child.until(() => child.lines.length > length + 3, 'it goes on storing');
+  await child.until(() => child.lines.length > length + 3, 'the writer keeps committing');
   await child.kill('SIGKILL');
   const { damages } = await opened(context, directory).open();
   assert.deepEqual(damages, []);
 });
 
-test('a second store in one process is told so too, and the lock of the first stays', async (context) => {
+test('a second store in the same process gets STORE_LOCKED, and the first keeps its lock', async (context) => {
   const directory = folder(context);
   const first = opened(context, directory);
   await first.open();
@@ -36,7 +36,7 @@ test('a second store in one process is told so too, and the lock of the first st
   assert.equal(ranges(await readAll(first, 1)), '1-1');
 });
 
-test('a program on the command line opens a store, too', async (context) => {
+test('opens a store from a program run with --eval', async (context) => {
   const program = `import { SqliteStore } from ${JSON.stringify(import.meta.resolve('@trunkline/dispatcher/stores'))};
     const store = new SqliteStore({ directory: ${JSON.stringify(folder(context))} });
     console.log((await store.open()).damages.length);
@@ -50,10 +50,10 @@ const endings: [string, string][] = [
   ['throws', `throw new Error('on purpose');`],
   ['rejects', `Promise.reject(new Error('on purpose'));`],
   ['exits', 'process.exit(3);'],
-  ['answers what nobody asked, then throws', `parentPort.postMessage({ id: 99, value: 1 }); throw new Error();`],
+  ['sends an unsolicited reply and then throws', `parentPort.postMessage({ id: 99, value: 1 }); throw new Error();`],
 ];
 for (const [what, code] of endings) {
-  test(`a thread that ${what} rejects everything with STORE_FAILED and ends nothing else`, async (context) => {
+  test(`a worker thread that ${what} fails all requests with STORE_FAILED without ending the process`, async (context) => {
     const script = join(folder(context), 'worker.mjs');
     const answer = `parentPort.postMessage({ id: request.id, value: { records: new Map(), queues: [], damages: [] } });`;
     writeFileSync(
@@ -76,7 +76,7 @@ for (const [what, code] of endings) {
   });
 }
 
-test('a thread that cannot be started is a failed store', async (context) => {
+test('fails with STORE_FAILED if the worker thread cannot start', async (context) => {
   const store = new SqliteStore({ directory: folder(context) }, pathToFileURL('/missing/worker.js'));
   await rejects(store.open(), 'STORE_FAILED');
   await store.close();

@@ -5,7 +5,7 @@ import { SeededRandom } from '../../support/memory-link.js';
 import { SimulatedDisk } from '../../support/simulated-store.js';
 import { chunk, commit, put, ranges, record, rejects } from './helpers.js';
 
-/** A disk with a clock that goes when it is told to. */
+/** A simulated disk with a manually advanced clock. */
 class Clocked {
   now = 0;
   private readonly waiting: { at: number; run: () => void }[] = [];
@@ -32,7 +32,7 @@ class Clocked {
   }
 }
 
-/** Ten commits, a crash in the middle; what was answered, and what is there afterwards. */
+/** Submits ten commits and crashes partway through. Returns how many commits were confirmed and how many survived. */
 async function crashed(seed: number): Promise<{ answered: number; found: number; record: number }> {
   const clocked = new Clocked(seed);
   clocked.disk.behaviour.flush = [1, 9];
@@ -46,24 +46,24 @@ async function crashed(seed: number): Promise<{ answered: number; found: number;
   clocked.disk.crash();
   const before = answered;
   await clocked.go(1000);
-  assert.equal(answered, before, 'nobody is told anything after the crash');
+  assert.equal(answered, before, 'no commit is confirmed after the crash');
   const { queues, records } = await clocked.disk.attach().open();
   return { answered, found: queues[0]?.last ?? 0, record: Number(record(records.get('last')) ?? 0) };
 }
 
-test('a crash keeps what was answered, and perhaps some first commits of those under way', async () => {
+test('a crash keeps all confirmed commits, and possibly a prefix of the commits in flight', async () => {
   const more = new Set<number>();
   for (let seed = 1; seed <= 60; seed++) {
     const { answered, found, record } = await crashed(seed);
     assert.ok(found >= answered, `seed ${seed}`);
-    assert.equal(found, record, 'a commit is there wholly or not at all');
+    assert.equal(found, record, 'commits are atomic');
     more.add(found - answered);
-    assert.deepEqual(await crashed(seed), { answered, found, record }, 'a seed replays');
+    assert.deepEqual(await crashed(seed), { answered, found, record }, 'the same seed gives the same result');
   }
   assert.ok(more.has(0) && more.size > 2, [...more].join());
 });
 
-test('a slow flush answers late and keeps the order', async () => {
+test('a slow flush delays confirmations and preserves their order', async () => {
   const clocked = new Clocked(1);
   clocked.disk.behaviour.flush = [50, 50];
   const store = clocked.disk.attach();
@@ -78,7 +78,7 @@ test('a slow flush answers late and keeps the order', async () => {
   assert.deepEqual(answers, [1, 2, 3]);
 });
 
-test('a full disk refuses chunks and takes records and trims', async () => {
+test('a full disk rejects chunks but accepts records and trims', async () => {
   const clocked = new Clocked(1);
   const store = clocked.disk.attach();
   await store.open();
@@ -97,7 +97,7 @@ test('a full disk refuses chunks and takes records and trims', async () => {
   await run({ append: [chunk(1, 2, 2, 600)] });
 });
 
-test('failing commits and reads, and a range that is damaged', async () => {
+test('simulates failed commits, failed reads and a corrupt range', async () => {
   const clocked = new Clocked(1);
   const { disk } = clocked;
   const store = disk.attach();

@@ -7,12 +7,12 @@ import { chunk, commit, put, ranges, readAll } from './helpers.js';
 
 const MIB = 1024 * 1024;
 
-test('a store that much goes through stays as small as what it keeps; a reader beside it changes nothing (F85)', async (context) => {
+test("the store's size follows the retained data and not the throughput, even with a concurrent reader (F85)", async (context) => {
   const directory = folder(context);
   const store = opened(context, directory);
   await store.open();
   let log = 0;
-  // 30 MiB through a queue that keeps 2 MiB
+  // Write 30 MiB to a queue that retains 2 MiB.
   for (let first = 1; first <= 600; first++) {
     const trim = [{ queue: 1, upTo: first - 40 }];
     await store.commit(commit({ append: [chunk(1, first, first, 50_000)], trim, put: put({ group: String(first) }) }));
@@ -25,7 +25,7 @@ test('a store that much goes through stays as small as what it keeps; a reader b
   assert.equal((await readAll(store, 1)).length, 40);
 });
 
-test('the room of a dropped queue, and of many trimmed chunks, is given back', async (context) => {
+test('releases the disk space of a dropped queue and of trimmed chunks', async (context) => {
   const directory = folder(context);
   const store = opened(context, directory);
   await store.open();
@@ -38,20 +38,20 @@ test('the room of a dropped queue, and of many trimmed chunks, is given back', a
   assert.ok((await store.usage()).bytes > 50 * MIB);
   await store.commit(commit({ drop: [1], trim: [{ queue: 2, upTo: 299 }] }));
   assert.equal(ranges(await readAll(store, 2)), '300-300');
-  // while it is given back everything goes on
+  // Commits must continue while the space is being released.
   let next = 301;
   const small = async () => {
     await store.commit(commit({ append: [chunk(2, next), chunk(1, next - 300)] }));
     next++;
     return statSync(databaseOf(directory)).size < 24 * MIB;
   };
-  await until(small, 'the database is small', 30_000);
-  await until(() => statSync(databaseOf(directory)).size < 20 * MIB, 'it is smaller still', 30_000);
+  await until(small, 'the database shrinks below 24 MiB', 30_000);
+  await until(() => statSync(databaseOf(directory)).size < 20 * MIB, 'the database shrinks below 20 MiB', 30_000);
   assert.equal((await readAll(store, 2)).length, next - 300);
   assert.equal((await readAll(store, 1)).length, next - 301);
 });
 
-test('trimmed chunks whose rows are not deleted yet stay forgotten when the store is opened again', async (context) => {
+test('trimmed chunks stay deleted after reopening, even if their rows still exist', async (context) => {
   const directory = folder(context);
   let store = opened(context, directory);
   await store.open();
@@ -66,7 +66,7 @@ test('trimmed chunks whose rows are not deleted yet stay forgotten when the stor
   assert.deepEqual(queues, [{ queue: 1, first: 4999, last: 5000, bytes: 80 }]);
   assert.equal(ranges(await readAll(store, 1)), '4999-4999 5000-5000');
   await store.commit(commit({ trim: [{ queue: 1, upTo: 5000 }] }));
-  // numbers that were there before begin again
+  // Reuse earlier sequence numbers.
   await store.commit(commit({ append: [chunk(1, 10, 20)] }));
   assert.equal(ranges(await readAll(store, 1)), '10-20');
 });

@@ -1,9 +1,9 @@
-// A process that stores without end and says what was answered: `node writer.js DIRECTORY`.
+// Commits to a store in an endless loop and prints each confirmed commit. Usage: `node writer.js DIRECTORY`.
 import { writeSync } from 'node:fs';
 import { SqliteStore } from '@trunkline/dispatcher/stores';
 import { chunk, commit, put } from './helpers.js';
 
-/** How many messages each queue keeps. */
+/** Number of messages that each queue retains. */
 export const KEPT = 2000;
 
 if (process.argv[1]?.endsWith('writer.js')) {
@@ -12,7 +12,7 @@ if (process.argv[1]?.endsWith('writer.js')) {
   const { queues } = await store.open();
   const ends = [1, 2].map((queue) => queues.find((stored) => stored.queue === queue)?.last ?? 0);
 
-  /** One commit to both queues, with a record that tells their ends, and a trim of what is old. */
+  /** Commits a chunk to each queue, a record with their last sequence numbers, and a trim of old messages. */
   async function store1(): Promise<void> {
     const count = 1 + Math.floor(Math.random() * 200);
     const append = [1, 2].map((queue) => {
@@ -23,7 +23,7 @@ if (process.argv[1]?.endsWith('writer.js')) {
     const [one, two] = ends;
     const trim = [1, 2].map((queue) => ({ queue, upTo: ends[queue - 1]! - KEPT }));
     await store.commit(commit({ append, put: put({ ends: `${one} ${two}` }), trim }));
-    // not through a stream: it must be out before the next commit is answered
+    // Write synchronously, so that the line is out before the next commit is confirmed.
     writeSync(1, `${one} ${two}\n`);
   }
 

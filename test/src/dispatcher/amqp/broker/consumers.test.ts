@@ -12,7 +12,7 @@ async function start(queue = {}) {
   return { world, one };
 }
 
-test('consumers get messages in turn, those with a higher priority first', async () => {
+test('delivers round-robin, preferring consumers with a higher priority', async () => {
   const { world, one } = await start();
   const [a, b] = [await one.consume('q'), await one.consume('q')];
   await one.fill('q', ...numbers(6));
@@ -25,7 +25,7 @@ test('consumers get messages in turn, those with a higher priority first', async
   assert.equal(await world.code(() => one.consume('q', { arguments: table({ 'x-priority': text('5') }) })), 406);
 });
 
-test('messages go back to their place, redelivered, also several at once', async () => {
+test('requeues messages at their original positions and marks them redelivered', async () => {
   const { world, one } = await start();
   await one.fill('q', ...numbers(6));
   const first = await one.consume('q');
@@ -40,14 +40,14 @@ test('messages go back to their place, redelivered, also several at once', async
   const second = await one.consume('q');
   assert.equal(second.bodies, '1 3 4');
   assert.ok(second.got.every(({ redelivered }) => redelivered));
-  // the first consumer has kept 5 and 6; closing the channel gives everything back
+  // The first consumer still holds 5 and 6. Closing the channel requeues all unacknowledged messages.
   one.close();
   await world.settle();
   const other = world.connect();
   assert.equal(await other.drain('q'), '1 3 4 5 6');
 });
 
-test('a message that nobody got before is not redelivered, whoever else had some', async () => {
+test('does not mark a first delivery as redelivered after another message was requeued', async () => {
   const { world, one } = await start();
   one.channel.setPrefetch(1, false);
   const first = await one.consume('q');
@@ -62,7 +62,7 @@ test('a message that nobody got before is not redelivered, whoever else had some
   assert.deepEqual([next.body, next.redelivered], ['b', false]);
 });
 
-test('prefetch: for each new consumer, and one limit for the channel', async () => {
+test('applies both the per-consumer and the per-channel prefetch limit', async () => {
   const { world, one } = await start();
   one.channel.setPrefetch(3, false);
   const [a, b] = [await one.consume('q'), await one.consume('q')];
@@ -71,7 +71,7 @@ test('prefetch: for each new consumer, and one limit for the channel', async () 
   ack(a.got[1]!);
   await world.settle();
   assert.equal(a.got.length, 4);
-  // both apply: the channel has 6 already
+  // Both limits apply, and the channel already has 6 unacknowledged messages.
   one.channel.setPrefetch(4, true);
   ack(a.got[0]!, b.got[0]!);
   await world.settle();
@@ -83,10 +83,10 @@ test('prefetch: for each new consumer, and one limit for the channel', async () 
   await world.settle();
   assert.ok(a.got.length - 2 === 3 || b.got.length - 2 === 3);
   const free = await world.connect().consume('q', { noAck: true });
-  assert.ok(free.got.length > 3, 'without acknowledgements there is no limit');
+  assert.ok(free.got.length > 3, 'prefetch does not limit a no-ack consumer');
 });
 
-test('a consumer whose socket takes nothing gets nothing, until it is woken', async () => {
+test("pauses deliveries while a consumer's socket is not writable", async () => {
   const { world, one } = await start();
   const consumer = await one.consume('q');
   consumer.ready = false;
@@ -98,7 +98,7 @@ test('a consumer whose socket takes nothing gets nothing, until it is woken', as
   assert.equal(consumer.bodies, 'a b');
 });
 
-test('get takes one message, says what is left, and keeps its place', async () => {
+test('basic.get returns one message with the remaining count, and requeues it in order on close', async () => {
   const { world, one } = await start();
   assert.equal(await one.get('q'), undefined);
   await one.fill('q', 'a', 'b', 'c');
@@ -114,13 +114,13 @@ test('get takes one message, says what is left, and keeps its place', async () =
   assert.equal(await other.drain('q'), 'c');
 });
 
-test('what is published before a get on the same connection is there', async () => {
+test('basic.get sees a message published earlier on the same connection', async () => {
   const { one } = await start({ durable: true });
   one.send('', 'q', 'just now');
   assert.equal((await one.get('q', true))?.body, 'just now');
 });
 
-test('an exclusive consumer is the only one', async () => {
+test('an exclusive consumer cannot coexist with other consumers', async () => {
   const { world, one } = await start();
   const only = await one.consume('q', { exclusive: true });
   assert.equal(await world.code(() => one.consume('q')), 403);
@@ -129,7 +129,7 @@ test('an exclusive consumer is the only one', async () => {
   assert.equal(await world.code(() => one.consume('q', { exclusive: true })), 403);
 });
 
-test('with a single active consumer the next one takes over', async () => {
+test('the next consumer takes over when the single active consumer is cancelled', async () => {
   const { world, one } = await start({ args: table({ 'x-single-active-consumer': { type: 't', value: true } }) });
   const [a, b] = [await one.consume('q'), await one.consume('q')];
   await one.fill('q', '1', '2');
@@ -139,7 +139,7 @@ test('with a single active consumer the next one takes over', async () => {
   assert.deepEqual([a.bodies, b.bodies], ['1 2', '3']);
 });
 
-test('purge leaves alone what is not acknowledged', async () => {
+test('a purge keeps unacknowledged messages', async () => {
   const { world, one } = await start();
   one.channel.setPrefetch(2, false);
   await one.fill('q', ...numbers(5));
@@ -151,7 +151,7 @@ test('purge leaves alone what is not acknowledged', async () => {
   assert.equal(bodies(consumer.take()), '1 2');
 });
 
-test('confirms: each message once, stored or not wanted; mandatory ones come back before', async () => {
+test('confirms every stored or unroutable message once, and returns unroutable mandatory messages', async () => {
   const { world, one } = await start({ durable: true });
   await one.exchange('x', 'fanout');
   for (const name of ['a', 'b', 'c']) {
@@ -164,7 +164,7 @@ test('confirms: each message once, stored or not wanted; mandatory ones come bac
   one.send('', 'nowhere', 'dropped');
   one.send('', 'nowhere', 'returned', {}, true);
   one.channel.flush();
-  // nothing waits for the disk that goes nowhere
+  // Unroutable messages are confirmed without waiting for the disk.
   assert.deepEqual([one.confirmed, one.returned], [[6, 7], ['312 returned']]);
   await world.settle();
   assert.deepEqual([...one.confirmed].sort(), [1, 2, 3, 4, 5, 6, 7]);
@@ -172,7 +172,7 @@ test('confirms: each message once, stored or not wanted; mandatory ones come bac
   for (const name of ['a', 'b', 'c']) assert.equal(await one.drain(name), 'to three to three');
 });
 
-test('properties come through byte for byte, and those that mean something are checked', async () => {
+test('preserves message properties exactly, and validates user_id and expiration', async () => {
   const { world, one } = await start();
   const headers = table({ z: { type: 'l', value: 1 }, a: { type: 's', value: 2 }, t: { type: 'T', value: 3 } });
   const properties = {
@@ -195,7 +195,7 @@ test('properties come through byte for byte, and those that mean something are c
   }
 });
 
-test('CC and BCC are more routing keys, and BCC is not shown', async () => {
+test('routes by the CC and BCC headers, and strips BCC', async () => {
   const { world, one } = await start();
   const list = (...keys: string[]) => ({ type: 'A', value: keys.map(text) }) as const;
   for (const name of ['r', 's']) await one.queue(name);
@@ -205,12 +205,12 @@ test('CC and BCC are more routing keys, and BCC is not shown', async () => {
   for (const name of ['q', 'r', 's']) {
     const got = await one.get(name, true);
     assert.deepEqual([...(got?.properties.headers?.keys() ?? [])], ['CC'], name);
-    assert.equal(await one.get(name), undefined, 'each queue gets it once');
+    assert.equal(await one.get(name), undefined, 'each queue receives the message once');
   }
   assert.equal(await world.code(() => one.send('', 'q', 'x', { headers: table({ CC: text('r') }) })), 406);
 });
 
-test('replies come directly to the channel that asked', async () => {
+test('direct reply-to delivers replies to the requesting channel', async () => {
   const { world, one } = await start();
   const replyTo = 'amq.rabbitmq.reply-to';
   assert.equal(await world.code(() => one.send('', 'q', 'question', { replyTo })), 406);
@@ -234,7 +234,7 @@ test('replies come directly to the channel that asked', async () => {
   assert.deepEqual(server.returned, ['312 too late']);
 });
 
-test('an operator pauses the consumers of all priorities, also those that come later', async () => {
+test('pausing a queue applies to all priority levels, including levels created later', async () => {
   const { world, one } = await start({ durable: true, args: table({ 'x-max-priority': int(5) }) });
   const send = async (body: string, priority: number) => {
     one.send('', 'q', body, { priority });
@@ -250,7 +250,7 @@ test('an operator pauses the consumers of all priorities, also those that come l
   ack(consumer.take()[0]!);
   assert.equal(await one.get('q', true), undefined);
   assert.deepEqual([consumer.bodies, one.count('q')], ['', 3]);
-  // the acknowledgement is stored a little later
+  // Acknowledgements are stored after a short delay.
   await world.advance(100);
   await world.crash();
   const two = world.connect();

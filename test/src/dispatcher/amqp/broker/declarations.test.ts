@@ -10,7 +10,7 @@ async function start(): Promise<{ world: MemoryAmqpBroker; one: TestChannel }> {
   return { world, one: world.connect() };
 }
 
-test('a queue that is declared again has to be the same, by value and as far as its arguments are known', async () => {
+test('redeclaring a queue requires equal flags and equal values for the supported arguments', async () => {
   const { world, one } = await start();
   await one.queue('q', { args: table({ 'x-message-ttl': int(1000), 'x-mine': text('a') }) });
   const again = (more: object) => world.code(() => one.channel.declareQueue({ name: 'q', ...flags, ...more }));
@@ -28,7 +28,7 @@ test('a queue that is declared again has to be the same, by value and as far as 
   });
 });
 
-test('arguments that make no sense are refused', async () => {
+test('rejects invalid queue arguments', async () => {
   const { world, one } = await start();
   const rows = [
     { 'x-message-ttl': int(-1) },
@@ -51,7 +51,7 @@ test('arguments that make no sense are refused', async () => {
   assert.equal(await one.queue('q'), 'q');
 });
 
-test('names of the server: random, reserved, without line ends, and the last one in place of an empty one', async () => {
+test('generates queue names, reserves the amq. prefix, strips line breaks and defaults to the last declared queue', async () => {
   const { world, one } = await start();
   assert.equal(await world.code(() => one.channel.checkQueue('')), 404);
   const name = await one.queue('');
@@ -67,7 +67,7 @@ test('names of the server: random, reserved, without line ends, and the last one
   assert.equal(one.channel.checkQueue('').messages, 2);
 });
 
-test('exchanges: types, the same terms again, predeclared ones, and what cannot be done with them', async () => {
+test('validates exchange types and redeclarations, and protects predeclared and in-use exchanges', async () => {
   const { world, one } = await start();
   const other = world.connect();
   await one.exchange('x', 'topic', { durable: true });
@@ -92,7 +92,7 @@ test('exchanges: types, the same terms again, predeclared ones, and what cannot 
   assert.equal(await world.code(() => one.send('x', '', 'lost')), 404);
 });
 
-test('an internal exchange takes messages of exchanges only', async () => {
+test('an internal exchange accepts messages only from other exchanges', async () => {
   const { world, one } = await start();
   await one.exchange('in', 'fanout', { internal: true });
   await one.exchange('x', 'fanout');
@@ -106,7 +106,7 @@ test('an internal exchange takes messages of exchanges only', async () => {
   assert.equal(await one.drain('q'), 'yes');
 });
 
-test('bindings: both ends have to be there, and one that is not there can be taken away', async () => {
+test('binding requires an existing source and destination, and removing a missing binding succeeds', async () => {
   const { world, one } = await start();
   await one.exchange('x', 'direct');
   await one.queue('q');
@@ -118,7 +118,7 @@ test('bindings: both ends have to be there, and one that is not there can be tak
   assert.equal(await world.code(() => one.bind('amq.headers', 'q', '', table({ 'x-match': text('some') }))), 406);
 });
 
-test('an exclusive queue is for its connection alone, and ends with it', async () => {
+test('an exclusive queue is locked to its connection and deleted with it', async () => {
   const { world, one } = await start();
   const other = world.connect();
   await one.queue('mine', { exclusive: true, durable: true });
@@ -137,7 +137,7 @@ test('an exclusive queue is for its connection alone, and ends with it', async (
   assert.equal(await world.code(() => one.queue('mine')), 405);
   await other.queue('ours');
   assert.equal(await world.code(() => one.queue('ours', { exclusive: true })), 405);
-  // anybody may write into it
+  // Any connection may publish to an exclusive queue.
   other.send('', 'mine', 'a reply');
   other.channel.flush();
   await world.settle();
@@ -147,7 +147,7 @@ test('an exclusive queue is for its connection alone, and ends with it', async (
   await other.queue('mine');
 });
 
-test('queues delete themselves with their last consumer, exchanges with their last binding, and others with them', async () => {
+test('auto-delete removes a queue with its last consumer and cascades through exchanges that lose their last binding', async () => {
   const { world, one } = await start();
   await one.exchange('first', 'fanout', { autoDelete: true });
   await one.exchange('second', 'fanout', { autoDelete: true });
@@ -166,7 +166,7 @@ test('queues delete themselves with their last consumer, exchanges with their la
   one.channel.checkExchange('never bound');
 });
 
-test('a chain of exchanges that delete themselves may be as long as the limit', async () => {
+test('auto-delete cascades through a chain of 20,000 exchanges', async () => {
   const { world, one } = await start();
   const host = world.broker.vhosts.get('/')!;
   const user = { name: '', connection: undefined };
@@ -181,7 +181,7 @@ test('a chain of exchanges that delete themselves may be as long as the limit', 
   assert.equal(host.bindingCount, 0);
 });
 
-test('deleting: what is not there is no error, and conditions are kept', async () => {
+test('deleting a missing queue succeeds, and if-empty and if-unused are enforced', async () => {
   const { world, one } = await start();
   assert.equal(await world.done(one.channel.deleteQueue('nothing', used)), 0);
   await one.queue('q');
@@ -194,7 +194,7 @@ test('deleting: what is not there is no error, and conditions are kept', async (
   assert.equal(await world.code(() => one.channel.checkQueue('q')), 404);
 });
 
-test('a queue that nobody uses expires, and every use puts that off', async () => {
+test('an unused queue expires, and declaring, getting or consuming restarts the timeout', async () => {
   const { world, one } = await start();
   const args = table({ 'x-expires': int(1000) });
   await one.queue('q', { args });
@@ -213,7 +213,7 @@ test('a queue that nobody uses expires, and every use puts that off', async () =
   assert.equal(await world.code(() => one.channel.checkQueue('q')), 404);
 });
 
-test('virtual hosts have names of their own, and end with everything in them', async () => {
+test('virtual hosts have separate namespaces and are deleted with their contents', async () => {
   const { world, one } = await start();
   const terms = { vhost: 'other' };
   assert.equal(await world.code(() => world.connect(terms)), 530);
@@ -235,7 +235,7 @@ test('virtual hosts have names of their own, and end with everything in them', a
   assert.equal(world.broker.vhosts.get('/')!.queues.size, 0);
 });
 
-test('rights: configure, write and read, each by name', async () => {
+test('enforces configure, write and read permissions by resource name', async () => {
   const { world, one } = await start();
   await one.queue('jobs');
   await one.exchange('logs', 'fanout');
@@ -256,7 +256,7 @@ test('rights: configure, write and read, each by name', async () => {
   });
 });
 
-test('what grows has a bound', async () => {
+test('limits the number of virtual hosts, exchanges, queues, bindings and service codes', async () => {
   const limits = { vhosts: 2, exchanges: 8, queues: 2, bindings: 3 };
   const world = await MemoryAmqpBroker.start({ limits, codes: { from: 900_000, to: 900_002 } });
   const one = world.connect();
@@ -272,7 +272,7 @@ test('what grows has a bound', async () => {
   const two = world.connect({ vhost: 'two' });
   await two.queue('a');
   await assert.rejects(two.queue('b'), /all service codes for queues are in use/);
-  // one that is deleted makes room
+  // Deleting a queue frees its service code.
   await world.done(one.channel.deleteQueue('a', used));
   await two.queue('b');
 });

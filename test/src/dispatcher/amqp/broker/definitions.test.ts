@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { BrokerOperator } from '../../../../../dispatcher/dist/amqp/broker/operator.js';
 import { int, MemoryAmqpBroker, table } from '../../../support/memory-amqp-broker.js';
 
-/** As RabbitMQ 3.10 exports it. */
+/** Definitions in the export format of RabbitMQ 3.10. */
 const exported = {
   rabbit_version: '3.10.8',
   rabbitmq_version: '3.10.8',
@@ -58,7 +58,7 @@ const exported = {
   ],
 };
 
-test('definitions of RabbitMQ are taken, and what cannot be taken is named', async () => {
+test('imports RabbitMQ definitions and reports the skipped entries', async () => {
   const world = await MemoryAmqpBroker.start();
   const operator = new BrokerOperator(world.broker, '1.0.0');
   const report = (await world.done(operator.takeDefinitions(exported, '/'))) as {
@@ -87,7 +87,7 @@ test('definitions of RabbitMQ are taken, and what cannot be taken is named', asy
   await world.settle();
   assert.equal(await one.drain('jobs'), 'right');
 
-  // what is exported is taken again, by a broker that has nothing yet
+  // The export must import cleanly into an empty broker.
   const again = await world.done(new BrokerOperator(world.broker, '1.0.0').definitions());
   const other = await MemoryAmqpBroker.start();
   const second = await other.done(new BrokerOperator(other.broker, '1.0.0').takeDefinitions(again, '/'));
@@ -95,7 +95,7 @@ test('definitions of RabbitMQ are taken, and what cannot be taken is named', asy
   assert.equal(await other.done(new BrokerOperator(other.broker, '1.0.0').definitions()), again);
 });
 
-test('a file of one virtual host goes into the one that is asked for, and what is no definition is refused', async () => {
+test('imports a single-vhost export into the requested virtual host, and rejects malformed definitions', async () => {
   const world = await MemoryAmqpBroker.start();
   world.broker.addVhost('mine');
   const operator = new BrokerOperator(world.broker, '1.0.0');
@@ -111,7 +111,7 @@ test('a file of one virtual host goes into the one that is asked for, and what i
   assert.equal(report.left.length, 3);
 });
 
-test('an operator sees and changes what clients find', async () => {
+test('an operator can list and change exchanges and bindings', async () => {
   const world = await MemoryAmqpBroker.start();
   const operator = new BrokerOperator(world.broker, '1.0.0');
   await world.connect().queue('jobs', { durable: true });

@@ -17,7 +17,7 @@ async function start() {
   return { world, operator, set };
 }
 
-test('a policy counts for queues that are there, for later ones, and after a restart, until it is changed', async () => {
+test('a policy applies to existing and new queues, survives a restart, and can be changed or deleted', async () => {
   const { world, operator, set } = await start();
   const one = world.connect();
   for (const name of ['tasks.a', 'other']) {
@@ -31,7 +31,7 @@ test('a policy counts for queues that are there, for later ones, and after a res
   await one.queue('tasks.b', { durable: true });
   await one.fill('tasks.b', '1', '2', '3', '4', '5');
   assert.equal(one.count('tasks.b'), 3);
-  // whoever declares the queue again knows nothing of policies
+  // A redeclaration does not need to repeat the arguments set by a policy.
   await one.queue('tasks.b', { durable: true });
 
   await world.crash();
@@ -48,7 +48,7 @@ test('a policy counts for queues that are there, for later ones, and after a res
   assert.equal(two.count('tasks.b'), 3);
 });
 
-test('of two policies the higher priority counts, and of bounds the smallest', async () => {
+test('the highest-priority policy applies, and the lowest limit among queue, user policy and operator policy wins', async () => {
   const { world, set } = await start();
   const one = world.connect();
   await set('low', { 'max-length': 1 });
@@ -62,7 +62,7 @@ test('of two policies the higher priority counts, and of bounds the smallest', a
   assert.deepEqual([one.count('tasks.long'), one.count('tasks.own')], [3, 2]);
 });
 
-test('a policy sends dead letters on, ends messages and queues, and refuses what is too much', async () => {
+test('a policy can set dead-lettering, message TTL, queue expiry and overflow behaviour', async () => {
   const { world, set } = await start();
   const one = world.connect();
   await one.queue('dead');
@@ -87,7 +87,7 @@ test('a policy sends dead letters on, ends messages and queues, and refuses what
   assert.equal(await world.code(() => one.channel.checkQueue('tasks.short')), 404);
 });
 
-test('an exchange gets its alternate exchange from a policy, unless it names one itself', async () => {
+test('a policy sets the alternate exchange of an exchange', async () => {
   const { world, set, operator } = await start();
   const one = world.connect();
   await one.exchange('tasks', 'direct', { durable: true });
@@ -101,28 +101,28 @@ test('an exchange gets its alternate exchange from a policy, unless it names one
   assert.deepEqual(operator().route('/', 'tasks', 'nobody', {}), []);
 });
 
-test('what a policy cannot have is refused, and names can be left out', async () => {
+test('rejects invalid policies, and supports a leading negative lookahead in patterns', async () => {
   const { set } = await start();
   for (const definition of [{}, { 'ha-mode': 'all' }, { 'max-length': -1 }, { expires: 0 }, { overflow: 'drop' }]) {
     await assert.rejects(set('wrong', definition), { code: 'OPTION_INVALID' }, JSON.stringify(definition));
   }
-  await assert.rejects(set('wrong', { expires: 1 }, { pattern: '(' }), /cannot be used/);
+  await assert.rejects(set('wrong', { expires: 1 }, { pattern: '(' }), /invalid pattern/);
   await assert.rejects(set('wrong', { expires: 1 }, { applyTo: 'streams' }), /streams/);
 
   const others = new NamePattern('^(?!amq\\.)(?!tmp[).]).*s$');
   const fits = ['jobs', 'amqs', 'amq.jobs', 'tmp.s', 'tmps', 'job'].filter((name) => others.matches(name));
   assert.deepEqual(fits, ['jobs', 'amqs', 'tmps']);
-  assert.throws(() => new NamePattern('^(?!a)b|c'), /cannot be used/);
+  assert.throws(() => new NamePattern('^(?!a)b|c'), /invalid pattern/);
 });
 
-test('a file that RabbitMQ 3.10 has written is taken, and what cannot be taken is named with its reason', async () => {
+test('imports a real RabbitMQ 3.10 export and reports each skipped entry with its reason', async () => {
   const { world, operator } = await start();
   const text = await readFile(join(root, 'test', 'fixtures', 'rabbitmq-3.10.json'), 'utf8');
   const report = (await world.done(operator().takeDefinitions(text, '/'))) as { taken: object; left: string[] };
   assert.deepEqual(report.taken, { vhosts: 2, exchanges: 4, queues: 5, bindings: 5, policies: 4 });
   const left = report.left.join('\n');
   for (const part of [
-    /policy "all", a part of it: ha-mode is not supported/,
+    /policy "all", partially imported: ha-mode is not supported/,
     /queue "ledger".*x-queue-type/,
     /binding from "orders" to "ledger"/,
     /user "worker"/,
@@ -131,18 +131,18 @@ test('a file that RabbitMQ 3.10 has written is taken, and what cannot be taken i
   ]) {
     assert.match(left, part);
   }
-  // what no header fits goes on to the alternate exchange
+  // A message that matches no header binding goes to the alternate exchange.
   const paid = operator().route('/', 'orders', 'order.7.paid', {});
   assert.deepEqual(paid.toSorted(), ['failed', 'invoices', 'tasks.mail']);
   assert.deepEqual(operator().route('/', 'orders', 'order.7', { copies: 2 }).toSorted(), ['tasks.mail', 'tasks.print']);
   assert.deepEqual(operator().route('/', 'orders', 'nothing', { copies: 3 }), ['failed']);
 });
 
-test('definitions that a kill interrupts are there whole after the restart', async () => {
+test('completes an interrupted definitions import after a restart', async () => {
   const text = await readFile(join(root, 'test', 'fixtures', 'rabbitmq-3.10.json'), 'utf8');
   const world = await MemoryAmqpBroker.start();
   let left = 4;
-  // the text is read, and a part of it is taken and stored, when the process ends
+  // Parse the whole text, import and store only some entries, and then stall until the crash.
   const pace = async (items: Iterator<unknown>) => {
     if (left === 4) while (items.next().done !== true);
     else {

@@ -5,7 +5,7 @@ import { SeededRandom } from '../../../support/memory-link.js';
 
 const keep = { durable: true };
 
-test('what is durable is back after a kill: names, terms, bindings and messages', async () => {
+test('durable exchanges, queues, bindings and messages survive a kill', async () => {
   const world = await MemoryAmqpBroker.start();
   const one = world.connect();
   const args = table({ 'x-max-length': int(5), 'x-dead-letter-exchange': text('dead') });
@@ -30,7 +30,7 @@ test('what is durable is back after a kill: names, terms, bindings and messages'
   assert.equal(await world.code(() => two.channel.checkQueue('gone')), 404);
   assert.equal(await world.code(() => two.channel.checkQueue('exclusive')), 404);
   assert.equal(await world.code(() => two.channel.checkExchange('gone')), 404);
-  // both are the same as before, or declaring them again would fail
+  // These redeclarations would fail if the restored arguments differed.
   await two.queue('q', { ...keep, args });
   await two.exchange('x', 'topic', { durable: true }, table({ 'alternate-exchange': text('rest') }));
   const { bindingCount, exchanges, queues } = world.broker.vhosts.get('/')!;
@@ -44,7 +44,7 @@ test('what is durable is back after a kill: names, terms, bindings and messages'
   world.connect({ vhost: 'other' });
 });
 
-test('what was delivered and not acknowledged comes again, in its place and redelivered', async () => {
+test('redelivers unacknowledged messages in order after a kill', async () => {
   const world = await MemoryAmqpBroker.start();
   const one = world.connect();
   await one.queue('q', keep);
@@ -60,7 +60,7 @@ test('what was delivered and not acknowledged comes again, in its place and rede
   assert.equal(await two.drain('q'), '3 4');
 });
 
-test('queues on disk live in memory where there is no data directory', async () => {
+test('keeps durable queues in memory if there is no data directory', async () => {
   const world = await MemoryAmqpBroker.start();
   const { queues } = world.queues;
   Object.assign(queues, { store: undefined });
@@ -70,7 +70,7 @@ test('queues on disk live in memory where there is no data directory', async () 
   assert.equal(await one.drain('q'), 'a');
 });
 
-test('after a kill at any moment nothing is half there (F71)', async () => {
+test('the topology is consistent after a kill at any moment (F71)', async () => {
   const random = new SeededRandom(16);
   const pick = <T>(from: readonly T[]): T => from[Math.floor(random.next() * from.length)]!;
   const names = ['a', 'b', 'c'];
@@ -111,7 +111,7 @@ test('after a kill at any moment nothing is half there (F71)', async () => {
     assert.equal(host.bindingCount, count);
     bound += count;
     for (const { declaration } of world.queues.queues.all()) {
-      assert.ok(host.queues.has(declaration.amqp!.name), 'a queue of the engine without a name');
+      assert.ok(host.queues.has(declaration.amqp!.name), 'an engine queue has no AMQP queue');
     }
   }
   assert.ok(bound > 20, `${bound} bindings`);

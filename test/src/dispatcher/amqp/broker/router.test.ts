@@ -15,7 +15,7 @@ import { SeededRandom } from '../../../support/memory-link.js';
 const text = (value: string): FieldValue => ({ type: 'S', value });
 const table = (fields: Readonly<Record<string, FieldValue>>): FieldTable => new Map(Object.entries(fields));
 
-/** Exchanges and queues without anything behind them. */
+/** A minimal virtual host with exchanges and queue names, but no message storage. */
 class Names {
   readonly exchanges = new Map<string, Exchange>();
   readonly queues = new Map<string, QueueDestination>();
@@ -60,7 +60,7 @@ class Names {
   }
 }
 
-test('direct, fanout and the default exchange', () => {
+test('routes through direct, fanout and default exchanges', () => {
   const names = new Names();
   const [one, two] = [names.addQueue('one'), names.addQueue('two')];
   const direct = names.addExchange('d', 'direct');
@@ -81,7 +81,7 @@ test('direct, fanout and the default exchange', () => {
   assert.equal(names.route(direct, 'l'), '');
 });
 
-test('an empty routing key takes the bindings of its own exchange only (F58)', () => {
+test('an empty routing key matches only the bindings of its own exchange (F58)', () => {
   const names = new Names();
   const [one, two] = [names.addExchange('one', 'topic'), names.addExchange('two', 'topic')];
   names.bind(one, names.addQueue('a'), '');
@@ -92,7 +92,7 @@ test('an empty routing key takes the bindings of its own exchange only (F58)', (
   assert.equal(names.route(two, ''), 'c d');
 });
 
-test('bindings with the same terms are one, whatever the order of their arguments', () => {
+test('treats bindings as equal regardless of the order of their arguments', () => {
   const names = new Names();
   const queue = names.addQueue('q');
   const exchange = names.addExchange('h', 'headers');
@@ -106,7 +106,7 @@ test('bindings with the same terms are one, whatever the order of their argument
   assert.equal(queue.bindings.size, 0);
 });
 
-test('a headers exchange looks at all headers or at any, at those with x- only if it is asked to', () => {
+test('a headers exchange matches all or any headers, and considers x- headers only on request', () => {
   const number = (value: number): FieldValue => ({ type: 'd', value });
   const rows: [wanted: FieldTable, taken: FieldTable[], left: FieldTable[]][] = [
     [table({}), [table({}), table({ a: text('1') })], []],
@@ -134,12 +134,12 @@ test('a headers exchange looks at all headers or at any, at those with x- only i
     const names = new Names();
     const exchange = names.addExchange('h', 'headers');
     names.bind(exchange, names.addQueue('q'), '', wanted);
-    for (const headers of taken) assert.equal(names.route(exchange, '', headers), 'q', `row ${index} takes`);
-    for (const headers of left) assert.equal(names.route(exchange, '', headers), '', `row ${index} leaves`);
+    for (const headers of taken) assert.equal(names.route(exchange, '', headers), 'q', `row ${index} should match`);
+    for (const headers of left) assert.equal(names.route(exchange, '', headers), '', `row ${index} should not match`);
   }
 });
 
-test('exchanges bound in a circle bring a message to each queue once', () => {
+test('routes a message to each queue once when exchange bindings form a cycle', () => {
   const names = new Names();
   const [one, two, three] = ['1', '2', '3'].map((name) => names.addExchange(name, 'fanout'));
   const queues = ['a', 'b', 'c'].map((name) => names.addQueue(name));
@@ -150,7 +150,7 @@ test('exchanges bound in a circle bring a message to each queue once', () => {
   assert.equal(names.route(two!, ''), 'a b c');
 });
 
-test('an alternate exchange gets what nobody wants, and may have one itself', () => {
+test('routes unmatched messages through a chain of alternate exchanges', () => {
   const names = new Names();
   const alternate = (name: string) => table({ 'alternate-exchange': text(name) });
   const exchange = names.addExchange('first', 'direct', alternate('second'));
@@ -165,7 +165,7 @@ test('an alternate exchange gets what nobody wants, and may have one itself', ()
   assert.equal(names.route(exchange, 'k'), 'wanted');
 });
 
-test('what is remembered holds after any order of changes', () => {
+test('cached routes agree with an uncached router after random binding changes', () => {
   const random = new SeededRandom(9);
   const pick = <T>(from: readonly T[]): T => from[Math.floor(random.next() * from.length)]!;
   const names = new Names();

@@ -10,7 +10,7 @@ const properties = { contentType: 'text/plain', deliveryMode: 2, type: 'greeting
 const body = Buffer.from('a body');
 const parts = { meta: new Uint8Array(0), names: encodeNames('x', 'a.b'), header: encodeHeader(properties, 6), body };
 
-/** As versions stored it that kept the whole payload of the header frame. */
+/** Encodes a message as earlier versions stored it, with the entire payload of the content header frame. */
 function withWholeHeader(): Uint8Array {
   const { names, header } = parts;
   const message = Buffer.concat([Buffer.alloc(HEADER_BYTES), names, header, body]);
@@ -18,9 +18,13 @@ function withWholeHeader(): Uint8Array {
   return message;
 }
 
-test('a stored message is read back, also one with the whole header frame in it', () => {
+test('reads stored messages in both the current and the earlier format', () => {
   const both = Buffer.concat([encodeStored(parts), withWholeHeader()]);
-  assert.equal(both.length, 2 * withWholeHeader().length - 12, 'what can be told from the rest is not stored');
+  assert.equal(
+    both.length,
+    2 * withWholeHeader().length - 12,
+    'the current format omits the class, weight and body size',
+  );
   const content = new StoredMessages().begin(both, 0, both.length);
   let count = 0;
   for (; content.next(); count++) {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { TopicIndex } from '../../../../../dispatcher/dist/amqp/broker/routing/topic-index.js';
 import { SeededRandom } from '../../../support/memory-link.js';
 
-/** The rule as it is written down: words one by one, with every length that `#` may have. */
+/** Naive reference implementation of topic matching, which tries every possible length for `#`. */
 function matches(pattern: readonly string[], words: readonly string[]): boolean {
   const [first, ...rest] = pattern;
   if (first === undefined) return words.length === 0;
@@ -19,7 +19,7 @@ function found(index: TopicIndex<string>, key: string): string[] {
   return [...values].sort();
 }
 
-test('patterns match as the documents of RabbitMQ say (F58, F59, F60)', () => {
+test('topic patterns match as documented by RabbitMQ (F58, F59, F60)', () => {
   const rows: [pattern: string, matching: string[], others: string[]][] = [
     ['#', ['', 'a', 'a.b', '.', 'a..b'], []],
     ['*', ['a', '*', '#'], ['', 'a.b', '.']],
@@ -41,14 +41,14 @@ test('patterns match as the documents of RabbitMQ say (F58, F59, F60)', () => {
   for (const [pattern, matching, others] of rows) {
     const index = new TopicIndex<string>();
     index.add(pattern, 'it');
-    for (const key of matching) assert.deepEqual(found(index, key), ['it'], `${pattern} takes "${key}"`);
-    for (const key of others) assert.deepEqual(found(index, key), [], `${pattern} leaves "${key}"`);
+    for (const key of matching) assert.deepEqual(found(index, key), ['it'], `${pattern} should match "${key}"`);
+    for (const key of others) assert.deepEqual(found(index, key), [], `${pattern} should not match "${key}"`);
     index.remove(pattern, 'it');
     assert.ok(index.isEmpty, pattern);
   }
 });
 
-test('the index agrees with the naive rule after any order of changes', () => {
+test('the topic index agrees with the reference implementation after random changes', () => {
   const random = new SeededRandom(71);
   const pick = <T>(from: readonly T[]): T => from[Math.floor(random.next() * from.length)]!;
   const text = (words: readonly string[]) =>
@@ -77,9 +77,9 @@ test('the index agrees with the naive rule after any order of changes', () => {
   assert.ok(index.isEmpty);
 });
 
-test('patterns made to be slow are not', () => {
+test('matches pathological topic patterns quickly', () => {
   const index = new TopicIndex<number>();
-  // with every length tried for each `#` these would take longer than anybody waits
+  // A backtracking matcher would take exponential time on these patterns.
   for (let count = 1; count < 60; count++) index.add(`${'#.a.'.repeat(count)}b`, count);
   let found = 0;
   index.match(Array.from({ length: 127 }, () => 'a').join('.'), () => found++);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MemoryAmqpBroker } from '../../../support/memory-amqp-broker.js';
 
-test('while the store is full connections are blocked, nothing is confirmed, and it goes on by itself', async () => {
+test('blocks connections and rejects publishes while the store is full, and recovers automatically', async () => {
   const world = await MemoryAmqpBroker.start();
   const one = world.connect();
   await one.queue('q', { durable: true });
@@ -14,7 +14,7 @@ test('while the store is full connections are blocked, nothing is confirmed, and
   assert.deepEqual(world.events, ['blocked']);
   assert.match(one.connection.blockedReason!, /full/);
   assert.equal(one.connection.congested, true);
-  // whoever comes now finds it so
+  // A new connection starts out blocked.
   assert.equal(world.connect().connection.congested, true);
   await world.advance(3000);
   assert.deepEqual(world.events, ['blocked']);
@@ -27,7 +27,7 @@ test('while the store is full connections are blocked, nothing is confirmed, and
   assert.equal(await one.drain('q'), 'before after');
 });
 
-test('a connection that publishes faster than the disk stores is read no further for a while', async () => {
+test('pauses a connection that publishes faster than the disk can write', async () => {
   const world = await MemoryAmqpBroker.start();
   const one = world.connect();
   await one.queue('q', { durable: true });
@@ -41,7 +41,7 @@ test('a connection that publishes faster than the disk stores is read no further
   assert.equal(one.confirmed.length, 9);
 });
 
-test('a channel that closes with messages under way leaves nothing open', async () => {
+test('closing a channel delivers its in-flight publishes and releases backpressure', async () => {
   const world = await MemoryAmqpBroker.start();
   const one = world.connect();
   await one.queue('q', { durable: true });

@@ -1,24 +1,24 @@
-/** What one queue's consumers saw of a message. */
+/** Delivery history of one message in one queue. */
 interface SeenMessage {
   times: number;
-  /** Its acknowledgement is stored for certain. */
+  /** Whether the message's acknowledgement is known to be stored. */
   acked: boolean;
 }
 
 /**
- * What publishers and consumers over AMQP know, and what may never be: a confirmed publish that is lost, a stored acknowledgement
- * that is forgotten, a redelivery without its mark, a message before an older one of the same publisher.
+ * Records what AMQP publishers and consumers observe, and detects violated guarantees: a lost confirmed publish, a lost
+ * stored acknowledgement, a redelivery without the redelivered flag, or reordered messages from one publisher.
  */
-export class AmqpClientBook {
-  /** Bodies whose publish was confirmed. */
+export class DeliveryLedger {
+  /** Bodies of the messages whose publish was confirmed. */
   readonly confirmed = new Set<string>();
-  /** Publishes of which nothing is known. */
+  /** Number of publishes whose outcome is unknown. */
   unknown = 0;
   refused = 0;
   delivered = 0;
   redelivered = 0;
   acked = 0;
-  /** What may never be, as texts. */
+  /** Descriptions of the detected violations. */
   readonly faults: string[] = [];
   private readonly queues = new Map<string, Map<string, SeenMessage>>();
 
@@ -28,7 +28,7 @@ export class AmqpClientBook {
     return seen;
   }
 
-  /** @param newest the highest number of each publisher that this consumer got so far */
+  /** @param newest Highest message number that this consumer has received, per publisher. */
   deliver(queue: string, body: string, redelivered: boolean, newest: Map<string, number>): void {
     this.delivered++;
     if (redelivered) this.redelivered++;
@@ -37,36 +37,36 @@ export class AmqpClientBook {
     if (known === undefined) seen.set(body, { times: 1, acked: false });
     else {
       known.times++;
-      if (!redelivered) this.faults.push(`${queue}: ${body} came before and is not marked`);
-      if (known.acked) this.faults.push(`${queue}: ${body} was acknowledged and came again`);
+      if (!redelivered) this.faults.push(`${queue}: ${body} was delivered again without the redelivered flag`);
+      if (known.acked) this.faults.push(`${queue}: ${body} was redelivered after its acknowledgement was stored`);
     }
     const [publisher, text] = body.split('.') as [string, string];
     const number = Number(text);
     const last = newest.get(publisher) ?? 0;
-    if (!redelivered && number < last) this.faults.push(`${queue}: ${body} comes behind ${publisher}.${last}`);
+    if (!redelivered && number < last) this.faults.push(`${queue}: ${body} was delivered after ${publisher}.${last}`);
     newest.set(publisher, Math.max(last, number));
   }
 
-  /** These acknowledgements are stored. */
+  /** Records that the acknowledgements of these messages are stored. */
   stored(queue: string, bodies: readonly string[]): void {
     this.acked += bodies.length;
     const seen = this.seen(queue);
     for (const body of bodies) seen.get(body)!.acked = true;
   }
 
-  /** Confirmed publishes that a queue has not delivered. */
+  /** Returns the confirmed publishes that a queue has not delivered. */
   missing(queue: string, isWanted: (body: string) => boolean): string[] {
     const seen = this.seen(queue);
     return [...this.confirmed].filter((body) => isWanted(body) && !seen.has(body));
   }
 
-  /** How far the consumers of a queue that gets everything are behind. */
+  /** Returns the backlog of a queue that receives every published message. */
   behind(queue: string): number {
     return this.confirmed.size - this.seen(queue).size;
   }
 
   toString(): string {
     const { confirmed, unknown, delivered, redelivered, acked, faults } = this;
-    return `${confirmed.size} publishes confirmed (${unknown} without an answer), ${delivered} deliveries, ${redelivered} of them again, ${acked} acknowledgements stored, ${faults.length} faults`;
+    return `${confirmed.size} publishes confirmed (${unknown} unanswered), ${delivered} deliveries, ${redelivered} redeliveries, ${acked} acknowledgements stored, ${faults.length} violations`;
   }
 }

@@ -6,7 +6,7 @@ import { int, MemoryAmqpBroker, table, text } from '../../../support/memory-amqp
 
 const CODE = 500;
 
-/** A broker with a queue of the configuration that both kinds of clients know. */
+/** Starts a broker with a configured queue that both native and AMQP clients can use. */
 async function start(more = {}) {
   const world = await MemoryAmqpBroker.start();
   const { queues } = world.queues;
@@ -15,7 +15,7 @@ async function start(more = {}) {
   await world.settle();
   const queue = queues.find(CODE)!;
 
-  /** A native consumer, and the messages that come to its connection. */
+  /** Adds a native consumer and collects the messages delivered to it. */
   const consume = (group: string, filter = '') => {
     const got: DataMessage[] = [];
     const port: MemberPort = {
@@ -43,7 +43,7 @@ async function start(more = {}) {
   return { world, queue, consume, publish, one: world.connect() };
 }
 
-test('a native consumer sees an AMQP message in its own words', async () => {
+test('converts an AMQP message for a native consumer', async () => {
   const { world, one, consume } = await start();
   const { got } = consume('native');
   one.send('', 'orders', '{"price":5}', {
@@ -76,7 +76,7 @@ test('a native consumer sees an AMQP message in its own words', async () => {
   assert.deepEqual([second?.text(), second?.isJson, second?.meta.ttlMs], ['plain', false, 60_000]);
 });
 
-test('an AMQP consumer sees a native message in its own words', async () => {
+test('converts a native message for an AMQP consumer', async () => {
   const { one, publish } = await start();
   await publish({ price: 5 }, { tag: 'new', key: 'ACME', attrs: { n: 3, half: 0.5, originCode: 7, replyTo: 'me' } });
   await publish('text', { key: 'k'.repeat(300), contentType: 'text/plain' });
@@ -93,7 +93,7 @@ test('an AMQP consumer sees a native message in its own words', async () => {
   assert.deepEqual(second?.properties.headers?.get('x-trunkline-key'), text('k'.repeat(300)));
 });
 
-test('both kinds compete in the group of AMQP clients, and other groups get everything', async () => {
+test('native and AMQP consumers compete in the "amqp" group, while other groups receive every message', async () => {
   const { world, one, consume } = await start();
   const other = consume('audit');
   const amqp = await one.consume('orders');
@@ -106,7 +106,7 @@ test('both kinds compete in the group of AMQP clients, and other groups get ever
   assert.equal(amqp.bodies, '1 3 2 4');
 });
 
-test('without AMQP consumers nothing is kept for them', async () => {
+test('retains no messages for AMQP consumers if a configured queue has none', async () => {
   const { world, one, queue, consume } = await start();
   const { got, member } = consume('native');
   await one.fill('orders', 'a', 'b');
@@ -115,9 +115,9 @@ test('without AMQP consumers nothing is kept for them', async () => {
   assert.deepEqual([got.length, queue.depth, one.count('orders')], [2, 0, 0]);
 });
 
-test('filters look at AMQP messages in native words', async () => {
+test('evaluates filters on the native form of AMQP messages', async () => {
   const { world, one, consume } = await start();
-  // the filter of these tests looks for a letter behind the header, where the stored form has the name of the exchange
+  // The test filter searches for a letter after the header, where the stored form has the exchange name.
   const { got } = consume('native', 'x');
   await one.exchange('xxx', 'fanout');
   await one.bind('xxx', 'orders');
@@ -131,7 +131,7 @@ test('filters look at AMQP messages in native words', async () => {
   );
 });
 
-test('clients use a queue of the configuration as it is, and cannot delete it', async () => {
+test('AMQP clients can use a configured queue but cannot change or delete it', async () => {
   const { world, one } = await start();
   assert.equal(await one.queue('orders', { durable: true, args: table({ 'x-message-ttl': int(5) }) }), 'orders');
   assert.equal(await world.code(() => one.queue('orders')), 406);

@@ -24,7 +24,7 @@ const deaths = ({ properties }: Pick<Received, 'properties'>) => {
 const summary = (message: Received) =>
   deaths(message).map((death) => ['queue', 'reason', 'count'].map((name) => death.get(name)?.value).join(' '));
 
-test('a queue with a ttl and no consumer is a delayed retry', async () => {
+test('a queue with a TTL and no consumer dead-letters each message after the delay', async () => {
   const { world, one } = await start({ 'x-message-ttl': int(500), ...dlx });
   await one.fill('q', 'a');
   await world.advance(200);
@@ -37,7 +37,7 @@ test('a queue with a ttl and no consumer is a delayed retry', async () => {
   assert.equal(await one.drain('dead'), 'a b');
 });
 
-test('only the head of a queue expires, and the shorter time counts', async () => {
+test('messages expire only at the head of the queue, using the shorter of the message and queue TTL', async () => {
   const { world, one } = await start({ 'x-message-ttl': int(1000), ...dlx });
   one.send('', 'q', 'long', { expiration: '5000' });
   one.send('', 'q', 'short', { expiration: '50' });
@@ -48,7 +48,7 @@ test('only the head of a queue expires, and the shorter time counts', async () =
   assert.equal(await one.drain('dead'), 'long short');
 });
 
-test('a time of 0 is enough for the consumer that waits', async () => {
+test('a message with expiration 0 is delivered only if a consumer is waiting', async () => {
   const { world, one } = await start({ ...dlx });
   const consumer = await one.consume('q');
   one.send('', 'q', 'now', { expiration: '0' });
@@ -62,7 +62,7 @@ test('a time of 0 is enough for the consumer that waits', async () => {
   assert.equal(await one.drain('dead'), 'never');
 });
 
-test('a dead letter says where it comes from, newest first, one entry for each queue and reason', async () => {
+test('a dead letter has an x-death header with one entry per queue and reason', async () => {
   const { world, one } = await start({ ...dlx });
   const headers = table({ mine: int(1) });
   one.send('', 'q', 'x', { headers, expiration: '60000', correlationId: 'kept' });
@@ -93,7 +93,7 @@ test('a dead letter says where it comes from, newest first, one entry for each q
   ]) {
     assert.deepEqual(dead.properties.headers?.get(`x-first-death-${name}`), text(value!));
   }
-  // the count goes on when a client publishes it again
+  // The count continues when a client republishes the message.
   one.send('', 'q', 'x', dead.properties);
   one.channel.flush();
   await world.settle();
@@ -102,7 +102,7 @@ test('a dead letter says where it comes from, newest first, one entry for each q
   assert.deepEqual(summary((await one.get('dead', true))!), ['q rejected 2']);
 });
 
-test('retries go round through two queues and count, and a circle without a consumer ends', async () => {
+test('counts retries through a delay queue, and drops a dead letter cycle without a rejection', async () => {
   const { world, one } = await start({ 'x-dead-letter-exchange': text(''), 'x-dead-letter-routing-key': text('wait') });
   const back = {
     'x-dead-letter-exchange': text(''),
@@ -119,7 +119,7 @@ test('retries go round through two queues and count, and a circle without a cons
     nack(false, message!);
     await world.advance(200);
   }
-  // expired in both queues, with nobody in between
+  // A message that only ever expires is dropped when it returns to the same queue.
   await one.queue('ring', {
     args: table({
       'x-message-ttl': int(10),
@@ -132,7 +132,7 @@ test('retries go round through two queues and count, and a circle without a cons
   assert.equal(one.count('ring'), 0);
 });
 
-test('dead letters go to all queues that want them, or to none', async () => {
+test('routes a dead letter to all bound queues, and drops it if the exchange is gone', async () => {
   const { world, one } = await start({ ...dlx });
   await one.queue('dead too');
   await one.bind('dlx', 'dead too');
@@ -147,7 +147,7 @@ test('dead letters go to all queues that want them, or to none', async () => {
   assert.equal(await one.get('q'), undefined);
 });
 
-test('over its length a queue drops the oldest that are ready', async () => {
+test('x-max-length drops the oldest ready messages', async () => {
   const { world, one } = await start({ 'x-max-length': int(2), ...dlx });
   one.channel.setPrefetch(1, false);
   const consumer = await one.consume('q');
@@ -165,13 +165,13 @@ test('over its length a queue drops the oldest that are ready', async () => {
   assert.deepEqual([one.count('q'), one.count('dead')], [1, 0]);
 });
 
-test('the length in bytes counts bodies', async () => {
+test('x-max-length-bytes counts only message bodies', async () => {
   const { one } = await start({ 'x-max-length-bytes': int(10) });
   await one.fill('q', 'aaaaa', 'bbbbb', 'ccccc');
   assert.equal(await one.drain('q'), 'bbbbb ccccc');
 });
 
-test('a length of 0 is for consumers that wait', async () => {
+test('with x-max-length 0, messages are delivered only to waiting consumers', async () => {
   const { one } = await start({ 'x-max-length': int(0) });
   await one.fill('q', 'nobody');
   assert.equal(one.count('q'), 0);
@@ -180,7 +180,7 @@ test('a length of 0 is for consumers that wait', async () => {
   assert.equal(consumer.bodies, 'somebody');
 });
 
-test('reject-publish refuses the newest, with dlx as dead letters', async () => {
+test('reject-publish rejects the newest messages, and reject-publish-dlx also dead-letters them', async () => {
   for (const overflow of ['reject-publish', 'reject-publish-dlx']) {
     const { one } = await start({ 'x-max-length': int(2), 'x-overflow': text(overflow), ...dlx });
     await one.fill('q', '1', '2', '3', '4');
@@ -199,7 +199,7 @@ test('reject-publish refuses the newest, with dlx as dead letters', async () => 
   }
 });
 
-test('higher priorities come first, within the prefetch and in their order', async () => {
+test('delivers higher priorities first, in order within a priority and within the prefetch limit', async () => {
   const { world, one } = await start({ 'x-max-priority': int(5), ...dlx }, { durable: true });
   for (const [body, priority] of [
     ['none', undefined],
@@ -223,7 +223,7 @@ test('higher priorities come first, within the prefetch and in their order', asy
   ack(consumer.take()[0]!);
   await world.settle();
   assert.equal(consumer.bodies, 'low');
-  // acknowledgements are stored a little later
+  // Acknowledgements are stored after a short delay.
   await world.advance(100);
   await world.crash();
   const other = world.connect();
@@ -231,7 +231,7 @@ test('higher priorities come first, within the prefetch and in their order', asy
   assert.equal(await other.drain('q'), 'high low low too none');
 });
 
-test('a consumer with room gets all priorities as soon as it starts, with no commit between them', async () => {
+test('a new consumer receives all priority levels immediately, without a commit between them', async () => {
   const { world, one } = await start({ 'x-max-priority': int(10) }, { durable: true });
   for (const [body, priority] of Object.entries({ low: 3, none: undefined, high: 6 })) {
     one.send('', 'q', body, { priority });
