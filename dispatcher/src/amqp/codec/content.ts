@@ -5,7 +5,7 @@ import { AmqpError } from './reply.js';
 import { type FieldNumber, type FieldTable, readTable, writeTable } from './table.js';
 
 /*
- * Payload of a header frame:
+ * Layout of the payload of a content header frame:
  *
  *   offset  0        2        4           12       14
  *           class    weight   body size   flags    properties in the order of their flags

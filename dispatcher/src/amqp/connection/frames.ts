@@ -2,7 +2,7 @@ import { readU16BE, readU32BE } from '../codec/big-endian.js';
 import { AmqpError } from '../codec/reply.js';
 
 /*
- * A frame:
+ * Layout of an AMQP frame:
  *
  *   offset  0        1         3        7          7 + size
  *           type     channel   size     payload    end

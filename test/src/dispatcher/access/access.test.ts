@@ -91,7 +91,7 @@ test("ignores a provider's offers outside its role, and notifies the provider", 
   const owner = await enter(t, local, 'owner');
   assert.equal((await owner.request(1001)).text(), 'mine');
   await until(() => reported.length > 0, 'the provider is notified');
-  assert.deepEqual(reported, ['FORBIDDEN provided and not asked for: the role "feed" may not use 1002']);
+  assert.deepEqual(reported, ['FORBIDDEN offered but not routed: the role "feed" may not use 1002']);
   assert.equal(local.dispatcher.registry.offers.of(1002).length, 0);
 });
 

@@ -85,7 +85,7 @@ test('an invalid key file fails the reload with a reason, and the old keys stay 
   const { local, keys, curve, enter } = await daemon(t);
   const faults: [corrupt: () => void, expected: RegExp][] = [
     [() => rmSync(curve.allowedKeysFile), /allowedKeysFile: .*the file does not exist/],
-    [() => writeFileSync(curve.allowedKeysFile, 'nonsense\n'), /allowedKeysFile: .*line 1: this is no key/],
+    [() => writeFileSync(curve.allowedKeysFile, 'nonsense\n'), /allowedKeysFile: .*line 1: expected a key/],
     [() => writeFileSync(curve.allowedKeysFile, ''), /no client could connect/],
     [() => writeFileSync(curve.secretKeyFile, other.secretKey), /does not match the public key/],
     [() => rmSync(curve.publicKeyFile), /publicKeyFile: .*the file does not exist/],

@@ -65,8 +65,8 @@ test('reports all invalid key files at once, each at its configuration key', asy
   files.put('allowed.keys', `${one}\n\nnonsense\n`);
   expectLines(await files.lines(), [
     '$.curve.publicKeyFile: ./dispatcher.public: the file does not exist',
-    '$.curve.secretKeyFile: ./dispatcher.secret: line 1: this is no key of 40 characters (Z85)',
-    '$.curve.allowedKeysFile: ./allowed.keys: line 3: this is no key of 40 characters (Z85)',
+    '$.curve.secretKeyFile: ./dispatcher.secret: line 1: expected a key of 40 characters (Z85)',
+    '$.curve.allowedKeysFile: ./allowed.keys: line 3: expected a key of 40 characters (Z85)',
   ]);
 });
 
@@ -97,14 +97,14 @@ test('rejects a secret key that does not match the public key', async (context) 
 
 test('includes the reason why a key file cannot be read', () => {
   const readKeyFile = () => {
-    throw new Error('the file may not be read (permission denied)');
+    throw new Error('the file cannot be read (permission denied)');
   };
   const bytes = new TextEncoder().encode(
     JSON.stringify({ ...minimal, curve: { publicKeyFile: 'a', secretKeyFile: 'b' } }),
   );
   assert.throws(
     () => parseConfiguration(bytes, { baseDirectory: '/keys', readKeyFile }),
-    /\$\.curve\.publicKeyFile: \/keys\/a: the file may not be read \(permission denied\)/,
+    /\$\.curve\.publicKeyFile: \/keys\/a: the file cannot be read \(permission denied\)/,
   );
 });
 
