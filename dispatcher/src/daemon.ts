@@ -5,7 +5,7 @@ import { type CurveOptions, openTransport, type WebOptions } from '@trunkline/pr
 import { Credentials } from './access/credentials.js';
 import type { AmqpEndpoint } from './amqp/index.js';
 import { AuditFile } from './audit-file.js';
-import type { ClusterRuntime } from './cluster/index.js';
+import type { ClusterRuntime } from './cluster/nats/index.js';
 import { readConfiguration, readQueueOptions } from './config/index.js';
 import { createLog, type DaemonLog } from './daemon-log.js';
 import { Dispatcher, type ReloadReport, type StopReport } from './dispatcher.js';
@@ -14,8 +14,8 @@ import { loadHandlers } from './handlers/load-handlers.js';
 import type { HttpServer } from './http/index.js';
 import type { Scrapes } from './http/scrapes.js';
 import { SqliteStore } from './stores/index.js';
-import { keptCurve } from './table/forwarding-table.js';
-import type { Configuration, CurveDefinition } from './table/service.js';
+import type { Configuration, CurveDefinition } from './table/configuration.js';
+import { keptCurve } from './table/configuration-diff.js';
 
 export interface DaemonOptions {
   /** Configuration file, read again at every reload. */
@@ -70,14 +70,18 @@ export class Daemon {
     const date = () => Date.now();
     const reread = (dryRun: boolean) => {
       if (daemon === undefined) throw new TrunklineError('CONFIG_INVALID', 'still starting', { retryable: true });
-      return dryRun ? daemon.rehearse() : daemon.reread();
+      return dryRun ? daemon.planReload() : daemon.reloadOrThrow();
     };
     const audit = new AuditFile(log);
     audit.use(configuration.auditFile);
     const access = { credentials: new Credentials(configuration.curve?.secretKey), writeAudit: audit.write };
     const serverKey = (address: string) => dispatcher?.configuration.serverKeys[address] ?? '';
     const prover = curve === undefined ? {} : proverOf({ curve: { ...curve, serverKey } });
-    const node = cluster && { transport: cluster.transport, cluster: cluster.options };
+    const node = cluster && {
+      transport: cluster.transport,
+      cluster: cluster.options,
+      joinCluster: (await import('./join-cluster.js')).joinCluster,
+    };
     const more = { date, uptime: systemUptime, readQueueOptions, reread, ...access, ...store, ...prover };
     dispatcher = new Dispatcher({ context, transport, configuration, handlers, log, ...more, ...node });
     const { counters } = dispatcher.core;
@@ -104,33 +108,33 @@ export class Daemon {
     return daemon;
   }
 
-  /** `reread` for a signal, which nobody waits for: never rejects, undefined when the old table stays. */
+  /** `reloadOrThrow` for a signal, which nobody waits for: never rejects, undefined when the old table stays. */
   reload(): Promise<ReloadReport | undefined> {
-    return this.reread().catch(() => undefined);
+    return this.reloadOrThrow().catch(() => undefined);
   }
 
   /**
    * Applies the file as it is now, whole or not at all, and logs what changed or why nothing did. One at a time.
    * @throws ConfigurationError; TrunklineError CONFIG_INVALID for what needs a restart, SHUTTING_DOWN
    */
-  reread(): Promise<ReloadReport> {
-    const run = this.reloading.then(() => this.rereadNow());
+  reloadOrThrow(): Promise<ReloadReport> {
+    const run = this.reloading.then(() => this.reloadNow());
     this.reloading = run.catch(() => undefined);
     return run;
   }
 
   /**
-   * Tells what `reread` would do with the file as it is now. It changes and logs nothing.
-   * @throws as `reread`
+   * Tells what `reloadOrThrow` would do with the file as it is now. It changes and logs nothing.
+   * @throws as `reloadOrThrow`
    */
-  async rehearse(): Promise<ReloadReport> {
+  async planReload(): Promise<ReloadReport> {
     const { configuration } = await readConfiguration(this.file);
     this.checkModules(configuration);
     this.checkKeys(configuration);
-    return this.dispatcher.rehearse(configuration);
+    return this.dispatcher.planReload(configuration);
   }
 
-  private async rereadNow(): Promise<ReloadReport> {
+  private async reloadNow(): Promise<ReloadReport> {
     try {
       const { configuration, warnings } = await readConfiguration(this.file);
       for (const { path, message } of warnings) this.log.warn({ file: this.file, path }, message);
@@ -206,7 +210,7 @@ async function openNodes(
   log: Log,
 ): Promise<ClusterRuntime | undefined> {
   if (cluster === undefined) return undefined;
-  const { openCluster } = await import('./cluster/index.js');
+  const { openCluster } = await import('./cluster/nats/index.js');
   return openCluster(cluster, transport, log);
 }
 

@@ -23,16 +23,17 @@ import { answerAdmin } from './admin/code-zero.js';
 import type { AdminContext, ReloadReport } from './admin/context.js';
 import { Admin } from './admin/index.js';
 import { toNative } from './amqp/broker/format/native-form.js';
-import { NodeServices } from './cluster/node-services.js';
+import type { Cluster } from './cluster/cluster.js';
+import type { NodeServices } from './cluster/node-services.js';
 import type { ClusterOptions } from './cluster/ports.js';
-import { StreamRouter } from './cluster/streams/stream-router.js';
+import type { StreamRouter } from './cluster/streams/stream-router.js';
 import { Core } from './core/core.js';
 import type { Handlers } from './handlers/handlers.js';
+import type { joinCluster } from './join-cluster.js';
 import { Drain } from './peers/drain.js';
 import type { Peer } from './peers/peer.js';
 import { PeerTable } from './peers/peer-table.js';
 import { ApplicationMessages } from './protocol/application.js';
-import { applyAccess } from './protocol/apply-access.js';
 import { receiveFlow } from './protocol/flow.js';
 import { admit, strangerAt } from './protocol/hello.js';
 import { OfferMessages } from './protocol/offer-messages.js';
@@ -41,16 +42,16 @@ import { ProviderSessions } from './protocol/provider-sessions.js';
 import { compileFor, QueueMessages } from './protocol/queue-messages.js';
 import { Relays } from './protocol/relay/relays.js';
 import { Subscriptions } from './protocol/subscriptions.js';
-import { type CodeUse, noticeChangedOffers } from './protocol/unused-offers.js';
 import { StaticProviders } from './providers/static-providers.js';
 import { type QueueOptions, Queues } from './queues/index.js';
 import type { Store } from './queues/storage/store.js';
+import { Reloader } from './reloader.js';
+import { standalone } from './standalone.js';
 import { type ExchangePort, Recorder } from './streams/recorder.js';
 import { Registry } from './streams/registry.js';
-import { type CodeClash, CodeOwners, withoutClashes } from './table/code-owners.js';
-import { diffConfigurations, keptAmqp, keptCurve, keptListen } from './table/forwarding-table.js';
-import { QueueHomes } from './table/queue-homes.js';
-import type { Configuration } from './table/service.js';
+import { CodeOwners } from './table/code-owners.js';
+import type { Configuration } from './table/configuration.js';
+import type { QueueHomes } from './table/queue-homes.js';
 
 export type { ReloadReport };
 
@@ -80,6 +81,8 @@ export interface DispatcherOptions {
   readonly reread?: (dryRun: boolean) => Promise<ReloadReport>;
   /** Makes it a node of a cluster. The transport knows the addresses of the others. */
   readonly cluster?: ClusterOptions;
+  /** @internal The cluster code, if it is loaded already. Otherwise `start` loads it when `cluster` is set. */
+  readonly joinCluster?: typeof joinCluster;
 }
 
 /** What was not finished when the time of a stop was over. */
@@ -102,14 +105,11 @@ export class Dispatcher implements AdminContext {
   readonly queues: Queues;
   readonly owners: CodeOwners;
   readonly admin: Admin;
-  /** The other nodes, in a cluster. */
-  readonly cluster: StreamRouter | undefined = undefined;
-  readonly nodeServices: NodeServices | undefined = undefined;
+  private clustering: Cluster = standalone;
+  private readonly reloader: Reloader;
   private readonly recorder: Recorder;
   readonly readQueueOptions: (given: unknown) => QueueOptions;
   readonly startedAt: number;
-  configuration: Configuration;
-  homes: QueueHomes;
   private readonly listeners: Listener[] = [];
   private readonly subscriptions: Subscriptions;
   private readonly queueMessages: QueueMessages;
@@ -130,8 +130,6 @@ export class Dispatcher implements AdminContext {
 
   constructor(readonly options: DispatcherOptions) {
     const { context, configuration, handlers, log } = options;
-    this.configuration = configuration;
-    this.homes = new QueueHomes(configuration);
     this.startedAt = context.clock.now();
     const { store, date = () => 0, uptime, readQueueOptions = noOptions, credentials, writeAudit } = options;
     this.core = new Core(context, log, configuration.session.outboxBytes, new AuditTrail(date, writeAudit));
@@ -152,10 +150,9 @@ export class Dispatcher implements AdminContext {
     const compile = (filter: string) => compileFor(this.core, filter);
     this.queues = new Queues({ clock, timers, flusher, log, store, date, uptime, compile, readNative: toNative });
     this.owners = new CodeOwners(this.registry, this.queues);
-    this.nodeServices = this.reachNodes(options);
     this.admin = new Admin(this);
     const { maxSubscriptions } = configuration.session;
-    this.queueMessages = new QueueMessages(this.core, this.queues, maxSubscriptions, this.nodeServices?.queues);
+    this.queueMessages = new QueueMessages(this.core, this.queues, maxSubscriptions);
     this.providers = new ProviderMessages(this.core);
     this.peerTable = new PeerTable(this.core, this.providers.currentHold, date);
     this.peers = this.peerTable.present;
@@ -171,14 +168,30 @@ export class Dispatcher implements AdminContext {
     const { transport, prove } = options;
     const dialling = { transport, prove, events: this.events, configuration: () => this.configuration };
     this.providerSessions = new ProviderSessions(this.core, this.registry, this.relays, dialling);
-    this.cluster = this.joinCluster(options.cluster);
     this.recorder = new Recorder(this.core, this.registry, this.queues, this.providers.currentHold);
-    if (this.nodeServices !== undefined) this.recorder.useNodes(this.nodeServices.calls, () => this.homes);
+    const { core, registry, queues, owners, statics, relays, recorder, authenticator, application, offers, peers } =
+      this;
+    const parts = {
+      core,
+      registry,
+      queues,
+      owners,
+      statics,
+      relays,
+      recorder,
+      authenticator,
+      application,
+      offers,
+      peers,
+    };
+    this.reloader = new Reloader({ ...parts, cluster: () => this.clustering }, configuration);
+    if (options.joinCluster !== undefined) this.attachCluster(options.joinCluster);
     this.host = new SessionHost({
-      context: this.cluster === undefined ? context : { ...context, isNode: true },
+      context: options.cluster === undefined ? context : { ...context, isNode: true },
       events: this.events,
       maxSessions: configuration.session.maxSessions,
-      authenticate: (hello, link) => admit(this.authenticator, this.core.limits, hello, link),
+      authenticate: (hello, link) =>
+        this.clustering.authenticate(hello) ?? admit(this.authenticator, this.core.limits, hello, link),
       onFull: (link, message) => void this.core.limits.exceeded('sessions', strangerAt(link), message),
     });
   }
@@ -188,11 +201,13 @@ export class Dispatcher implements AdminContext {
    * STORE_LOCKED, STORE_FULL, STORE_FAILED, OPTION_INVALID; nothing listens then
    */
   async start(): Promise<void> {
+    if (this.options.cluster !== undefined && this.clustering === standalone) {
+      this.attachCluster((await import('./join-cluster.js')).joinCluster);
+    }
     try {
       await this.queues.open();
-      this.configureQueues(this.configuration, this.owners.clashes(this.configuration));
-      const forNodes = this.options.cluster?.listen ?? [];
-      for (const address of [...this.configuration.listen.map((at) => at.address), ...forNodes]) {
+      this.reloader.createQueues();
+      for (const address of [...this.configuration.listen.map((at) => at.address), ...this.clustering.listen]) {
         const listener = await this.options.transport.listen(address, this.host);
         this.listeners.push(listener);
         this.core.log.info({ address: listener.address }, 'listening');
@@ -204,40 +219,43 @@ export class Dispatcher implements AdminContext {
     }
     this.statics.update(this.configuration.services);
     this.recorder.update(this.configuration.services);
-    this.cluster?.open(this.homes.text);
+    this.clustering.open();
     this.started = true;
   }
 
-  private joinCluster(options: ClusterOptions | undefined): StreamRouter | undefined {
-    if (options === undefined) return undefined;
-    return new StreamRouter(
-      this.core,
-      this.registry,
-      this.providers,
-      this.providerSessions,
-      options,
-      this.authenticator,
-    );
+  private attachCluster(join: typeof joinCluster): void {
+    const { cluster, transport } = this.options;
+    if (cluster === undefined) return;
+    const { core, registry, owners, authenticator, recorder, providers, providerSessions } = this;
+    const parts = { core, transport, registry, owners, authenticator, recorder, providerSessions };
+    const homes = { homes: () => this.homes, homeOf: (code: number) => this.homeOf(code) };
+    this.clustering = join({ ...parts, ...homes, providerMessages: providers }, this.admin, cluster);
+    this.queueMessages.remote = this.clustering.queues;
   }
 
-  private reachNodes({ cluster, transport }: DispatcherOptions): NodeServices | undefined {
-    if (cluster === undefined) return undefined;
-    const wayTo = (node: string) => this.cluster?.routeTo(node);
-    return new NodeServices({ core: this.core, transport, self: cluster.node, routeTo: wayTo }, (code) =>
-      this.homeOf(code),
-    );
+  /** The active configuration. */
+  get configuration(): Configuration {
+    return this.reloader.configuration;
   }
 
-  /** Whether the code is known to be that of a queue, here or at another node. */
+  /** The assignment of queues to cluster nodes. */
+  get homes(): QueueHomes {
+    return this.reloader.homes;
+  }
+
+  /** This node's view of the cluster. Undefined in a standalone dispatcher. */
+  get cluster(): StreamRouter | undefined {
+    return this.clustering.router;
+  }
+
+  /** RPC calls and tunnels to other nodes. Undefined in a standalone dispatcher. */
+  get nodeServices(): NodeServices | undefined {
+    return this.clustering.services;
+  }
+
+  /** Whether the code is known to address a queue, on this node or another. */
   private isQueue(code: number): boolean {
-    return this.queues.find(code) !== undefined || (this.cluster !== undefined && this.homes.has(code));
-  }
-
-  /** Whether a request may be for a queue that was declared at run time at another node, which alone knows. */
-  private mayBeQueue({ session, isNode }: Peer, code: number, batch: Uint8Array, at: number): boolean {
-    if (this.homes.main === undefined || isNode || this.owners.find(code)?.kind === 'service') return false;
-    if (!session.peerFeatures.includes('verbs')) return this.registry.service(code) === undefined;
-    return (session.decode(payload.request, batch, at)?.window ?? 0) > 0;
+    return this.queues.find(code) !== undefined || this.clustering.hasQueue(code);
   }
 
   /** The other node that has the queue with this code, if there is such a queue. Undefined: it is here, or would be. */
@@ -278,7 +296,7 @@ export class Dispatcher implements AdminContext {
 
   private credit(peer: Peer): void {
     // deliveries from other nodes first: their time runs
-    this.nodeServices?.wake(peer);
+    this.clustering.wake(peer);
     peer.drain();
     if (peer.consumers.size > 0) this.queueMessages.wake(peer);
   }
@@ -286,13 +304,9 @@ export class Dispatcher implements AdminContext {
   private busyChanged({ owner, busy }: Session): void {
     const peer = owner as Peer;
     const { id, name, provider } = peer;
-    if (peer.isNode) {
-      // its own clients have given it up by now, and what it holds is theirs
-      peer.session.giveUp('the node is silent');
-      return;
-    }
+    if (this.clustering.dropIfNode(peer)) return;
     peer.busyChanged();
-    this.nodeServices?.wake(peer);
+    this.clustering.wake(peer);
     this.core.log.info({ session: id, peer: name }, busy ? 'session silent: the peer may be busy' : 'session goes on');
     if (provider !== undefined && !this.core.stopping) this.providerSessions.busyChanged(provider, busy);
   }
@@ -303,7 +317,7 @@ export class Dispatcher implements AdminContext {
     this.relays.closed(peer);
     if (reason.code === 'SHUTTING_DOWN') this.drain?.count(peer);
     this.peerTable.closed(peer, reason);
-    this.nodeServices?.closed(peer, reason.code === 'SESSION_LOST');
+    this.clustering.closed(peer, reason.code === 'SESSION_LOST');
     const { provider } = peer;
     // a static provider that was back for a moment may not have been up
     if (provider?.session !== session) return;
@@ -333,13 +347,9 @@ export class Dispatcher implements AdminContext {
         this.relays.asked(peer);
         return;
       case Type.SHARE:
-        this.subscriptions.share(peer, batch, at);
-        return;
       case Type.POSITION:
-        this.subscriptions.position(peer, batch, at);
-        return;
       case Type.AGAIN:
-        this.nodeServices?.queues.again(peer, batch, at);
+        this.clustering.control(peer, type, batch, at);
         return;
       case Type.ACK:
       case Type.NACK:
@@ -362,10 +372,7 @@ export class Dispatcher implements AdminContext {
       if (!this.core.stopping) this.queueMessages.publishes(peer, batch, start, end);
       return;
     }
-    if (peer.isNode) {
-      this.nodeServices!.receive(peer, batch, start, end);
-      return;
-    }
+    if (this.clustering.data(peer, batch, start, end)) return;
     if (type >= FIRST_APPLICATION_TYPE) {
       for (let at = start; at < end; at += readU32(batch, at)) this.application.receive(peer, type, batch, at);
     } else {
@@ -385,8 +392,9 @@ export class Dispatcher implements AdminContext {
       return;
     }
     if (code === 0) answerAdmin(this.admin, peer, batch, at);
-    else if (this.isQueue(code) || this.mayBeQueue(peer, code, batch, at)) this.queueMessages.request(peer, batch, at);
-    else this.subscriptions.request(peer, batch, at);
+    else if (this.isQueue(code) || this.clustering.mayBeRemoteQueue(peer, code, batch, at))
+      this.queueMessages.request(peer, batch, at);
+    else this.subscriptions.request(peer, batch, at, this.clustering.admissionFor(peer));
   }
 
   // ---- operation ----
@@ -397,65 +405,19 @@ export class Dispatcher implements AdminContext {
    * @throws TrunklineError CLOSED after `stop`: nothing may be dialled any more
    */
   reload(configuration: Configuration, handlers: Handlers): ReloadReport {
-    const { diff } = this.rehearse(configuration);
-    const clashes = this.owners.clashes(configuration);
-    this.application.handlers = handlers.application;
-    // What needs a restart stays as it runs, so that every reload until then names it.
-    const { http, cluster, session, modules, dataDirectory } = this.configuration;
-    const listen = keptListen(this.configuration.listen, configuration.listen);
-    const curve = keptCurve(this.configuration.curve, configuration.curve);
-    const amqp = keptAmqp(this.configuration.amqp, configuration.amqp);
-    this.configuration = { ...configuration, listen, http, amqp, cluster, session, modules, dataDirectory, curve };
-    const queues = new Set([...this.queues.all()].map(({ declaration }) => declaration.code));
-    const { homes } = this;
-    const before: CodeUse = { table: this.registry.table, isQueue: (code) => queues.has(code) || homes.has(code) };
-    const applied = this.registry.replace(configuration.services, handlers);
-    this.statics.update(configuration.services);
-    this.relays.reloaded();
-    this.homes = new QueueHomes(this.configuration);
-    if (this.homes.movesFrom(homes)) this.nodeServices?.queues.homesChanged();
-    this.cluster?.tableChanged(this.homes.text);
-    this.configureQueues(configuration, clashes);
-    this.recorder.update(configuration.services);
-    this.authenticator.reload(configuration);
-    if (configuration.limits !== undefined) this.core.limits.rates = configuration.limits;
-    const { codeUse } = this.offers;
-    this.core.massEvents.each(this.peers.values(), (peer) => {
-      applyAccess(peer, this.authenticator);
-      const { provider } = peer;
-      if (provider !== undefined)
-        noticeChangedOffers(peer, provider, this.registry.offers.by(provider), before, codeUse);
-    });
-    return Object.assign(applied, { diff });
+    return this.reloader.apply(configuration, handlers);
   }
 
   /**
    * What a reload would do, without doing it. @throws TrunklineError CLOSED, CONFIG_INVALID, OPTION_INVALID, as the reload
    * would
    */
-  rehearse(configuration: Configuration): ReloadReport {
-    if (this.core.stopping) throw new TrunklineError('CLOSED', 'the dispatcher is stopping');
-    const clashes = this.owners.clashes(configuration);
-    this.owners.refuseAdded(clashes, this.configuration);
-    this.queues.checkConfiguration(withoutClashes(configuration, clashes));
-    const diff = diffConfigurations(this.configuration, configuration);
-    const moved = diff.services.changed.find(({ fields }) => fields.includes('upstream'));
-    if (moved !== undefined && this.cluster !== undefined) {
-      throw new TrunklineError('CONFIG_INVALID', `another "upstream" for service ${moved.after.name} needs a restart`);
-    }
-    const removed = diff.services.removed.map(({ name }) => name);
-    return { diff, removed, ...this.registry.moving(configuration.services) };
+  planReload(configuration: Configuration): ReloadReport {
+    return this.reloader.plan(configuration);
   }
 
-  /** What a store holds stops no start: where codes clash the stored queue stays, and the log says how to mend it. */
-  private configureQueues(configuration: Configuration, clashes: readonly CodeClash[]): void {
-    for (const { code, message } of clashes) this.core.log.error({ code }, message);
-    const queues = withoutClashes(configuration, clashes);
-    this.queues.configure(queues.filter(({ code }) => this.homes.of(code) === undefined));
-    for (const { code } of queues) this.registry.giveUp(code);
-  }
-
-  async reread(dryRun = false): Promise<ReloadReport> {
+  /** Reloads the configuration file through the `reread` option, or with `dryRun` only reports what would change. */
+  async reloadFile(dryRun = false): Promise<ReloadReport> {
     const { reread } = this.options;
     if (reread === undefined) throw new TrunklineError('OPTION_INVALID', 'this dispatcher has no file to read again');
     return reread(dryRun);
@@ -479,12 +441,14 @@ export class Dispatcher implements AdminContext {
   }
 
   private async stopNow(): Promise<StopReport> {
-    if (this.cluster !== undefined) await this.cluster.leave();
+    // A standalone dispatcher must reject new work synchronously, so only a real hand-over is awaited.
+    const leaving = this.clustering.leave();
+    if (leaving !== undefined) await leaving;
     this.core.stopping = true;
     this.host.refuseNew();
     // requests that wait their turn are not begun any more
     for (const { provider } of this.peers.values()) if (provider !== undefined) provider.pacer.paused = true;
-    for (const peer of this.peers.values()) this.nodeServices?.wake(peer);
+    for (const peer of this.peers.values()) this.clustering.wake(peer);
     const inFlight = () => this.queueMessages.inFlightCount > 0;
     const drain = new Drain(this.core, this.peers, this.configuration.drain, inFlight);
     this.drain = drain;
@@ -503,8 +467,7 @@ export class Dispatcher implements AdminContext {
     this.recorder.close();
     this.admin.close();
     this.registry.close();
-    this.nodeServices?.calls.close();
-    await this.cluster?.close();
+    await this.clustering.close();
     await this.closeListeners();
     await this.queues.close();
     return report;

@@ -8,5 +8,7 @@ export * from './filters/index.js';
 export type * from './handlers/handlers.js';
 export * from './handlers/load-handlers.js';
 export * from './queues/index.js';
+export * from './table/configuration.js';
+export * from './table/configuration-diff.js';
 export * from './table/forwarding-table.js';
 export * from './table/service.js';

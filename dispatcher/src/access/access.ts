@@ -69,6 +69,8 @@ export interface CredentialTools {
 
 /** The authenticated identity and role of a client. */
 export interface Principal {
+  /** True if rate limits do not apply. */
+  readonly unlimited?: boolean;
   /** Name of the token, key, certificate or JWT subject. Empty for an anonymous client. */
   readonly name: string;
   readonly role: AccessRole;
@@ -89,7 +91,7 @@ export const ANYBODY: Principal = { name: '', role: FULL_ROLE, by: 'nothing', pr
 const PLAIN_TOKEN_HOLDER: Principal = { name: '', role: FULL_ROLE, by: 'text', proof: '', expires: undefined };
 
 /** Principal of another cluster node. That node has already authenticated and authorized its own subscribers. */
-export const NODE: Principal = { ...PLAIN_TOKEN_HOLDER };
+export const NODE: Principal = { ...PLAIN_TOKEN_HOLDER, unlimited: true };
 
 /**
  * Maps credentials to principals and roles for all listeners. If neither `access` nor `tokens` is configured, every

@@ -1,16 +1,6 @@
-import { type Log, sameText, TrunklineError } from '@trunkline/proto';
-import {
-  Access,
-  type AccessDefinition,
-  type CredentialTools,
-  NODE,
-  type PresentedKey,
-  type Principal,
-} from './access.js';
+import { type Log, TrunklineError } from '@trunkline/proto';
+import { Access, type AccessDefinition, type CredentialTools, type PresentedKey, type Principal } from './access.js';
 import type { AuditTrail } from './audit.js';
-
-/** Prefix of the tokens that cluster nodes present to each other. */
-export const NODE_TOKEN = 'node ';
 
 /** The authenticated principal, or the reason why authentication failed. */
 export type AuthResult = Principal | TrunklineError;
@@ -23,8 +13,8 @@ interface AuthSettings {
 
 /** Authenticates clients on every listener and writes failures to the audit log. */
 export class Authenticator {
-  /** Token that other cluster nodes must present. Undefined for a standalone dispatcher. */
-  nodeKey: string | undefined = undefined;
+  /** Identifies tokens that the configuration does not define, such as those of cluster nodes. Consulted first. */
+  extension: ((token: string) => AuthResult | undefined) | undefined = undefined;
   private access: Access;
 
   constructor(
@@ -47,26 +37,12 @@ export class Authenticator {
    * @param shown The client's public key, used only if there is no token.
    */
   identify(token: string, name: string, address: string, shown?: PresentedKey): AuthResult | Promise<AuthResult> {
-    const isNode = this.nodeKey !== undefined && token.startsWith(NODE_TOKEN);
-    const found = isNode ? this.identifyNode(token) : this.access.identify(token, shown);
+    const found = this.extension?.(token) ?? this.access.identify(token, shown);
     const audited = (result: AuthResult) => {
       if (result instanceof TrunklineError) this.logFailure(result, name, address);
       return result;
     };
     return found instanceof Promise ? found.then(audited) : audited(found);
-  }
-
-  /** Whether a token authenticates another node of the cluster. */
-  isNode(token: string): boolean {
-    return this.nodeKey !== undefined && sameText(token, this.nodeKey);
-  }
-
-  /**
-   * Authenticates a node token. A node with an outdated token must not fall back to anonymous access, because requests
-   * could then loop between nodes.
-   */
-  private identifyNode(token: string): AuthResult {
-    return this.isNode(token) ? NODE : new TrunklineError('UNAUTHENTICATED');
   }
 
   /** Authenticates a client by the common name of its verified certificate. */

@@ -7,9 +7,9 @@ import type { StaticProviders } from '../providers/static-providers.js';
 import type { QueueOptions, Queues } from '../queues/index.js';
 import type { AppliedChange, Registry } from '../streams/registry.js';
 import type { CodeOwners } from '../table/code-owners.js';
-import type { ConfigurationDiff } from '../table/forwarding-table.js';
+import type { Configuration } from '../table/configuration.js';
+import type { ConfigurationDiff } from '../table/configuration-diff.js';
 import type { QueueHomes } from '../table/queue-homes.js';
-import type { Configuration } from '../table/service.js';
 import type { OperatedBroker } from './amqp/broker.js';
 
 export interface ReloadReport extends AppliedChange {
@@ -60,7 +60,7 @@ export interface AdminContext {
    * Reads the configuration anew and applies it, or with `dryRun` only tells what that would do.
    * @throws TrunklineError CONFIG_INVALID, OPTION_INVALID: there is no file
    */
-  reread(dryRun?: boolean): Promise<ReloadReport>;
+  reloadFile(dryRun?: boolean): Promise<ReloadReport>;
   /** Ends a session for good. Returns whether there was one. */
   kick(id: number): boolean;
 }

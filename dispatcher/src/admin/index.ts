@@ -1,8 +1,7 @@
 import { TrunklineError, writeJson } from '@trunkline/proto';
 import { actions } from './actions/index.js';
 import { authorize, type Caller } from './caller.js';
-import { ClusterAdmin } from './cluster/cluster-admin.js';
-import { NodeAnswers } from './cluster/node-answers.js';
+import type { ClusterAdmin } from './cluster/cluster-admin.js';
 import type { AdminContext } from './context.js';
 import { type Fields, type Inputs, invalid, readInputs } from './input.js';
 import { LiveViews, type Watcher } from './live-views.js';
@@ -48,7 +47,7 @@ export class Admin {
   private readonly lists: Lists;
   private readonly live: LiveViews;
   private readonly rates = new SharedRates();
-  private readonly cluster: ClusterAdmin | undefined = undefined;
+  private cluster: ClusterAdmin | undefined = undefined;
   /** Number of the last live view that is for one caller alone. */
   private personal = 0;
 
@@ -56,10 +55,11 @@ export class Admin {
     this.kept = new KeptSelections(dispatcher.core);
     this.lists = new Lists(dispatcher, this.kept);
     this.live = new LiveViews(dispatcher.core);
-    const { calls } = dispatcher.nodeServices ?? {};
-    this.cluster =
-      calls &&
-      new ClusterAdmin(dispatcher, this.lists, calls, new NodeAnswers(dispatcher, this.lists, this.rates, calls));
+  }
+
+  /** From now on, views and actions cover all nodes of the cluster. */
+  useCluster(create: (context: AdminContext, lists: Lists, rates: SharedRates) => ClusterAdmin): void {
+    this.cluster = create(this.dispatcher, this.lists, this.rates);
   }
 
   /**
@@ -166,7 +166,7 @@ export class Admin {
   close(): void {
     this.live.close();
     this.kept.close();
-    this.cluster?.own.close();
+    this.cluster?.close();
   }
 }
 

@@ -14,7 +14,7 @@ import {
 } from '../access/role.js';
 import { FilterCompiler } from '../filters/index.js';
 import { Pattern } from '../filters/pattern.js';
-import type { CurveDefinition } from '../table/service.js';
+import type { CurveDefinition } from '../table/configuration.js';
 import type { Dictionary } from './dictionary.js';
 import type { JsonDocument } from './document.js';
 import type { AccessInput, CodesInput, RoleInput } from './input.js';

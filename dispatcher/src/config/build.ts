@@ -1,20 +1,18 @@
 import { resolve } from 'node:path';
 import { TrunklineError } from '@trunkline/proto';
 import type { QueueOptions } from '../queues/index.js';
-import { relayName } from '../table/relay-name.js';
 import type {
   AmqpDefinition,
   Configuration,
   ConfiguredQueue,
   CurveDefinition,
   HttpDefinition,
-  Keep,
   ListenDefinition,
   ModuleReference,
-  RecordDefinition,
-  ServiceDefinition,
   TlsDefinition,
-} from '../table/service.js';
+} from '../table/configuration.js';
+import { relayName } from '../table/relay-name.js';
+import type { Keep, RecordDefinition, ServiceDefinition } from '../table/service.js';
 import { buildAccess } from './access.js';
 import { buildCluster } from './cluster.js';
 import {

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { parseAddress } from '@trunkline/proto/address';
-import type { ClusterDefinition } from '../table/service.js';
+import type { ClusterDefinition } from '../table/configuration.js';
 import type { Dictionary } from './dictionary.js';
 import type { JsonDocument } from './document.js';
 import { type ClusterInput, clusterDefaults, sessionDefaults } from './input.js';

@@ -1,7 +1,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { curveKeyBytes, type KeyFault, parseKey, parseKeys, publicKeyOf } from '@trunkline/proto/keys';
-import type { CurveDefinition } from '../table/service.js';
+import type { CurveDefinition } from '../table/configuration.js';
 import type { Dictionary } from './dictionary.js';
 import type { JsonDocument } from './document.js';
 import { describeFileError } from './file-errors.js';

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import type { Configuration, CurveDefinition } from '../table/service.js';
+import type { Configuration, CurveDefinition } from '../table/configuration.js';
 import { checkAccess } from './access.js';
 import { buildConfiguration } from './build.js';
 import { checkSchema } from './check-schema.js';

@@ -1,7 +1,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { resolve } from 'node:path';
 import type { Address } from '@trunkline/proto/address';
-import type { TlsDefinition } from '../table/service.js';
+import type { TlsDefinition } from '../table/configuration.js';
 import { isLoopback } from './address-rules.js';
 import type { Dictionary } from './dictionary.js';
 import type { JsonDocument } from './document.js';

@@ -1,6 +1,6 @@
 import { pathToFileURL } from 'node:url';
 import { TrunklineError } from '@trunkline/proto';
-import type { Configuration, ModuleReference } from '../table/service.js';
+import type { Configuration, ModuleReference } from '../table/configuration.js';
 import type { Handlers } from './handlers.js';
 
 /**

@@ -88,11 +88,23 @@ const serviceMetrics: readonly Metric<Service>[] = [
 const queueMetrics: readonly Metric<QueueEntry>[] = [
   ['queue_messages', 'gauge', '', 'Messages that a queue holds.', ({ queue }) => queue.depth],
   ['queue_bytes', 'gauge', '', 'Bytes of them.', ({ queue }) => queue.bytes],
-  ['queue_published_total', 'counter', '', 'Messages that were stored.', ({ queue }) => queue.published],
-  ['queue_dropped_total', 'counter', '', 'Messages that were dropped.', ({ queue }) => queue.dropped],
-  ['queue_acknowledged_total', 'counter', '', 'Acknowledged deliveries.', ({ queue }) => queue.acknowledged],
-  ['queue_redelivered_total', 'counter', '', 'Messages that were delivered again.', ({ queue }) => queue.redelivered],
-  ['queue_dead_lettered_total', 'counter', '', 'Messages that became dead letters.', ({ queue }) => queue.deadLettered],
+  ['queue_published_total', 'counter', '', 'Messages that were stored.', ({ queue }) => queue.counters.published],
+  ['queue_dropped_total', 'counter', '', 'Messages that were dropped.', ({ queue }) => queue.counters.dropped],
+  ['queue_acknowledged_total', 'counter', '', 'Acknowledged deliveries.', ({ queue }) => queue.counters.acknowledged],
+  [
+    'queue_redelivered_total',
+    'counter',
+    '',
+    'Messages that were delivered again.',
+    ({ queue }) => queue.counters.redelivered,
+  ],
+  [
+    'queue_dead_lettered_total',
+    'counter',
+    '',
+    'Messages that became dead letters.',
+    ({ queue }) => queue.counters.deadLettered,
+  ],
 ];
 
 /** What has a label, with its name and code. Equal names get their code, as Prometheus wants each label once. */

@@ -1,4 +1,3 @@
-import { askNodes, memberNames } from '../admin/cluster/nodes.js';
 import type { AdminContext } from '../admin/context.js';
 import { EventLoopDelay } from './event-loop-delay.js';
 import { metricsOf } from './metrics.js';
@@ -28,6 +27,7 @@ export class Scrapes {
   async ofCluster(): Promise<string> {
     const { cluster, nodeServices } = this.dispatcher;
     if (cluster === undefined || nodeServices === undefined) return this.own();
+    const { askNodes, memberNames } = await import('../admin/cluster/ask-nodes.js');
     const nodes = memberNames(cluster);
     const texts = await askNodes(this.dispatcher, nodes, new Set(), (node) =>
       node === cluster.self ? this.own() : nodeServices.calls.callWithText(node, 'metrics', ''),

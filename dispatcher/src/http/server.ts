@@ -8,7 +8,7 @@ import type { Principal } from '../access/access.js';
 import type { Authenticator } from '../access/authenticator.js';
 import type { AdminContext } from '../admin/context.js';
 import { type Admin, authorize, type Caller, views } from '../admin/index.js';
-import type { HttpDefinition } from '../table/service.js';
+import type { HttpDefinition } from '../table/configuration.js';
 import { dispatcherVersion } from '../version.js';
 import { checkAction, Guards, isLocal } from './guards.js';
 import { LiveAnswer } from './live-answer.js';

@@ -1,5 +1,5 @@
 import type { Session, TrunklineError } from '@trunkline/proto';
-import { ANYBODY, NODE, type Principal } from '../access/access.js';
+import { ANYBODY, type Principal } from '../access/access.js';
 import type { Core } from '../core/core.js';
 import { Expiry } from './expiry.js';
 import { FormerPeers } from './former-peers.js';
@@ -29,7 +29,7 @@ export class PeerTable {
     peer.principal = (session.admission as Principal | undefined) ?? ANYBODY;
     const { expires } = peer.principal;
     // a node asks for all of its subscribers
-    if (peer.principal !== NODE) {
+    if (peer.principal.unlimited !== true) {
       peer.countFor(core.limits.whoIs(session.link.remoteAddress ?? '', peer.principal.name));
     }
     if (expires !== undefined) peer.expiry = new Expiry(session, core, expires - this.date());

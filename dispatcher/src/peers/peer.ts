@@ -10,7 +10,7 @@ import {
   TrunklineError,
   Type,
 } from '@trunkline/proto';
-import { ANYBODY, NODE, type Principal } from '../access/access.js';
+import { ANYBODY, type Principal } from '../access/access.js';
 import type { AuditSubject } from '../access/audit.js';
 import type { ClientQuota } from '../access/rate-limits.js';
 import type { Verb } from '../access/role.js';
@@ -171,11 +171,6 @@ export class Peer implements TimerOwner {
     for (const visitor of this.visitors) visitor.users--;
     for (const visitor of visitors) visitor.users++;
     this.visitors = visitors;
-  }
-
-  /** Whether it is another node of the cluster. */
-  get isNode(): boolean {
-    return this.principal === NODE;
   }
 
   /** Counts a request. Returns why it is refused, if there are too many. */

@@ -1,5 +1,4 @@
 import { type Link, type payload, TrunklineError } from '@trunkline/proto';
-import { NODE } from '../access/access.js';
 import type { AuditSubject } from '../access/audit.js';
 import type { Authenticator, AuthResult } from '../access/authenticator.js';
 import type { Limits } from '../core/limits.js';
@@ -20,8 +19,6 @@ export function admit(
   link: Link,
 ): AuthResult | Promise<AuthResult> {
   const { token, name, key } = hello;
-  // a node has a session for each of its clients that uses queues here: they were counted where they came in
-  if (authenticator.isNode(token)) return NODE;
   const by = { subject: strangerAt(link) };
   const refused = limits.count('sessions', limits.whoIs(link.remoteAddress ?? '', ''), by);
   if (refused !== undefined) return refused;

@@ -49,12 +49,19 @@ export class ProviderMessages {
   }
 
   /** Passes a run of responses on, and gives their credit back once everybody has taken them who may hold up the provider. */
-  pass(session: CreditTaker, upstream: Upstream, batch: Uint8Array, start: number, end: number, count: number): void {
+  pass(
+    session: CreditTaker,
+    upstream: Upstream,
+    batch: Uint8Array,
+    start: number,
+    end: number,
+    count: number,
+    sink: Pick<Stream, 'receive'> = upstream.stream,
+  ): void {
     const run = { session, hold: undefined as CreditHold | undefined };
     this.run = run;
     try {
-      if (upstream.provider.isNode) upstream.stream.receiveNumbered(batch, start, end, count);
-      else upstream.stream.receive(batch, start, end, count);
+      sink.receive(batch, start, end, count);
     } finally {
       this.run = undefined;
     }

@@ -1,9 +1,16 @@
-import { Connection, type ConnectionOptions, type Session, type SessionEvents, type Transport } from '@trunkline/proto';
+import {
+  Connection,
+  type ConnectionOptions,
+  type Session,
+  type SessionEvents,
+  type Transport,
+  type TrunklineError,
+} from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 import type { Peer } from '../peers/peer.js';
 import type { Provider } from '../providers/provider.js';
 import type { Registry } from '../streams/registry.js';
-import type { Configuration } from '../table/service.js';
+import type { Configuration } from '../table/configuration.js';
 import type { Relay } from './relay/relay.js';
 import type { Relays } from './relay/relays.js';
 
@@ -31,7 +38,7 @@ export interface DialledPeer {
   /** Its streams have lost their upstreams of the session before, and may ask. */
   onUp(): void;
   /** With `final` it is not dialled any more. */
-  onLost(final: boolean): void;
+  onLost(final: boolean, reason: TrunklineError): void;
 }
 
 /** Sessions of those who answer: they are dialled, and their streams follow when one comes, is silent or goes. */
@@ -60,7 +67,11 @@ export class ProviderSessions {
       seeks: relay === undefined ? 'provider' : 'dispatcher',
       ...(relay === undefined || prove === undefined ? {} : { prove }),
       onUp: () => this.registry.providerUp(provider),
-      onLost: (final) => {
+      onLost: (final, reason) => {
+        if (final && !this.core.stopping) {
+          // A non-retryable BYE stops reconnection until the next reload.
+          this.core.log.warn({ provider: provider.label, reason: reason.message }, 'provider is not dialled any more');
+        }
         if (relay !== undefined) this.relays.lost(relay, final);
       },
     });
@@ -99,13 +110,9 @@ export class ProviderSessions {
       onBusy: (session) => events.onBusy?.(session),
       onRefused: (error) => log.error({ provider: provider.label, error: error.message }, 'provider refuses us'),
       onLost: (reason, final) => {
-        if (final && !this.core.stopping && !provider.isNode) {
-          // such a BYE is obeyed: the next reload asks again
-          log.warn({ provider: provider.label, reason: reason.message }, 'provider is not dialled any more');
-        }
         const session = current;
         current = undefined;
-        onLost(final);
+        onLost(final, reason);
         if (session !== undefined) events.onClosed(session, reason);
         if (this.core.stopping && !final) void connection.close();
       },

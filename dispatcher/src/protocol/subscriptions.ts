@@ -1,22 +1,14 @@
-import { OFFSET, payload, readU32, readU53, type Session, sameBytes, TrunklineError } from '@trunkline/proto';
+import { OFFSET, payload, readU32, type Session, sameBytes, TrunklineError } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
-import { type Filter, joinFilters } from '../filters/index.js';
 import type { FormerPeers } from '../peers/former-peers.js';
 import type { Peer } from '../peers/peer.js';
-import { BROADCAST, type Lane, type LaneOptions, PLAIN } from '../streams/lane.js';
-import { StreamMember } from '../streams/member.js';
+import type { Lane, LaneOptions } from '../streams/lane.js';
+import type { StreamMember } from '../streams/member.js';
 import type { Registry } from '../streams/registry.js';
 import type { Service } from '../streams/services.js';
 import type { Stream } from '../streams/stream.js';
-import type { Overflow } from '../table/service.js';
+import { type Admission, ClientAdmission, type SubscriptionLimits } from './admission.js';
 import { aloneIn } from './flow.js';
-
-export interface SubscriptionLimits {
-  /** Bound of the requests of one session. */
-  readonly maxSubscriptions: number;
-  /** Bound of their different filters. */
-  readonly maxFilters?: number;
-}
 
 /** The dispatcher keeps the epoch of a waiting REQUEST, so its length is bounded. Bytes. */
 const MAX_EPOCH = 64;
@@ -25,24 +17,28 @@ const MAX_GROUP = 256;
 
 /** Handles REQUEST and CANCEL of subscribers. */
 export class Subscriptions {
+  private readonly clients: ClientAdmission;
+
   constructor(
     private readonly core: Core,
     private readonly registry: Registry,
     private readonly formerPeers: FormerPeers,
-    private readonly limits: SubscriptionLimits,
-  ) {}
+    limits: SubscriptionLimits,
+  ) {
+    this.clients = new ClientAdmission(core, limits);
+  }
 
   /**
    * Handles a REQUEST. It is answered once: REFUSED at once, or ACCEPTED when the stream has a provider's answer (rule
    * 2).
    */
-  request(peer: Peer, batch: Uint8Array, at: number): void {
+  request(peer: Peer, batch: Uint8Array, at: number, admission: Admission = this.clients): void {
     const fields = peer.decodeRequest(payload.keyedRequest, batch, at);
     if (fields === undefined) return;
     this.core.counters.requests++;
     const code = readU32(batch, at + OFFSET.code);
     try {
-      this.subscribe(peer, code, fields);
+      this.subscribe(peer, code, fields, admission);
     } catch (error) {
       if (!(error instanceof TrunklineError)) throw error;
       const { message, retryable, position } = error;
@@ -57,28 +53,7 @@ export class Subscriptions {
     if (fields !== undefined) peer.cancel(fields.request);
   }
 
-  /** Handles SHARE: another node says how many members of a group it has. */
-  share({ session, requests, isNode }: Peer, batch: Uint8Array, at: number): void {
-    if (!isNode) {
-      session.countFault('unexpected');
-      return;
-    }
-    const { request = 0, lane = '', members = 0 } = session.decode(payload.share, batch, at) ?? {};
-    const node = requests.get(request);
-    if (node instanceof StreamMember) node.lane.stream.shares.count(node, lane, members);
-  }
-
-  /** Handles POSITION: another node says how far a subscriber has come elsewhere. */
-  position({ session, requests, isNode }: Peer, batch: Uint8Array, at: number): void {
-    const node = requests.get(readU32(batch, at + OFFSET.line));
-    if (!isNode) session.countFault('unexpected');
-    else if (node instanceof StreamMember) {
-      const { stream } = node.lane;
-      stream.service.placement?.history.reached(stream, readU53(batch, at + OFFSET.sequence));
-    }
-  }
-
-  private subscribe(peer: Peer, code: number, fields: payload.KeyedRequest): void {
+  private subscribe(peer: Peer, code: number, fields: payload.KeyedRequest, admission: Admission): void {
     const { request, start } = fields;
     if (request === 0) throw new TrunklineError('REQUEST_INVALID', 'a request id must not be 0');
     if (start.epoch.length > MAX_EPOCH) throw new TrunklineError('REQUEST_INVALID', 'no epoch is that long');
@@ -99,46 +74,11 @@ export class Subscriptions {
         `${code} is a live service: read it with subscribe() or trunkline sub`,
       );
     }
-    // a node asks the owner, who asks providers alone: so requests never go round
-    if (peer.isNode && service.placement?.isHere(code, fields.key) !== true) {
-      throw new TrunklineError('NOT_PROVIDED', 'another node owns the request', { retryable: true });
-    }
-    if (peer.isNode && !service.placement!.history.isEpochOf({ code, params: fields.key }, start.epoch)) {
-      throw new TrunklineError('NOT_PROVIDED', 'the cluster has begun anew', { retryable: true });
-    }
-    const overflow = this.checkLimits(peer, service, fields);
-    const options = this.laneOptions(peer, service, fields);
-    this.enter(peer, service, code, fields, options, overflow);
+    this.enter(peer, service, code, fields, admission);
   }
 
-  private checkLimits(peer: Peer, service: Service, fields: payload.KeyedRequest): Overflow {
-    const { limits, overflow, name } = service.definition;
-    if (fields.key.length > limits.maxParams) {
-      throw new TrunklineError('LIMIT_EXCEEDED', `params have ${fields.key.length} bytes, at most ${limits.maxParams}`);
-    }
-    if (service.subscribers >= limits.maxSubscribers && !peer.isNode && !this.subscriberLeaves(service)) {
-      throw new TrunklineError('LIMIT_EXCEEDED', `service ${name} has ${limits.maxSubscribers} subscribers`, {
-        retryable: true,
-      });
-    }
-    if (peer.requests.size >= this.limits.maxSubscriptions && !peer.isNode) {
-      throw peer.exceeded('subscriptions', `the session has ${this.limits.maxSubscriptions} subscriptions`);
-    }
-    const wanted = fields.overflow === '' ? overflow[0]! : fields.overflow;
-    if (!overflow.includes(wanted as Overflow) && !(peer.isNode && wanted === 'dropOldest')) {
-      throw new TrunklineError('OVERFLOW_NOT_ALLOWED', `overflow must be one of ${overflow.join(', ')}`);
-    }
-    return wanted as Overflow;
-  }
-
-  // The next three finish what is half done of ended sessions and streams, until there is room: a client that is back must
-  // not be refused because of what its last session still has. They stand apart, as closures cost every request of the
-  // method that has them.
-
-  private subscriberLeaves(service: Service): boolean {
-    const { maxSubscribers } = service.definition.limits;
-    return this.hurry(() => service.subscribers < maxSubscribers);
-  }
+  // The next two methods finish the cleanup of closed sessions and streams until there is capacity, so that a reconnecting
+  // client is not refused because of its previous session. They are separate because a closure slows down every request.
 
   private streamEnds(service: Service): boolean {
     const { maxStreams } = service.definition.limits;
@@ -154,47 +94,9 @@ export class Subscriptions {
     return hasRoom();
   }
 
-  private laneOptions(peer: Peer, service: Service, fields: payload.Request): LaneOptions {
-    // it filters and chooses subscribers itself, whatever return handlers the service has
-    if (peer.isNode) return PLAIN;
-    const required = peer.principal.role.filter;
-    const { returnHandlers, latestRate } = service.definition;
-    const returnHandler = fields.returnHandler === '' ? returnHandlers[0]! : fields.returnHandler;
-    if (!returnHandlers.includes(returnHandler)) {
-      throw new TrunklineError('RETURN_HANDLER_NOT_ALLOWED', `return must be one of ${returnHandlers.join(', ')}`);
-    }
-    if (returnHandler === BROADCAST && fields.filter === '' && required === '') return PLAIN;
-    const handler = service.returnHandler(returnHandler)!;
-    // options that the return handler ignores must not split its lane
-    const options = {
-      group: returnHandler === 'broadcast' || returnHandler === 'latest' ? '' : fields.group,
-      rate: returnHandler === 'broadcast' || returnHandler === 'group' ? 0 : fields.rate || latestRate,
-    };
-    const wrong = this.core.guard('return handler', () => handler.check?.(options), 'the return handler failed');
-    if (wrong !== undefined) throw new TrunklineError('RETURN_HANDLER_NOT_ALLOWED', wrong);
-    return { filter: this.filter(peer, fields.filter, required), returnHandler, variant: '', ...options };
-  }
-
-  /** @param required filter of the subscriber's role; empty: none */
-  private filter(peer: Peer, text: string, required: string): Filter | undefined {
-    const { filters } = this.core;
-    const whole = joinFilters(filters, required, text);
-    if (whole === '') return undefined;
-    const filter = filters.acquire(whole);
-    const { maxFilters = Number.POSITIVE_INFINITY } = this.limits;
-    if (peer.hasRoomFor(filter, maxFilters)) return filter;
-    filters.release(filter);
-    throw peer.exceeded('filters', `the session has ${maxFilters} different filters`);
-  }
-
-  private enter(
-    peer: Peer,
-    service: Service,
-    code: number,
-    fields: payload.KeyedRequest,
-    options: LaneOptions,
-    overflow: Overflow,
-  ): void {
+  private enter(peer: Peer, service: Service, code: number, fields: payload.KeyedRequest, admission: Admission): void {
+    const overflow = admission.admit(peer, service, code, fields);
+    const options = admission.laneOptions(peer, service, fields);
     const stream = this.stream(service, code, fields.key, options);
     const other = stream.findLane(options)?.find(peer);
     // a lane sends each response once to a session, so a second overflow policy of the session needs a second lane
@@ -220,7 +122,7 @@ export class Subscriptions {
     const waits = stream.status === 'pending';
     const pending = waits ? lasting(start) : undefined;
     const existing = lane.find(peer);
-    const member = existing ?? new StreamMember(peer, lane, overflow, request, pending);
+    const member = existing ?? new admission.Member(peer, lane, overflow, request, pending);
     if (existing === undefined) {
       stream.join(member);
       if (lane.counts && member.takesPositions) this.follow(member);

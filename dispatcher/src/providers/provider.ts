@@ -13,8 +13,6 @@ export interface RelayPort {
   probe(upstream: Upstream): void;
   /** The upstream subscription is over. With `cancel` the other dispatcher does not know it yet. */
   closed(upstream: Upstream, cancel: boolean): void;
-  /** Of a node: tells it how many members the group of a lane has here. */
-  tellMembers?(upstream: Upstream, lane: string, members: number): void;
   /** Why a code cannot come from there. */
   refusalOf(code: number): Ending | undefined;
 }
@@ -28,8 +26,6 @@ export class Provider implements ProviderView {
   readonly prober: Prober;
   /** Set if it is another dispatcher. */
   relay: RelayPort | undefined = undefined;
-  /** Set if it is another node of the cluster: it is asked for what it owns, and for nothing else. */
-  isNode = false;
   /** How often the provider connected. */
   starts = 0;
   /** Probes that it was sent, and those that it did not answer in time. */
@@ -63,6 +59,11 @@ export class Provider implements ProviderView {
   get isAsked(): boolean {
     for (const { state } of this.upstreams) if (state !== 'queued') return true;
     return false;
+  }
+
+  /** Selects the counters of a service that this provider's upstream subscriptions are added to. */
+  countsIn<Counts>(totals: { readonly upstreams: Counts; readonly atNodes: Counts }): Counts {
+    return totals.upstreams;
   }
 
   get load(): number {

@@ -36,12 +36,10 @@ export interface UpstreamOwner {
   readonly service: {
     readonly definition: ServiceDefinition;
     readonly probeListener: ProbeListener | undefined;
-    readonly totals: { upstreamsAt(provider: Provider): UpstreamCounts; unansweredProbes: number };
+    readonly totals: { readonly upstreams: UpstreamCounts; readonly atNodes: UpstreamCounts; unansweredProbes: number };
   };
   /** Takes a run of responses of a current upstream. */
   receive(buffer: Uint8Array, start: number, end: number, count: number): void;
-  /** The same for a run that has its sequences. */
-  receiveNumbered(buffer: Uint8Array, start: number, end: number, count: number): void;
   /** The provider answered, for the first time or after a silence. */
   upstreamLive(upstream: Upstream): void;
   upstreamStale(upstream: Upstream, reason: string): void;
@@ -113,7 +111,7 @@ export class Upstream extends Timer {
   ) {
     super(owner);
     this.generation = stream.core.nextGeneration();
-    stream.service.totals.upstreamsAt(provider).queued++;
+    provider.countsIn(stream.service.totals).queued++;
     provider.upstreams.add(this);
     provider.pacer.add(this);
   }
@@ -125,7 +123,7 @@ export class Upstream extends Timer {
   /** Moves to another state. A move that is not in the table changes nothing and returns false. */
   private move(next: UpstreamState): boolean {
     if (moves[this.state].includes(next)) {
-      const upstreams = this.stream.service.totals.upstreamsAt(this.provider);
+      const upstreams = this.provider.countsIn(this.stream.service.totals);
       upstreams[this.state]--;
       upstreams[next]++;
       this.state = next;

@@ -2,7 +2,7 @@ import { TrunklineError } from '@trunkline/proto';
 import { DetachedGroups } from './groups/detached-groups.js';
 import { Group } from './groups/group.js';
 import { type GroupState, newGroup } from './groups/group-record.js';
-import { type GroupRules, groupDefaults } from './groups/group-rules.js';
+import type { GroupRules } from './groups/group-rules.js';
 import type { Member, MemberPort, MemberTerms } from './groups/member.js';
 import type { GroupStart, MessageFilter } from './options.js';
 import type { Queue } from './queue.js';
@@ -58,8 +58,7 @@ export class QueueGroups {
   /** The group with a name, which begins with the oldest message where there was none. From now on it has these rules. */
   ensure(name: string, rules: Partial<GroupRules>): Group {
     const group = this.named.get(name) ?? this.open(name, undefined, this.queue.floor);
-    group.rules = { ...groupDefaults, ...rules };
-    group.pump();
+    group.setRules(rules);
     return group;
   }
 
@@ -70,8 +69,7 @@ export class QueueGroups {
         const other = filter === undefined ? 'no filter' : `the filter ${filter.text}`;
         throw new TrunklineError('FILTER_INVALID', `the group ${group.name} has ${other}`);
       }
-      group.filter = this.queue.host.compile(text);
-      group.changed();
+      group.setFilter(this.queue.host.compile(text));
     }
     if (group.filter?.broken !== undefined) throw group.filter.broken;
   }

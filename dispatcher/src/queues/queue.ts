@@ -4,10 +4,12 @@ import type { Group } from './groups/group.js';
 import type { QueueOptions } from './options.js';
 import { type PublishBatch, PublishBuffer } from './publish/publish-buffer.js';
 import type { Confirm, PublishRefusal } from './publish/publisher.js';
+import { QueueCounters } from './queue-counters.js';
 import { QueueGroups } from './queue-groups.js';
 import type { DeadLetter, QueueHost } from './queue-host.js';
 import { ChunkSizes } from './storage/chunk-sizes.js';
 import { ChunkSource } from './storage/chunk-source.js';
+import { PendingCommit } from './storage/pending-commit.js';
 import { RemovedMessages } from './storage/removed-messages.js';
 import { Retention } from './storage/retention.js';
 import { SettledPieces } from './storage/settled-pieces.js';
@@ -17,45 +19,30 @@ import { SettledPieces } from './storage/settled-pieces.js';
  * Sequences begin with 1 and have no gaps.
  */
 export class Queue {
-  /** Sequence of the last message that is stored. */
-  last = 0;
-  /** Sequence of the last message that has one. Messages above `last` are in commits under way. */
-  assigned = 0;
-  /** Messages up to this sequence are deleted. */
-  floor = 0;
   /** Messages above the floor that no group gets any more: an operator removed them, or every group is done with them. */
   readonly removed: RemovedMessages;
   readonly groupSet: QueueGroups;
-  published = 0;
-  dropped = 0;
-  /** The same over all groups, also those that are gone. */
-  acknowledged = 0;
-  redelivered = 0;
-  deadLettered = 0;
-  closed = false;
-  /** Messages from here on are being offered for the first time. */
-  arriving = Number.POSITIVE_INFINITY;
-  /** Takes dead letters instead of the queue that the options name. */
+  readonly counters = new QueueCounters();
+  readonly pending = new PendingCommit();
+  /** If set, receives the queue's dead letters in place of the dead letter queue named in the options. */
   onDeadLetter: ((message: DeadLetter, confirm: Confirm) => void) | undefined = undefined;
-  /** The next commit stores the queue's record. */
-  recordDue = false;
-  /** The next commit deletes the messages up to `floor`. */
-  trimDue = false;
-  /** The next commit deletes all messages. */
-  dropDue = false;
-  /** Why the queue takes no messages: a part of it is damaged in the store. A purge repairs it. */
-  damage: string | undefined = undefined;
   readonly publishBuffer: PublishBuffer;
   readonly chunkSizes = new ChunkSizes();
   readonly chunks: ChunkSource;
   readonly settledPieces: SettledPieces;
   private readonly retention: Retention;
   private storedFloor = 0;
+  private lastStored = 0;
+  private lastAssigned = 0;
+  private lastDeleted = 0;
+  private firstArriving = Number.POSITIVE_INFINITY;
+  private isClosed = false;
+  private damageReason: string | undefined = undefined;
 
   constructor(
     readonly host: QueueHost,
     readonly id: number,
-    public options: QueueOptions,
+    private currentOptions: QueueOptions,
   ) {
     this.publishBuffer = new PublishBuffer(this);
     this.chunks = new ChunkSource(this);
@@ -64,6 +51,39 @@ export class Queue {
     this.settledPieces = new SettledPieces(this);
     this.retention = new Retention(this);
     this.retention.watch();
+  }
+
+  get options(): QueueOptions {
+    return this.currentOptions;
+  }
+
+  /** Sequence number of the last stored message. */
+  get last(): number {
+    return this.lastStored;
+  }
+
+  /** The last sequence number assigned. Messages above `last` are in commits that have not finished. */
+  get assigned(): number {
+    return this.lastAssigned;
+  }
+
+  /** Messages up to this sequence number are deleted. */
+  get floor(): number {
+    return this.lastDeleted;
+  }
+
+  /** Messages from this sequence number on are being offered to consumers for the first time. */
+  get arriving(): number {
+    return this.firstArriving;
+  }
+
+  get closed(): boolean {
+    return this.isClosed;
+  }
+
+  /** Describes damage in the store that makes the queue reject publishes, if there is any. A purge clears it. */
+  get damage(): string | undefined {
+    return this.damageReason;
   }
 
   get durable(): boolean {
@@ -122,7 +142,7 @@ export class Queue {
 
   /** Applies changed options. */
   reconfigure(options: QueueOptions): void {
-    this.options = options;
+    this.currentOptions = options;
     this.retention.watch();
     this.retention.enforceBounds();
     for (const group of this.allGroups()) {
@@ -133,10 +153,10 @@ export class Queue {
 
   /** Takes over what the store has of the queue. */
   restore(state: QueueState, stored: { first: number; last: number; bytes: number } | undefined): void {
-    this.last = Math.max(state.last, stored?.last ?? 0);
-    this.assigned = this.last;
+    this.lastStored = Math.max(state.last, stored?.last ?? 0);
+    this.lastAssigned = this.last;
     this.storedFloor = state.floor;
-    this.floor = Math.max(state.floor, stored === undefined ? this.last : stored.first - 1);
+    this.lastDeleted = Math.max(state.floor, stored === undefined ? this.last : stored.first - 1);
     for (const { first, last } of state.removed) this.removed.add(first, last);
     if (this.floor > 0) this.removed.remove(1, this.floor);
     if (stored === undefined) return;
@@ -146,33 +166,38 @@ export class Queue {
 
   /** Notes that the store cannot read a part of the queue. The other parts can still be read. */
   restoreDamage(last: number, message: string): void {
-    this.damage ??= message;
-    this.floor = this.storedFloor;
-    this.last = Math.max(this.last, last);
-    this.assigned = this.last;
+    this.damageReason ??= message;
+    this.lastDeleted = this.storedFloor;
+    this.lastStored = Math.max(this.last, last);
+    this.lastAssigned = this.last;
   }
 
   // ---- storing ----
 
+  /** Records that a batch ending at sequence number `last` has entered a commit. */
+  assignUpTo(last: number): void {
+    this.lastAssigned = last;
+  }
+
   /** A batch is stored. Batches are stored in the order in which they were taken. */
   stored({ chunk, runs }: PublishBatch): void {
-    this.last = chunk.last;
-    this.published += chunk.last - chunk.first + 1;
+    this.lastStored = chunk.last;
+    this.counters.published += chunk.last - chunk.first + 1;
     this.chunkSizes.append(chunk.first, chunk.last, chunk.bytes.length);
     this.chunks.cache.push(chunk);
     this.publishBuffer.stored(runs);
     this.groupSet.endDetached();
     this.retention.enforceBounds();
-    this.arriving = chunk.first;
+    this.firstArriving = chunk.first;
     for (const group of this.allGroups()) group.pump();
-    this.arriving = Number.POSITIVE_INFINITY;
+    this.firstArriving = Number.POSITIVE_INFINITY;
     // what nobody took may have expired
     for (const group of this.allGroups()) if (group.rules.expireHead) group.pump();
   }
 
   /** Neither a batch nor any later one was stored. */
   failed({ chunk, runs }: PublishBatch, refusal: PublishRefusal): void {
-    this.assigned = Math.min(this.assigned, chunk.first - 1);
+    this.lastAssigned = Math.min(this.assigned, chunk.first - 1);
     this.publishBuffer.failed(runs, refusal);
   }
 
@@ -202,19 +227,19 @@ export class Queue {
   /** Deletes the messages up to `to`, and tells groups that had yet to do with them. */
   raiseFloor(to: number, reason = 'retention'): void {
     const upTo = this.firstFrom(to + 1) - 1;
-    this.floor = upTo;
+    this.lastDeleted = upTo;
     for (const group of this.allGroups()) if (group.position < upTo) group.skipTo(0, upTo, reason);
     if (this.removed.size > 0) this.removed.remove(1, upTo);
     if (!this.chunkSizes.isWorthTrimming(upTo)) return;
     this.chunkSizes.trim(upTo);
     this.chunks.cache.trim(upTo);
-    this.trimDue = true;
+    this.pending.add('trim');
     this.changed(false);
   }
 
   /** Has the queue's record stored. */
   changed(urgent = true): void {
-    this.recordDue = true;
+    this.pending.add();
     if (this.durable) this.host.queueChanged(this, urgent);
   }
 
@@ -225,8 +250,8 @@ export class Queue {
     const count = this.depth;
     this.raiseFloor(this.last, 'purged');
     if (this.damage !== undefined) {
-      this.damage = undefined;
-      this.dropDue = true;
+      this.damageReason = undefined;
+      this.pending.add('drop');
     }
     this.changed();
     return count;
@@ -253,7 +278,7 @@ export class Queue {
 
   /** Ends the queue and its consumers, and refuses messages that are not stored yet. */
   close(reason: string): void {
-    this.closed = true;
+    this.isClosed = true;
     this.retention.stop();
     this.settledPieces.stop();
     this.groupSet.end(reason);

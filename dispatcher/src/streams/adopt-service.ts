@@ -18,8 +18,8 @@ export function adoptService(stream: Stream, service: Service, rehandled: Readon
     service.subscribers += stream.subscribers;
     service.totals.enter(stream);
     for (const { state, provider } of stream.upstreams) {
-      previous.totals.upstreamsAt(provider)[state]--;
-      service.totals.upstreamsAt(provider)[state]++;
+      provider.countsIn(previous.totals)[state]--;
+      provider.countsIn(service.totals)[state]++;
     }
   }
   const { keep, limits } = service.definition;

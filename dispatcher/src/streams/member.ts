@@ -197,9 +197,8 @@ export class StreamMember implements LaneMember, Subscriber {
     this.peer.outboxOf(this).deliver(this, buffer, start, end, count);
   }
 
-  /** What goes to another node counts where its subscribers get it, so the numbers of all nodes add up. */
+  /** Adds delivered responses to the statistics of the stream and its service. */
   countSent(count: number, bytes: number): void {
-    if (this.peer.isNode) return;
     const { stream } = this.lane;
     stream.messagesOut += count;
     const { totals } = stream.service;

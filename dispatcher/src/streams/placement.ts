@@ -1,69 +1,44 @@
 import type { Provider } from '../providers/provider.js';
-import type { Ending } from '../providers/upstream.js';
+import type { StreamMember } from './member.js';
 import type { Stream } from './stream.js';
 
-/** A new owner gives sequences of a range of its own, of this size: they never fall, whoever owned the stream before. */
-export const TERM = 2 ** 32;
-
-const ELSEWHERE: Ending = { code: 'NOT_PROVIDED', message: 'another node owns the request', retryable: true };
-
-/** Which node of a cluster asks the providers for a request. */
+/** Decides which cluster node holds the upstream subscription of a request. Absent in a standalone dispatcher. */
 export interface Placement {
-  /** Its name; undefined: nobody does. */
+  /** Returns the name of the owner node, or undefined if no node owns the request. */
   ownerOf(code: number, params: string): string | undefined;
-  /** Whether this dispatcher does. */
+  /** Whether this node owns the request. */
   isHere(code: number, params: string): boolean;
-  /** Who is asked instead of a provider; empty: nobody can be asked now. Undefined: a provider is asked. */
+  /** Whether the provider is the link to another node. */
+  isRemote(provider: Provider | undefined): boolean;
+  /** Returns the link to the owner node: empty if the owner is unreachable, undefined if this node owns the stream. */
   remoteProviders(stream: Stream): readonly Provider[] | undefined;
-  /** The stream goes to its owner, if that is another one. It may end by that. */
+  /** Moves the stream's upstream subscription to its current owner. This may close the stream. */
   follow(stream: Stream): void;
-  readonly history: OneHistory;
+  /** Creates the cluster state of a stream. */
+  createState(stream: Stream): StreamClusterState;
+  readonly history: SharedHistory;
 }
 
-/** What lets a subscriber go on at any node. */
-export interface OneHistory {
-  /** Identifies the history of a stream on all nodes. The bytes are valid until the next call. */
+/** The part of a stream's state that exists only in a cluster. */
+export interface StreamClusterState {
+  /** The members of the stream that are other nodes rather than clients. */
+  readonly nodes: readonly StreamMember[];
+  /** Number of sequence numbers that were skipped, for example when the owner changed. */
+  readonly skipped: number;
+  /** Records that a member joined (1) or left (-1). Returns true if the member is another node. */
+  countMember(member: StreamMember, change: 1 | -1): boolean;
+}
+
+/** Keeps epochs and sequence numbers equal on all nodes, so that a subscriber can resume on any node. */
+export interface SharedHistory {
+  /** Returns the stream's epoch. The bytes are valid until the next call. */
   epochOf(stream: Pick<Stream, 'code' | 'params'>): Uint8Array;
   isEpochOf(stream: Pick<Stream, 'code' | 'params'>, epoch: Uint8Array): boolean;
+  /** Whether two sequence numbers come from different owners, in which case their difference is not a message count. */
+  isOtherTerm(one: number, other: number): boolean;
   closed(stream: Stream): void;
-  /** Somebody goes on where he was, which may be behind all that this node has. */
+  /** Records that a subscriber resumes at `sequence`, which may be ahead of this node. */
   reached(stream: Stream, sequence: number): void;
-  /** The highest such sequence; 0: none. */
+  /** Returns the highest sequence number passed to `reached`, or 0. */
   furthest(stream: Stream): number;
 }
-
-/** The nodes have changed: closes the upstreams of a stream that are not the owner's, and asks the owner. */
-export function followOwner(stream: Stream, placement: Placement): void {
-  const isHere = placement.isHere(stream.code, stream.params);
-  const owner = isHere ? [] : (placement.remoteProviders(stream) ?? []);
-  for (const upstream of stream.upstreams) {
-    const { provider } = upstream;
-    if (isHere ? provider.isNode : !owner.includes(provider)) stream.leaveUpstream(upstream, true);
-  }
-  if (!isHere) sendNodesAway(stream);
-  if (!isHere && stream.members === 0 && !stream.pinned) stream.close();
-  else if (!stream.served) stream.assign();
-}
-
-/** Other nodes have to ask the owner themselves: a request never takes more than one step. */
-function sendNodesAway(stream: Stream): void {
-  for (const node of stream.nodes) stream.endFor(node, ELSEWHERE);
-}
-
-export const isAnswered = (stream: Stream): boolean => stream.upstreams.some(({ state }) => state === 'live');
-
-/** Tells subscribers that nobody answers, if that is so since the owner has changed. */
-export function missOwner(stream: Stream): void {
-  if (stream.status !== 'live' || isAnswered(stream)) return;
-  stream.becomeStale('the owner has changed', stream.upstreams[0]?.provider.label ?? '');
-}
-
-/** The history goes on behind this sequence. Nobody knows what came before it and is not here. */
-export function skipTo(stream: Stream, sequence: number): void {
-  if (sequence <= stream.sequence) return;
-  stream.reach(sequence);
-  if (stream.history !== undefined) stream.history.dropped = sequence;
-}
-
-/** Whether two sequences are of different owners, so that their difference says nothing. */
-export const isOtherTerm = (one: number, other: number): boolean => Math.floor(one / TERM) !== Math.floor(other / TERM);

@@ -199,7 +199,7 @@ export class Registry implements ServiceOwner {
       const { providers } = definition;
       for (const { upstreams } of byParams.values()) {
         const stays = ({ provider }: (typeof upstreams)[number]) =>
-          provider.isNode ||
+          this.placement?.isRemote(provider) ||
           (providers === 'dynamic' ? this.offers.has(provider, code) : providers.includes(provider.address ?? ''));
         if (!upstreams.every(stays)) moved++;
       }

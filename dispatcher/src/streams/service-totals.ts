@@ -35,7 +35,7 @@ export class ServiceTotals {
   readonly streams: Record<StreamStatus, number> = { pending: 0, live: 0, stale: 0 };
   readonly upstreams = noUpstreams();
   /** Those at other nodes of the cluster. They stand apart, so the numbers of all nodes add up. */
-  private readonly atNodes = noUpstreams();
+  readonly atNodes = noUpstreams();
   /** Time that streams were stale which are so no more, ms, and the sum of the moments since which the others are. */
   private staleBefore = 0;
   private staleSince = 0;
@@ -48,10 +48,6 @@ export class ServiceTotals {
   /** Streams that come from other nodes. */
   get fromNodes(): number {
     return running(this.atNodes);
-  }
-
-  upstreamsAt({ isNode }: { readonly isNode: boolean }): UpstreamCounts {
-    return isNode ? this.atNodes : this.upstreams;
   }
 
   /** For how long streams have been stale, all of them together, ms. It grows for as long as one is. */

@@ -108,7 +108,7 @@ export class Service {
 
   /** Whether the provider may serve the code, whether or not it is up. */
   serves(code: number, provider: Provider): boolean {
-    if (provider.isNode) return this.placement !== undefined;
+    if (this.placement?.isRemote(provider)) return true;
     return this.definition.providers === 'dynamic'
       ? this.offers.has(provider, code)
       : this.staticProviders.includes(provider);
@@ -130,7 +130,7 @@ export class Service {
   }
 
   hasOther(stream: Stream, provider: Provider): boolean {
-    if (provider.isNode) return false;
+    if (this.placement?.isRemote(provider)) return false;
     return this.candidates(stream.code, provider).some(({ busy }) => !busy);
   }
 

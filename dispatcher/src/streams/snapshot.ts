@@ -6,7 +6,6 @@ import type { History } from './history.js';
 import type { HistoryReader } from './history-reader.js';
 import type { Lane, SpecialLane } from './lane.js';
 import type { StreamMember } from './member.js';
-import { isOtherTerm } from './placement.js';
 import type { Stream } from './stream.js';
 
 /**
@@ -27,7 +26,7 @@ export function sendSnapshot(stream: Stream, member: StreamMember, request: numb
   const last = history === undefined ? sequence : history.dropped;
   let lost = resuming && last > after ? last - after - (history?.countKept(after, last) ?? 0) : 0;
   if (lost > 0 && exact) lost = countLost(member, start, history, shared, lost);
-  if (lost > 0 && stream.service.placement !== undefined && isOtherTerm(after, last)) lost = UNKNOWN;
+  if (lost > 0 && stream.service.placement?.history.isOtherTerm(after, last)) lost = UNKNOWN;
   const resumed = resuming && lost === 0;
 
   if (tally !== undefined && tally.joinedAt < 0) tally.joinedAt = lane.delaysResponses ? sequence : 0;

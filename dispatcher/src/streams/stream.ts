@@ -1,23 +1,12 @@
-import {
-  OFFSET,
-  payload,
-  readU32,
-  readU53,
-  singleMessage,
-  Timer,
-  type TimerOwner,
-  Type,
-  writeU53,
-} from '@trunkline/proto';
+import { OFFSET, payload, readU32, singleMessage, Timer, type TimerOwner, Type, writeU53 } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 import type { Provider } from '../providers/provider.js';
 import { type Ending, Upstream, type UpstreamOwner } from '../providers/upstream.js';
-import { GroupShares } from './group-shares.js';
 import { createHistory, type History } from './history.js';
 import { BROADCAST, Lane, type LaneOptions, laneKey, type SpecialLane } from './lane.js';
 import type { StreamMember } from './member.js';
 import { OutdatedKeys } from './outdated-keys.js';
-import { isAnswered, isOtherTerm } from './placement.js';
+import type { StreamClusterState } from './placement.js';
 import type { Service } from './services.js';
 import { sendSnapshot } from './snapshot.js';
 import { SpecialLanes } from './special-lanes.js';
@@ -29,8 +18,6 @@ export type StreamStatus = 'pending' | 'live' | 'stale';
 /** A stream is kept for so long after the last node has left it, ms: a link that breaks must not cost the source a request. */
 const NODE_LINGER = 10_000;
 
-const NO_NODES: readonly StreamMember[] = [];
-
 /** What few streams have, so that each of many is smaller. */
 class StreamExtras {
   /** What its subscribers were last notified that they wait for. */
@@ -40,12 +27,9 @@ class StreamExtras {
   special: SpecialLanes | undefined = undefined;
   lingerTimer: Timer | undefined = undefined;
   outdatedKeys: OutdatedKeys | undefined = undefined;
-  /** In a cluster: members that are other nodes, sequences that no response had here, and groups. */
-  nodes: readonly StreamMember[] = NO_NODES;
-  skipped = 0;
   /** `messagesIn` at the last STATUS, if nobody has joined since. */
   statusAt = -1;
-  shares: GroupShares | undefined = undefined;
+  cluster: StreamClusterState | undefined = undefined;
 }
 
 /** One distinct request (service code and params) with its subscribers and its upstream subscriptions (rule 1). */
@@ -67,7 +51,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
   private readonly birth: number;
   /** The lane without a filter and with the return handler `broadcast`. It has the stream's line id. */
   private plain: Lane | undefined = undefined;
-  private rare: StreamExtras | undefined = undefined;
+  private extras: StreamExtras | undefined = undefined;
 
   constructor(
     public service: Service,
@@ -92,59 +76,41 @@ export class Stream implements TimerOwner, UpstreamOwner {
   }
 
   get lastNotice(): Missing {
-    return this.rare === undefined ? '' : this.rare.lastNotice;
+    return this.extras === undefined ? '' : this.extras.lastNotice;
   }
 
   set lastNotice(missing: Missing) {
-    this.rarities.lastNotice = missing;
+    this.allocatedExtras.lastNotice = missing;
   }
 
   get pinned(): boolean {
-    return this.rare?.pinned === true;
+    return this.extras?.pinned === true;
   }
 
   /** Keeps the stream while it is recorded. */
   pin(): void {
-    this.rarities.pinned = true;
+    this.allocatedExtras.pinned = true;
   }
 
-  private get rarities(): StreamExtras {
-    this.rare ??= new StreamExtras();
-    return this.rare;
+  private get allocatedExtras(): StreamExtras {
+    this.extras ??= new StreamExtras();
+    return this.extras;
   }
 
-  // ---- in a cluster ----
-
-  /** Members that are other nodes. */
-  get nodes(): readonly StreamMember[] {
-    return this.rare?.nodes ?? NO_NODES;
+  /** The stream's cluster state, created on first use. Undefined in a standalone dispatcher. */
+  get cluster(): StreamClusterState | undefined {
+    const { placement } = this.service;
+    if (placement !== undefined) this.allocatedExtras.cluster ??= placement.createState(this);
+    return this.extras?.cluster;
   }
 
+  /** Number of members, not counting other cluster nodes. */
   get subscribers(): number {
-    return this.members - this.nodes.length;
+    return this.members - (this.extras?.cluster?.nodes.length ?? 0);
   }
 
   get messagesIn(): number {
-    return this.sequence - (this.rare?.skipped ?? 0);
-  }
-
-  /** The sequence is the owner's, and at least this one. @param count responses that came with it */
-  reach(sequence: number, count = 0): void {
-    if (sequence > this.sequence && isOtherTerm(this.sequence, sequence)) this.markBoundary();
-    const skipped = Math.max(0, sequence - this.sequence) - count;
-    if (skipped !== 0) this.rarities.skipped += skipped;
-    this.sequence += skipped + count;
-  }
-
-  get shares(): GroupShares {
-    const { rarities } = this;
-    rarities.shares ??= new GroupShares(this);
-    return rarities.shares;
-  }
-
-  /** It is asked for anew: at another node by this upstream, or here. */
-  ownerChanged(upstream?: Upstream): void {
-    this.rare?.shares?.begin(upstream);
+    return this.sequence - (this.extras?.cluster?.skipped ?? 0);
   }
 
   // ---- lanes and members ----
@@ -155,7 +121,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
   }
 
   laneByKey(key: string): SpecialLane | undefined {
-    return this.rare?.special?.find(key);
+    return this.extras?.special?.find(key);
   }
 
   /**
@@ -168,37 +134,32 @@ export class Stream implements TimerOwner, UpstreamOwner {
       this.plain ??= new Lane(this, options);
       return this.plain;
     }
-    const { rarities } = this;
-    rarities.special ??= new SpecialLanes(this);
-    return rarities.special.get(options);
+    const { allocatedExtras } = this;
+    allocatedExtras.special ??= new SpecialLanes(this);
+    return allocatedExtras.special.get(options);
   }
 
   get laneCount(): number {
-    return (this.plain === undefined ? 0 : 1) + (this.rare?.special?.size ?? 0);
+    return (this.plain === undefined ? 0 : 1) + (this.extras?.special?.size ?? 0);
   }
 
   *allLanes(): Generator<Lane> {
     if (this.plain !== undefined) yield this.plain;
-    if (this.rare?.special !== undefined) yield* this.rare.special.all();
+    if (this.extras?.special !== undefined) yield* this.extras.special.all();
   }
 
   join(member: StreamMember): void {
     member.lane.add(member);
     this.count(member, 1);
-    if (this.rare?.lingerTimer?.active) this.core.context.timers.stop(this.rare.lingerTimer);
+    if (this.extras?.lingerTimer?.active) this.core.context.timers.stop(this.extras.lingerTimer);
   }
 
-  private count(member: StreamMember, change: 1 | -1): void {
-    const { peer, lane } = member;
+  /** Updates the member counts. Returns true if the member is another cluster node rather than a subscriber. */
+  private count(member: StreamMember, change: 1 | -1): boolean {
     this.members += change;
-    if (peer.isNode) {
-      const { rarities, nodes } = this;
-      rarities.nodes = change === 1 ? [...nodes, member] : nodes.filter((node) => node !== member);
-      rarities.shares?.nodesChanged();
-      return;
-    }
+    if (this.cluster?.countMember(member, change)) return true;
     this.service.subscribers += change;
-    if (lane.isGroup && this.service.placement !== undefined) this.shares.membersChanged(lane as SpecialLane);
+    return false;
   }
 
   /** Removes a member. With the last one `linger` begins (rule 8). */
@@ -213,42 +174,42 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /** It has a member less. */
   left(member: StreamMember): void {
-    this.count(member, -1);
+    const remote = this.count(member, -1);
     if (this.members > 0 || this.pinned) return;
     // the subscriber of a node may have gone to another one
-    const linger = Math.max(this.service.definition.linger, member.peer.isNode && this.served ? NODE_LINGER : 0);
+    const linger = Math.max(this.service.definition.linger, remote && this.served ? NODE_LINGER : 0);
     if (linger === 0 || this.status === 'pending') {
       this.close();
     } else {
-      const { rarities } = this;
-      rarities.lingerTimer ??= new Timer(this);
-      this.core.context.timers.start(rarities.lingerTimer, linger);
+      const { allocatedExtras } = this;
+      allocatedExtras.lingerTimer ??= new Timer(this);
+      this.core.context.timers.start(allocatedExtras.lingerTimer, linger);
     }
   }
 
   private closeLane(lane: Lane): void {
     lane.close();
     if (lane === this.plain) this.plain = undefined;
-    else this.rare!.special!.remove(lane as SpecialLane);
+    else this.extras!.special!.remove(lane as SpecialLane);
   }
 
   /** `linger` is over, as it may be for many streams in one moment. */
   onTimer(): void {
     this.core.massEvents.after(() => {
-      if (this.members === 0 && !this.pinned && !this.rare!.lingerTimer!.active) this.close();
+      if (this.members === 0 && !this.pinned && !this.extras!.lingerTimer!.active) this.close();
     });
   }
 
   /** The stream is not recorded any more, and ends if it has no subscriber. */
   unpin(): void {
-    this.rarities.pinned = false;
+    this.allocatedExtras.pinned = false;
     if (this.members === 0) this.close();
   }
 
   /** Accepts one request of a member, with what it gets of the history (rules 2 and 9). */
   answer(member: StreamMember, request: number, start: payload.Start): void {
     this.core.counters.accepted++;
-    if (this.rare !== undefined) this.rare.statusAt = -1;
+    if (this.extras !== undefined) this.extras.statusAt = -1;
     sendSnapshot(this, member, request, start);
   }
 
@@ -304,6 +265,10 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return this.upstream !== undefined;
   }
 
+  get hasLiveUpstream(): boolean {
+    return this.upstreams.some(({ state }) => state === 'live');
+  }
+
   upstreamOf(provider: Provider): Upstream | undefined {
     let upstream = this.upstream;
     while (upstream !== undefined && upstream.provider !== provider) upstream = upstream.sibling;
@@ -334,17 +299,17 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /** Rule 7 where the upstream stays: another dispatcher has a new generation, or the sequences are another owner's. */
   markBoundary(): void {
-    if (this.status !== 'live' || !isAnswered(this) || this.rare?.statusAt === this.messagesIn) return;
+    if (this.status !== 'live' || !this.hasLiveUpstream || this.extras?.statusAt === this.messagesIn) return;
     this.sendStatus('new generation');
   }
 
   private answerPending(): void {
     this.plain?.answerPending();
-    if (this.rare?.special !== undefined) for (const lane of this.rare.special.all()) lane.answerPending();
+    if (this.extras?.special !== undefined) for (const lane of this.extras.special.all()) lane.answerPending();
   }
 
   upstreamStale(upstream: Upstream, reason: string): void {
-    if (!this.upstreams.some((other) => other.state === 'live')) this.becomeStale(reason, upstream.provider.label);
+    if (!this.hasLiveUpstream) this.becomeStale(reason, upstream.provider.label);
     // another provider replaces a silent one
     if (this.service.sendHandler.joins || !this.service.hasOther(this, upstream.provider)) return;
     this.leaveUpstream(upstream, true);
@@ -381,7 +346,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
   }
 
   private sendStatus(reason: string): void {
-    if (this.rare !== undefined) this.rare.statusAt = this.messagesIn;
+    if (this.extras !== undefined) this.extras.statusAt = this.messagesIn;
     const bytes = payload.status.encode({ state: this.status, reason });
     for (const lane of this.allLanes()) {
       lane.flush();
@@ -419,22 +384,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.deliver(buffer, start, end, count);
   }
 
-  /** Takes a run that another node has given its sequences, counted and recorded. */
-  receiveNumbered(buffer: Uint8Array, start: number, end: number, count: number): void {
-    let last = start;
-    for (let at = start; at < end; at += readU32(buffer, at)) last = at;
-    const sequence = readU53(buffer, last + OFFSET.sequence);
-    if (isOtherTerm(readU53(buffer, start + OFFSET.sequence), sequence)) {
-      // what was kept of two owners: the boundary is marked between them
-      for (let at = start; at < end; at += readU32(buffer, at))
-        this.receiveNumbered(buffer, at, at + readU32(buffer, at), 1);
-      return;
-    }
-    this.reach(sequence, count);
-    this.deliver(buffer, start, end, count);
-  }
-
-  private deliver(buffer: Uint8Array, start: number, end: number, count: number): void {
+  /** Retains a run of numbered responses for late subscribers and delivers it to all lanes. */
+  deliver(buffer: Uint8Array, start: number, end: number, count: number): void {
     if (this.history !== undefined) {
       const forgotten = this.history.add(buffer, start, end);
       if (forgotten > 0) this.service.keysForgotten(this, forgotten);
@@ -442,7 +393,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     // another dispatcher sends what it keeps before the requests are answered: they read it from the history
     if (this.status === 'pending') return;
     this.plain?.deliver(buffer, start, end, count);
-    this.rare?.special?.deliver(buffer, start, end, count);
+    this.extras?.special?.deliver(buffer, start, end, count);
   }
 
   /**
@@ -473,9 +424,9 @@ export class Stream implements TimerOwner, UpstreamOwner {
    */
   upstreamLoaded({ generation }: Upstream): void {
     if (this.history === undefined || this.service.sendHandler.joins || generation !== this.generation) return;
-    const { rarities } = this;
-    rarities.outdatedKeys ??= new OutdatedKeys(this);
-    rarities.outdatedKeys.loaded(generation);
+    const { allocatedExtras } = this;
+    allocatedExtras.outdatedKeys ??= new OutdatedKeys(this);
+    allocatedExtras.outdatedKeys.loaded(generation);
   }
 
   // ---- the end ----
@@ -512,9 +463,9 @@ export class Stream implements TimerOwner, UpstreamOwner {
   close(): void {
     if (this.core.lines.get(this.line) !== this) return;
     this.core.lines.release(this.line);
-    if (this.rare?.lingerTimer !== undefined) this.core.context.timers.stop(this.rare.lingerTimer);
-    this.rare?.outdatedKeys?.stop();
-    this.rare?.special?.close();
+    if (this.extras?.lingerTimer !== undefined) this.core.context.timers.stop(this.extras.lingerTimer);
+    this.extras?.outdatedKeys?.stop();
+    this.extras?.special?.close();
     for (const upstream of this.upstreams) this.leaveUpstream(upstream, true);
     this.service.unserved.delete(this);
     this.service.owner.streamClosed(this);

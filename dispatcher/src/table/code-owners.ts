@@ -1,6 +1,7 @@
 import { TrunklineError } from '@trunkline/proto';
 import type { Declaration, QueueDeclaration } from '../queues/declaration.js';
-import type { Configuration, ServiceDefinition } from './service.js';
+import type { Configuration } from './configuration.js';
+import type { ServiceDefinition } from './service.js';
 
 /** Who has a service code. A range has only what neither a queue nor a single code or narrower range has. */
 export type CodeOwner =

@@ -1,4 +1,4 @@
-import type { Configuration } from './service.js';
+import type { Configuration } from './configuration.js';
 
 /**
  * Which node of a cluster has which queue. The configuration alone says so, not who is a member: a queue whose node is away is

@@ -4,7 +4,7 @@ import { filesUnder, read } from './repository.js';
 
 const packages = ['proto', 'dispatcher', 'publisher-sdk', 'subscriber-sdk'];
 
-/** Fields of the classes of a file that may be undefined and are not from the start. */
+/** Returns the class fields in a source file that may be undefined but have no initializer. */
 function uninitialised(text: string): string[] {
   const found: string[] = [];
   let inClass = false;
@@ -17,7 +17,7 @@ function uninitialised(text: string): string[] {
   return found;
 }
 
-test('objects of a class have all their fields from the start (CONTRIBUTING.md)', () => {
+test('every class field is initialized, so that all instances share one V8 shape', () => {
   assert.deepEqual(uninitialised('class A {\n  private a: string | undefined;\n  b: B | undefined = undefined;\n}'), [
     'private a: string | undefined;',
   ]);

@@ -84,7 +84,7 @@ test('what a proxy passes on is nobody local: it gets in only where somebody ask
     assert.equal(await opens(door, { origin: new URL(door).origin.replace('ws:', 'http:') }), 'open');
   }
   local.write({ listen, http, services: [], tokens: ['secret'] });
-  await local.daemon.reread();
+  await local.daemon.reloadOrThrow();
   for (const door of doors()) assert.equal(await opens(door), 'open');
 });
 

@@ -7,6 +7,7 @@ import { GapEntry, type OutboxEntry } from '../../../dispatcher/dist/peers/outbo
 import type { Missed } from '../../../dispatcher/dist/peers/outbox/recipient.js';
 import { SnapshotQueue } from '../../../dispatcher/dist/peers/outbox/snapshot-queue.js';
 import { Peer } from '../../../dispatcher/dist/peers/peer.js';
+import { ClientAdmission } from '../../../dispatcher/dist/protocol/admission.js';
 import { ProviderMessages } from '../../../dispatcher/dist/protocol/provider-messages.js';
 import { Subscriptions } from '../../../dispatcher/dist/protocol/subscriptions.js';
 import { Pacer, Prober } from '../../../dispatcher/dist/providers/pacer.js';
@@ -381,7 +382,7 @@ export const canaries: readonly Canary[] = [
   {
     name: 'the filter of a role is left out (Access)',
     checkers: ['access', 'sequences'],
-    break: () => patch(Subscriptions, 'filter', (_self, original, [peer, text]) => original(peer, text, '')),
+    break: () => patch(ClientAdmission, 'filter', (_self, original, [peer, text]) => original(peer, text, '')),
   },
   {
     name: 'a session outlives its token (Access)',

@@ -46,7 +46,7 @@ const cases: RareCase[] = [
   },
   {
     what: 'a node without a lease has much to let go',
-    break: () => patch(BulkTaskQueue, 'hurry', ignore),
+    break: () => patch(BulkTaskQueue, 'runUntil', ignore),
     finds: /one upstream/,
     from: 13,
   },

@@ -5,6 +5,7 @@ import { Fence } from '../../../dispatcher/dist/cluster/membership/fence.js';
 import { OwnLease } from '../../../dispatcher/dist/cluster/membership/own-lease.js';
 import { PastOwners } from '../../../dispatcher/dist/cluster/membership/past-owners.js';
 import { ClusterHistory } from '../../../dispatcher/dist/cluster/streams/cluster-history.js';
+import { NodeProvider } from '../../../dispatcher/dist/cluster/streams/node-provider.js';
 import { ProviderSessions } from '../../../dispatcher/dist/protocol/provider-sessions.js';
 import { ProviderSession } from '../../../publisher-sdk/dist/provider-session.js';
 import { ClusterSimulation, type ClusterTerms } from './cluster.js';
@@ -124,7 +125,7 @@ test('a node that does not reach the provider leaves its requests to others', as
   await sim.converge(5000);
   const streams = [...a!.dispatcher.registry.allStreams()];
   assert.equal(streams.length, sim.watchers.length / 3);
-  assert.ok(streams.every(({ upstreams }) => upstreams.every(({ provider }) => provider.isNode)));
+  assert.ok(streams.every(({ upstreams }) => upstreams.every(({ provider }) => provider instanceof NodeProvider)));
 });
 
 test('subscribers of a killed owner are told stale once, and live only when a provider answers', async () => {

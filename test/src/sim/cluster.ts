@@ -2,6 +2,7 @@ import { Dispatcher } from '@trunkline/dispatcher';
 import { Connection, silentLog } from '@trunkline/proto';
 import { Provider } from '@trunkline/publisher/core';
 import { Client, type Subscription } from '@trunkline/subscriber/core';
+import { joinCluster } from '../../../dispatcher/dist/join-cluster.js';
 import { configure } from '../support/memory-dispatcher.js';
 import { SimProcess, SimulatedRuntime, Violation } from '../support/simulated-runtime.js';
 import { noHandlers } from './dispatcher-part.js';
@@ -146,6 +147,7 @@ export class ClusterSimulation {
       configuration,
       handlers: noHandlers,
       log: silentLog,
+      joinCluster,
       cluster: {
         node: name,
         version: '1',

@@ -3,7 +3,7 @@ import { silentLog } from '@trunkline/proto';
 import { nodeContext } from '@trunkline/proto/connect';
 import type { AmqpSettings } from '../../../dispatcher/dist/amqp/connection/connection-settings.js';
 import { AmqpListener } from '../../../dispatcher/dist/amqp/connection/listener.js';
-import type { AmqpDefinition } from '../../../dispatcher/dist/table/service.js';
+import type { AmqpDefinition } from '../../../dispatcher/dist/table/configuration.js';
 import { MemoryBroker } from '../dispatcher/amqp/memory-broker.js';
 import { RawClient } from '../dispatcher/amqp/raw-client.js';
 

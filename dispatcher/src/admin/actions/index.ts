@@ -26,7 +26,7 @@ export const actions: Readonly<Record<string, Action>> = {
     inputs: {
       dryRun: { description: 'Only tell what would change.', type: 'boolean', default: false },
     },
-    run: async (dispatcher, { dryRun }) => reportOf(await dispatcher.reread(dryRun as boolean)),
+    run: async (dispatcher, { dryRun }) => reportOf(await dispatcher.reloadFile(dryRun as boolean)),
   },
   ...queueActions,
   ...atBroker(brokerActions),

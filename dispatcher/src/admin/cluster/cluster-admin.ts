@@ -4,12 +4,13 @@ import type { AdminContext, OperatedCluster } from '../context.js';
 import { type Fields, invalid } from '../input.js';
 import type { Action, View } from '../operation.js';
 import type { ListPart, Lists } from '../query/list.js';
+import type { SharedRates } from '../query/rates.js';
 import { type OverviewPart, overviewOf } from '../views/overview.js';
 import { summedServices } from '../views/services.js';
 import { type SharingPart, sharingOfParts } from '../views/sharing.js';
+import { askNodes, memberNames } from './ask-nodes.js';
 import { mergedPage } from './merged-list.js';
-import type { NodeAnswers, NodeQuestion } from './node-answers.js';
-import { askNodes, memberNames } from './nodes.js';
+import { NodeAnswers, type NodeQuestion } from './node-answers.js';
 
 /** One question of an operator, and the nodes that have not answered it. */
 interface ClusterQuestion extends Omit<NodeQuestion, 'kind'> {
@@ -21,14 +22,21 @@ export type StreamPart = ListPart & { readonly stream?: string };
 
 /** Views and actions in a cluster: each goes to the node that it is about, or is put together from all of them. */
 export class ClusterAdmin {
+  private readonly own: NodeAnswers;
   private summed = 0;
 
   constructor(
     private readonly dispatcher: AdminContext,
     private readonly lists: Lists,
+    rates: SharedRates,
     private readonly calls: NodeCalls,
-    readonly own: NodeAnswers,
-  ) {}
+  ) {
+    this.own = new NodeAnswers(dispatcher, lists, rates, calls);
+  }
+
+  close(): void {
+    this.own.close();
+  }
 
   private get cluster(): OperatedCluster {
     return this.dispatcher.cluster!;

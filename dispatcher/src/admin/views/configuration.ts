@@ -1,4 +1,4 @@
-import type { Configuration } from '../../table/service.js';
+import type { Configuration } from '../../table/configuration.js';
 
 /** What stands in place of a secret. */
 const HIDDEN = '(hidden)';

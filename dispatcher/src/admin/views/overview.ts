@@ -1,7 +1,7 @@
-import { nodeTroubles } from '../cluster/node-troubles.js';
 import type { AdminContext } from '../context.js';
 import type { Moment } from '../query/list.js';
 import { counted, durationText, factorText } from '../words.js';
+import { nodeTroubles } from './node-problems.js';
 import { type Findings, findTroubles, type Trouble, Worst } from './troubles.js';
 
 export interface SentencePart {

@@ -38,8 +38,8 @@ export const queues: List<QueueRow> = {
     oldestAgeMs: integer('Age of the oldest message.', ({ entry, oldest }) =>
       oldest === undefined ? 0 : Math.max(0, entry.queue.time() - oldest),
     ),
-    published: counter('Messages that were stored since the start.', ({ entry }) => entry.queue.published),
-    dropped: counter('Messages that were dropped since the start.', ({ entry }) => entry.queue.dropped),
+    published: counter('Messages that were stored since the start.', ({ entry }) => entry.queue.counters.published),
+    dropped: counter('Messages that were dropped since the start.', ({ entry }) => entry.queue.counters.dropped),
     groups: array('Groups with their position, and what waits and is in flight.', ({ entry }) =>
       [...entry.queue.groups.values()].map(groupView),
     ),

@@ -52,13 +52,13 @@ export const services: List<Entry> = {
     requestsOpened: counter('Requests that opened one.', (entry) => totalsOf(entry).opened),
     requestsRefused: counter('Requests that were refused.', (entry) => totalsOf(entry).refused),
     messagesIn: counter('Responses of providers, or messages published.', (entry) =>
-      isQueue(entry) ? entry.queue.published : entry.totals.received,
+      isQueue(entry) ? entry.queue.counters.published : entry.totals.received,
     ),
     bytesIn: counter('Bytes of them.', (entry) => totalsOf(entry).receivedBytes),
     messagesOut: counter('Responses for subscribers, once for each.', (entry) => totalsOf(entry).delivered),
     bytesOut: counter('Bytes of them.', (entry) => totalsOf(entry).deliveredBytes),
     lost: counter('Responses that subscribers did not get.', (entry) =>
-      isQueue(entry) ? entry.queue.dropped : entry.totals.overflowed + entry.totals.forgotten,
+      isQueue(entry) ? entry.queue.counters.dropped : entry.totals.overflowed + entry.totals.forgotten,
     ),
     forgottenKeys: counter('Keys that are not kept, as there are too many.', (entry) => totalsOf(entry).forgottenKeys),
     conflated: counter('Responses replaced by newer ones of the same key.', (entry) => totalsOf(entry).conflated),

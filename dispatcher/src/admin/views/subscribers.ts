@@ -44,8 +44,11 @@ function find(_: AdminContext, key: unknown): StreamMember | undefined {
 export const subscribersOfStream: List<StreamMember> = {
   ...members,
   *all(dispatcher, fields) {
-    for (const lane of findStream(dispatcher, fields).allLanes()) {
-      for (const member of lane.members) if (member.tally?.away !== true && !member.peer.isNode) yield member;
+    const stream = findStream(dispatcher, fields);
+    for (const lane of stream.allLanes()) {
+      for (const member of lane.members) {
+        if (member.tally?.away !== true && !stream.cluster?.nodes.includes(member)) yield member;
+      }
     }
   },
 };

@@ -177,7 +177,7 @@ async function addStreams(
     const { status, service } = stream;
     if (status === 'live') return false;
     const kind = troubleOf(stream, at.now);
-    const isRelayed = service.placement !== undefined && stream.upstreams[0]?.provider.isNode === true;
+    const isRelayed = service.placement?.isRemote(stream.upstreams[0]?.provider) === true;
     if ((kind === 'stale' || kind === 'unserved') && !isRelayed) counts[kind]++;
     if (kind !== undefined) {
       let ofService = sources.get(service);

@@ -1,5 +1,5 @@
 import { collectYoung } from '@trunkline/proto/transport';
-import type { AmqpDefinition } from '../../table/service.js';
+import type { AmqpDefinition } from '../../table/configuration.js';
 import { AmqpConnection } from './connection.js';
 import type { AmqpSettings, ClientSocket } from './connection-settings.js';
 import { AmqpPorts, CLOSE_MS } from './server-sockets.js';

@@ -3,7 +3,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createSecureServer, type Server as SecureServer, type TLSSocket } from 'node:tls';
 import { type Log, TrunklineError } from '@trunkline/proto';
 import { admit, connectionLimit } from '@trunkline/proto/transport';
-import type { AmqpDefinition, AmqpTlsDefinition } from '../../table/service.js';
+import type { AmqpDefinition, AmqpTlsDefinition } from '../../table/configuration.js';
 
 /** Time that AMQP connections are given to close during shutdown, in milliseconds. */
 export const CLOSE_MS = 2000;

@@ -43,7 +43,7 @@ export function exchangeRow(host: VirtualHost, exchange: Exchange): ManagementRo
 export function queueRow(queue: AmqpQueue): ManagementRow {
   const { name, host, durable, autoDelete, owner, args, consumerCount, messageCount, inFlightCount, levels } = queue;
   const bytes = levels.reduce((sum, level) => sum + level.queue.bytes, 0);
-  const published = levels.reduce((sum, level) => sum + level.queue.published, 0);
+  const published = levels.reduce((sum, level) => sum + level.queue.counters.published, 0);
   return {
     name,
     vhost: host.name,

@@ -1,17 +1,19 @@
 import { sameBytes } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
-import { type OneHistory, skipTo, TERM } from '../../streams/placement.js';
+import type { SharedHistory } from '../../streams/placement.js';
 import type { Registry } from '../../streams/registry.js';
 import type { Stream } from '../../streams/stream.js';
 import { bytesOf, type Membership } from '../membership/membership.js';
 import { hashOf } from '../membership/owner-table.js';
+import { clustered, isOtherTerm, TERM } from './clustered-stream.js';
 import { NodeRelay } from './node-relay.js';
 
 /** No part of a cluster is so many terms ahead of another one. A sequence that says so is a mistake, and would use them up. */
 const MAX_TERMS_AHEAD = 10_000;
 
 /** The epochs and sequences of streams, which are the same on all nodes and never fall (PROTOCOL.md M-134). */
-export class ClusterHistory implements OneHistory {
+export class ClusterHistory implements SharedHistory {
+  readonly isOtherTerm = isOtherTerm;
   /** Streams for which this node asks providers. */
   private readonly taken = new WeakSet<Stream>();
   private readonly ahead = new WeakMap<Stream, number>();
@@ -43,8 +45,8 @@ export class ClusterHistory implements OneHistory {
   take(stream: Stream): void {
     if (this.taken.has(stream)) return;
     this.taken.add(stream);
-    stream.ownerChanged();
-    skipTo(stream, Math.max(this.membership.term * TERM, this.highest));
+    clustered(stream).ownerChanged();
+    clustered(stream).skipTo(Math.max(this.membership.term * TERM, this.highest));
     this.reached(stream, this.furthest(stream));
   }
 
@@ -68,7 +70,7 @@ export class ClusterHistory implements OneHistory {
     if (term > this.membership.term + MAX_TERMS_AHEAD) return;
     if (this.taken.has(stream)) {
       this.membership.raiseTerm(term);
-      skipTo(stream, term * TERM);
+      clustered(stream).skipTo(term * TERM);
     } else if (sequence > this.furthest(stream)) {
       this.ahead.set(stream, sequence);
       for (const upstream of stream.upstreams) {

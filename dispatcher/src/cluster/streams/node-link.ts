@@ -3,8 +3,8 @@ import type { Core } from '../../core/core.js';
 import type { ProviderMessages } from '../../protocol/provider-messages.js';
 import type { ProviderSessions } from '../../protocol/provider-sessions.js';
 import type { RelayRouting } from '../../protocol/relay/relay.js';
-import { Provider } from '../../providers/provider.js';
 import type { Lease, NodeRoute } from '../ports.js';
+import { NodeProvider } from './node-provider.js';
 import { NodeRelay } from './node-relay.js';
 
 /** What the links to all other nodes have in common. */
@@ -21,7 +21,7 @@ export interface NodeLinking {
 
 /** Another node, as a provider of what it owns. */
 export class NodeLink {
-  readonly provider: Provider;
+  readonly provider: NodeProvider;
   readonly relay: NodeRelay;
   private readonly context: SessionContext;
   private connection: Connection;
@@ -41,9 +41,8 @@ export class NodeLink {
       identity: { ...identity, name: `node ${self}` },
       limits: { ...limits, patience: 0 },
     };
-    this.provider = new Provider(core, name, name, lease.addresses[0]);
+    this.provider = new NodeProvider(core, name, name, lease.addresses[0]);
     this.relay = new NodeRelay(core, messages, ways, name, name);
-    this.provider.isNode = true;
     this.provider.relay = this.relay;
     this.provider.pacer.unlimited = true;
     this.connection = this.connect();

@@ -2,8 +2,8 @@ import { payload, type Session, Type } from '@trunkline/proto';
 import { Relay } from '../../protocol/relay/relay.js';
 import { RelayRequest } from '../../protocol/relay/relay-request.js';
 import type { Upstream } from '../../providers/upstream.js';
-import { isOtherTerm, skipTo } from '../../streams/placement.js';
 import type { Stream } from '../../streams/stream.js';
+import { type ClusteredStream, clustered, isOtherTerm } from './clustered-stream.js';
 
 /** Another node of the cluster, as the provider of what it owns. All nodes have one history of each stream. */
 export class NodeRelay extends Relay {
@@ -19,10 +19,15 @@ export class NodeRelay extends Relay {
     return allowed.includes('block') ? 'block' : 'dropOldest';
   }
 
+  /** A new owner accepts a request before it has a provider, which must not make a stale stream live. */
+  protected override staysStale({ stale, stream }: NodeRequest): boolean {
+    return stale && stream.status === 'stale';
+  }
+
   override request(upstream: Upstream): void {
     if (this.requests.has(upstream.generation)) return;
     super.request(upstream);
-    (upstream.stream as Stream).ownerChanged(upstream);
+    clustered(upstream.stream as Stream).ownerChanged(upstream);
     this.tellFurthest(upstream);
   }
 
@@ -46,7 +51,7 @@ export class NodeRelay extends Relay {
   override control(session: Session, type: number, batch: Uint8Array, at: number): void {
     const share = type === Type.SHARE ? session.decode(payload.share, batch, at) : undefined;
     if (share === undefined) super.control(session, type, batch, at);
-    else (this.requests.get(share.request) as NodeRequest | undefined)?.stream.shares.take(share.lane, share);
+    else (this.requests.get(share.request) as NodeRequest | undefined)?.state.shares.take(share.lane, share);
   }
 
   /** The link is for all services, so its credit comes back at once. A subscriber that blocks stops its own request, by FLOW. */
@@ -60,13 +65,14 @@ export class NodeRelay extends Relay {
   ): void {
     session.consume(end - start);
     request.hold(end - start);
-    this.messages.pass(request, request.upstream, batch, start, end, count);
+    this.messages.pass(request, request.upstream, batch, start, end, count, request.state);
     if (this.held > this.core.context.limits.receiveWindow) request.pause();
   }
 }
 
 /** One request at the owner. Sequences are the owner's, so the stream itself says where it is. */
 class NodeRequest extends RelayRequest {
+  readonly state: ClusteredStream;
   private held = 0;
   private paused = false;
 
@@ -76,6 +82,7 @@ class NodeRequest extends RelayRequest {
     private readonly relay: NodeRelay,
   ) {
     super(upstream);
+    this.state = clustered(stream);
   }
 
   hold(bytes: number): void {
@@ -106,7 +113,7 @@ class NodeRequest extends RelayRequest {
     this.reading = snapshot;
     this.stale = status === 'stale';
     // who waits here is answered at once
-    if (!snapshot && this.stream.status === 'pending') skipTo(this.stream, joined);
+    if (!snapshot && this.stream.status === 'pending') this.state.skipTo(joined);
     return false;
   }
 
@@ -119,13 +126,13 @@ class NodeRequest extends RelayRequest {
     if (last <= stream.sequence) return;
     if (count > 0 && !isOtherTerm(stream.sequence, last)) stream.upstreamMissed(count, last);
     // what came between two owners nobody knows: subscribers hear of the new one
-    else if (!this.reading) skipTo(stream, last);
+    else if (!this.reading) this.state.skipTo(last);
     // some of what is kept may be older, and comes now
     else if (stream.history !== undefined) stream.history.dropped = last;
   }
 
   override complete(sequence: number): void {
     this.reading = false;
-    this.stream.reach(sequence);
+    this.state.reach(sequence);
   }
 }

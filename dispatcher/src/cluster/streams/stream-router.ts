@@ -1,21 +1,24 @@
 import { type Flushable, Timer, type TimerOwner } from '@trunkline/proto';
-import { type Authenticator, NODE_TOKEN } from '../../access/authenticator.js';
 import type { Core } from '../../core/core.js';
 import type { ProviderMessages } from '../../protocol/provider-messages.js';
 import type { ProviderSessions } from '../../protocol/provider-sessions.js';
 import type { RelayRouting } from '../../protocol/relay/relay.js';
 import type { Provider } from '../../providers/provider.js';
 import type { Upstream } from '../../providers/upstream.js';
-import { followOwner, isAnswered, missOwner, type Placement } from '../../streams/placement.js';
+import type { Placement } from '../../streams/placement.js';
 import type { Registry } from '../../streams/registry.js';
 import { Stream } from '../../streams/stream.js';
+import type { ClusterHost } from '../cluster-node.js';
 import type { KnownNode } from '../membership/known-nodes.js';
-import { hexText, Membership } from '../membership/membership.js';
+import { Membership } from '../membership/membership.js';
 import { hashOf, WHOLE_SHARE } from '../membership/owner-table.js';
 import { ServedCodes } from '../membership/served-codes.js';
 import type { ClusterOptions, Lease, NodeRoute, NodeState } from '../ports.js';
 import { ClusterHistory } from './cluster-history.js';
+import { ClusteredStream, clustered } from './clustered-stream.js';
 import { NodeLink } from './node-link.js';
+import { NodeProvider } from './node-provider.js';
+import { followOwner, missOwner } from './owner-change.js';
 import { PendingCancels } from './pending-cancels.js';
 
 /** A change of the owner is told to subscribers if nobody has answered so long after it, ms. */
@@ -28,6 +31,10 @@ const NOBODY: readonly Provider[] = [];
 export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flushable {
   readonly membership: Membership;
   readonly history: ClusterHistory;
+  private readonly core: Core;
+  private readonly registry: Registry;
+  private readonly messages: ProviderMessages;
+  private readonly sessions: ProviderSessions;
   private readonly links = new Map<string, NodeLink>();
   /** Live streams that nobody has answered since their owner changed, and since when: the longest first. */
   private readonly unanswered = new Map<Stream, number>();
@@ -39,18 +46,19 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   private readonly served: ServedCodes;
   private table = '';
 
+  /** @param key The token that other nodes present to this node. */
   constructor(
-    private readonly core: Core,
-    private readonly registry: Registry,
-    private readonly messages: ProviderMessages,
-    private readonly sessions: ProviderSessions,
+    { core, registry, providerMessages, providerSessions }: ClusterHost,
     private readonly cluster: ClusterOptions,
-    authenticator: Authenticator,
+    key: string,
   ) {
+    this.core = core;
+    this.registry = registry;
+    this.messages = providerMessages;
+    this.sessions = providerSessions;
     const { context, log } = core;
     this.served = new ServedCodes(log, () => core.now(), cluster.lease);
     this.cancels = new PendingCancels(core, cluster.lease);
-    const key = NODE_TOKEN + hexText(context.random.bytes(16));
     this.membership = new Membership({
       cluster,
       context,
@@ -66,7 +74,6 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
       onReleased: () => this.released(),
     });
     this.history = new ClusterHistory(core, registry, this.membership);
-    authenticator.nodeKey = key;
     registry.placement = this;
     registry.offers.onChange = () => context.flusher.add(this);
   }
@@ -126,6 +133,14 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     return this.membership.ownerOf(code, params) === this.cluster.node && this.membership.mayOwn;
   }
 
+  isRemote(provider: Provider | undefined): boolean {
+    return provider instanceof NodeProvider;
+  }
+
+  createState(stream: Stream): ClusteredStream {
+    return new ClusteredStream(stream);
+  }
+
   remoteProviders(stream: Stream): readonly Provider[] | undefined {
     const { code, params } = stream;
     const owner = this.membership.ownerOf(code, params);
@@ -135,7 +150,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
       return undefined;
     }
     // its turn to follow is still to come: until then other nodes would get from here what they have had from the owner
-    if (stream.nodes.length > 0) return NOBODY;
+    if (clustered(stream).nodes.length > 0) return NOBODY;
     this.history.giveUp(stream);
     const provider = owner === undefined ? undefined : this.links.get(owner)?.provider;
     return provider?.up ? [provider] : NOBODY;
@@ -144,9 +159,9 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   follow(stream: Stream): void {
     if (stream.service.placement === undefined) return;
     if (!this.isHere(stream.code, stream.params)) this.history.giveUp(stream);
-    const wasAnswered = isAnswered(stream);
+    const wasAnswered = stream.hasLiveUpstream;
     followOwner(stream, this);
-    if (wasAnswered && !isAnswered(stream)) this.watch(stream);
+    if (wasAnswered && !stream.hasLiveUpstream) this.watch(stream);
   }
 
   private ownersChanged(change: number): void {

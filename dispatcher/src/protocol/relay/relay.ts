@@ -103,6 +103,11 @@ export class Relay implements RelayPort {
     return allowed === 'block' ? allowed : '';
   }
 
+  /** Whether an answer from the other dispatcher leaves a stale stream stale. */
+  protected staysStale(_request: RelayRequest): boolean {
+    return false;
+  }
+
   protected newRequest(upstream: Upstream): RelayRequest {
     return new RelayRequest(upstream);
   }
@@ -215,7 +220,7 @@ export class Relay implements RelayPort {
     this.lines.set(line, request);
     const hasLost = request.begin(answer, readU53(batch, at + OFFSET.sequence));
     // who waits gets what is kept as a snapshot, once it is here; who was here before gets what is new to him as it comes
-    if (!waits && !staysStale(request)) upstream.answerReceived(session.lastReceived);
+    if (!waits && !this.staysStale(request)) upstream.answerReceived(session.lastReceived);
     if (hasLost && !isNew) stream?.upstreamMissed(0);
     if (request.stale && !waits) upstream.sourceLost(SOURCE_SILENT);
   }
@@ -260,7 +265,7 @@ export class Relay implements RelayPort {
     if ((flags & Flag.SNAPSHOT_END) !== 0) {
       session.consume(end - start);
       request.complete(readU53(batch, start + OFFSET.sequence));
-      if (!staysStale(request)) upstream.answerReceived(session.lastReceived);
+      if (!this.staysStale(request)) upstream.answerReceived(session.lastReceived);
       if (request.stale) upstream.sourceLost(SOURCE_SILENT);
       return;
     }
@@ -274,7 +279,7 @@ export class Relay implements RelayPort {
     request.received(readU53(batch, last + OFFSET.sequence), count);
     if (request.reading) batch[start + OFFSET.flags] = flags & ~Flag.SNAPSHOT;
     // what a node has kept begins the new generation, too
-    if (!request.reading || staysStale(request)) upstream.answerReceived(session.lastReceived);
+    if (!request.reading || this.staysStale(request)) upstream.answerReceived(session.lastReceived);
     this.pass(session, request, batch, start, end, count);
   }
 
@@ -293,10 +298,6 @@ export class Relay implements RelayPort {
 const SOURCE_SILENT = 'provider silent';
 
 const streamOf = ({ stream }: Upstream): Stream | undefined => (stream instanceof Stream ? stream : undefined);
-
-/** A new owner answers before it has a source. Subscribers that know of none must not hear "live" for that. */
-const staysStale = ({ stale, upstream }: RelayRequest): boolean =>
-  stale && upstream.provider.isNode && streamOf(upstream)?.status === 'stale';
 
 function wait(request: RelayRequest | undefined): void {
   if (request?.line === 0) request.upstream.notProvided();

@@ -1,7 +1,7 @@
-import { readU32, Timer } from '@trunkline/proto';
+import { readU32 } from '@trunkline/proto';
 import type { Confirm } from '../publish/publisher.js';
 import type { CachedChunk } from '../storage/chunk-cache.js';
-import { damageOf } from '../storage/chunk-source.js';
+import { ChunkLoader } from './chunk-loader.js';
 import type { Group } from './group.js';
 
 /**
@@ -9,8 +9,6 @@ import type { Group } from './group.js';
  */
 const MAX_SENDING = 256;
 const MAX_SENDING_BYTES = 4 * 1024 * 1024;
-/** After the dead letter queue refused a message, or the message could not be read, ms. */
-const RETRY_AFTER = 1000;
 
 /** Why a message becomes a dead letter, and how often it was delivered before. */
 interface DeadLetterCause {
@@ -24,12 +22,12 @@ export class DeadLetterer {
   private sending = 0;
   private sendingBytes = 0;
   private chunk: CachedChunk | undefined = undefined;
-  private loading = false;
   private running = false;
-  private closed = false;
-  private readonly retry = new Timer({ onTimer: () => this.run() });
+  private readonly loader: ChunkLoader;
 
-  constructor(private readonly group: Group) {}
+  constructor(private readonly group: Group) {
+    this.loader = new ChunkLoader(group.queue, () => this.run());
+  }
 
   /** Number of messages that have not reached the dead letter queue yet. */
   get size(): number {
@@ -43,12 +41,12 @@ export class DeadLetterer {
   }
 
   private run(): void {
-    if (this.running || this.loading || this.retry.active || this.closed) return;
+    if (this.running || this.loader.loading || this.loader.retrying || this.loader.closed) return;
     this.running = true;
     // a refused message is added behind the others and starts the retry timer, which ends this loop
     for (const [sequence, cause] of this.waiting) {
       if (this.sending >= MAX_SENDING || (this.sending > 0 && this.sendingBytes >= MAX_SENDING_BYTES)) break;
-      if (this.retry.active || this.closed || !this.process(sequence, cause)) break;
+      if (this.loader.retrying || this.loader.closed || !this.process(sequence, cause)) break;
     }
     this.running = false;
     if (this.size === 0) this.chunk = undefined;
@@ -93,7 +91,7 @@ export class DeadLetterer {
       },
       stored: () => {
         end();
-        if (this.closed) return;
+        if (this.loader.closed) return;
         group.finishDeadLetter(sequence);
         this.run();
       },
@@ -101,7 +99,7 @@ export class DeadLetterer {
         end();
         group.states.deadLetter(sequence, false);
         this.waiting.set(sequence, cause);
-        this.pause();
+        this.loader.retryLater();
       },
     };
     if (queue.onDeadLetter === undefined) queue.host.deadLetter(queue, message, confirm);
@@ -113,35 +111,25 @@ export class DeadLetterer {
     const has = ({ first, last }: CachedChunk) => first <= sequence && last >= sequence;
     if (this.chunk === undefined || !has(this.chunk)) this.chunk = queue.chunks.find(sequence);
     if (this.chunk !== undefined) return this.chunk;
-    this.loading = true;
-    queue.chunks.load(sequence).then(
-      (chunk) => {
-        this.loading = false;
+    this.loader.load(queue.chunks.load(sequence), {
+      loaded: (chunk) => {
         this.chunk = chunk;
-        if (chunk === undefined) this.lost(sequence);
-        this.run();
+        if (chunk === undefined) this.skipDamaged(sequence);
       },
-      (error: unknown) => {
-        this.loading = false;
-        if (damageOf(error) === undefined) this.pause();
-        else this.lost(sequence);
-        this.run();
+      failed: (damage) => {
+        if (damage !== undefined) this.skipDamaged(sequence);
+        return damage !== undefined;
       },
-    );
+    });
     return undefined;
   }
 
-  private lost(sequence: number): void {
+  private skipDamaged(sequence: number): void {
     this.waiting.delete(sequence);
-    if (!this.closed) this.group.skipTo(sequence, sequence, 'damaged');
-  }
-
-  private pause(): void {
-    if (!this.closed) this.group.queue.timers.start(this.retry, RETRY_AFTER);
+    this.group.skipTo(sequence, sequence, 'damaged');
   }
 
   close(): void {
-    this.closed = true;
-    this.group.queue.timers.stop(this.retry);
+    this.loader.close();
   }
 }

@@ -28,6 +28,8 @@ interface SingleTake {
 
 /** Delivers the messages of a group to its members. */
 export class DeliveryLoop {
+  /** The time since which a pending message has been too large for every member, or undefined. */
+  tooLargeSince: number | undefined = undefined;
   private readonly reader: GroupReader;
   private running = false;
   private closed = false;
@@ -112,7 +114,7 @@ export class DeliveryLoop {
     this.skipped++;
     if (ready === undefined) {
       if (sequence > group.next) group.settle(group.next, sequence - 1);
-      group.next = sequence + 1;
+      group.advanceTo(sequence + 1);
     }
     group.expire(sequence);
     return true;
@@ -134,7 +136,7 @@ export class DeliveryLoop {
     if (group.deadLetterer.size >= MAX_DEAD) return false;
     const present = queue.firstFrom(next);
     if (present > next) {
-      group.next = present;
+      group.advanceTo(present);
       group.settle(next, present - 1);
       return true;
     }
@@ -215,19 +217,19 @@ export class DeliveryLoop {
     const end = at + readU32(chunk.bytes, at);
     const takers = group.members.filter(({ port }) => port.maxMessage >= end - at);
     const taker = takers.find(({ room }) => room > 0);
-    if (takers.length > 0) group.tooLargeSince = undefined;
+    if (takers.length > 0) this.tooLargeSince = undefined;
     if (taker !== undefined) {
       group.states.deliver(first, first);
       this.deliver(taker, chunk, at, end, first, first, count, !fresh);
       return;
     }
     const now = group.queue.time();
-    if (takers.length === 0 && group.tooLargeSince === undefined) {
-      group.tooLargeSince = now;
+    if (takers.length === 0 && this.tooLargeSince === undefined) {
+      this.tooLargeSince = now;
       const fields = { group: group.name, sequence: first, bytes: end - at };
       group.queue.log.warn(fields, 'no consumer of the group takes a message of this size');
     }
-    const waited = now - (group.tooLargeSince ?? now);
+    const waited = now - (this.tooLargeSince ?? now);
     // without a dead letter queue it would be dropped, and nobody has seen it
     if (waited < TOO_LARGE_LIMIT || !group.queue.hasDeadLetters) {
       group.delay(first, now + TOO_LARGE_RETRY, fresh);
@@ -272,10 +274,7 @@ export class DeliveryLoop {
       sequence++;
     }
     states.deliver(first, sequence - 1);
-    if (!fresh) {
-      group.redelivered += sequence - first;
-      group.queue.redelivered += sequence - first;
-    }
+    if (!fresh) group.countRedeliveries(sequence - first);
     this.deliver(member, chunk, start, at, first, sequence - 1, count, !fresh);
     return true;
   }

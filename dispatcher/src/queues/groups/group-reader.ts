@@ -1,30 +1,24 @@
-import { Timer } from '@trunkline/proto';
 import type { CachedChunk } from '../storage/chunk-cache.js';
-import { damageOf } from '../storage/chunk-source.js';
+import { ChunkLoader } from './chunk-loader.js';
 import type { Group } from './group.js';
-
-/** Wait before the store is read again after a failure, ms. */
-const READ_RETRY = 1000;
 
 /** Finds the messages of a group: in memory, or in the store for a group that is behind. */
 export class GroupReader {
   /** Chunks that were read from the store because the queue does not keep them in memory. */
   private fetched: readonly CachedChunk[] = [];
-  private reading = false;
-  private closed = false;
   /** Where the next unread message begins, as long as its chunk is in memory. */
   private cursor: { chunk: CachedChunk; sequence: number; at: number } | undefined = undefined;
-  private readonly retry: Timer;
+  private readonly loader: ChunkLoader;
 
   constructor(
     private readonly group: Group,
     /** Called when what was missing is there, or is known to be lost. */
-    private readonly goOn: () => void,
+    resume: () => void,
   ) {
-    this.retry = new Timer({ onTimer: goOn });
+    this.loader = new ChunkLoader(group.queue, resume);
   }
 
-  /** The chunk with a message if it is in memory. Otherwise it is read, and `goOn` is called when it is there. */
+  /** The chunk with a message if it is in memory. Otherwise it is read, and `resume` is called when it is there. */
   chunkAt(sequence: number): CachedChunk | undefined {
     const { cursor } = this;
     if (cursor !== undefined && cursor.chunk.first <= sequence && cursor.chunk.last >= sequence) return cursor.chunk;
@@ -46,7 +40,7 @@ export class GroupReader {
 
   /** The next unread message is `sequence`, which begins at `at` if the chunk has it. */
   advance(chunk: CachedChunk, sequence: number, at: number): void {
-    this.group.next = sequence;
+    this.group.advanceTo(sequence);
     if (sequence <= chunk.last) this.cursor = { chunk, sequence, at };
     else this.release(chunk);
   }
@@ -66,38 +60,25 @@ export class GroupReader {
   }
 
   private fetch(sequence: number): void {
-    const { queue } = this.group;
-    if (this.reading) return;
-    this.reading = true;
-    queue.chunks.read(sequence).then(
-      (chunks) => {
-        this.reading = false;
-        if (this.group.closed || this.closed) return;
+    const { group, loader } = this;
+    const { queue } = group;
+    if (loader.loading) return;
+    loader.load(queue.chunks.read(sequence), {
+      loaded: (chunks) => {
         this.fetched = chunks;
         const first = chunks[0]?.first ?? queue.last + 1;
-        if (first > sequence && sequence > queue.floor) this.group.skipTo(sequence, first - 1, 'damaged');
-        this.goOn();
+        if (first > sequence && sequence > queue.floor) group.skipTo(sequence, first - 1, 'damaged');
       },
-      (error: unknown) => this.readFailed(sequence, error),
-    );
-  }
-
-  private readFailed(sequence: number, error: unknown): void {
-    const { group } = this;
-    this.reading = false;
-    if (group.closed || this.closed) return;
-    const damage = damageOf(error);
-    group.queue.log.error({ group: group.name, sequence, error: String(error) }, 'a queue cannot be read');
-    if (damage === undefined || damage.last < sequence) {
-      group.queue.timers.start(this.retry, READ_RETRY);
-      return;
-    }
-    group.skipTo(Math.max(sequence, damage.first), damage.last, 'damaged');
-    this.goOn();
+      failed: (damage, error) => {
+        queue.log.error({ group: group.name, sequence, error: String(error) }, 'a queue cannot be read');
+        if (damage === undefined || damage.last < sequence) return false;
+        group.skipTo(Math.max(sequence, damage.first), damage.last, 'damaged');
+        return true;
+      },
+    });
   }
 
   close(): void {
-    this.closed = true;
-    this.group.queue.timers.stop(this.retry);
+    this.loader.close();
   }
 }

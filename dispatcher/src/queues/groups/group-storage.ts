@@ -59,6 +59,11 @@ export class GroupStorage {
     return !this.group.durable || (this.storedActive && !this.activities.includes(false));
   }
 
+  /** Marks the group as loaded from the store. */
+  restored(): void {
+    this.hasGroup = true;
+  }
+
   /** Calls `done` once everything that happened to the group so far is stored. */
   whenStored(done: () => void): void {
     if (!this.group.durable || this.group.closed) {

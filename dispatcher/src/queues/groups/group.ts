@@ -20,24 +20,17 @@ const MAX_DUE_AT_ONCE = 4096;
  */
 export class Group implements TimerOwner {
   readonly states: MessageStates;
-  /** The first message that the group has not read yet. */
-  next: number;
   /** By priority, the highest first. */
   readonly members: Member[] = [];
-  rules: GroupRules = groupDefaults;
-  /** Since when no member takes messages as large as one that waits. */
-  tooLargeSince: number | undefined = undefined;
-  redelivered = 0;
-  deadLettered = 0;
-  expired = 0;
-  closed = false;
-  /** An operator has paused the group: its members get nothing, and settle what they have. */
-  paused: boolean;
-  readonly deadLetterer = new DeadLetterer(this);
+  readonly deadLetterer: DeadLetterer;
   readonly readyMessages = new ReadyMessages(this);
   readonly storage: GroupStorage;
-  /** Messages that were dropped while the group had no member: its next members are notified. */
-  lost: LostMessages;
+  private nextUnread: number;
+  private currentRules: GroupRules = groupDefaults;
+  private unreported: LostMessages;
+  private isPaused: boolean;
+  private isClosed = false;
+  private readonly counts = { redelivered: 0, deadLettered: 0, expired: 0 };
   private readonly timer = new Timer(this);
   private readonly deliveryLoop: DeliveryLoop;
 
@@ -45,16 +38,61 @@ export class Group implements TimerOwner {
     readonly queue: Queue,
     /** The name of a private group, which ends with its only member and is never stored, is empty. */
     readonly name: string,
-    public filter: MessageFilter | undefined,
+    private currentFilter: MessageFilter | undefined,
     { next, reserved, lost, states, paused = false }: GroupState,
   ) {
     this.states = states;
-    this.next = next;
-    this.lost = lost;
-    this.paused = paused;
+    this.nextUnread = next;
+    this.unreported = lost;
+    this.isPaused = paused;
+    this.deadLetterer = new DeadLetterer(this);
     this.storage = new GroupStorage(this, reserved);
     this.deliveryLoop = new DeliveryLoop(this);
     this.arm();
+  }
+
+  /** Sequence number of the first message that the group has not read. */
+  get next(): number {
+    return this.nextUnread;
+  }
+
+  get filter(): MessageFilter | undefined {
+    return this.currentFilter;
+  }
+
+  get rules(): GroupRules {
+    return this.currentRules;
+  }
+
+  /** Messages that were dropped while the group had no members. The next members receive a gap for them. */
+  get lost(): LostMessages {
+    return this.unreported;
+  }
+
+  /** Whether an operator has paused deliveries. Members can still acknowledge messages in flight. */
+  get paused(): boolean {
+    return this.isPaused;
+  }
+
+  get closed(): boolean {
+    return this.isClosed;
+  }
+
+  get redelivered(): number {
+    return this.counts.redelivered;
+  }
+
+  get deadLettered(): number {
+    return this.counts.deadLettered;
+  }
+
+  get expired(): number {
+    return this.counts.expired;
+  }
+
+  /** The time since which a pending message has been too large for every member, or undefined. */
+  get tooLargeSince(): number | undefined {
+    return this.deliveryLoop.tooLargeSince;
   }
 
   get durable(): boolean {
@@ -99,6 +137,32 @@ export class Group implements TimerOwner {
     return this.states.isSettled(sequence);
   }
 
+  /** Moves the read position: `sequence` becomes the first unread message. */
+  advanceTo(sequence: number): void {
+    this.nextUnread = sequence;
+  }
+
+  /** Replaces the rules, using the defaults for omitted ones, and resumes delivery. */
+  setRules(rules: Partial<GroupRules>): void {
+    this.currentRules = { ...groupDefaults, ...rules };
+    this.pump();
+  }
+
+  setFilter(filter: MessageFilter): void {
+    this.currentFilter = filter;
+    this.changed();
+  }
+
+  countRedeliveries(count: number): void {
+    this.counts.redelivered += count;
+    this.queue.counters.redelivered += count;
+  }
+
+  private countDeadLetters(count: number): void {
+    this.counts.deadLettered += count;
+    this.queue.counters.deadLettered += count;
+  }
+
   // ---- members ----
 
   /** Adds a member, which gets no message before its `start` is called. */
@@ -115,7 +179,7 @@ export class Group implements TimerOwner {
   notifyLost(): void {
     const { count, first, last } = this.lost;
     if (count === 0) return;
-    this.lost = { count: 0, first: 0, last: 0 };
+    this.unreported = { count: 0, first: 0, last: 0 };
     for (const { port } of this.members) port.lost(count, first, last, 'retention');
     this.changed();
   }
@@ -142,7 +206,7 @@ export class Group implements TimerOwner {
   /** Stops deliveries, or lets them go on. Restarts remember it. Returns whether that is a change. */
   pause(paused: boolean): boolean {
     if (this.paused === paused) return false;
-    this.paused = paused;
+    this.isPaused = paused;
     this.changed();
     this.rules.pauseChanged?.(paused);
     this.pump();
@@ -209,8 +273,7 @@ export class Group implements TimerOwner {
         }
         continue;
       }
-      this.deadLettered += last - first + 1;
-      queue.deadLettered += last - first + 1;
+      this.countDeadLetters(last - first + 1);
       this.settle(first, last);
     }
   }
@@ -229,15 +292,14 @@ export class Group implements TimerOwner {
 
   /** Settles a message whose ttl is over, as a dead letter if there is a queue for them. */
   expire(sequence: number): void {
-    this.expired++;
+    this.counts.expired++;
     if (!this.queue.hasDeadLetters) this.settle(sequence, sequence);
     else this.deadLetterer.add(sequence, this.states.countOf(sequence), 'expired');
   }
 
   /** Settles a message that is stored in the dead letter queue, or that is dropped as there is none. */
   finishDeadLetter(sequence: number): void {
-    this.deadLettered++;
-    this.queue.deadLettered++;
+    this.countDeadLetters(1);
     // a consumer without a group says where it goes on, so it has to know that the message does not come again
     if (this.name === '') for (const { port } of this.members) port.lost(0, sequence, sequence, 'dead letter');
     this.settle(sequence, sequence);
@@ -268,14 +330,14 @@ export class Group implements TimerOwner {
     const unread = states.waitingCount > 0 ? start : Math.max(start, this.next);
     let lost = states.countOpen(start, to);
     for (const member of this.members) for (const part of member.inFlight.all()) lost -= overlap(part, start, to);
-    this.next = Math.max(this.next, to + 1);
+    this.nextUnread = Math.max(this.next, to + 1);
     this.settle(start, to);
     this.changed();
     if (lost <= 0) return;
     for (const { port } of this.members) port.lost(lost, unread, to, reason);
     if (this.members.length > 0) return;
     const { lost: before } = this;
-    this.lost = { count: before.count + lost, first: before.first || unread, last: to };
+    this.unreported = { count: before.count + lost, first: before.first || unread, last: to };
   }
 
   // ---- time ----
@@ -327,7 +389,7 @@ export class Group implements TimerOwner {
 
   /** Ends the group. The caller notifies its members. */
   close(): void {
-    this.closed = true;
+    this.isClosed = true;
     this.stopTimers();
     this.storage.close();
   }

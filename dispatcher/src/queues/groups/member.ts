@@ -139,7 +139,7 @@ export class Member {
   settled(first: number, last: number): void {
     this.group.settle(first, last);
     this.acked += last - first + 1;
-    this.group.queue.acknowledged += last - first + 1;
+    this.group.queue.counters.acknowledged += last - first + 1;
   }
 
   /** Requeues messages, for a redelivery after `delay` ms. Returns the ranges that were not in flight to the member. */

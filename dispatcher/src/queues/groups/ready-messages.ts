@@ -56,10 +56,10 @@ export class ReadyMessages {
     }
     for (const range of this.unread(count - dropped)) {
       if (range.first > group.next) group.settle(group.next, range.first - 1);
-      group.next = range.last + 1;
+      group.advanceTo(range.last + 1);
       dropped += this.dropRange(range, reason);
     }
-    if (reason !== 'purged') queue.dropped += dropped;
+    if (reason !== 'purged') queue.counters.dropped += dropped;
     return dropped;
   }
 

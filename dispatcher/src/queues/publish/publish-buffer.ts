@@ -222,7 +222,7 @@ export class PublishBuffer {
       run.publisher.ranges.add(run.number, run.count, run.sequence);
       queue.host.publisherChanged(queue, run.publisher);
     }
-    queue.assigned = chunk.last;
+    queue.assignUpTo(chunk.last);
     this.committingBytes += bytes;
     return { queue, chunk, runs };
   }

@@ -259,9 +259,9 @@ export class Committer implements Flushable {
       if (budget.bytes <= 0 || budget.messages <= 0) break;
       this.queues.delete(queue);
       // a commit deletes after it has appended, so a queue that is to be emptied must not append in the same commit
-      const batch = queue.dropDue ? undefined : queue.publishBuffer.takeBatch(budget);
+      const batch = queue.pending.deletion === 'drop' ? undefined : queue.publishBuffer.takeBatch(budget);
       if (queue.publishBuffer.hasPending) more.push(queue);
-      if (queue.recordDue) this.changedRecords.push(queue);
+      if (queue.pending.hasRecord) this.changedRecords.push(queue);
       if (batch === undefined) continue;
       batches.push(batch);
       // messages are delivered only if the group's stored record reserves them, so both are stored at once
@@ -279,13 +279,11 @@ export class Committer implements Flushable {
     const emptied: Queue[] = [];
     const freed: (Range & { queue: Queue })[] = [];
     for (const queue of this.changedRecords.splice(0)) {
-      if (queue.closed || !queue.recordDue) continue;
-      queue.recordDue = false;
+      if (queue.closed || !queue.pending.hasRecord) continue;
+      const deletion = queue.pending.take();
       for (const [key, record] of this.options.takeRecords(queue)) this.records.set(key, record);
-      if (queue.dropDue) emptied.push(queue);
-      else if (queue.trimDue) trimmed.push(queue);
-      queue.dropDue = false;
-      queue.trimDue = false;
+      if (deletion === 'drop') emptied.push(queue);
+      else if (deletion === 'trim') trimmed.push(queue);
       for (const range of queue.settledPieces.due.splice(0)) freed.push({ queue, ...range });
     }
     return { trimmed, emptied, freed };
@@ -334,11 +332,11 @@ export class Committer implements Flushable {
     for (const { ranges } of publishers.keys()) ranges.notStored();
     this.options.time.notStored();
     for (const [key, value] of records) this.failedRecords.set(key, value);
-    for (const queue of changed.trimmed) queue.trimDue = true;
-    for (const queue of changed.emptied) queue.dropDue = true;
+    for (const queue of changed.trimmed) queue.pending.add('trim');
+    for (const queue of changed.emptied) queue.pending.add('drop');
     for (const { queue, first, last } of changed.freed) queue.settledPieces.due.push({ first, last });
     for (const queue of new Set([...changed.trimmed, ...changed.emptied, ...changed.freed.map(({ queue }) => queue)])) {
-      queue.recordDue = true;
+      queue.pending.add();
       this.queues.add(queue);
     }
     this.drops.unshift(...drops);

@@ -122,7 +122,7 @@ export class Restorer {
     const pages = this.readPages(queue.id, groups);
     for (const [name, head] of groups) {
       const state = this.stateOf(queue, name, head, pages.get(name) ?? []);
-      queue.groupSet.attach(name, this.filter(head.filter), state).storage.hasGroup = true;
+      queue.groupSet.attach(name, this.filter(head.filter), state).storage.restored();
     }
     queue.groupSet.restored();
   }

@@ -38,7 +38,7 @@ export class Retention {
   private drop(to: number): void {
     const { queue } = this;
     const upTo = Math.max(to, queue.floor);
-    queue.dropped += upTo - queue.floor - queue.removed.countIn(queue.floor + 1, upTo);
+    queue.counters.dropped += upTo - queue.floor - queue.removed.countIn(queue.floor + 1, upTo);
     queue.raiseFloor(upTo);
   }
 

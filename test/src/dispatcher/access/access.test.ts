@@ -180,7 +180,7 @@ test('a reload ends only the subscriptions and sessions that lost access', async
   const ended = new Promise((resolve) => subscriptions[0]!.on('end', ({ code: reason }) => resolve(reason)));
   const changed = { ...roles, viewer: { subscribe: [1002] } };
   local.write({ listen, services, access: { ...access, roles: changed, audit: { file } } });
-  const { diff } = await local.daemon.reread();
+  const { diff } = await local.daemon.reloadOrThrow();
   assert.deepEqual(diff.live, ['access']);
   assert.equal(await ended, 'FORBIDDEN');
   assert.equal(subscriptions[1]!.state, 'live');
@@ -190,7 +190,7 @@ test('a reload ends only the subscriptions and sessions that lost access', async
     first.on('state', (state, reason) => state === 'closed' && resolve(reason?.code)),
   );
   local.write({ listen, services, access: { roles: changed, tokens: [token('owner')], audit: { file } } });
-  await local.daemon.reread();
+  await local.daemon.reloadOrThrow();
   assert.equal(await gone, 'UNAUTHENTICATED');
   await until(
     () => readFileSync(file, 'utf8').includes('"action":"subscribe","target":"1001","result":"FORBIDDEN"'),

@@ -77,10 +77,10 @@ test('a listed key grants its name and role, an unlisted key is rejected, and a 
   const listen = [local.address];
   const keys = [{ ...access.keys[0]!, role: 'owner' }];
   local.write({ listen, services, curve, access: { ...access, keys } });
-  await local.daemon.reread();
+  await local.daemon.reloadOrThrow();
   assert.deepEqual(whoIs(), ['plant 7: owner', 'ada: owner']);
   const gone = new Promise((resolve) => client.on('state', (state, why) => state === 'closed' && resolve(why?.code)));
   local.write({ listen, services, curve, access: { ...access, keys: [] } });
-  await local.daemon.reread();
+  await local.daemon.reloadOrThrow();
   assert.equal(await gone, 'UNAUTHENTICATED');
 });

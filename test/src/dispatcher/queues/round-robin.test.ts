@@ -207,7 +207,7 @@ test('rejected messages are dead letters at once, and dropped without a place fo
     assert.deepEqual(one.member.reject([{ first: 2, last: 9 }]), [{ first: 6, last: 9 }]);
     await world.settle();
     assert.equal(world.second.depth, deadLetter === 0 ? 0 : 4);
-    assert.equal(world.queue.deadLettered, 4);
+    assert.equal(world.queue.counters.deadLettered, 4);
     void one.ack(1);
     await world.settle();
     assert.equal(world.queue.depth, 0);

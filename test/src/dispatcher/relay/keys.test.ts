@@ -42,7 +42,7 @@ test('the check finds a relay to itself, and tokens that cannot be', () => {
   const lines = (...providers: object[]) =>
     linesOf({ ...minimal, services: providers.map((provider, index) => ({ code: index + 1, providers: [provider] })) });
   const other = { address: 'tcp://127.0.0.1:7500', kind: 'dispatcher' };
-  assert.match(lines({ ...other, address: 'tcp://localhost:7400' }).join(), /would dial itself: it listens at/);
+  assert.match(lines({ ...other, address: 'tcp://localhost:7400' }).join(), /would connect to itself: it listens on/);
   assert.match(
     lines({ ...other, token: 'a' }, { ...other, token: 'b' }).join(),
     /has another token at \$\.services\[0\]/,

@@ -19,7 +19,7 @@ const faults: Record<string, [spoil: (local: InProcessDaemon) => void, says: Reg
       rmSync(file, { force: true });
       mkdirSync(file);
     },
-    /folder/,
+    /is a directory/,
   ],
   'a link that leads to itself': [
     ({ file }) => {
@@ -43,6 +43,7 @@ test('a reload with a bad file leaves the old table whole; a start with it is re
   const provider = await connectProvider(local.address, quiet);
   provider.provide({ from: 1, to: 1000 }, ({ code }) => code);
   const client = await connect(local.address, quiet);
+  t.after(() => Promise.all([client.close(), provider.close()]));
   for (const [what, [spoil, says]] of Object.entries(faults)) {
     spoil(local);
     assert.equal(await local.daemon.reload(), undefined, what);
@@ -63,5 +64,4 @@ test('a reload with a bad file leaves the old table whole; a start with it is re
   local.write({ listen, services: [...ten, { code: 99 }] });
   assert.ok(await local.daemon.reload());
   assert.equal((await client.request(99)).json(), 99);
-  await Promise.all([client.close(), provider.close()]);
 });

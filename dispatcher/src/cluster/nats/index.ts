@@ -1,10 +1,10 @@
 import { type LinkEvents, type Log, type Transport, TrunklineError } from '@trunkline/proto';
-import type { ClusterDefinition } from '../table/service.js';
-import { dispatcherVersion } from '../version.js';
-import { NatsConnection } from './nats/connection.js';
-import { NatsLeaseStore } from './nats/lease-store.js';
-import { NATS, NatsTransport } from './nats/transport.js';
-import type { ClusterOptions } from './ports.js';
+import type { ClusterDefinition } from '../../table/configuration.js';
+import { dispatcherVersion } from '../../version.js';
+import type { ClusterOptions } from '../ports.js';
+import { NatsConnection } from './connection.js';
+import { NatsLeaseStore } from './lease-store.js';
+import { NATS, NatsTransport } from './transport.js';
 
 /** What makes a dispatcher a node of a cluster, over NATS. */
 export interface ClusterRuntime {

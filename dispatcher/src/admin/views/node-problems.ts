@@ -2,7 +2,7 @@ import type { NodeState } from '../../cluster/ports.js';
 import type { AdminContext } from '../context.js';
 import { dateOf } from '../query/column.js';
 import type { Moment } from '../query/list.js';
-import type { Trouble } from '../views/troubles.js';
+import type { Trouble } from './troubles.js';
 
 type Words = readonly [what: string, advice: string];
 

@@ -1,8 +1,11 @@
 import { payload, singleMessage, Type } from '@trunkline/proto';
-import type { Upstream } from '../providers/upstream.js';
-import { type GroupShare, SpecialLane } from './lane.js';
-import type { StreamMember } from './member.js';
-import type { Stream } from './stream.js';
+import type { Upstream } from '../../providers/upstream.js';
+import { type GroupShare, SpecialLane } from '../../streams/lane.js';
+import type { StreamMember } from '../../streams/member.js';
+import type { StreamClusterState } from '../../streams/placement.js';
+import type { Stream } from '../../streams/stream.js';
+import { NodeProvider } from './node-provider.js';
+import type { NodeRelay } from './node-relay.js';
 
 /**
  * The groups of one stream, whose members may be at several nodes. Every node gets all responses. The owner hears how many members
@@ -17,8 +20,11 @@ export class GroupShares {
   /** Towards the owner; undefined: that is this node. */
   private upstream: Upstream | undefined = undefined;
 
-  constructor(private readonly stream: Stream) {
-    this.upstream = stream.upstreams.find(({ provider }) => provider.isNode);
+  constructor(
+    private readonly stream: Stream,
+    private readonly state: StreamClusterState,
+  ) {
+    this.upstream = stream.upstreams.find(({ provider }) => provider instanceof NodeProvider);
   }
 
   /** The stream is asked for anew, here or at another node. What was said before holds no more. */
@@ -35,7 +41,7 @@ export class GroupShares {
     const { upstream } = this;
     lane.share = this.own.get(lane.key);
     if (upstream === undefined) this.divide(lane.key);
-    else upstream.provider.relay?.tellMembers?.(upstream, lane.key, presentIn(lane));
+    else (upstream.provider.relay as NodeRelay).tellMembers(upstream, lane.key, presentIn(lane));
   }
 
   /** The owner says which part is that of this node. */
@@ -60,7 +66,8 @@ export class GroupShares {
   }
 
   private divide(key: string): void {
-    const { code, nodes } = this.stream;
+    const { code } = this.stream;
+    const { nodes } = this.state;
     const here = presentIn(this.stream.laneByKey(key));
     const counts = new Map(nodes.map((node) => [node, this.counts.get(key)?.get(node) ?? 0]));
     const all = [...counts.values()].reduce((sum, members) => sum + members, here);

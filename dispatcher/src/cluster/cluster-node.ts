@@ -1,0 +1,135 @@
+import { payload, type Transport, TrunklineError, Type } from '@trunkline/proto';
+import { NODE, type Principal } from '../access/access.js';
+import type { Authenticator } from '../access/authenticator.js';
+import type { Core } from '../core/core.js';
+import type { Peer } from '../peers/peer.js';
+import type { Admission } from '../protocol/admission.js';
+import type { ProviderMessages } from '../protocol/provider-messages.js';
+import type { ProviderSessions } from '../protocol/provider-sessions.js';
+import type { Recorder } from '../streams/recorder.js';
+import type { Registry } from '../streams/registry.js';
+import type { CodeOwners } from '../table/code-owners.js';
+import type { ConfigurationDiff } from '../table/configuration-diff.js';
+import type { QueueHomes } from '../table/queue-homes.js';
+import type { Cluster } from './cluster.js';
+import { isNode, NodeCredentials } from './node-credentials.js';
+import { NodeServices } from './node-services.js';
+import type { ClusterOptions } from './ports.js';
+import type { RemoteQueues } from './queues/remote-queues.js';
+import { RemoteRecorder } from './queues/remote-recorder.js';
+import { nodeAdmission, receivePosition, receiveShare } from './streams/node-subscriptions.js';
+import { StreamRouter } from './streams/stream-router.js';
+
+/** The components of a dispatcher that clustering extends. */
+export interface ClusterHost {
+  readonly core: Core;
+  readonly transport: Transport;
+  readonly registry: Registry;
+  readonly owners: CodeOwners;
+  readonly authenticator: Authenticator;
+  readonly recorder: Recorder;
+  readonly providerMessages: ProviderMessages;
+  readonly providerSessions: ProviderSessions;
+  /** Returns the current assignment of queues to nodes. */
+  homes(): QueueHomes;
+  /** Returns the name of the other node that stores the queue, or undefined if the queue is local. */
+  homeOf(code: number): string | undefined;
+}
+
+/** Makes a dispatcher a member of a cluster. */
+export class ClusterNode implements Cluster {
+  readonly router: StreamRouter;
+  readonly services: NodeServices;
+  readonly queues: RemoteQueues;
+  readonly listen: readonly string[];
+  private readonly credentials: NodeCredentials;
+
+  constructor(
+    private readonly host: ClusterHost,
+    options: ClusterOptions,
+  ) {
+    const { core, transport, registry, recorder } = host;
+    this.listen = options.listen;
+    this.credentials = new NodeCredentials(core.context.random);
+    this.router = new StreamRouter(host, options, this.credentials.token);
+    const routeTo = (node: string) => this.router.routeTo(node);
+    this.services = new NodeServices({ core, transport, self: options.node, routeTo }, host.homeOf);
+    this.queues = this.services.queues;
+    host.authenticator.extension = (token) => this.credentials.identify(token);
+    recorder.remote = new RemoteRecorder(recorder, registry, this.services.calls, host.homes);
+  }
+
+  open(): void {
+    this.router.open(this.host.homes().text);
+  }
+
+  leave(): Promise<void> {
+    return this.router.leave();
+  }
+
+  close(): Promise<void> {
+    this.services.calls.close();
+    return this.router.close();
+  }
+
+  checkReload({ services }: ConfigurationDiff): void {
+    const changed = services.changed.find(({ fields }) => fields.includes('upstream'));
+    if (changed === undefined) return;
+    throw new TrunklineError('CONFIG_INVALID', `changing "upstream" of service ${changed.after.name} needs a restart`);
+  }
+
+  reloaded(before: QueueHomes): void {
+    const homes = this.host.homes();
+    if (homes.movesFrom(before)) this.queues.homesChanged();
+    this.router.tableChanged(homes.text);
+  }
+
+  authenticate({ token }: payload.Hello): Principal | undefined {
+    // A node opens one session per client that uses queues here. Those clients were rate limited where they connected.
+    return this.credentials.matches(token) ? NODE : undefined;
+  }
+
+  admissionFor(peer: Peer): Admission | undefined {
+    return isNode(peer) ? nodeAdmission : undefined;
+  }
+
+  hasQueue(code: number): boolean {
+    return this.host.homes().has(code);
+  }
+
+  mayBeRemoteQueue(peer: Peer, code: number, batch: Uint8Array, at: number): boolean {
+    const { homes, owners, registry } = this.host;
+    if (homes().main === undefined || isNode(peer) || owners.find(code)?.kind === 'service') return false;
+    const { session } = peer;
+    if (!session.peerFeatures.includes('verbs')) return registry.service(code) === undefined;
+    return (session.decode(payload.request, batch, at)?.window ?? 0) > 0;
+  }
+
+  control(peer: Peer, type: number, batch: Uint8Array, at: number): void {
+    if (type === Type.AGAIN) this.queues.again(peer, batch, at);
+    else if (!isNode(peer)) peer.session.countFault('unexpected');
+    else if (type === Type.SHARE) receiveShare(peer, batch, at);
+    else receivePosition(peer, batch, at);
+  }
+
+  data(peer: Peer, batch: Uint8Array, start: number, end: number): boolean {
+    if (!isNode(peer)) return false;
+    this.services.receive(peer, batch, start, end);
+    return true;
+  }
+
+  wake(peer: Peer): void {
+    this.services.wake(peer);
+  }
+
+  dropIfNode(peer: Peer): boolean {
+    if (!isNode(peer)) return false;
+    // The node's clients have reconnected elsewhere by now, and need the messages that its sessions hold.
+    peer.session.giveUp('the node is unresponsive');
+    return true;
+  }
+
+  closed(peer: Peer, lost: boolean): void {
+    this.services.closed(peer, lost);
+  }
+}

@@ -1,0 +1,48 @@
+import { OFFSET, payload, readU32, readU53, TrunklineError } from '@trunkline/proto';
+import type { Peer } from '../../peers/peer.js';
+import { type Admission, allowedOverflow, checkParams } from '../../protocol/admission.js';
+import { PLAIN } from '../../streams/lane.js';
+import { StreamMember } from '../../streams/member.js';
+import { clustered } from './clustered-stream.js';
+import { NOT_OWNER } from './owner-change.js';
+
+/** Another node's subscription to a stream that this node owns. */
+class NodeMember extends StreamMember {
+  /** Deliveries are counted on the node that serves the subscribers, so that the totals of all nodes add up. */
+  override countSent(): void {}
+}
+
+/** Admission rules for a REQUEST from another node, which has already applied limits and filters to its clients. */
+export const nodeAdmission: Admission = {
+  Member: NodeMember,
+
+  admit(_peer, service, code, fields) {
+    const { placement } = service;
+    // Only the owner serves other nodes, and only from providers, so requests cannot loop.
+    if (placement?.isHere(code, fields.key) !== true) {
+      throw new TrunklineError(NOT_OWNER.code, NOT_OWNER.message, { retryable: true });
+    }
+    if (!placement.history.isEpochOf({ code, params: fields.key }, fields.start.epoch)) {
+      throw new TrunklineError('NOT_PROVIDED', 'the cluster has restarted with a new epoch', { retryable: true });
+    }
+    checkParams(service, fields);
+    return fields.overflow === 'dropOldest' ? 'dropOldest' : allowedOverflow(service, fields);
+  },
+
+  laneOptions: () => PLAIN,
+};
+
+/** Handles SHARE: another node reports how many members of a subscriber group it serves. */
+export function receiveShare({ session, requests }: Peer, batch: Uint8Array, at: number): void {
+  const { request = 0, lane = '', members = 0 } = session.decode(payload.share, batch, at) ?? {};
+  const node = requests.get(request);
+  if (node instanceof NodeMember) clustered(node.lane.stream).shares.count(node, lane, members);
+}
+
+/** Handles POSITION: another node reports the highest sequence number that one of its subscribers has seen. */
+export function receivePosition({ requests }: Peer, batch: Uint8Array, at: number): void {
+  const node = requests.get(readU32(batch, at + OFFSET.line));
+  if (!(node instanceof NodeMember)) return;
+  const { stream } = node.lane;
+  stream.service.placement?.history.reached(stream, readU53(batch, at + OFFSET.sequence));
+}

@@ -1,0 +1,27 @@
+import type { Ending } from '../../providers/upstream.js';
+import type { Placement } from '../../streams/placement.js';
+import type { Stream } from '../../streams/stream.js';
+import { clustered } from './clustered-stream.js';
+
+/** Sent to a node that requests a stream from a node that does not own it. */
+export const NOT_OWNER: Ending = { code: 'NOT_PROVIDED', message: 'another node owns the request', retryable: true };
+
+/** Closes the upstream subscriptions of a stream that do not lead to its current owner, and subscribes at the owner. */
+export function followOwner(stream: Stream, placement: Placement): void {
+  const isHere = placement.isHere(stream.code, stream.params);
+  const owner = isHere ? [] : (placement.remoteProviders(stream) ?? []);
+  for (const upstream of stream.upstreams) {
+    const { provider } = upstream;
+    if (isHere ? placement.isRemote(provider) : !owner.includes(provider)) stream.leaveUpstream(upstream, true);
+  }
+  // Other nodes must subscribe at the owner directly: a request never takes more than one hop.
+  if (!isHere) for (const node of clustered(stream).nodes) stream.endFor(node, NOT_OWNER);
+  if (!isHere && stream.members === 0 && !stream.pinned) stream.close();
+  else if (!stream.served) stream.assign();
+}
+
+/** Marks a live stream stale if no upstream subscription has been accepted since its owner changed. */
+export function missOwner(stream: Stream): void {
+  if (stream.status !== 'live' || stream.hasLiveUpstream) return;
+  stream.becomeStale('the owner has changed', stream.upstreams[0]?.provider.label ?? '');
+}

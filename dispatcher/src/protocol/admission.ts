@@ -1,0 +1,103 @@
+import { type payload, TrunklineError } from '@trunkline/proto';
+import type { Core } from '../core/core.js';
+import { type Filter, joinFilters } from '../filters/index.js';
+import type { Peer } from '../peers/peer.js';
+import { BROADCAST, type LaneOptions, PLAIN } from '../streams/lane.js';
+import { StreamMember } from '../streams/member.js';
+import type { Service } from '../streams/services.js';
+import type { Overflow } from '../table/service.js';
+
+export interface SubscriptionLimits {
+  /** Bound of the requests of one session. */
+  readonly maxSubscriptions: number;
+  /** Bound of their different filters. */
+  readonly maxFilters?: number;
+}
+
+/** Decides whether a REQUEST is admitted, and on which terms. Clients and cluster nodes have different rules. */
+export interface Admission {
+  /** The class that represents an admitted peer in a lane. */
+  readonly Member: typeof StreamMember;
+  /** Checks the limits and returns the overflow policy. @throws TrunklineError to refuse the request. */
+  admit(peer: Peer, service: Service, code: number, fields: payload.KeyedRequest): Overflow;
+  /** Returns the options of the lane to join. The caller owns their filter. @throws TrunklineError to refuse the request. */
+  laneOptions(peer: Peer, service: Service, fields: payload.Request): LaneOptions;
+}
+
+/** @throws TrunklineError LIMIT_EXCEEDED if the params exceed the service's `maxParams`. */
+export function checkParams({ definition: { limits } }: Service, { key }: payload.KeyedRequest): void {
+  if (key.length <= limits.maxParams) return;
+  throw new TrunklineError('LIMIT_EXCEEDED', `params have ${key.length} bytes, at most ${limits.maxParams}`);
+}
+
+/** Returns the requested overflow policy, or the service's default. @throws TrunklineError OVERFLOW_NOT_ALLOWED */
+export function allowedOverflow({ definition: { overflow } }: Service, fields: payload.KeyedRequest): Overflow {
+  const wanted = fields.overflow === '' ? overflow[0]! : (fields.overflow as Overflow);
+  if (overflow.includes(wanted)) return wanted;
+  throw new TrunklineError('OVERFLOW_NOT_ALLOWED', `overflow must be one of ${overflow.join(', ')}`);
+}
+
+/** Admission rules for clients: service and session limits, allowed return handlers, and the role's filter. */
+export class ClientAdmission implements Admission {
+  readonly Member = StreamMember;
+
+  constructor(
+    private readonly core: Core,
+    private readonly limits: SubscriptionLimits,
+  ) {}
+
+  admit(peer: Peer, service: Service, _code: number, fields: payload.KeyedRequest): Overflow {
+    const { limits, name } = service.definition;
+    checkParams(service, fields);
+    if (service.subscribers >= limits.maxSubscribers && !this.reclaimSubscriber(service)) {
+      throw new TrunklineError('LIMIT_EXCEEDED', `service ${name} has ${limits.maxSubscribers} subscribers`, {
+        retryable: true,
+      });
+    }
+    if (peer.requests.size >= this.limits.maxSubscriptions) {
+      throw peer.exceeded('subscriptions', `the session has ${this.limits.maxSubscriptions} subscriptions`);
+    }
+    return allowedOverflow(service, fields);
+  }
+
+  /**
+   * Finishes the cleanup of closed sessions until the service is below its subscriber limit, so that a reconnecting client
+   * is not refused because of its previous session. A separate method, because a closure would slow down every request.
+   */
+  private reclaimSubscriber(service: Service): boolean {
+    const hasCapacity = () => service.subscribers < service.definition.limits.maxSubscribers;
+    this.core.massEvents.runUntil(hasCapacity);
+    return hasCapacity();
+  }
+
+  laneOptions(peer: Peer, service: Service, fields: payload.Request): LaneOptions {
+    const required = peer.principal.role.filter;
+    const { returnHandlers, latestRate } = service.definition;
+    const returnHandler = fields.returnHandler === '' ? returnHandlers[0]! : fields.returnHandler;
+    if (!returnHandlers.includes(returnHandler)) {
+      throw new TrunklineError('RETURN_HANDLER_NOT_ALLOWED', `return must be one of ${returnHandlers.join(', ')}`);
+    }
+    if (returnHandler === BROADCAST && fields.filter === '' && required === '') return PLAIN;
+    const handler = service.returnHandler(returnHandler)!;
+    // options that the return handler ignores must not split its lane
+    const options = {
+      group: returnHandler === 'broadcast' || returnHandler === 'latest' ? '' : fields.group,
+      rate: returnHandler === 'broadcast' || returnHandler === 'group' ? 0 : fields.rate || latestRate,
+    };
+    const wrong = this.core.guard('return handler', () => handler.check?.(options), 'the return handler failed');
+    if (wrong !== undefined) throw new TrunklineError('RETURN_HANDLER_NOT_ALLOWED', wrong);
+    return { filter: this.filter(peer, fields.filter, required), returnHandler, variant: '', ...options };
+  }
+
+  /** @param required filter of the subscriber's role; empty: none */
+  private filter(peer: Peer, text: string, required: string): Filter | undefined {
+    const { filters } = this.core;
+    const whole = joinFilters(filters, required, text);
+    if (whole === '') return undefined;
+    const filter = filters.acquire(whole);
+    const { maxFilters = Number.POSITIVE_INFINITY } = this.limits;
+    if (peer.hasRoomFor(filter, maxFilters)) return filter;
+    filters.release(filter);
+    throw peer.exceeded('filters', `the session has ${maxFilters} different filters`);
+  }
+}

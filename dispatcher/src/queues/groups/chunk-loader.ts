@@ -1,0 +1,66 @@
+import { Timer } from '@trunkline/proto';
+import type { Queue } from '../queue.js';
+import { damageOf } from '../storage/chunk-source.js';
+
+/** Delay before a failed operation is retried, in milliseconds. */
+const RETRY_DELAY = 1000;
+
+export interface LoadHandlers<Result> {
+  loaded(result: Result): void;
+  /** Returns true if the caller skipped the damaged messages. Otherwise the read is retried after a delay. */
+  failed(damage: ReturnType<typeof damageOf>, error: unknown): boolean;
+}
+
+/** Runs one read from the store at a time for a consumer group, and schedules a retry when the read fails. */
+export class ChunkLoader {
+  private reading = false;
+  private stopped = false;
+  private readonly retry: Timer;
+
+  /** @param resume Called when a read has finished or a retry is due. */
+  constructor(
+    private readonly queue: Queue,
+    private readonly resume: () => void,
+  ) {
+    this.retry = new Timer({ onTimer: resume });
+  }
+
+  get loading(): boolean {
+    return this.reading;
+  }
+
+  get retrying(): boolean {
+    return this.retry.active;
+  }
+
+  get closed(): boolean {
+    return this.stopped;
+  }
+
+  load<Result>(read: Promise<Result>, { loaded, failed }: LoadHandlers<Result>): void {
+    this.reading = true;
+    read.then(
+      (result) => {
+        this.reading = false;
+        if (this.stopped) return;
+        loaded(result);
+        this.resume();
+      },
+      (error: unknown) => {
+        this.reading = false;
+        if (this.stopped) return;
+        if (failed(damageOf(error), error)) this.resume();
+        else this.retryLater();
+      },
+    );
+  }
+
+  retryLater(): void {
+    if (!this.stopped) this.queue.timers.start(this.retry, RETRY_DELAY);
+  }
+
+  close(): void {
+    this.stopped = true;
+    this.queue.timers.stop(this.retry);
+  }
+}

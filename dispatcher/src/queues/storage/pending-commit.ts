@@ -1,0 +1,35 @@
+/** Messages to delete from the store: `trim` deletes up to the queue's floor, `drop` deletes all of them. */
+export type Deletion = 'trim' | 'drop';
+
+/** The changes of one queue, other than new messages, that the next commit must write. */
+export class PendingCommit {
+  private record = false;
+  private trim = false;
+  private drop = false;
+
+  /** Whether the queue's record must be written. */
+  get hasRecord(): boolean {
+    return this.record;
+  }
+
+  /** The deletion to perform, if any. A drop includes a trim. */
+  get deletion(): Deletion | undefined {
+    return this.drop ? 'drop' : this.trim ? 'trim' : undefined;
+  }
+
+  /** Schedules a write of the queue's record, and optionally a deletion. */
+  add(deletion?: Deletion): void {
+    this.record = true;
+    if (deletion === 'trim') this.trim = true;
+    if (deletion === 'drop') this.drop = true;
+  }
+
+  /** Clears the changes for a commit that includes them, and returns the deletion. If the commit fails, call `add`. */
+  take(): Deletion | undefined {
+    const { deletion } = this;
+    this.record = false;
+    this.trim = false;
+    this.drop = false;
+    return deletion;
+  }
+}

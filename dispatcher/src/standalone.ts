@@ -1,0 +1,27 @@
+import { Type } from '@trunkline/proto';
+import type { Cluster } from './cluster/cluster.js';
+
+/** The `Cluster` of a dispatcher without a `cluster` configuration: all streams and queues are local. */
+export const standalone: Cluster = {
+  router: undefined,
+  services: undefined,
+  queues: undefined,
+  listen: [],
+  open() {},
+  leave: () => undefined,
+  async close() {},
+  checkReload() {},
+  reloaded() {},
+  authenticate: () => undefined,
+  admissionFor: () => undefined,
+  hasQueue: () => false,
+  mayBeRemoteQueue: () => false,
+  control(peer, type) {
+    // Clients may send AGAIN to any dispatcher. SHARE and POSITION come only from nodes.
+    if (type !== Type.AGAIN) peer.session.countFault('unexpected');
+  },
+  data: () => false,
+  wake() {},
+  dropIfNode: () => false,
+  closed() {},
+};

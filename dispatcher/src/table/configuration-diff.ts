@@ -1,0 +1,194 @@
+import type {
+  AmqpDefinition,
+  Configuration,
+  CurveDefinition,
+  ListenDefinition,
+  ModuleReference,
+} from './configuration.js';
+import type { ServiceDefinition } from './service.js';
+
+/** A changed entry of the forwarding table. An entry is identified by its range. */
+export interface ServiceChange {
+  readonly before: ServiceDefinition;
+  readonly after: ServiceDefinition;
+  /** Names of the fields that differ. */
+  readonly fields: readonly string[];
+}
+
+export interface TableDiff {
+  readonly added: readonly ServiceDefinition[];
+  readonly removed: readonly ServiceDefinition[];
+  readonly changed: readonly ServiceChange[];
+}
+
+/**
+ * Compares two tables by value, so another order or layout is no change. A code can move to another entry although neither
+ * entry changed, as a narrower range came or went. To see that, compare `before.find(code)` with `after.find(code)` by
+ * `changedFields`.
+ */
+export function diffTables(
+  before: { readonly services: readonly ServiceDefinition[] },
+  after: { readonly services: readonly ServiceDefinition[] },
+): TableDiff {
+  const old = new Map(before.services.map((service) => [rangeOf(service), service]));
+  const added: ServiceDefinition[] = [];
+  const changed: ServiceChange[] = [];
+  for (const service of after.services) {
+    const was = old.get(rangeOf(service));
+    old.delete(rangeOf(service));
+    if (was === undefined) {
+      added.push(service);
+      continue;
+    }
+    const fields = changedFields(was, service);
+    if (fields.length > 0) changed.push({ before: was, after: service, fields });
+  }
+  return { added, removed: [...old.values()], changed };
+}
+
+/** Names of the fields in which two definitions differ by value. Without any they are the same service. */
+export function changedFields(a: ServiceDefinition, b: ServiceDefinition): string[] {
+  const names = new Set([...Object.keys(a), ...Object.keys(b)]) as Set<keyof ServiceDefinition>;
+  return [...names].filter((name) => !sameValue(a[name], b[name]));
+}
+
+export interface ConfigurationDiff {
+  readonly services: TableDiff;
+  /**
+   * Changed settings outside the table that a reload applies: `access`, `limits`, `tokens` and `token` (for later HELLOs), `serverKey`,
+   * `curve.allowedKeysFile`, `listen.origins`, `listen.certificateFile`, `amqp.tls.certificateFile` (for later connections), `queues`, `drain`,
+   * `log.level`.
+   */
+  readonly live: readonly string[];
+  /**
+   * Changed settings that need a restart: `listen`, `http`, `amqp`, `cluster`, `curve…`, `dataDirectory`, `session.…`, `modules.<kind>.<name>`.
+   */
+  readonly restart: readonly string[];
+  /** Nothing differs at all. */
+  readonly unchanged: boolean;
+}
+
+/**
+ * Tells what a reload would change. WELCOME has told the sessions `session.…`, sockets are bound to `listen`, and a loaded
+ * module cannot be unloaded: these settings keep their values until a restart. The order of `listen` does not matter.
+ */
+export function diffConfigurations(before: Configuration, after: Configuration): ConfigurationDiff {
+  const services = diffTables(before, after);
+  const live: string[] = [];
+  if (!sameValue([...before.tokens].sort(), [...after.tokens].sort())) live.push('tokens');
+  if (!sameValue(before.access, after.access)) live.push('access');
+  if (before.auditFile !== after.auditFile) live.push('access.audit');
+  if (!sameValue(before.limits, after.limits)) live.push('limits');
+  if (!sameValue(byCode(before), byCode(after))) live.push('queues');
+  if (before.token !== after.token || !sameValue(before.relayTokens ?? {}, after.relayTokens ?? {})) live.push('token');
+  if (!sameValue(before.serverKeys, after.serverKeys)) live.push('serverKey');
+  live.push(...changedListening(before, after));
+  if (before.drain !== after.drain) live.push('drain');
+  if (before.log.level !== after.log.level) live.push('log.level');
+  const restart: string[] = [];
+  if (!sameValue(addressesOf(before), addressesOf(after))) restart.push('listen');
+  if (!sameValue(before.http, after.http)) restart.push('http');
+  if (!sameValue(before.cluster, after.cluster)) restart.push('cluster');
+  const amqp = keptAmqp(before.amqp, after.amqp);
+  if (!sameValue(amqp, after.amqp)) restart.push('amqp');
+  if (!sameValue(amqp, before.amqp)) live.push('amqp.tls.certificateFile');
+  if (before.dataDirectory !== after.dataDirectory) restart.push('dataDirectory');
+  diffCurve(before.curve, after.curve, live, restart);
+  for (const name of Object.keys(after.session) as (keyof Configuration['session'])[]) {
+    if (before.session[name] !== after.session[name]) restart.push(`session.${name}`);
+  }
+  for (const kind of Object.keys(after.modules) as (keyof Configuration['modules'])[]) {
+    for (const name of changedModules(before.modules[kind], after.modules[kind])) {
+      restart.push(`modules.${kind}.${name}`);
+    }
+  }
+  const entries = services.added.length + services.removed.length + services.changed.length;
+  return { services, live, restart, unchanged: entries + live.length + restart.length === 0 };
+}
+
+/**
+ * Compares CURVE settings. Bound sockets have their keys, and whether there is a list of allowed keys. The keys on the list
+ * are looked up at each handshake, so a reload can change them.
+ */
+function diffCurve(
+  before: CurveDefinition | undefined,
+  after: CurveDefinition | undefined,
+  live: string[],
+  restart: string[],
+): void {
+  if (before === undefined || after === undefined) {
+    if (before !== after) restart.push('curve');
+    return;
+  }
+  if (before.publicKey !== after.publicKey) restart.push('curve.publicKeyFile', 'curve.secretKeyFile');
+  if ((before.allowedKeys === undefined) !== (after.allowedKeys === undefined)) restart.push('curve.allowedKeysFile');
+  else if (!sameValue(keySet(before), keySet(after))) live.push('curve.allowedKeysFile');
+}
+
+const keySet = ({ allowedKeys = [] }: CurveDefinition): string[] => [...new Set(allowedKeys)].sort();
+
+/**
+ * The CURVE settings in force after a reload. Only the keys on the list of allowed ones change; all else needs a
+ * restart.
+ */
+export function keptCurve(
+  before: CurveDefinition | undefined,
+  after: CurveDefinition | undefined,
+): CurveDefinition | undefined {
+  if (before?.allowedKeys === undefined || after?.allowedKeys === undefined) return before;
+  return { ...before, allowedKeys: after.allowedKeys };
+}
+
+/** The ports for AMQP after a reload. Only the certificate changes, for later connections. */
+export function keptAmqp(
+  before: AmqpDefinition | undefined,
+  after: AmqpDefinition | undefined,
+): AmqpDefinition | undefined {
+  if (before?.tls === undefined || after?.tls === undefined) return before;
+  return { ...before, tls: { ...after.tls, address: before.tls.address } };
+}
+
+function changedModules(before: readonly ModuleReference[], after: readonly ModuleReference[]): string[] {
+  const old = new Map(before.map((module) => [module.name, module]));
+  const fresh = new Map(after.map((module) => [module.name, module]));
+  const names = new Set([...old.keys(), ...fresh.keys()]);
+  return [...names].filter((name) => !sameValue(old.get(name), fresh.get(name)));
+}
+
+const rangeOf = (service: ServiceDefinition): string => `${service.from}-${service.to}`;
+
+const byCode = ({ queues }: Configuration): object => Object.fromEntries(queues.map((queue) => [queue.code, queue]));
+
+const addressesOf = (configuration: Configuration): string[] =>
+  configuration.listen.map(({ address }) => address).sort();
+
+/** What differs between equal addresses that are listened at. */
+function changedListening(before: Configuration, after: Configuration): string[] {
+  const kept = keptListen(before.listen, after.listen);
+  const differs = (field: 'origins' | 'tls') =>
+    before.listen.some((one, index) => !sameValue(one[field], kept[index]?.[field]));
+  return [...(differs('origins') ? ['listen.origins'] : []), ...(differs('tls') ? ['listen.certificateFile'] : [])];
+}
+
+/** What is listened at after a reload: the same addresses, with what the new configuration says of them. */
+export function keptListen(
+  before: readonly ListenDefinition[],
+  after: readonly ListenDefinition[],
+): readonly ListenDefinition[] {
+  return before.map((one) => after.find(({ address }) => address === one.address) ?? one);
+}
+
+/** Equality of JSON values: the order of keys does not matter, the order of elements does. */
+function sameValue(a: unknown, b: unknown): boolean {
+  if (Object.is(a, b)) return true;
+  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
+  if (Array.isArray(a) || Array.isArray(b)) {
+    if (!Array.isArray(a) || !Array.isArray(b) || a.length !== b.length) return false;
+    return a.every((element, index) => sameValue(element, b[index]));
+  }
+  const left = a as Record<string, unknown>;
+  const right = b as Record<string, unknown>;
+  const keys = Object.keys(left);
+  if (keys.length !== Object.keys(right).length) return false;
+  return keys.every((key) => Object.hasOwn(right, key) && sameValue(left[key], right[key]));
+}
