@@ -23,7 +23,7 @@ class ConnectionWorld {
   readonly told: string[] = [];
   readonly sessions: Session[] = [];
 
-  /** Somebody who listens and welcomes, or says what `refuse` says. */
+  /** Starts a peer that accepts every HELLO, unless `refuse` returns an error. */
   async listen(address: string, refuse: () => TrunklineError | undefined = () => undefined): Promise<SessionHost> {
     const nothing = () => {};
     const host = new SessionHost({
@@ -67,7 +67,7 @@ class ConnectionWorld {
 
 const busy = () => new TrunklineError('LIMIT_EXCEEDED', 'full', { retryable: true });
 
-test('addresses are tried in order, each for its time, round and round', async () => {
+test('tries addresses in order, each until its timeout, and then starts over', async () => {
   const made = new ConnectionWorld();
   const connection = made.connect([A, B, C], { attempt: 1000 });
   const tried: string[] = [];
@@ -85,7 +85,7 @@ test('addresses are tried in order, each for its time, round and round', async (
   assert.equal(made.world.timers.size, 0);
 });
 
-test('a link that is up and dead is dialled anew, also where there is one address; one that is down is left alone', async () => {
+test('replaces a half-open link to a single address, and leaves reconnecting a closed link to the transport', async () => {
   const made = new ConnectionWorld();
   await made.listen(A);
   const connection = made.connect([A], { attempt: 1000 });
@@ -96,7 +96,7 @@ test('a link that is up and dead is dialled anew, also where there is one addres
   await made.world.advance(60_000);
   assert.equal(connection.state, 'open');
   const links = made.network.links(A);
-  assert.ok(links.length === 1 && links[0] !== dead, 'the dead one is gone, one other is there');
+  assert.ok(links.length === 1 && links[0] !== dead, 'a single new link has replaced the dead one');
   made.network.forget(A);
   made.network.cut(A);
   await made.world.advance(60_000);
@@ -104,7 +104,7 @@ test('a link that is up and dead is dialled anew, also where there is one addres
   assert.deepEqual(made.network.links(A), links);
 });
 
-test('an address whose peer refuses for now is left for the next at once', async () => {
+test('fails over immediately after a retryable rejection', async () => {
   const made = new ConnectionWorld();
   await made.listen(A, busy);
   await made.listen(B);
@@ -114,7 +114,7 @@ test('an address whose peer refuses for now is left for the next at once', async
   assert.equal(connection.address, B);
 });
 
-test('peers that all refuse for now are asked less and less often', async () => {
+test('backs off when every peer rejects the session as retryable', async () => {
   const made = new ConnectionWorld();
   let asked = 0;
   const refuse = () => {
@@ -125,13 +125,13 @@ test('peers that all refuse for now are asked less and less often', async () => 
   await made.listen(B, refuse);
   const connection = made.connect([A, B]);
   await made.world.advance(60_000);
-  assert.ok(asked >= 20 && asked <= 100, `asked ${asked} times in a minute`);
+  assert.ok(asked >= 20 && asked <= 100, `${asked} attempts in one minute`);
   assert.equal(connection.state, 'connecting');
   await connection.close();
   assert.equal(made.world.timers.size, 0);
 });
 
-test('an address has its time besides the wait before HELLO, however long that has become', async () => {
+test('extends the attempt timeout by the backoff before HELLO', async () => {
   for (const addresses of [[A, B], [B]]) {
     const made = new ConnectionWorld();
     let asked = 0;
@@ -140,14 +140,14 @@ test('an address has its time besides the wait before HELLO, however long that h
     const random = { next: () => 0.5, bytes: (length: number) => context.random.bytes(length) };
     const connection = made.connect(addresses, { context: { ...context, random }, attempt: 100, jitter: 10_000 });
     await made.world.advance(60_000);
-    assert.equal(connection.state, 'open', `${addresses}: asked ${asked} times`);
+    assert.equal(connection.state, 'open', `${addresses}: ${asked} attempts`);
     await connection.close();
     await made.world.settle();
     assert.equal(made.world.timers.size, 0);
   }
 });
 
-test('a refusal that is final closes the connection with its code', async () => {
+test('closes the connection with the code of a non-retryable rejection', async () => {
   const made = new ConnectionWorld();
   await made.listen(A, () => new TrunklineError('UNAUTHENTICATED'));
   const connection = made.connect([A]);
@@ -157,7 +157,7 @@ test('a refusal that is final closes the connection with its code', async () => 
   assert.equal(made.world.timers.size, 0);
 });
 
-test('a peer of another version is final for both ends: one says BYE in its own version (M-88)', async () => {
+test('closes the connection on a BYE in another protocol version (M-88)', async () => {
   const made = new ConnectionWorld();
   await made.network.listen(A, {
     onBatch: (link) => {
@@ -169,13 +169,13 @@ test('a peer of another version is final for both ends: one says BYE in its own 
   const connection = made.connect([A]);
   await assert.rejects(Promise.all([connection.ready(), made.world.settle()]), {
     code: 'VERSION_UNSUPPORTED',
-    message: 'the peer speaks version 2, this end 1',
+    message: 'the peer uses protocol version 2, but only version 1 is supported',
   });
   assert.deepEqual(made.told, ['over VERSION_UNSUPPORTED']);
   assert.equal(made.world.timers.size, 0);
 });
 
-test('a RESET costs one round trip, and a peer that resets again and again is asked less and less often', async () => {
+test('reconnects immediately after one RESET, and backs off after repeated RESETs', async () => {
   const made = new ConnectionWorld();
   await made.listen(A);
   const connection = made.connect([A]);
@@ -201,7 +201,7 @@ test('a RESET costs one round trip, and a peer that resets again and again is as
   assert.equal(connection.state, 'open');
 });
 
-test('after a cut the peers come back spread over time (M-22)', async () => {
+test('spreads reconnects over time after a network failure (M-22)', async () => {
   const made = new ConnectionWorld();
   await made.listen(A);
   const connections = Array.from({ length: 10 }, () => made.connect([A]));
@@ -219,12 +219,12 @@ test('after a cut the peers come back spread over time (M-22)', async () => {
     left = waiting;
   }
   assert.equal(left, 0);
-  assert.ok(times.size >= 5, `${times.size} moments`);
+  assert.ok(times.size >= 5, `${times.size} distinct reconnect times`);
 });
 
-test('close resolves in every state, twice too, and leaves no timer', async () => {
+test('close resolves in every state, is idempotent and leaves no timer', async () => {
   const states: [string, (made: ConnectionWorld, connection: Connection) => Promise<unknown>][] = [
-    ['nobody listens', async () => {}],
+    ['no listener', async () => {}],
     ['HELLO is unanswered', async (made) => void (await made.network.listen(A, { onBatch: () => {} }))],
     ['open', async (made) => made.listen(A)],
     [
@@ -236,7 +236,7 @@ test('close resolves in every state, twice too, and leaves no timer', async () =
           .then(() => made.network.cut(A)),
     ],
     ['refused', async (made) => made.listen(A, () => new TrunklineError('FORBIDDEN'))],
-    ['waits to say HELLO again', async (made) => made.listen(A, busy)],
+    ['waiting to retry HELLO', async (made) => made.listen(A, busy)],
   ];
   for (const [name, bring] of states) {
     const made = new ConnectionWorld();
@@ -253,7 +253,7 @@ test('close resolves in every state, twice too, and leaves no timer', async () =
   }
 });
 
-test('a role that gives its connection up from within a call is heeded', async () => {
+test('lets a role close the connection from inside a callback', async () => {
   const made = new ConnectionWorld();
   const host = await made.listen(A);
   let disposed = false;
@@ -285,7 +285,7 @@ test('a role that gives its connection up from within a call is heeded', async (
   const role: Role = {
     ...made.role(),
     onLost: () => {
-      done = again.removeRole(role).then(() => assert.ok(disposed, 'resolved before everything was given back'));
+      done = again.removeRole(role).then(() => assert.ok(disposed, 'resolved before the transport was disposed of'));
     },
   };
   again.addRole(role);
@@ -296,7 +296,7 @@ test('a role that gives its connection up from within a call is heeded', async (
   assert.ok(disposed);
 });
 
-test('a role that closes the connection as it hears of a loss leaves no timer', async () => {
+test('leaves no timer when a role closes the connection in onLost', async () => {
   const made = new ConnectionWorld();
   await made.listen(A);
   const connection = made.connect([A, B]);
@@ -308,7 +308,7 @@ test('a role that closes the connection as it hears of a loss leaves no timer', 
   assert.equal(made.world.timers.size, 0);
 });
 
-test('data and messages that no role knows are consumed and counted', async () => {
+test('consumes data and counts control messages that no role handles', async () => {
   const made = new ConnectionWorld();
   await made.listen(A);
   const connection = made.connect([A]);
@@ -323,7 +323,7 @@ test('data and messages that no role knows are consumed and counted', async () =
   assert.deepEqual(connection.session?.faults, { unexpected: 1 });
 });
 
-test('no session for a second is told once, with every address that was tried; after a loss again', async () => {
+test('reports each outage once after a second, with every address that was tried', async () => {
   const made = new ConnectionWorld();
   const lines: string[] = [];
   const connection = made.connect([A, B], {
@@ -347,7 +347,7 @@ test('no session for a second is told once, with every address that was tried; a
   made.network.cut(B);
   made.network.forget(B);
   await made.world.advance(900);
-  assert.deepEqual(heard, [], 'a short loss is nothing to talk about');
+  assert.deepEqual(heard, [], 'a short outage is not reported');
   await made.world.advance(60_000);
   assert.equal(heard.length, 1);
   assert.match(heard[0]!, /^no provider at .*; still trying$/);

@@ -11,7 +11,7 @@ const step = fc.oneof(
   fc.record({ do: fc.constant('take' as const), count: fc.constant(1) }),
 );
 
-test('a queue gives what it was given, in order, however it is filled and emptied', () => {
+test('Fifo behaves like an array for any sequence of operations', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const queue = new Fifo<number>();

@@ -58,8 +58,8 @@ const messages = loadFixtures<MessageFixture>('messages');
 const batches = loadFixtures<BatchFixture>('batches');
 const MAX = 1048576;
 
-// meta and payload of a fixture are in the JSON form of protobuf; a second implementation, which reads the schema at
-// run time, translates them
+// A fixture's meta and payload are in protobuf's JSON form. They are converted by an independent implementation that
+// loads the schema at run time.
 const schema = protobuf.loadSync(schemaPath);
 const toJson = (message: string, bytes: Uint8Array) => {
   const type = schema.lookupType(`trunkline.${message}`);
@@ -85,7 +85,7 @@ function readHeader(bytes: Uint8Array): MessageFixture['header'] {
   };
 }
 
-/** Decodes the meta bytes and encodes them again; nothing for no meta. */
+/** Decodes a message's metadata and encodes it again. The result is empty if the message has no metadata. */
 function reencodeMeta(bytes: Uint8Array): Uint8Array {
   const meta: Meta = decodeMeta(bytes, metaStart(bytes, 0), bodyStart(bytes, 0));
   return encodeMeta(meta);
@@ -96,7 +96,7 @@ function reencodePayload(message: string, bytes: Uint8Array): Uint8Array {
   const codec = (payload as unknown as Record<string, payload.Codec<Record<string, unknown>>>)[name]!;
   const fields = payload.readPayload(codec, bytes, 0);
   const start = fields.start as payload.Start | undefined;
-  // an absent `start` reads as `kept` from the beginning
+  // An absent `start` decodes as KEPT with sequence 0, so remove it again before encoding.
   if (start?.from === payload.StartFrom.KEPT && start.sequence === 0) delete fields.start;
   return codec.encode(fields);
 }
@@ -136,9 +136,9 @@ for (const fixture of messages) {
   });
 }
 
-test('the fixtures cover every message of the schema and every type that has one', () => {
+test('the fixtures cover every schema message, message type and flag', () => {
   const covered = new Set(messages.flatMap((fixture) => fixture.payload?.message ?? (fixture.meta ? 'Meta' : [])));
-  const parts = ['Value', 'Start', 'PublishRefusal', 'Route']; // stand inside others
+  const parts = ['Value', 'Start', 'PublishRefusal', 'Route']; // These types occur only nested in other messages.
   const declared = schema.lookup('trunkline') as protobuf.Namespace;
   const names = declared.nestedArray.filter((one) => one instanceof protobuf.Type).map((one) => one.name);
   assert.deepEqual(
@@ -180,7 +180,7 @@ for (const fixture of batches) {
   });
 }
 
-test('a batch cut at any byte is refused whole, unless the cut falls between two messages', () => {
+test('rejects a truncated batch unless it ends on a message boundary', () => {
   const all = [...messages.map(({ hex }) => hex), ...batches.filter(({ types }) => types).map(({ hex }) => hex)];
   for (const hex of all) {
     const batch = fromHex(hex);

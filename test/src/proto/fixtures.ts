@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 
 const proto = dirname(createRequire(import.meta.url).resolve('@trunkline/proto')).replace(/dist$/, '');
 
-/** The golden fixtures of `proto/fixtures`, the contract for implementations in other languages. */
+/** Loads golden fixtures from `proto/fixtures`, which are the contract for implementations in other languages. */
 export function loadFixtures<T>(name: string): T[] {
   return JSON.parse(readFileSync(join(proto, 'fixtures', `${name}.json`), 'utf8'));
 }

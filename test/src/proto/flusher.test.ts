@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Flusher, HEADER_BYTES, Outgoing, Type } from '@trunkline/proto';
 
-test('one that fails to flush keeps nobody else from it, and is reported', () => {
+test('reports a failing flush and still flushes the other items', () => {
   const faults: unknown[] = [];
   const flushed: string[] = [];
   const flusher = new Flusher(
@@ -23,7 +23,7 @@ test('one that fails to flush keeps nobody else from it, and is reported', () =>
   assert.equal(faults.length, 1);
 });
 
-test('without anybody who hears of it the failure is thrown, after all others', () => {
+test('throws a flush error after the other items when there is no fault listener', () => {
   const flushed: string[] = [];
   const flusher = new Flusher(() => {});
   flusher.add({
@@ -37,7 +37,7 @@ test('without anybody who hears of it the failure is thrown, after all others', 
   flusher.flush();
 });
 
-test('what is added within a flush is flushed in the same one, and a flush within it disturbs nothing', () => {
+test('flushes an item added during a flush in the same pass, and ignores a nested flush', () => {
   const flushed: string[] = [];
   const flusher = new Flusher(() => {});
   flusher.add({
@@ -52,7 +52,7 @@ test('what is added within a flush is flushed in the same one, and a flush withi
   assert.deepEqual(flushed, ['first', 'second', 'third']);
 });
 
-test('a session that says little holds little memory, one that says much gets room for whole batches', () => {
+test('the send buffer stays small under light load and grows under heavy load', () => {
   const outgoing = new Outgoing();
   const sent: Uint8Array[] = [];
   const link = { send: (batch: Uint8Array) => sent.push(batch) };
@@ -74,5 +74,5 @@ test('a session that says little holds little memory, one that says much gets ro
   outgoing.rest();
   outgoing.message({ type: Type.CREDIT });
   outgoing.flush(link);
-  assert.ok((sent.at(-1)?.buffer.byteLength ?? 0) <= 1024, 'little again');
+  assert.ok((sent.at(-1)?.buffer.byteLength ?? 0) <= 1024, 'the slab is small again after rest()');
 });

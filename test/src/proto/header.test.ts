@@ -41,7 +41,7 @@ const GOLDEN = [
   '0000', // reserved
 ];
 
-test('the bytes of a header are these', () => {
+test('writes a header with the specified byte layout', () => {
   const bytes = new Uint8Array(HEADER_BYTES + 3).fill(0xee);
   const header = { type: Type.RESPONSE, flags: 16, code: 1001, line: 12, generation: 3, metaLength: 2 };
   writeHeader(bytes, 1, 36, { ...header, sequence: MAX_SEQUENCE });
@@ -50,7 +50,7 @@ test('the bytes of a header are these', () => {
   assert.equal(toHex(bytes.subarray(0, 32)), `2000000001140800${'00'.repeat(24)}`);
 });
 
-test('headers are written and read back the same, at any place', () => {
+test('round-trips any header at any offset', () => {
   const u32 = fc.oneof(fc.nat(0xffffffff), fc.constantFrom(0, 2 ** 31 - 1, 2 ** 31, 2 ** 32 - 1));
   const header = fc.record({
     type: fc.constantFrom(...Object.values(Type), 128, 255),
@@ -88,14 +88,14 @@ test('headers are written and read back the same, at any place', () => {
   );
 });
 
-test('all headers of a batch at once are judged as each of them alone', () => {
+test('hasGoodHeaders agrees with headerFault', () => {
   const good = new Uint8Array(80);
   writeHeader(good, 0, 40, { type: Type.RESPONSE, metaLength: 8 });
   writeHeader(good, 40, 40, { type: Type.RESPONSE, metaLength: 8, sequence: MAX_SEQUENCE });
   assert.equal(hasGoodHeaders(good, 40), true);
   assert.equal(hasGoodHeaders(good, 39), false);
   assert.equal(hasGoodHeaders(good.subarray(0, 79), 40), false);
-  // each byte of the second header with each of some values
+  // Set each byte of the second header to each of several boundary values.
   for (let at = 0; at < HEADER_BYTES; at++) {
     for (const value of [0, 1, 2, 7, 8, 9, 10, 11, 31, 32, 40, 41, 127, 128, 255]) {
       const batch = good.slice();
@@ -105,7 +105,7 @@ test('all headers of a batch at once are judged as each of them alone', () => {
   }
 });
 
-test('a stamped sequence and line leave the rest as it was', () => {
+test('overwriting the sequence and line ID leaves the other fields unchanged', () => {
   const bytes = fromHex(GOLDEN.join(''));
   writeU53(bytes, OFFSET.sequence, 2 ** 32 + 5);
   writeU32(bytes, OFFSET.line, 0xfffffffe);
@@ -115,7 +115,7 @@ test('a stamped sequence and line leave the rest as it was', () => {
   assert.equal(toHex(bytes), expected.join(''));
 });
 
-test('headerFault names the field that is bad', () => {
+test('headerFault names the invalid field', () => {
   const good = new Uint8Array(40);
   writeHeader(good, 0, 40, { type: Type.RESPONSE, metaLength: 8 });
   const faultOf = (change: (bytes: Uint8Array) => void, maxMessage = 100) => {
@@ -146,12 +146,12 @@ test('headerFault names the field that is bad', () => {
   assert.equal(set(OFFSET.sequence + 7, 1), 'sequence');
   assert.equal(set(OFFSET.meta, 9), 'meta');
   assert.equal(set(OFFSET.meta, 255, 255), 'meta');
-  assert.equal(set(OFFSET.words, 9), 'meta'); // the extension leaves 4 bytes for 8 of meta
+  assert.equal(set(OFFSET.words, 9), 'meta'); // The extension leaves 4 bytes for 8 bytes of metadata.
   assert.equal(set(OFFSET.reserved, 1), 'reserved');
   assert.equal(set(OFFSET.reserved + 1, 1), 'reserved');
 });
 
-test('a wrong length costs nothing, however large it says to be (F45)', () => {
+test('allocates no memory for an invalid length, however large (F45)', () => {
   const small = new Uint8Array(42);
   for (const length of [0xffffffff, 0x7fffffff, 43, 0]) {
     writeHeader(small, 0, 42, { type: Type.RESPONSE });
@@ -162,7 +162,7 @@ test('a wrong length costs nothing, however large it says to be (F45)', () => {
   }
 });
 
-test('types have names, and are known, data or neither', () => {
+test('names message types and classifies them as known or data', () => {
   assert.equal(typeName(Type.GAP), 'GAP');
   assert.equal(typeName(130), 'APPLICATION(130)');
   assert.equal(typeName(7), 'UNKNOWN(7)');
@@ -177,7 +177,7 @@ test('types have names, and are known, data or neither', () => {
   );
 });
 
-test('a batch is checked to its last message, and holds at least one', () => {
+test('checkBatch validates every message and rejects an empty batch', () => {
   const batch = new Uint8Array(96);
   for (const at of [0, 32, 64]) writeHeader(batch, at, 32, { type: Type.RESET });
   checkBatch(batch, 32);
@@ -186,7 +186,7 @@ test('a batch is checked to its last message, and holds at least one', () => {
   assert.throws(() => checkBatch(new Uint8Array(0), 32), { code: 'BATCH_INVALID', fault: 'short' });
 });
 
-test('random and mutated headers and batches do no harm', () => {
+test('survives fuzzed headers and batches', () => {
   for (const seed of [1, 2, 3]) {
     fuzzHeader(seededRandom(seed), 2000);
     fuzzBatch(seededRandom(seed), 500);

@@ -11,7 +11,7 @@ const step = fc.oneof(
   fc.record({ do: fc.constant('clear' as const), id, value: fc.constant('') }),
 );
 
-test('an IdMap holds what a Map holds', () => {
+test('IdMap behaves like a Map for any sequence of operations', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const map = new Map<number, { value: string }>();
@@ -36,7 +36,7 @@ test('an IdMap holds what a Map holds', () => {
   );
 });
 
-test('what was deleted leaves no place behind', () => {
+test('IdMap is empty and reusable after all entries are deleted', () => {
   const ids = new IdMap<{ id: number }>();
   for (let id = 1; id <= 1000; id++) ids.set(id, { id });
   assert.deepEqual([...ids.values()].slice(0, 3), [{ id: 1 }, { id: 2 }, { id: 3 }]);

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 
 const read = (text: string) => readJson(new TextEncoder().encode(text));
 
-test('integers that a double does not hold are bigints, everything else is what JSON.parse makes of it', () => {
+test('parses unsafe integers as bigints and all other values like JSON.parse', () => {
   const exact: [string, unknown][] = [
     ['9007199254740991', 9007199254740991],
     ['9007199254740992', 9007199254740992n],
@@ -25,7 +25,7 @@ test('integers that a double does not hold are bigints, everything else is what 
   }
 });
 
-test('an integer is found wherever it stands, and however deep', () => {
+test('finds a large integer at any offset and nesting depth', () => {
   for (let before = 0; before < 40; before++) {
     assert.deepEqual(read(`["${'x'.repeat(before)}",9007199254740993,0]`), ['x'.repeat(before), 9007199254740993n, 0]);
   }
@@ -39,7 +39,7 @@ test('an integer is found wherever it stands, and however deep', () => {
   assert.equal(value, 9007199254740993n);
 });
 
-test('what is written reads as the same value, bigints included', () => {
+test('round-trips any JSON value, including bigints', () => {
   const { tree } = fc.letrec((tie) => ({
     tree: fc.oneof(
       { depthSize: 'small' },
@@ -55,7 +55,7 @@ test('what is written reads as the same value, bigints included', () => {
   fc.assert(fc.property(tree, (value) => assert.deepEqual(read(writeJson([value])!), plain([value]))));
 });
 
-/** Negative zero is zero in JSON, and objects have a prototype. */
+/** Normalizes a value as a JSON round trip would: -0 becomes 0, and every object gets a prototype. */
 function plain(value: unknown): unknown {
   if (Object.is(value, -0)) return 0;
   if (Array.isArray(value)) return value.map(plain);
@@ -67,7 +67,7 @@ function plain(value: unknown): unknown {
   return copy;
 }
 
-test('a body with a bigint is JSON with its digits; a cycle is refused', () => {
+test('encodes a bigint in a body exactly and rejects a circular body', () => {
   const { bytes } = encodeBody({ id: 9007199254740993n, at: new Date(0), none: undefined });
   assert.equal(new TextDecoder().decode(bytes), '{"id":9007199254740993,"at":"1970-01-01T00:00:00.000Z"}');
   const cycle: { own?: object; id: bigint } = { id: 1n };

@@ -6,7 +6,7 @@ import { Pair } from './session-ends.js';
 
 const LONG = 8_000_000;
 
-test('a long batch is announced, as not every transport shows its parts', async () => {
+test('announces a large batch in a heartbeat', async () => {
   const pair = await new Pair(new MemoryRuntime(), { heartbeat: 1000 }).open({ credit: 2 * LONG });
   const message = new Uint8Array(LONG);
   writeHeader(message, 0, LONG, { type: Type.RESPONSE, code: 1 });
@@ -24,7 +24,7 @@ test('a long batch is announced, as not every transport shows its parts', async 
   );
 });
 
-test('a peer that announced a long batch may be silent until it is there, but not for ever', async () => {
+test('extends the liveness timeout for an announced large batch, but not indefinitely', async () => {
   const pair = await new Pair(new MemoryRuntime(), { livenessFactor: 3 }).open({ heartbeatMs: 2000 });
   pair.peer.send({ type: Type.HEARTBEAT }, payload.heartbeat.encode({ batches: 0, nextBytes: LONG }));
   await pair.world.advance(30_000);
@@ -33,7 +33,7 @@ test('a peer that announced a long batch may be silent until it is there, but no
   assert.equal(pair.closed?.code, 'SESSION_LOST');
 });
 
-test('a peer that was busy and is heard is measured anew', async () => {
+test('restarts the liveness timeout when a busy peer responds', async () => {
   const pair = await new Pair(new MemoryRuntime(), { livenessFactor: 3, patience: 60_000 }).open({ heartbeatMs: 1000 });
   await pair.world.advance(10_000);
   assert.equal(pair.session.busy, true);

@@ -9,7 +9,7 @@ import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
 test(
-  'lines that nobody reads are dropped and counted, and told once there is room',
+  'drops and counts log lines while the reader is stalled, and reports the count afterwards',
   requires('coreutils'),
   async (t) => {
     const pipe = join(temporaryFolder(t), 'pipe');
@@ -35,12 +35,12 @@ test(
         // The pipe is empty until the next lines are written.
       }
       return text.length === (count - dropped) * 100;
-    }, 'what was not dropped has come');
+    }, 'all lines that were not dropped have arrived');
     assert.deepEqual(
       text.trimEnd().split('\n').map(Number),
       Array.from({ length: count - dropped }, (_, line) => line),
     );
-    await until(() => told.length > 0, 'the loss is told');
+    await until(() => told.length > 0, 'the dropped lines are reported');
     assert.deepEqual(told, [dropped]);
   },
 );

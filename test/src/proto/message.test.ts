@@ -20,7 +20,7 @@ const code = (expected: string) => (error: unknown) => error instanceof Trunklin
 const read = (body: unknown, meta?: Partial<Meta>) =>
   new DataMessage(encodeMessage({ type: Type.RESPONSE, code: 7, line: 8, generation: 9 }, body, meta), 0);
 
-test('a body is nothing, bytes, text or JSON, and comes back as it was (F51)', () => {
+test('round-trips empty, binary, text and JSON bodies (F51)', () => {
   assert.equal(read(undefined).body.length, 0);
   assert.equal(read(undefined).json(), undefined);
   assert.equal(read(new Uint8Array(0)).body.length, 0);
@@ -33,7 +33,7 @@ test('a body is nothing, bytes, text or JSON, and comes back as it was (F51)', (
   assert.equal(read(0).flags, Flag.JSON);
 });
 
-test('the header fields of a message are read where it begins', () => {
+test('reads the header fields of a message at any offset in a batch', () => {
   const first = encodeMessage({ type: Type.RESPONSE, code: 1 }, 'x');
   const second = encodeMessage({
     type: 200,
@@ -51,7 +51,7 @@ test('the header fields of a message are read where it begins', () => {
   );
 });
 
-test('a body can be read in place, without a view of its own', () => {
+test('exposes the position of the body for reading in place', () => {
   for (const meta of [{}, { key: 'ACME', attrs: { a: 1 } }]) {
     const first = encodeMessage({ type: Type.RESPONSE }, 'first');
     const second = encodeMessage({ type: Type.RESPONSE }, 'second', meta);
@@ -62,7 +62,7 @@ test('a body can be read in place, without a view of its own', () => {
   }
 });
 
-test('meta stands between header and body', () => {
+test('writes the metadata between the header and the body', () => {
   const encoder = new MessageEncoder();
   for (const meta of [{ key: 'ACME' }, { key: 'ACME' }, { key: '' }, { tag: 't', attrs: { a: 1 } }, {}]) {
     const target = new Uint8Array(encoder.encode('body', meta));
@@ -74,7 +74,7 @@ test('meta stands between header and body', () => {
   assert.deepEqual([message.tag, message.key, message.contentType, message.json()], ['t', 'k', 'a/b', [1]]);
 });
 
-test('what cannot be encoded or decoded is a coded error', () => {
+test('throws a coded error for a body or metadata that cannot be encoded or decoded', () => {
   const circular: unknown[] = [];
   circular.push(circular);
   for (const body of [circular, () => {}, Symbol('x'), '\ud800'])
@@ -86,7 +86,7 @@ test('what cannot be encoded or decoded is a coded error', () => {
   assert.throws(() => decodeJson(Uint8Array.of(0x7b)), code('BODY_INVALID'));
 });
 
-test('any text and any JSON value survives, short or long', () => {
+test('round-trips any string and any JSON value, short or long', () => {
   const encoder = new MessageEncoder();
   fc.assert(
     fc.property(fc.string({ unit: 'binary', maxLength: 300 }), fc.nat(40), (text, repeat) => {
@@ -110,7 +110,7 @@ test('any text and any JSON value survives, short or long', () => {
   assert.equal(read('é'.repeat(50000)).text(), 'é'.repeat(50000));
 });
 
-test('the quick way to write a meta gives the bytes of the other one', () => {
+test('MetaWriter produces the same bytes as encodeMeta', () => {
   const writer = new MetaWriter();
   const text = fc.oneof(fc.string({ maxLength: 60 }), fc.string({ unit: 'binary', maxLength: 5 }));
   const number = fc.oneof(
@@ -149,7 +149,7 @@ test('the quick way to write a meta gives the bytes of the other one', () => {
   }
 });
 
-test('attributes may send a message while they are read', () => {
+test('an attribute getter may encode another message', () => {
   const encoder = new MessageEncoder();
   const inner = new Uint8Array(100);
   const attrs = {

@@ -31,7 +31,7 @@ const meta = fc.record(
   { requiredKeys: [] },
 );
 
-test('a meta is readable if and only if it can be decoded, also with any of its bytes changed', () => {
+test('isReadableMeta agrees with decodeMeta, including for corrupted and truncated metadata', () => {
   fc.assert(
     fc.property(meta, fc.nat(), fc.integer({ min: 0, max: 255 }), fc.nat(), (given, place, byte, cut) => {
       const bytes = encodeMeta(given);

@@ -18,20 +18,20 @@ const isInvalid = (error: unknown) => error instanceof TrunklineError && error.c
 const decode = (bytes: Uint8Array) => decodeMeta(bytes, 0, bytes.length);
 const trip = (meta: Partial<Meta>) => decode(encodeMeta(meta));
 const tripValue = (value: AttributeValue) => trip({ attrs: { value } }).attrs.value;
-/** Compares content, whatever the prototypes and the kind of byte array. */
+/** Normalizes attributes for comparison, ignoring prototypes and the class of byte arrays. */
 const plain = (attrs: object) =>
   Object.fromEntries(
     Object.entries(attrs).map(([name, value]) => [name, value instanceof Uint8Array ? toHex(value) : value]),
   );
 
-test('nothing is no bytes, and reads as empty fields', () => {
+test('encodes empty metadata as zero bytes and decodes it as empty fields', () => {
   for (const meta of [{}, { tag: '' }, { attrs: {} }, { tag: '', key: '', contentType: '', attrs: {} }, EMPTY_META])
     assert.equal(encodeMeta(meta).length, 0);
   assert.deepEqual(decode(new Uint8Array(0)), EMPTY_META);
   assert.deepEqual(Object.keys(EMPTY_META).sort(), ['attrs', 'contentType', 'key', 'tag']);
 });
 
-test('reads only its own part of a batch', () => {
+test('decodes only the given byte range of a batch', () => {
   const meta = encodeMeta({ tag: 't', key: 'k', contentType: 'text/plain', attrs: { a: 1 } });
   const batch = new Uint8Array(meta.length + 20).fill(0xff);
   batch.set(meta, 7);
@@ -43,7 +43,7 @@ test('reads only its own part of a batch', () => {
   }
 });
 
-test('zero, false and empty are there after decoding (F49, F51)', () => {
+test('preserves zero, false and empty attribute values (F49, F51)', () => {
   const attrs = { v: 0, b: false, s: '', u: 0n, bytes: new Uint8Array(0) };
   const read = trip({ attrs }).attrs;
   assert.deepEqual(plain(read), { v: 0, b: false, s: '', u: 0, bytes: '' });
@@ -51,7 +51,7 @@ test('zero, false and empty are there after decoding (F49, F51)', () => {
   assert.equal(JSON.stringify({ v: read.v, b: read.b, s: read.s }), '{"v":0,"b":false,"s":""}');
 });
 
-test('numbers come back as they were, to 64 bits', () => {
+test('round-trips doubles and 64-bit integers exactly', () => {
   const doubles = [0.1, -101.5, 2 ** 53, 2 ** 60, -(2 ** 63), 1e300, 5e-324, Number.POSITIVE_INFINITY, Number.NaN, -0];
   for (const value of doubles) assert.ok(Object.is(tripValue(value), value), String(value));
   for (const value of [0, 1, -1, 2 ** 31, -(2 ** 31) - 1, 2 ** 32, 2 ** 53 - 1, 1 - 2 ** 53])
@@ -62,7 +62,7 @@ test('numbers come back as they were, to 64 bits', () => {
   for (const value of [2n ** 64n, -(2n ** 63n) - 1n]) assert.throws(() => encodeMeta({ attrs: { value } }), isInvalid);
 });
 
-test('any meta comes back the same', () => {
+test('round-trips any metadata', () => {
   const text = fc.string({ unit: 'binary', maxLength: 20 });
   const value: fc.Arbitrary<AttributeValue> = fc.oneof(
     text,
@@ -88,7 +88,7 @@ test('any meta comes back the same', () => {
   );
 });
 
-test('names are told apart by case and by composition, and are never the prototype (F69)', () => {
+test('distinguishes attribute names by case and Unicode composition, without prototype pollution (F69)', () => {
   const names = [
     'Price',
     'price',
@@ -111,7 +111,7 @@ test('names are told apart by case and by composition, and are never the prototy
   assert.equal(Object.hasOwn(Object.prototype, 'polluted'), false);
 });
 
-test('what cannot be said is refused', () => {
+test('rejects values that cannot be encoded', () => {
   const values: unknown[] = [{}, [], () => 1, Symbol('s'), new Date(), new Float64Array(1), 'half \ud800'];
   for (const value of values) assert.throws(() => encodeMeta({ attrs: { value } } as Partial<Meta>), isInvalid);
   for (const field of ['tag', 'key', 'contentType']) {
@@ -124,7 +124,7 @@ test('what cannot be said is refused', () => {
   assert.equal(encodeMeta({ attrs: { a: undefined, b: null } } as unknown as Partial<Meta>).length, 0);
 });
 
-test('a meta has at most 65,535 bytes', () => {
+test('limits metadata to 65,535 bytes', () => {
   const frame = encodeMeta({ tag: 'x'.repeat(60_000) }).length - 60_000;
   const tag = 'x'.repeat(MAX_META - frame);
   assert.equal(encodeMeta({ tag }).length, MAX_META);
@@ -132,31 +132,31 @@ test('a meta has at most 65,535 bytes', () => {
   assert.throws(() => encodeMeta({ tag: `${tag}x` }), isInvalid);
 });
 
-test('bytes that are no Meta are META_INVALID (F50)', () => {
+test('throws META_INVALID for malformed metadata (F50)', () => {
   for (const hex of [
-    '0a02fffe', // tag that is not UTF-8
-    '1202c328', // key
-    '1a080a02fffe12021002', // attribute name
-    '1a090a0161120 40a02fffe'.replace(' ', ''), // attribute value
-    '2203eda080', // half a surrogate pair
-    '0a05', // longer than it is
-    '0affffffff0f', // length 2^32-1
-    '0a', // no length
-    'ff', // half a tag
-    '0b', // a group that does not end
-    '1a0312010a', // value cut off
-    '00', // field 0
+    '0a02fffe', // Invalid UTF-8 in the tag.
+    '1202c328', // Invalid UTF-8 in the key.
+    '1a080a02fffe12021002', // Invalid UTF-8 in an attribute name.
+    '1a090a0161120 40a02fffe'.replace(' ', ''), // Invalid UTF-8 in an attribute value.
+    '2203eda080', // A lone surrogate in the content type.
+    '0a05', // A length beyond the end of the data.
+    '0affffffff0f', // A length of 2^32-1.
+    '0a', // A missing length.
+    'ff', // A truncated protobuf tag.
+    '0b', // An unterminated protobuf group.
+    '1a0312010a', // A truncated attribute value.
+    '00', // The invalid field number 0.
   ])
     for (const bytes of [fromHex(hex), Buffer.from(hex, 'hex')]) assert.throws(() => decode(bytes), isInvalid, hex);
 });
 
-test('fields of a later version are skipped, the last of two values counts', () => {
+test('skips unknown fields and uses the last of two values', () => {
   assert.equal(decode(fromHex('0a0174f8060a')).tag, 't');
   assert.equal(decode(fromHex('0a01740a0175')).tag, 'u');
-  assert.deepEqual(plain(decode(fromHex('1a0a0a016112050a01781002')).attrs), { a: 1 }); // "x", then 1
-  assert.deepEqual(plain(decode(fromHex('1a030a0161')).attrs), {}); // an attribute without a value
+  assert.deepEqual(plain(decode(fromHex('1a0a0a016112050a01781002')).attrs), { a: 1 }); // The value is set to "x" and then to 1.
+  assert.deepEqual(plain(decode(fromHex('1a030a0161')).attrs), {}); // An attribute without a value.
 });
 
-test('random and mutated payloads do no harm', () => {
+test('survives fuzzed payloads', () => {
   for (const seed of [1, 2, 3]) fuzzPayload(seededRandom(seed), 1000);
 });

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { MAX_DELAY, Timer, Timers } from '@trunkline/proto';
 import { createNodeTimers, NodeAlarm, systemClock, systemRandom, systemUptime } from '@trunkline/proto/node';
 
-/** Runs `script` as a module of its own; the process must end by itself. */
+/** Runs `script` as an ES module in a child process, which must exit on its own, and returns its output. */
 function run(script: string): string {
   const child = spawnSync(process.execPath, ['--input-type=module', '--eval', script], {
     cwd: import.meta.dirname,
@@ -18,7 +18,7 @@ const imports = `
   import { Timer } from '@trunkline/proto';
   import { createNodeTimers } from '@trunkline/proto/node';`;
 
-test('timers fire by themselves, in order and never early', async () => {
+test('Node timers fire automatically, in order and never early', async () => {
   const timers = createNodeTimers();
   const started = systemClock.now();
   const fired: number[] = [];
@@ -35,7 +35,7 @@ test('timers fire by themselves, in order and never early', async () => {
   assert.deepEqual(fired, [0, 1, 12, 30]);
 });
 
-test('one timeout for any number of timers, none when none is active', (t) => {
+test('uses one setTimeout for any number of timers, and none when idle', (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] });
   let time = 0;
   const clock = { now: () => time };
@@ -46,9 +46,9 @@ test('one timeout for any number of timers, none when none is active', (t) => {
   const all = [50, 60, 70, 70].map((delay) => new Timer(owner, delay));
   for (const timer of all) timers.start(timer, timer.kind);
   assert.equal(set.mock.callCount(), 1);
-  for (const timer of all) timers.start(timer, timer.kind); // what heartbeats do: no new timeout
+  for (const timer of all) timers.start(timer, timer.kind); // Restarting timers, as heartbeats do, needs no new timeout.
   assert.equal(set.mock.callCount(), 1);
-  time = 49.5; // Node's timeouts may come a little early
+  time = 49.5; // Node.js timeouts can fire slightly early.
   t.mock.timers.tick(50);
   assert.deepEqual(fired, []);
   time = 50.5;
@@ -62,7 +62,7 @@ test('one timeout for any number of timers, none when none is active', (t) => {
   assert.equal(set.mock.callCount(), before);
 });
 
-test('a deadline beyond what setTimeout takes is reached in pieces', (t) => {
+test('reaches a deadline beyond the setTimeout limit in several steps', (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] });
   let time = 0;
   const clock = { now: () => time };
@@ -86,7 +86,7 @@ test('a deadline beyond what setTimeout takes is reached in pieces', (t) => {
   assert.equal(reached, 1);
 });
 
-test('an earlier deadline replaces the timeout, clear ends it', (t) => {
+test('an earlier deadline replaces the timeout, and clear cancels it', (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] });
   let calls = 0;
   const alarm = new NodeAlarm(() => calls++, { clock: { now: () => 0 } });
@@ -101,7 +101,7 @@ test('an earlier deadline replaces the timeout, clear ends it', (t) => {
   assert.equal(calls, 1);
 });
 
-test('a process ends by itself once its timers are stopped (F28)', () => {
+test('a process exits once its timers are stopped (F28)', () => {
   const output = run(`${imports}
     const timers = createNodeTimers();
     const timer = new Timer({ onTimer() {} });
@@ -124,7 +124,7 @@ test('an active timer keeps the process alive, unless ref is false', () => {
   );
 });
 
-test('a date that jumps moves no timer (F56)', (t) => {
+test('a change of the system date does not affect timers (F56)', (t) => {
   const timers = createNodeTimers();
   const timer = new Timer({ onTimer() {} });
   timers.start(timer, 60_000);
@@ -139,7 +139,7 @@ test('a date that jumps moves no timer (F56)', (t) => {
   timers.stop(timer);
 });
 
-test('systemRandom draws from [0, 1) and gives bytes of its own', () => {
+test('systemRandom returns numbers in [0, 1) and bytes in an unshared buffer', () => {
   for (let round = 0; round < 1000; round++) {
     const value = systemRandom.next();
     assert.ok(value >= 0 && value < 1);
@@ -151,7 +151,7 @@ test('systemRandom draws from [0, 1) and gives bytes of its own', () => {
   assert.equal(systemRandom.bytes(0).length, 0);
 });
 
-test('the uptime goes on in other processes of the machine, and setting the date does not move it', (t) => {
+test('the uptime is consistent across processes and independent of the system date', (t) => {
   const before = systemUptime();
   t.mock.method(Date, 'now', () => 0);
   const script = `import { systemUptime } from '@trunkline/proto/node'; console.log(JSON.stringify(systemUptime()));`;

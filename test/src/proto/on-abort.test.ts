@@ -3,7 +3,7 @@ import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
 import { onAbort, Waiters } from '@trunkline/proto';
 
-test('a signal has one listener for all calls that it ends, and none when they are over', async () => {
+test('uses one abort listener per signal and removes it with the last callback', async () => {
   const controller = new AbortController();
   const { signal } = controller;
   const ended: number[] = [];

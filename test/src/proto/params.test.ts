@@ -37,7 +37,7 @@ for (const { name, json, canonical: text, error } of loadFixtures<ParamsFixture>
   });
 }
 
-test('numbers are those of RFC 8785, appendix B', () => {
+test('formats numbers as in RFC 8785, appendix B', () => {
   const examples: [bits: bigint, text: string][] = [
     [0x0000000000000000n, '0'],
     [0x8000000000000000n, '0'],
@@ -70,7 +70,7 @@ test('numbers are those of RFC 8785, appendix B', () => {
   }
 });
 
-test('no params, empty bytes and bytes as they are', () => {
+test('encodes undefined params as empty and copies byte params unchanged', () => {
   assert.equal(encodeParams(undefined).length, 0);
   assert.equal(encodeParams(new Uint8Array(0)).length, 0);
   assert.equal(decodeParams(new Uint8Array(0)), undefined);
@@ -82,7 +82,7 @@ test('no params, empty bytes and bytes as they are', () => {
   assert.equal(copy[0], 0);
 });
 
-test('a member that is undefined is left out; 0, false and "" are not (F49)', () => {
+test('omits undefined fields but keeps 0, false and "" (F49)', () => {
   assert.equal(canonical({ b: undefined, a: 1 }), '{"a":1}');
   assert.equal(canonical({ v: 0, b: false, s: '', n: null }), '{"b":false,"n":null,"s":"","v":0}');
   assert.equal(
@@ -91,7 +91,7 @@ test('a member that is undefined is left out; 0, false and "" are not (F49)', ()
   );
 });
 
-test('what JSON cannot say is refused, not guessed', () => {
+test('rejects values that JSON cannot represent', () => {
   const cycle: Record<string, unknown> = {};
   cycle.self = { cycle };
   const values: unknown[] = [
@@ -126,7 +126,7 @@ test('what JSON cannot say is refused, not guessed', () => {
   assert.throws(() => encodeParams({ a: [1, Number.NaN] }), /\/a\/1/);
 });
 
-test('nesting ends at the bound, both ways', () => {
+test('limits the nesting depth when encoding and decoding', () => {
   const nested = (depth: number) => '['.repeat(depth) + ']'.repeat(depth);
   assert.equal(canonical(decode(nested(MAX_PARAMS_DEPTH))), nested(MAX_PARAMS_DEPTH));
   for (const depth of [MAX_PARAMS_DEPTH + 1, 1_000_000]) assert.throws(() => decode(nested(depth)), isInvalid);
@@ -136,7 +136,7 @@ test('nesting ends at the bound, both ways', () => {
   refused([value]);
 });
 
-test('large integers keep every digit; 64-bit neighbours are apart (F86)', () => {
+test('keeps large integers exact and adjacent 64-bit values distinct (F86)', () => {
   const values = [2n ** 53n - 1n, 2n ** 53n, 2n ** 53n + 1n, 2n ** 63n - 1n, 2n ** 63n, 2n ** 64n - 1n, -(2n ** 63n)];
   assert.equal(new Set(values.map(canonical)).size, values.length);
   for (const id of values) {
@@ -147,12 +147,12 @@ test('large integers keep every digit; 64-bit neighbours are apart (F86)', () =>
   assert.equal(canonical(7n), canonical(7));
 });
 
-test('bytes that are not UTF-8 are refused', () => {
+test('rejects invalid UTF-8', () => {
   for (const bytes of [[0xff], [0x22, 0xc3, 0x22], [0x22, 0xed, 0xa0, 0x80, 0x22]])
     assert.throws(() => decodeParams(Uint8Array.from(bytes)), isInvalid);
 });
 
-test('numbers at the edge of range', () => {
+test('rejects numbers beyond the range of a double but accepts huge integers', () => {
   assert.throws(() => decode('[1e999]'), isInvalid);
   assert.throws(() => decode('-1e999'), isInvalid);
   const digits = `1${'0'.repeat(400)}`;
@@ -160,12 +160,12 @@ test('numbers at the edge of range', () => {
   assert.equal(canonical(decode(digits)), digits);
 });
 
-test('a very long text is read without trouble', () => {
+test('decodes a very long string', () => {
   const long = '\\"ü'.repeat(400_000);
   assert.equal(decodeParams(encodeParams(long)), long);
 });
 
-/** Any value that params may have; numbers and bigints of one value count as one, absent members as none. */
+/** Generates any valid params value, including bigints and undefined fields. */
 const anyParams = fc.letrec((tie) => ({
   value: fc.oneof(
     { maxDepth: 4, withCrossShrink: true },
@@ -185,7 +185,7 @@ const anyParams = fc.letrec((tie) => ({
 const isNumeric = (value: unknown) => typeof value === 'number' || typeof value === 'bigint';
 const present = (value: object) => Object.keys(value).filter((name) => Reflect.get(value, name) !== undefined);
 
-/** Whether two params are one request: told by structure, without any text. */
+/** Compares two params values structurally, as an independent oracle for request identity. */
 function isSame(a: unknown, b: unknown): boolean {
   if (typeof a === 'object' && a !== null && typeof b === 'object' && b !== null) {
     if (Array.isArray(a) !== Array.isArray(b)) return false;
@@ -193,11 +193,11 @@ function isSame(a: unknown, b: unknown): boolean {
     if (left.length !== right.length) return false;
     return left.every((name) => right.includes(name) && isSame(Reflect.get(a, name), Reflect.get(b, name)));
   }
-  if (isNumeric(a) && isNumeric(b)) return String(a) === String(b); // 1n and 1 are one; 1, '1' and true are not
+  if (isNumeric(a) && isNumeric(b)) return String(a) === String(b); // 1n equals 1, but 1, '1' and true all differ.
   return a === b;
 }
 
-/** The same value, built anew with its members in another order. */
+/** Returns an equivalent value with the fields in reverse order and an extra undefined field. */
 function shuffled(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(shuffled);
   if (typeof value !== 'object' || value === null) return value;
@@ -207,7 +207,7 @@ function shuffled(value: unknown): unknown {
   return Object.assign(Object.fromEntries(turned), { absent: undefined });
 }
 
-test('identity: equal params are equal bytes, other params are other bytes (F21)', () => {
+test('encodes equal params to equal bytes and different params to different bytes (F21)', () => {
   fc.assert(
     fc.property(anyParams, anyParams, (a, b) => {
       assert.deepEqual(encodeParams(shuffled(a)), encodeParams(a));
@@ -253,7 +253,7 @@ test('identity: equal params are equal bytes, other params are other bytes (F21)
   assert.equal(new Set(apart.map((value) => paramsKey(encodeParams(value)))).size, apart.length);
 });
 
-test('what was decoded encodes to the same bytes', () => {
+test('re-encodes decoded params to the same bytes', () => {
   fc.assert(
     fc.property(anyParams, (value) => {
       const bytes = encodeParams(value);
@@ -262,7 +262,7 @@ test('what was decoded encodes to the same bytes', () => {
   );
 });
 
-test('reads and refuses what JSON.parse reads and refuses', () => {
+test('accepts and rejects the same input as JSON.parse', () => {
   const small = fc.jsonValue({ maxDepth: 4 }).map((value) => JSON.stringify(value, null, 1));
   const change = fc.record({
     at: fc.nat(60),
@@ -292,7 +292,7 @@ test('reads and refuses what JSON.parse reads and refuses', () => {
 });
 const toNumber = (_name: string, value: unknown) => (typeof value === 'bigint' ? Number(value) : value);
 
-test('keys are the bytes, one character each', () => {
+test('converts params to a binary string and back', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
       assert.deepEqual(keyBytes(paramsKey(bytes)), bytes);

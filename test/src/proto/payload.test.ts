@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { HEADER_BYTES, paramsKey, payload, singleMessage, Type } from '@trunkline/proto';
 import fc from 'fast-check';
 
-/** Encodes and decodes with the generated code alone. */
+/** A message type of the generated protobuf codec, used as the reference. */
 interface Generated {
   encode(value: object): { finish(): Uint8Array };
 }
@@ -71,14 +71,14 @@ const kinds: Record<string, Kind> = {
   },
 };
 
-/** With plain arrays in the place of bytes, of whatever class they are. */
+/** Converts byte arrays of any class to plain arrays, for comparison. */
 function plain(value: unknown): unknown {
   if (value instanceof Uint8Array) return [...value];
   if (typeof value !== 'object' || value === null) return value;
   return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, plain(member)]));
 }
 
-/** What reading gives, or that there is nothing to read. */
+/** Returns the normalized result of `read`, or 'unreadable' if it throws. */
 function outcome(read: () => object): unknown {
   try {
     return plain(read());
@@ -88,7 +88,7 @@ function outcome(read: () => object): unknown {
 }
 
 for (const [name, { codec, values }] of Object.entries(kinds)) {
-  test(`${name}: the bytes and values are those of the generated codec`, () => {
+  test(`${name}: encodes and decodes like the generated codec`, () => {
     fc.assert(
       fc.property(values, (value) => {
         const encoded = codec.encode(value);
@@ -99,8 +99,8 @@ for (const [name, { codec, values }] of Object.entries(kinds)) {
     );
   });
 
-  test(`${name}: any other bytes are read as the generated codec reads them`, () => {
-    // bytes that look like fields more often than not
+  test(`${name}: decodes arbitrary bytes like the generated codec`, () => {
+    // Bias the input towards bytes that look like field tags.
     const piece = fc.oneof(
       fc.constantFrom(0x08, 0x0a, 0x10, 0x12, 0x18, 0x1a, 0x20, 0x22, 0x2a, 0x30, 0x3a, 0x42, 0x00, 0x01, 0x02, 0x80),
       fc.nat({ max: 255 }),
@@ -120,7 +120,7 @@ for (const [name, { codec, values }] of Object.entries(kinds)) {
   });
 }
 
-test('params of a key are encoded as the bytes it stands for', () => {
+test('writeUpstream encodes a binary string like the equivalent bytes', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 400 }), (params) => {
       const encoded = payload.upstream.encode({ params });
@@ -135,7 +135,7 @@ function writtenBytes({ bytes, length }: payload.Written): number[] {
   return [...bytes.subarray(0, length)];
 }
 
-test('a request is written as it is encoded, whether its params are bytes or text, and read with its key', () => {
+test('writeRequest matches request.encode for byte and string params, and keyedRequest decodes the result', () => {
   const start = { from: payload.StartFrom.AFTER, sequence: 7, epoch: Uint8Array.of(1, 2, 3), count: 300 };
   const more = { filter: 'key == "ä"', returnHandler: 'latest', group: 'g', rate: 3, overflow: 'block' };
   const none = { filter: '', returnHandler: '', group: '', rate: 0, overflow: '' };
@@ -155,7 +155,7 @@ test('a request is written as it is encoded, whether its params are bytes or tex
   );
 });
 
-test('a request with any bytes as params is read with their key', () => {
+test('keyedRequest decodes arbitrary params as a binary string', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (params) => {
       const message = singleMessage({ type: Type.REQUEST }, payload.request.encode({ request: 1, params }));
@@ -164,7 +164,7 @@ test('a request with any bytes as params is read with their key', () => {
   );
 });
 
-test('an acceptance is written as it is encoded', () => {
+test('writeAccepted matches accepted.encode, and keyedAccepted decodes the result', () => {
   const values = fc.record({
     request: fc.nat({ max: 2 ** 32 - 1 }),
     epoch: fc.uint8Array({ maxLength: 200 }),
@@ -188,7 +188,7 @@ test('an acceptance is written as it is encoded', () => {
   );
 });
 
-test('a WELCOME counts although its name, which is for people, was cut inside of a character', () => {
+test('accepts a WELCOME whose display name contains a lone surrogate', () => {
   const welcome = payload.welcome.encode({ nonce: Uint8Array.of(1), name: 'team XYZ', credit: 7 });
   welcome.set([0xed, 0xa0, 0xbd], Buffer.from(welcome).indexOf('XYZ'));
   const { name, credit } = payload.welcome.decode(welcome);

@@ -16,7 +16,7 @@ import {
 } from '@trunkline/proto';
 import { type MemoryLink, MemoryRuntime, memoryPair } from '../support/memory-link.js';
 
-/** An end of a link that does only what a test says, and notes the batches it gets. */
+/** A link endpoint that the test controls. It records the batches it receives. */
 export class Scripted {
   readonly batches: Uint8Array[] = [];
   link!: MemoryLink;
@@ -30,7 +30,7 @@ export class Scripted {
     this.link.send(singleMessage(header, bytes));
   }
 
-  /** Names of the messages that came since the last call. */
+  /** Returns the type names of the messages received since the last call. */
   take(): string[] {
     return this.takeMessages().map(({ type }) => type);
   }
@@ -45,7 +45,7 @@ export class Scripted {
     return messages;
   }
 
-  /** The payloads of one type that came since the last call; the others are forgotten. */
+  /** Returns the payloads of one type received since the last call, and discards other messages. */
   payloads<T>(type: number, codec: payload.Codec<T>): T[] {
     return this.takeMessages()
       .filter((each) => each.type === typeName(type))
@@ -53,7 +53,7 @@ export class Scripted {
   }
 }
 
-/** A session at one end of a link, a scripted peer at the other, and what the session told. */
+/** A session connected to a scripted peer, with a record of the session's events. */
 export class Pair {
   readonly peer = new Scripted();
   readonly told: string[] = [];
@@ -113,7 +113,7 @@ export class Pair {
     this.peer.send({ type: Type.WELCOME }, payload.welcome.encode({ ...defaults, credit: 1000, ...fields }));
   }
 
-  /** Opens the session and forgets what both ends saw until then. */
+  /** Opens the session and clears the events and batches recorded so far. */
   async open(fields: Partial<payload.Welcome> = {}): Promise<this> {
     this.welcome(fields);
     await this.world.settle();
@@ -134,7 +134,7 @@ export class Pair {
 export const response = (body: string, final = false, line = 1): Uint8Array =>
   encodeMessage({ type: Type.RESPONSE, code: 1, line, flags: final ? Flag.FINAL : 0 }, body);
 
-/** Several messages as one batch. */
+/** Concatenates messages into one batch. */
 export function batchOf(...messages: Uint8Array[]): Uint8Array {
   const batch = new Uint8Array(messages.reduce((sum, message) => sum + message.length, 0));
   let at = 0;

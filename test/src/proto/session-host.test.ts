@@ -41,7 +41,7 @@ class HostWorld {
     this.host = new SessionHost({ context: this.context, events, maxSessions: 100_000, ...options });
   }
 
-  /** A peer whose link the host knows nothing of yet. */
+  /** Creates a scripted peer that has no session yet. */
   peer(): Scripted {
     const peer = new Scripted();
     peer.link = new MemoryLink(this.world, 'peer', peer.events);
@@ -63,18 +63,18 @@ class HostWorld {
   }
 }
 
-test('a HELLO whose name or token was cut inside of a character is told so (M-21)', async () => {
+test('rejects a HELLO whose name or token contains a lone surrogate, with the reason (M-21)', async () => {
   const made = new HostWorld();
   for (const field of ['name', 'token']) {
     const hello = payload.hello.encode({ nonce: Uint8Array.of(1), instance: Uint8Array.of(2), [field]: 'team XYZ' });
-    // half a surrogate pair as encoders write it that do not look
+    // Insert a lone surrogate as a non-validating UTF-8 encoder would write it.
     hello.set([0xed, 0xa0, 0xbd], Buffer.from(hello).indexOf('XYZ'));
     const peer = made.peer();
     peer.send({ type: Type.HELLO }, hello);
     await made.world.settle();
     const [bye] = peer.payloads(Type.BYE, payload.bye);
     assert.deepEqual([bye!.code, bye!.retryable], ['REQUEST_INVALID', false]);
-    assert.match(bye!.message, /cut inside of a character/);
+    assert.match(bye!.message, /truncated in the middle of a character/);
   }
   const stranger = made.peer();
   stranger.send({ type: Type.HELLO }, Uint8Array.of(0x1a, 3, 0xff, 0xfe, 0xfd));
@@ -82,7 +82,7 @@ test('a HELLO whose name or token was cut inside of a character is told so (M-21
   assert.deepEqual([stranger.take(), made.open], [[], []]);
 });
 
-test('a HELLO again is welcomed again, one with another nonce begins anew (M-23, M-24)', async () => {
+test('answers a repeated HELLO again, and starts a new session for a new nonce (M-23, M-24)', async () => {
   const made = new HostWorld();
   const peer = made.peer();
   await made.hello(peer);
@@ -101,7 +101,7 @@ test('a HELLO again is welcomed again, one with another nonce begins anew (M-23,
   assert.equal(made.world.timers.size, 0);
 });
 
-test('a HELLO without nonce or instance, or with one that is too long, is dropped and leaves nothing (M-21)', async () => {
+test('drops a HELLO with a missing or oversized nonce or instance ID (M-21)', async () => {
   const made = new HostWorld();
   const long = new Uint8Array(65);
   for (const fields of [
@@ -119,11 +119,11 @@ test('a HELLO without nonce or instance, or with one that is too long, is droppe
   const known = made.peer();
   await made.hello(known);
   await made.hello(known, { nonce: long });
-  assert.equal(made.host.size, 1, 'the running session goes on');
+  assert.equal(made.host.size, 1, 'the existing session stays open');
   assert.deepEqual(made.open[0]?.faults, { payload: 1 });
 });
 
-test('a stranger is told RESET, but not for RESET, BYE or garbage (M-29)', async () => {
+test('replies RESET to a peer without a session, except to RESET, BYE or malformed input (M-29)', async () => {
   const made = new HostWorld();
   const peer = made.peer();
   for (const type of [Type.HEARTBEAT, Type.RESET, Type.BYE]) {
@@ -137,7 +137,7 @@ test('a stranger is told RESET, but not for RESET, BYE or garbage (M-29)', async
   assert.equal(made.host.size, 0);
 });
 
-test('a refused HELLO is told why: too many sessions, credentials, stopping, a heartbeat of 0', async () => {
+test('rejects a HELLO with a code for the session limit, bad credentials, shutdown or a zero heartbeat', async () => {
   const made = new HostWorld({
     maxSessions: 1,
     authenticate: ({ token }) => (token === 'no' ? new TrunklineError('UNAUTHENTICATED') : undefined),
@@ -163,7 +163,7 @@ test('a refused HELLO is told why: too many sessions, credentials, stopping, a h
   assert.equal(made.host.size, 1);
 });
 
-test('a session that is closed while it opens leaves neither session nor link', async () => {
+test('removes the session and its link when the session is closed in onOpen', async () => {
   const made = new HostWorld();
   made.on.onOpen = (session) => session.close('KICKED');
   const peer = made.peer();
@@ -172,11 +172,11 @@ test('a session that is closed while it opens leaves neither session nor link', 
   assert.equal(made.host.size, 0);
   peer.send({ type: Type.HEARTBEAT });
   await made.world.settle();
-  assert.deepEqual(peer.take(), ['RESET'], 'the link was forgotten');
+  assert.deepEqual(peer.take(), ['RESET'], 'the link has no session any more');
   assert.equal(made.world.timers.size, 0);
 });
 
-test('a fault in one session leaves the others alone and flushes go on', async () => {
+test('an internal error ends one session without affecting the others', async () => {
   const faults: unknown[] = [];
   const made = new HostWorld({}, { onFault: (error) => faults.push(error) });
   const [bad, good] = [made.peer(), made.peer()];
@@ -194,7 +194,7 @@ test('a fault in one session leaves the others alone and flushes go on', async (
   assert.equal(made.host.size, 1);
 });
 
-test('when somebody left all sessions are sent to, in bursts', async () => {
+test('pings all sessions in bursts after an unidentified disconnect', async () => {
   const made = new HostWorld();
   const peers: Scripted[] = [];
   for (let count = 0; count < 1000; count++) {
@@ -217,7 +217,7 @@ test('when somebody left all sessions are sent to, in bursts', async () => {
   await made.world.advance(100);
   assert.ok(
     peers.every(({ batches }) => batches.length === 3),
-    'once more for who left meanwhile',
+    'a second sweep covers the disconnect during the first',
   );
   assert.equal(made.world.timers.size, timers);
   made.host.onSuspect();
@@ -225,7 +225,7 @@ test('when somebody left all sessions are sent to, in bursts', async () => {
   assert.equal(made.world.timers.size, 0);
 });
 
-test('a HELLO of another version is told so in ours, and leaves nothing; other messages of one are not answered (M-88)', async () => {
+test('rejects a HELLO of another protocol version with BYE and ignores its other messages (M-88)', async () => {
   const made = new HostWorld();
   const spoiled = (type: number, version: number) => {
     const batch = singleMessage({ type });
@@ -251,7 +251,7 @@ test('a HELLO of another version is told so in ours, and leaves nothing; other m
   assert.deepEqual(peer.take(), []);
   assert.equal(made.host.size, 0);
   assert.equal(made.host.strangers, 7);
-  // within a session it is a fault like any other
+  // Within a session, a HELLO of another version is dropped like any malformed batch.
   const known = made.peer();
   await made.hello(known);
   known.take();
@@ -260,7 +260,7 @@ test('a HELLO of another version is told so in ours, and leaves nothing; other m
   assert.deepEqual([known.take(), made.host.size], [[], 1]);
 });
 
-test('a HELLO behind a BYE waits until everything before the BYE is handled (M-31)', async () => {
+test('ignores a new HELLO until all messages before the previous BYE are processed (M-31)', async () => {
   const made = new HostWorld();
   let handled = 0;
   made.on.onControl = () => {
@@ -282,7 +282,7 @@ test('a HELLO behind a BYE waits until everything before the BYE is handled (M-3
   assert.deepEqual(peer.take(), ['WELCOME']);
 });
 
-test('a peer that is given up for its silence loses its connection, with what waits for it', async () => {
+test('destroys the connection of a peer that times out', async () => {
   const made = new HostWorld();
   const peer = made.peer();
   await made.hello(peer);
@@ -293,7 +293,7 @@ test('a peer that is given up for its silence loses its connection, with what wa
   assert.equal(abandoned, 1);
 });
 
-test('a HELLO whose token takes its time is answered once, and costs nothing when its peer leaves (M-23)', async () => {
+test('authenticates a repeated HELLO once, and discards the result if the peer disconnects (M-23)', async () => {
   const answers: ((admission: object | TrunklineError) => void)[] = [];
   const authenticate = () => new Promise<object | TrunklineError>((resolve) => answers.push(resolve));
   const made = new HostWorld({ authenticate, maxSessions: 2 });
@@ -313,7 +313,7 @@ test('a HELLO whose token takes its time is answered once, and costs nothing whe
   await made.hello(gone);
   const third = made.peer();
   await made.hello(third);
-  assert.deepEqual(third.take(), ['BYE'], 'those that are asked count as sessions');
+  assert.deepEqual(third.take(), ['BYE'], 'pending authentications count towards the session limit');
   gone.link!.close();
   made.host.onDown((gone.link as MemoryLink).peer!, 'gone');
   answers[1]!(who);

@@ -8,9 +8,9 @@ import { batchOf, Pair, response } from './session-ends.js';
 const ENDS = ['BYE', 'RESET', 'wrong HEARTBEAT'];
 
 interface Plan {
-  /** Each batch as its messages, with the time that goes by before the next one, ms. */
+  /** The message kinds of each batch, and the pause in milliseconds before the next batch. */
   readonly batches: readonly { readonly kinds: readonly string[]; readonly pause: number }[];
-  /** What handling the messages costs, ms, one after the other and again from the start. */
+  /** Processing time of successive messages in milliseconds. The list repeats. */
   readonly costs: readonly number[];
 }
 
@@ -31,7 +31,7 @@ const plan: fc.Arbitrary<Plan> = fc.record({
   costs: fc.array(fc.constantFrom(0, 0, 0, 0.01, 0.3, 2, 25), { minLength: 1, maxLength: 40 }),
 });
 
-/** What the session tells of the plan, message by message. */
+/** Runs a plan and returns the session's events, one per message. */
 async function run({ batches, costs }: Plan, cost: boolean): Promise<string[]> {
   const seen: string[] = [];
   const pair = await new Pair(new MemoryRuntime(), { heartbeat: 1e6 }).open({ heartbeatMs: 1e6, credit: 0 });
@@ -75,11 +75,11 @@ async function run({ batches, costs }: Plan, cost: boolean): Promise<string[]> {
     peer.link.send(batchOf(...each.map((kind) => message(kind, sent))));
     await world.settle();
     if (cost && pause > 0) await world.advance(pause);
-    // a peer says nothing behind its end
+    // A peer sends nothing after it has ended the session.
     if (ENDS.includes(each[0]!)) break;
   }
   for (let turn = 0; session.behind; turn++) {
-    assert.ok(turn < 100_000, 'it comes to an end');
+    assert.ok(turn < 100_000, 'the deferred messages are eventually processed');
     world.timers.advance();
   }
   await world.settle();
@@ -93,7 +93,7 @@ async function run({ batches, costs }: Plan, cost: boolean): Promise<string[]> {
   return seen;
 }
 
-test('whatever comes and whatever it costs: the same is handed over in the same order, in parts or not', async () => {
+test('delivers the same messages in the same order with and without time slicing', async () => {
   await fc.assert(
     fc.asyncProperty(plan, async (each) => {
       assert.deepEqual(await run(each, true), await run(each, false));
@@ -102,7 +102,7 @@ test('whatever comes and whatever it costs: the same is handed over in the same 
   );
 });
 
-test('the property sees parts at all', async () => {
+test('the costs used in the property test do trigger time slicing', async () => {
   const pair = await new Pair().open({ heartbeatMs: 1e6 });
   pair.on.onData = (_session, _batch, _start, _end, count) => {
     pair.world.time += count;

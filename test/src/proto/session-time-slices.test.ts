@@ -4,7 +4,7 @@ import { LONGEST_TURN, OFFSET, payload, readU32, singleMessage, Timer, Turns, Ty
 import { MemoryRuntime } from '../support/memory-link.js';
 import { batchOf, Pair, response } from './session-ends.js';
 
-/** Handling a message takes `cost` ms of the virtual clock. */
+/** Makes each data message take `cost` milliseconds of virtual time. */
 function expensive(pair: Pair, cost: number): Pair {
   pair.on.onData = (_session, _batch, _start, _end, count) => {
     pair.world.time += cost * count;
@@ -14,11 +14,11 @@ function expensive(pair: Pair, cost: number): Pair {
 
 const many = (count: number, line = 1) => batchOf(...Array.from({ length: count }, () => response('x', false, line)));
 
-/** Messages of the runs that were told, in all. */
+/** Returns the total number of data messages delivered so far. */
 const messages = (pair: Pair) =>
   pair.told.reduce((sum, told) => sum + (told.startsWith('data ') ? Number(told.slice(5)) : 0), 0);
 
-/** Whoever wants a turn at every ms: how long it had to wait at most, ms. */
+/** Runs a 1 ms timer and records the longest time it had to wait, in milliseconds. */
 function watch(world: MemoryRuntime): { longest: number; turns: number; stop(): void } {
   const seen = { longest: 0, turns: 0, stop: () => world.timers.stop(timer) };
   let last = world.time;
@@ -34,17 +34,17 @@ function watch(world: MemoryRuntime): { longest: number; turns: number; stop(): 
   return seen;
 }
 
-test('a batch that is expensive to handle is handled in parts, and timers have their turn between', async () => {
+test('processes an expensive batch in time slices and runs timers in between', async () => {
   const pair = expensive(await new Pair(new MemoryRuntime(), { heartbeat: 100 }).open({ heartbeatMs: 10_000 }), 2);
   const { world, session, peer } = pair;
   peer.link.send(many(2500));
   await world.settle();
   assert.ok(session.behind);
-  assert.ok(messages(pair) < 50, 'the first part, whose cost was not known');
+  assert.ok(messages(pair) < 50, 'the first slice is small because the cost is unknown');
   const seen = watch(world);
   await world.advance(4000);
-  assert.ok(seen.longest <= LONGEST_TURN * 1.5 + 2, `a turn of ${seen.longest} ms`);
-  assert.ok(messages(pair) > 1500, 'nothing is lost of the time');
+  assert.ok(seen.longest <= LONGEST_TURN * 1.5 + 2, `a time slice of ${seen.longest} ms`);
+  assert.ok(messages(pair) > 1500, 'slicing wastes little processing time');
   const beats = peer.payloads(Type.HEARTBEAT, payload.heartbeat);
   assert.ok(beats.length > 30, `${beats.length} heartbeats`);
   await world.advance(2000);
@@ -52,10 +52,10 @@ test('a batch that is expensive to handle is handled in parts, and timers have t
   assert.equal(messages(pair), 2500);
   assert.equal(session.messagesIn, 2500);
   assert.ok(!session.behind);
-  assert.equal(world.timers.size, 2, 'heartbeat and liveness');
+  assert.equal(world.timers.size, 2, 'only the heartbeat and liveness timers remain');
 });
 
-test('a single message is the least part', async () => {
+test('processes at least one message per time slice', async () => {
   const pair = expensive(await new Pair().open({ heartbeatMs: 100_000 }), 50);
   pair.peer.link.send(many(40));
   await pair.world.settle();
@@ -63,10 +63,10 @@ test('a single message is the least part', async () => {
   await pair.world.advance(5000);
   seen.stop();
   assert.equal(messages(pair), 40);
-  assert.ok(seen.longest <= 52, `a turn of ${seen.longest} ms`);
+  assert.ok(seen.longest <= 52, `a time slice of ${seen.longest} ms`);
 });
 
-test('what is cheap stays in runs as long as they come; one of another line is cut once', async () => {
+test('keeps cheap runs whole and splits a run once when the line ID changes', async () => {
   const pair = await new Pair().open();
   const { world, peer, told } = pair;
   for (let count = 0; count < 2; count++) peer.link.send(many(2500));
@@ -80,7 +80,7 @@ test('what is cheap stays in runs as long as they come; one of another line is c
   assert.deepEqual(told, ['data 32', 'data 968', 'data 32', 'data 968']);
 });
 
-test('a line that is expensive does not profit from one that is cheap', async () => {
+test('measures an expensive line separately from a cheap one', async () => {
   const pair = await new Pair(new MemoryRuntime(), { heartbeat: 1000 }).open({ heartbeatMs: 100_000 });
   const { world, peer } = pair;
   pair.on.onData = (_session, batch, start, _end, count) => {
@@ -92,10 +92,10 @@ test('a line that is expensive does not profit from one that is cheap', async ()
   await world.advance(4000);
   seen.stop();
   assert.equal(messages(pair), 9000);
-  assert.ok(seen.longest <= 32 * 2 + LONGEST_TURN, `a turn of ${seen.longest} ms`);
+  assert.ok(seen.longest <= 32 * 2 + LONGEST_TURN, `a time slice of ${seen.longest} ms`);
 });
 
-test('later batches wait behind, control among them, and the heartbeat counts what came before it (M-26)', async () => {
+test('keeps later batches and control messages in order, and checks heartbeat counts in that order (M-26)', async () => {
   const pair = expensive(await new Pair().open({ heartbeatMs: 100_000, credit: 0 }), 5);
   const { world, session, peer, told } = pair;
   peer.link.send(many(100));
@@ -110,7 +110,7 @@ test('later batches wait behind, control among them, and the heartbeat counts wh
   assert.deepEqual(session.faults, { length: 1 });
   assert.equal(session.credit, 0);
   await world.advance(1000);
-  assert.equal(session.lastReceived, lastReceived, 'when it came, not when it was handled');
+  assert.equal(session.lastReceived, lastReceived, 'lastReceived is the time of arrival, not of processing');
   assert.equal(session.state, 'open');
   assert.deepEqual(
     told.filter((each) => !each.startsWith('data')),
@@ -121,11 +121,11 @@ test('later batches wait behind, control among them, and the heartbeat counts wh
   peer.link.send(many(100));
   pair.beat(9);
   await world.advance(1000);
-  assert.equal(pair.closed?.code, 'SESSION_LOST', 'a wrong count is found behind what waited');
+  assert.equal(pair.closed?.code, 'SESSION_LOST', 'a wrong count is detected after the deferred messages');
   assert.equal(messages(pair), 203);
 });
 
-test('a peer is not lost while what it sent waits, for as long as it is heard (M-28)', async () => {
+test('keeps a session with deferred messages open only while heartbeats arrive (M-28)', async () => {
   const pair = expensive(await new Pair(new MemoryRuntime(), { heartbeat: 100_000 }).open({ heartbeatMs: 100 }), 5);
   const { world, peer } = pair;
   peer.link.send(many(1000));
@@ -141,10 +141,10 @@ test('a peer is not lost while what it sent waits, for as long as it is heard (M
   assert.ok(handled < 1000);
   assert.equal(world.timers.size, 0);
   await world.advance(1000);
-  assert.equal(messages(pair), handled, 'what waits is dropped with the session');
+  assert.equal(messages(pair), handled, 'deferred messages are dropped with the session');
 });
 
-test('credit is granted as messages are handled, so that a window never stays closed', async () => {
+test('grants credit while deferred messages are processed', async () => {
   const pair = expensive(
     await new Pair(new MemoryRuntime(), { receiveWindow: 4000 }).open({ heartbeatMs: 100_000 }),
     5,
@@ -168,7 +168,7 @@ test('credit is granted as messages are handled, so that a window never stays cl
   assert.equal(session.state, 'open');
 });
 
-test('a link that is down takes what waits with it, and leaves nothing', async () => {
+test('drops deferred messages and timers when the link goes down', async () => {
   const pair = expensive(await new Pair().open({ heartbeatMs: 100_000 }), 5);
   pair.peer.link.send(many(100));
   pair.peer.send({ type: Type.OFFER });
@@ -184,21 +184,21 @@ test('a link that is down takes what waits with it, and leaves nothing', async (
   assert.ok(!pair.session.behind);
 });
 
-test('a peer that said BYE and left is heard to the end (M-31)', async () => {
+test('processes all deferred messages of a peer that sent BYE and disconnected (M-31)', async () => {
   const pair = expensive(await new Pair(new MemoryRuntime(), { heartbeat: 100_000 }).open({ heartbeatMs: 20 }), 5);
   pair.peer.link.send(many(100));
   pair.peer.send({ type: Type.BYE }, payload.bye.encode({ code: 'KICKED', message: 'why', retryable: false }));
   await pair.world.settle();
   pair.peer.link.cut();
   await pair.world.advance(200);
-  assert.equal(pair.session.state, 'open', 'neither the link nor the silence ends it');
+  assert.equal(pair.session.state, 'open', 'neither the disconnect nor the timeout ends the session');
   await pair.world.advance(1000);
   assert.equal(messages(pair), 100);
   assert.deepEqual(pair.closed, { code: 'KICKED', retryable: false, message: 'why' });
   assert.equal(pair.world.timers.size, 0);
 });
 
-test('a session that is closed while something waits drops it', async () => {
+test('drops deferred messages when the session is closed', async () => {
   for (const how of ['from outside', 'by a handler'] as const) {
     const pair = expensive(await new Pair().open({ heartbeatMs: 100_000 }), 5);
     const { world, session, peer, told } = pair;
@@ -221,7 +221,7 @@ test('a session that is closed while something waits drops it', async () => {
   }
 });
 
-test('a fault in a later part ends the session alone', async () => {
+test('an internal error in a later time slice ends only that session', async () => {
   const faults: unknown[] = [];
   const world = new MemoryRuntime();
   const turns = new Turns(world.clock, world.timers);
@@ -245,7 +245,7 @@ test('a fault in a later part ends the session alone', async () => {
   assert.equal(turns.size, 0);
 });
 
-test('many sessions with something expensive share a turn, and one without goes on', async () => {
+test('expensive sessions share time slices fairly and do not block a cheap session', async () => {
   const world = new MemoryRuntime();
   const turns = new Turns(world.clock, world.timers);
   const pairs: Pair[] = [];
@@ -264,14 +264,14 @@ test('many sessions with something expensive share a turn, and one without goes 
   assert.equal(messages(quick), 5);
   await world.advance(2000);
   const least = Math.min(...pairs.map(messages));
-  assert.ok(least > 32 && Math.max(...pairs.map(messages)) < least + 30, 'each in its turn');
+  assert.ok(least > 32 && Math.max(...pairs.map(messages)) < least + 30, 'the sessions progress evenly');
   await world.advance(6000);
   seen.stop();
   assert.ok(pairs.every((pair) => messages(pair) === 100));
-  assert.ok(seen.longest <= LONGEST_TURN * 1.5 + 4, `a turn of ${seen.longest} ms`);
+  assert.ok(seen.longest <= LONGEST_TURN * 1.5 + 4, `a time slice of ${seen.longest} ms`);
 });
 
-test('what waits is bounded: of a peer that sends on and on, as much is handled as comes', async () => {
+test('limits the deferred bytes of a peer that keeps sending', async () => {
   const limits = { receiveWindow: 20_000, maxMessage: 20_000 };
   const pair = expensive(await new Pair(new MemoryRuntime(), limits).open({ heartbeatMs: 1_000_000 }), 5);
   const { world, peer } = pair;
@@ -281,7 +281,7 @@ test('what waits is bounded: of a peer that sends on and on, as much is handled 
     peer.send({ type: Type.OFFER });
     await world.settle();
     const waiting = sent * 50 - messages(pair);
-    assert.ok(waiting * one <= 40_000 + 50 * one, `${waiting * one} bytes wait`);
+    assert.ok(waiting * one <= 40_000 + 50 * one, `${waiting * one} bytes are deferred`);
   }
   assert.ok(pair.session.behind);
   await world.advance(10_000);
@@ -289,7 +289,7 @@ test('what waits is bounded: of a peer that sends on and on, as much is handled 
   assert.equal(pair.told.filter((each) => each === 'OFFER').length, 100);
 });
 
-test('a batch that comes while one is being handled waits behind it', async () => {
+test('defers a batch that arrives while another is being processed', async () => {
   const pair = await new Pair().open();
   const { session, told } = pair;
   pair.on.onControl = (_session, type) => {
@@ -300,7 +300,7 @@ test('a batch that comes while one is being handled waits behind it', async () =
   assert.ok(!session.behind);
 });
 
-test('what a later part sends leaves with it', async () => {
+test('flushes the output of a later time slice', async () => {
   const pair = await new Pair().open({ heartbeatMs: 100_000 });
   const { world, session, peer } = pair;
   pair.on.onData = (_session, _batch, _start, _end, count) => {
@@ -315,7 +315,7 @@ test('what a later part sends leaves with it', async () => {
   assert.ok(peer.take().length >= 1);
 });
 
-test('one that fails in its turn does not take the turn of the others', () => {
+test('a task that throws does not stop the other scheduled tasks', () => {
   const world = new MemoryRuntime();
   const turns = new Turns(world.clock, world.timers);
   const done: string[] = [];

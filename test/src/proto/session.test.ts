@@ -6,7 +6,7 @@ import { batchOf, Pair, response } from './session-ends.js';
 
 const bye = (code: string, retryable = false) => payload.bye.encode({ code, message: 'why', retryable });
 
-test('HELLO is repeated with the same nonce, after waits that double with jitter, until WELCOME (M-19)', async () => {
+test('retries HELLO with the same nonce and jittered exponential backoff until WELCOME (M-19)', async () => {
   const pair = new Pair(new MemoryRuntime(), { helloAfter: 100, helloCap: 1000 });
   const { world, peer } = pair;
   const times: number[] = [];
@@ -29,10 +29,10 @@ test('HELLO is repeated with the same nonce, after waits that double with jitter
   }
   await pair.open();
   assert.equal(pair.session.state, 'open');
-  assert.equal(world.timers.size, 2, 'heartbeat and liveness');
+  assert.equal(world.timers.size, 2, 'only the heartbeat and liveness timers remain');
 });
 
-test('a connecting session acts on its WELCOME and on BYE only (M-16, M-20)', async () => {
+test('a connecting session ignores everything except its WELCOME and BYE (M-16, M-20)', async () => {
   const pair = new Pair();
   pair.peer.send({ type: Type.RESET });
   pair.peer.send({ type: Type.REQUEST, code: 1 });
@@ -49,7 +49,7 @@ test('a connecting session acts on its WELCOME and on BYE only (M-16, M-20)', as
   assert.equal(pair.world.timers.size, 0);
 });
 
-test('a second or a late WELCOME changes nothing and is not counted (M-25)', async () => {
+test('ignores a duplicate or late WELCOME and does not count it as a batch (M-25)', async () => {
   const pair = await new Pair().open({ credit: 500 });
   pair.session.sendData(response('x'), 0, response('x').length, 1);
   const { credit } = pair.session;
@@ -62,7 +62,7 @@ test('a second or a late WELCOME changes nothing and is not counted (M-25)', asy
   assert.equal(pair.session.peerMaxMessage, 65536);
 });
 
-test('a HEARTBEAT with the count of what came keeps the session, another one resets it (M-26)', async () => {
+test('resets the session when a HEARTBEAT has the wrong batch count (M-26)', async () => {
   const pair = await new Pair().open();
   pair.peer.link.send(batchOf(response('a'), response('b')));
   pair.beat(1);
@@ -79,7 +79,7 @@ test('a HEARTBEAT with the count of what came keeps the session, another one res
   assert.equal(pair.world.timers.size, 0);
 });
 
-test('what is sent is counted by the heartbeats, which come however busy the session is (M-27)', async () => {
+test('sends heartbeats with the batch count, even while other messages are being sent (M-27)', async () => {
   const pair = await new Pair(new MemoryRuntime(), { heartbeat: 100 }).open({ heartbeatMs: 100_000 });
   const beats: number[] = [];
   for (let step = 0; step < 10; step++) {
@@ -87,11 +87,11 @@ test('what is sent is counted by the heartbeats, which come however busy the ses
     await pair.world.advance(50);
     beats.push(...pair.peer.payloads(Type.HEARTBEAT, payload.heartbeat).map(({ batches }) => batches));
   }
-  // two batches of requests and the heartbeat itself in each period
+  // Each interval has two request batches plus the heartbeat itself.
   assert.deepEqual(beats, [2, 5, 8, 11, 14]);
 });
 
-test('a bad message drops its whole batch and nothing else (M-10)', async () => {
+test('drops only the batch that contains a malformed message (M-10)', async () => {
   const pair = await new Pair().open();
   const bad = response('bad');
   bad[4] = 9;
@@ -102,7 +102,7 @@ test('a bad message drops its whole batch and nothing else (M-10)', async () => 
   assert.deepEqual(pair.session.faults, { version: 1 });
 });
 
-test('data is handed over in runs of one line; boundaries stand alone', async () => {
+test('delivers data in runs of one line ID, and a FINAL message alone', async () => {
   const pair = await new Pair().open();
   const two = response('b', false, 2);
   pair.peer.link.send(batchOf(response('a'), response('a'), two, response('a'), response('end', true), response('a')));
@@ -110,7 +110,7 @@ test('data is handed over in runs of one line; boundaries stand alone', async ()
   assert.deepEqual(pair.told, ['data 2', 'data 1', 'data 1', 'data 1', 'data 1']);
 });
 
-test('credit may be overshot by one message; then nothing is taken until more is granted (M-35, M-39)', async () => {
+test('lets one message exceed the credit, then blocks until more is granted (M-35, M-39)', async () => {
   const pair = await new Pair().open({ credit: 100 });
   const { session } = pair;
   assert.ok(session.reserveData(90) >= 0);
@@ -121,12 +121,12 @@ test('credit may be overshot by one message; then nothing is taken until more is
   pair.credit(150);
   pair.credit(100);
   await pair.world.settle();
-  assert.deepEqual(pair.told, [], 'still below zero, and a limit that goes back is ignored');
+  assert.deepEqual(pair.told, [], 'credit is still negative, and a lower limit is ignored');
   assert.equal(session.credit, -30);
   pair.credit(300);
   pair.credit(400);
   await pair.world.settle();
-  assert.deepEqual(pair.told, ['credit 120'], 'told once');
+  assert.deepEqual(pair.told, ['credit 120'], 'onCredit is called once');
   assert.equal(session.credit, 220);
   pair.credit(Number.MAX_SAFE_INTEGER);
   pair.credit(Number.MAX_SAFE_INTEGER);
@@ -134,14 +134,14 @@ test('credit may be overshot by one message; then nothing is taken until more is
   assert.equal(session.credit, Number.MAX_SAFE_INTEGER - 180);
 });
 
-test('a session that begins without any credit hears of the first that comes', async () => {
+test('calls onCredit for the first credit of a session that started with none', async () => {
   const pair = await new Pair().open({ credit: 0 });
   pair.credit(10);
   await pair.world.settle();
   assert.deepEqual(pair.told, ['credit 10']);
 });
 
-test('a fast stream is granted credit in large steps, and what it then left soon after (M-38)', async () => {
+test('grants credit to a fast stream in large steps, and the remainder shortly after (M-38)', async () => {
   const pair = await new Pair().open();
   const { session, peer, world } = pair;
   const window = pair.context.limits.receiveWindow;
@@ -149,8 +149,8 @@ test('a fast stream is granted credit in large steps, and what it then left soon
   const KIB = 1024;
   session.consume(32 * KIB);
   await world.settle();
-  assert.deepEqual(granted(), [32 * KIB], 'at once after a pause');
-  assert.equal(world.timers.size, 2, 'there is nothing more to tell');
+  assert.deepEqual(granted(), [32 * KIB], 'credit is granted immediately after an idle period');
+  assert.equal(world.timers.size, 2, 'no further CREDIT is scheduled');
   for (let count = 0; count < 32; count++) session.consume(64 * KIB);
   session.consume(40 * KIB);
   await world.settle();
@@ -158,14 +158,14 @@ test('a fast stream is granted credit in large steps, and what it then left soon
   await world.advance(15);
   assert.deepEqual(granted(), []);
   await world.advance(10);
-  assert.deepEqual(granted(), [2120 * KIB], 'the rest');
+  assert.deepEqual(granted(), [2120 * KIB], 'the remainder is granted');
   session.consume(31 * KIB);
   await world.advance(100);
   assert.deepEqual(granted(), []);
-  assert.equal(world.timers.size, 2, 'no timer runs on');
+  assert.equal(world.timers.size, 2, 'the credit timer has stopped');
 });
 
-test('what is consumed is granted again in steps, and a closed session grants nothing (M-38)', async () => {
+test('grants consumed bytes in steps, and none after the session is closed (M-38)', async () => {
   const pair = await new Pair(new MemoryRuntime(), { receiveWindow: 4000 }).open();
   const { session, peer, world } = pair;
   session.consume(999);
@@ -184,7 +184,7 @@ test('what is consumed is granted again in steps, and a closed session grants no
   assert.deepEqual(peer.take(), ['BYE']);
 });
 
-test('a peer that is silent for its own heartbeats times the factor is lost, not earlier (M-28)', async () => {
+test('times out a peer after exactly livenessFactor times its heartbeat interval (M-28)', async () => {
   const pair = await new Pair(new MemoryRuntime(), { livenessFactor: 3, heartbeat: 100_000 }).open({
     heartbeatMs: 100,
   });
@@ -197,7 +197,7 @@ test('a peer that is silent for its own heartbeats times the factor is lost, not
   assert.equal(pair.world.timers.size, 0);
 });
 
-test('a heartbeat of 1 ms or of 2^32-1 ms in WELCOME neither spins nor overflows', async () => {
+test('clamps a heartbeat interval of 1 ms or 2^32-1 ms in WELCOME', async () => {
   const none = await new Pair(new MemoryRuntime(), { heartbeat: 100_000 }).open({ heartbeatMs: 1 });
   await none.world.advance(29);
   assert.equal(none.session.state, 'open');
@@ -208,7 +208,7 @@ test('a heartbeat of 1 ms or of 2^32-1 ms in WELCOME neither spins nor overflows
   assert.equal(most.session.state, 'open');
 });
 
-test('BYE ends with its code; one that is not known reads as CLOSED (M-32)', async () => {
+test('ends the session with the code of a BYE, or CLOSED for an unknown code (M-32)', async () => {
   for (const [code, retryable, read] of [
     ['KICKED', false, 'KICKED'],
     ['SHUTTING_DOWN', true, 'SHUTTING_DOWN'],
@@ -221,11 +221,11 @@ test('BYE ends with its code; one that is not known reads as CLOSED (M-32)', asy
     await pair.world.settle();
     assert.deepEqual([pair.closed?.code, pair.closed?.retryable], [read, retryable]);
     assert.deepEqual(pair.told, ['closed']);
-    assert.deepEqual(pair.peer.take(), [], 'not answered');
+    assert.deepEqual(pair.peer.take(), [], 'BYE gets no reply');
   }
 });
 
-test('RESET ends an open session as lost (M-30)', async () => {
+test('RESET ends an open session with SESSION_LOST (M-30)', async () => {
   const pair = await new Pair().open();
   pair.peer.send({ type: Type.RESET });
   await pair.world.settle();
@@ -233,7 +233,7 @@ test('RESET ends an open session as lost (M-30)', async () => {
   assert.equal(pair.session.state, 'closed');
 });
 
-test('close works in every state, once, with BYE as the last batch (M-31)', async () => {
+test('close is idempotent in every state and sends BYE as the last batch (M-31)', async () => {
   const connecting = new Pair();
   connecting.session.close();
   await connecting.world.settle();
@@ -255,7 +255,7 @@ test('close works in every state, once, with BYE as the last batch (M-31)', asyn
   assert.deepEqual(connecting.peer.take(), []);
 });
 
-test('a session that is closed by what hears of a message reads no further in its batch', async () => {
+test('stops processing a batch when a callback closes the session', async () => {
   const pair = await new Pair().open();
   pair.on.onData = (session) => session.close();
   pair.peer.link.send(batchOf(response('a', true), response('b', true), singleMessage({ type: Type.REQUEST })));
@@ -263,7 +263,7 @@ test('a session that is closed by what hears of a message reads no further in it
   assert.deepEqual(pair.told, ['data 1', 'closed']);
 });
 
-test('a fault while a message is handled ends this session alone, and is reported', async () => {
+test('reports an exception from a message callback and resets the session', async () => {
   const faults: unknown[] = [];
   const pair = await new Pair(new MemoryRuntime(), {}, { onFault: (error) => faults.push(error) }).open();
   pair.on.onControl = () => {
@@ -281,7 +281,7 @@ test('a fault while a message is handled ends this session alone, and is reporte
   assert.equal(pair.world.timers.size, 0);
 });
 
-test('without anybody who hears of faults they are thrown', async () => {
+test('throws an internal error when there is no fault listener', async () => {
   const pair = await new Pair().open();
   pair.on.onControl = () => {
     throw new Error('a bug');
@@ -289,7 +289,7 @@ test('without anybody who hears of faults they are thrown', async () => {
   assert.throws(() => pair.session.receive(singleMessage({ type: Type.OFFER })), /a bug/);
 });
 
-test('a payload that cannot be decoded concerns its message alone', async () => {
+test('a malformed payload affects only its own message', async () => {
   const pair = await new Pair().open();
   for (const type of [Type.HEARTBEAT, Type.CREDIT, Type.BYE]) pair.peer.send({ type }, new Uint8Array([255, 255, 255]));
   pair.peer.send({ type: Type.HEARTBEAT }, payload.heartbeat.encode({ batches: 3 }));
@@ -298,7 +298,7 @@ test('a payload that cannot be decoded concerns its message alone', async () => 
   assert.deepEqual(pair.session.faults, { payload: 3 });
 });
 
-test('a name of a megabyte is cut', async () => {
+test('truncates the name of a peer to 256 characters', async () => {
   const pair = await new Pair().open({ name: 'x'.repeat(1_000_000) });
   assert.equal(pair.session.peer.name.length, 256);
 });

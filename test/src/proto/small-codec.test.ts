@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { trunkline as generated } from '../../../proto/dist/wire/schema.js';
 import { trunkline as small } from '../../../proto/dist/wire/small-codec.js';
 
-// the generated files have no declarations beside them
+// Import the field tables dynamically, because the generated file in dist has no type declarations.
 const tables = new URL('../../../proto/dist/generated/fields.js', import.meta.url);
 const { fields } = (await import(tables.href)) as { readonly fields: Readonly<Record<string, string>> };
 
@@ -31,7 +31,7 @@ const scalars: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   sint64: bits(true),
 };
 
-/** Any value of a message; of a `oneof` one member. */
+/** Generates any value of a message type, with exactly one field set for a `oneof`. */
 function anyOf(message: string): fc.Arbitrary<object> {
   const entries = fields[message]!.split(' ').map((field) => {
     const [name = '', type = '', rule] = field.split(':');
@@ -44,7 +44,7 @@ function anyOf(message: string): fc.Arbitrary<object> {
 }
 
 for (const message of Object.keys(fields)) {
-  test(`the codec for pages writes and reads ${message} as the generated one does`, () => {
+  test(`the browser codec encodes and decodes ${message} like the generated codec`, () => {
     const [one, other] = [kinds(generated)[message]!, kinds(small)[message]!];
     fc.assert(
       fc.property(anyOf(message), (value) => {
@@ -59,7 +59,7 @@ for (const message of Object.keys(fields)) {
   });
 }
 
-test('fields that it does not know are skipped, and what cannot be read is an error', () => {
+test('the browser codec skips unknown fields and throws on malformed input', () => {
   const { decode } = kinds(small).Cancel!;
   const read = (hex: string) => decode(new Uint8Array(Buffer.from(hex, 'hex')));
   assert.deepEqual(read('080710011a01612100000000000000002d00000000'), { request: 7 });

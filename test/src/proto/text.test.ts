@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { printable, printableJson, printableLines, printableMessage } from '@trunkline/proto';
 
-test('text of others has nothing that a terminal obeys, marks for the direction of text included', () => {
+test('escapes terminal control characters and bidirectional controls in untrusted text', () => {
   const evil = '\x1b[2J\u202egpj.exe\u2066\x9b\ttab é 😀';
   assert.equal(printable(evil), '\\x1b[2J\\u202egpj.exe\\u2066\\x9b\ttab é 😀');
   assert.equal(printableLines('a\r\nb\r'), 'a\nb\\x0d');

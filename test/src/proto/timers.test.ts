@@ -13,7 +13,7 @@ class ManualClock {
   }
 }
 
-/** Calls `advance` only when the alarm says so, as a driver does. */
+/** An alarm that only records its deadline, so that the test decides when to call `advance`. */
 class ManualAlarm {
   at: number | undefined;
   sets = 0;
@@ -47,7 +47,7 @@ test('fires in deadline order, ties in start order, never early', () => {
   assert.deepEqual(fired, []);
   advanceTo(1);
   assert.deepEqual(fired, [5]);
-  advanceTo(5.3); // 0.25 + 5 has passed, the whole millisecond has not
+  advanceTo(5.3); // 5.25 ms has passed, but the deadline is rounded up to 6 ms.
   assert.deepEqual(fired, [5]);
   advanceTo(1e9);
   assert.deepEqual(fired, [5, 1, 2, 4, 0, 3]);
@@ -55,7 +55,7 @@ test('fires in deadline order, ties in start order, never early', () => {
   assert.equal(timers.nextDeadline(), undefined);
 });
 
-test('timers of one deadline keep their order through every level of the wheel', () => {
+test('timers with the same deadline keep their order across all levels of the wheel', () => {
   const { timers, fired, make, advanceTo } = setUp();
   const deadline = 2 ** 21 + 3;
   let kind = 0;
@@ -73,12 +73,12 @@ test('timers of one deadline keep their order through every level of the wheel',
   );
 });
 
-test('restart moves a timer, stop is idempotent', () => {
+test('restarting reschedules a timer, and stop is idempotent', () => {
   const { timers, fired, make, advanceTo, alarm } = setUp();
   const [a, b] = [make(1), make(2)];
   timers.start(a, 10);
   timers.start(b, 10);
-  timers.start(a, 10); // now behind b
+  timers.start(a, 10); // Restarting puts timer a after timer b.
   assert.equal(timers.size, 2);
   advanceTo(10);
   assert.deepEqual(fired, [2, 1]);
@@ -95,7 +95,7 @@ test('restart moves a timer, stop is idempotent', () => {
   assert.deepEqual(fired, [2, 1]);
 });
 
-test('a delay out of range is refused and changes nothing (F54, F57)', () => {
+test('rejects an out-of-range delay and leaves the timer unchanged (F54, F57)', () => {
   const { timers, fired, make, advanceTo } = setUp();
   const timer = make(1);
   timers.start(timer, 5);
@@ -114,14 +114,14 @@ test('a delay out of range is refused and changes nothing (F54, F57)', () => {
   assert.deepEqual(fired, [1, 1]);
 });
 
-test('a delay of 0 that is started again and again fires once for each advance', () => {
+test('a timer that restarts itself with a delay of 0 fires once per advance', () => {
   const { clock, timers, advanceTo } = setUp(7.6);
   let count = 0;
   const timer: Timer = new Timer({
     onTimer: () => {
       count++;
       timers.start(timer, 0);
-      timers.advance(); // from an owner: nothing
+      timers.advance(); // A nested call from a callback does nothing.
     },
   });
   timers.start(timer, 0);
@@ -135,7 +135,7 @@ test('a delay of 0 that is started again and again fires once for each advance',
   assert.equal(timers.size, 1);
 });
 
-test('an owner may stop and restart others that are due', () => {
+test('a callback may stop and restart other timers that are due', () => {
   const { timers, clock } = setUp();
   const fired: number[] = [];
   const owner = {
@@ -161,7 +161,7 @@ test('an owner may stop and restart others that are due', () => {
   assert.equal(timers.size, 0);
 });
 
-test('an owner that throws loses no other timer, and the alarm is set', () => {
+test('a callback that throws does not affect other timers or the alarm', () => {
   const { timers, clock, alarm, fired, make } = setUp();
   const failing = () =>
     new Timer({
@@ -183,7 +183,7 @@ test('an owner that throws loses no other timer, and the alarm is set', () => {
   assert.deepEqual(fired, [1, 2]);
 });
 
-test('a clock that goes back delays, and neither loses nor repeats', () => {
+test('a clock that goes backwards neither loses nor repeats timers', () => {
   const { timers, fired, make, advanceTo } = setUp();
   timers.start(make(1), 100);
   advanceTo(60);
@@ -196,7 +196,7 @@ test('a clock that goes back delays, and neither loses nor repeats', () => {
   assert.deepEqual(fired, [2, 3, 1]);
 });
 
-test('the alarm alone fires every timer at its deadline, with few calls', () => {
+test('the alarm fires every timer at its deadline with few calls of advance', () => {
   const { timers, clock, alarm } = setUp(123.456);
   const late: number[] = [];
   const owner = { onTimer: (timer: Timer) => void late.push(clock.time - timer.deadline) };
@@ -222,7 +222,7 @@ interface ModelTimer {
 type Reaction = { what: 'start' | 'stop'; on: number; delay: number };
 type Step = { what: 'start' | 'stop' | 'advance'; on: number; amount: number; reactions: Reaction[] };
 
-/** The rules and nothing else: look at every timer, take the earliest. */
+/** Naive reference implementation that scans all timers for the earliest. */
 class Model {
   readonly active = new Map<number, ModelTimer>();
   #order = 0;
@@ -266,10 +266,11 @@ const step: fc.Arbitrary<Step> = fc.record({
   reactions: fc.array(reaction, { maxLength: 3 }),
 });
 const origin = fc.constantFrom(0, 0.3, 1e6 + 0.7, -2000.5);
-// the last one is far from a power of two: behind one a double has a digit less, and times before and after it do not add up
+// The last offset is far from a power of two. Crossing one would cost a double a bit of precision and make the times
+// inconsistent.
 const gone = fc.constantFrom(0, 2 ** 30 - 50, 2 ** 31 - 7.5, 2 ** 35 - 1000, 1.5 * 2 ** 50);
 
-test('does what a naive model does: starts, stops, jumps, re-entrancy', () => {
+test('matches a naive model for starts, stops, clock jumps and re-entrant calls', () => {
   fc.assert(
     fc.property(origin, gone, fc.array(step, { minLength: 1, maxLength: 60 }), (begin, jump, steps) => {
       const clock = new ManualClock(begin);
@@ -326,7 +327,7 @@ test('does what a naive model does: starts, stops, jumps, re-entrancy', () => {
   );
 });
 
-test('a million timers of one period start, fire, restart and stop', () => {
+test('starts, fires, restarts and stops a million timers with the same period', () => {
   const { timers, clock, alarm } = setUp(1000.5);
   const count = 1_000_000;
   let fired = 0;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FieldReader } from '@trunkline/proto';
 
-/** A varint of one byte for each of these groups of seven bits, the lowest first. */
+/** Encodes a varint from 7-bit groups, least significant first. */
 function varint(...groups: readonly number[]): Uint8Array {
   return Uint8Array.from(groups, (group, index) => (index < groups.length - 1 ? group | 128 : group));
 }
@@ -13,7 +13,7 @@ function read(bytes: Uint8Array): number | undefined {
   return reader.finish(reader.varint());
 }
 
-test('a varint is read up to 2^53 - 1, and anything larger, longer or cut off is odd', () => {
+test('reads a varint up to 2^53-1 and rejects larger, longer or truncated ones', () => {
   const full = new Array<number>(7).fill(127);
   assert.equal(read(varint(0)), 0);
   assert.equal(read(varint(0, 0, 0, 0, 0, 1)), 2 ** 35);

@@ -6,7 +6,7 @@ import { FRONT, MemorySystem } from '../support/memory-system.js';
 
 const item = 'x'.repeat(1000);
 
-/** Offers so many items in a loop; returns how many were taken. */
+/** Calls `respond` `count` times in a loop and returns the number of responses that were sent. */
 function flood(source: Subscription, count: number): number {
   let taken = 0;
   for (let index = 0; index < count; index++) if (source.respond(item, { key: `${taken}` })) taken++;
@@ -35,16 +35,16 @@ async function flooded(consume: boolean) {
   return { system, provider, source: source!, got, release };
 }
 
-test('a provider in a loop while the dispatcher stands still is told, holds a bounded amount, and loses nothing taken (F38)', async () => {
+test('respond signals backpressure in a tight loop, limits memory and loses no accepted response (F38)', async () => {
   const { system, source, got } = await flooded(true);
   const [link] = system.made.network.links(FRONT) as [MemoryLink];
   const accepted = link.peer!;
   const before = process.memoryUsage().arrayBuffers;
   const taken = flood(source, 100_000);
   const { receiveWindow } = system.made.configuration.session;
-  assert.ok(taken >= 1 && taken * 1000 < receiveWindow + 2000, `${taken} were taken`);
+  assert.ok(taken >= 1 && taken * 1000 < receiveWindow + 2000, `${taken} responses were accepted`);
   assert.ok(process.memoryUsage().arrayBuffers - before < 2 * receiveWindow + 1e6);
-  // every further offer is refused until there is room, which is told
+  // Further responses are rejected until `drained` resolves.
   let room = false;
   const drained = source.drained().then(() => {
     room = true;
@@ -60,7 +60,7 @@ test('a provider in a loop while the dispatcher stands still is told, holds a bo
   assert.equal(accepted.closed, false);
 });
 
-test('a subscriber with a slow handler slows the provider; the dispatcher holds a bounded amount (F38)', async () => {
+test("a slow subscriber applies backpressure to the provider, which limits the dispatcher's memory (F38)", async () => {
   const { system, source, got, release } = await flooded(false);
   let taken = 0;
   for (let round = 0; round < 50; round++) {
@@ -68,7 +68,7 @@ test('a subscriber with a slow handler slows the provider; the dispatcher holds 
     await system.settle();
   }
   const { receiveWindow } = system.made.configuration.session;
-  assert.ok(taken * 1000 < 3 * receiveWindow, `${taken} were taken`);
+  assert.ok(taken * 1000 < 3 * receiveWindow, `${taken} responses were accepted`);
   assert.deepEqual(got, ['0']);
   release();
   await system.advance(1000);

@@ -15,7 +15,7 @@ function watch(provider: Provider): string[] {
   return states;
 }
 
-test('codes and ranges are offered at once, after each reconnect, and withdrawn', async () => {
+test('offers codes and ranges immediately and after each reconnect, and withdraws them', async () => {
   const { world, network, dispatcher, provider } = await bench();
   const provided = provider.provide(1, nothing);
   provider.provide({ from: 10, to: 20 }, nothing);
@@ -40,7 +40,7 @@ test('codes and ranges are offered at once, after each reconnect, and withdrawn'
   assert.deepEqual(read(payload.offer, dispatcher.of('WITHDRAW')[0]).codes, [1]);
 });
 
-test('a thousand codes and more are offered in parts', async () => {
+test('splits an offer of more than a thousand codes into several messages', async () => {
   const { world, network, dispatcher, provider } = await bench();
   for (let service = 1; service <= 2500; service++) provider.provide(service, nothing);
   network.cut(ADDRESS);
@@ -52,7 +52,7 @@ test('a thousand codes and more are offered in parts', async () => {
   assert.deepEqual(sizes, [1000, 1000, 500]);
 });
 
-test('withdraw ends what the handler has running, and only that', async () => {
+test('withdraw ends only the subscriptions of the withdrawn handler', async () => {
   const { world, dispatcher, provider } = await bench();
   const stopped: number[] = [];
   const handler =
@@ -72,10 +72,10 @@ test('withdraw ends what the handler has running, and only that', async () => {
   assert.deepEqual(dispatcher.take(), ['WITHDRAW 0/0/0', 'REFUSED 1/0/1', 'REFUSED 1/2/1']);
   dispatcher.request(1, 0);
   await world.settle();
-  assert.deepEqual(dispatcher.take(), ['ACCEPTED 1/0/1'], 'the range answers now, to the same generation too');
+  assert.deepEqual(dispatcher.take(), ['ACCEPTED 1/0/1'], 'the range handler now serves the same generation');
 });
 
-test('the narrowest range wins; codes that have a handler, or are none, are refused', () => {
+test('allows nested ranges, and rejects duplicate, overlapping and invalid codes', () => {
   const provider = new Provider();
   const one = provider.provide(7, nothing);
   provider.provide({ from: 5, to: 9 }, nothing);
@@ -92,7 +92,7 @@ test('the narrowest range wins; codes that have a handler, or are none, are refu
   assert.throws(() => provider.provide(8, undefined as never), code('OPTION_INVALID'));
 });
 
-test('which handler answers a code is what a plain search finds', async () => {
+test('routes each code to the narrowest range that contains it', async () => {
   const { world, dispatcher, provider } = await bench();
   const taken: { from: number; to: number }[] = [];
   const served = new Map<number, string>();
@@ -116,7 +116,7 @@ test('which handler answers a code is what a plain search finds', async () => {
   }
 });
 
-test('everything ends with its session, and the next session asks again (rules 6, 11, 12)', async () => {
+test('ends all subscriptions with their session and serves them again in the next (rules 6, 11, 12)', async () => {
   const { world, network, dispatcher, provider } = await bench();
   const reasons: string[] = [];
   let started = 0;
@@ -138,7 +138,7 @@ test('everything ends with its session, and the next session asks again (rules 6
   assert.deepEqual([started, provider.subscriptions], [4, 1]);
 });
 
-test('a dispatcher that is not heard any more is a session that ends; the provider comes back by itself', async () => {
+test('ends the session when the dispatcher times out, and reconnects automatically', async () => {
   const { world, network, dispatcher, provider } = await bench();
   const states = watch(provider);
   provider.provide(1, nothing);
@@ -152,7 +152,7 @@ test('a dispatcher that is not heard any more is a session that ends; the provid
   assert.equal(provider.state, 'connected');
 });
 
-test('close resolves in every state, any number of times (F27), and leaves no timer (F28)', async () => {
+test('close resolves in every state, is idempotent and leaves no timer (F27, F28)', async () => {
   const world = new MemoryRuntime();
   const network = new MemoryNetwork(world);
   const made = () => {
@@ -191,7 +191,7 @@ test('close resolves in every state, any number of times (F27), and leaves no ti
   assert.equal(orphaned.send(200, 1), false);
 });
 
-test('close inside of a handler, a cleanup and a listener', async () => {
+test('close may be called from a handler or a cleanup function', async () => {
   const { world, dispatcher, provider } = await bench();
   provider.provide(1, async (subscription) => {
     await provider.close();
@@ -205,7 +205,7 @@ test('close inside of a handler, a cleanup and a listener', async () => {
   assert.equal(world.timers.size, 0);
 });
 
-test('a refusal that is final closes the provider and says why; one that is not does not', async () => {
+test('closes with the reason of a non-retryable BYE, and reconnects after a retryable one', async () => {
   const { world, dispatcher, provider } = await bench();
   const errors: string[] = [];
   provider.on('error', (error) => errors.push(error.code));
@@ -219,7 +219,7 @@ test('a refusal that is final closes the provider and says why; one that is not 
   assert.equal(world.timers.size, 0);
 });
 
-test('an offer that is refused is an error event', async () => {
+test('emits an error event when an offer is refused', async () => {
   const { world, dispatcher, provider } = await bench();
   const errors: string[] = [];
   provider.on('error', (error) => errors.push(`${error.code} ${error.message}`));
@@ -228,7 +228,7 @@ test('an offer that is refused is an error event', async () => {
   assert.deepEqual(errors, ['FORBIDDEN not 1']);
 });
 
-test('a connection is shared with another role, which keeps it (rule 13)', async () => {
+test('leaves a shared connection open for the other role when it closes (rule 13)', async () => {
   const { world, dispatcher, connection, provider } = await bench();
   const role: Role = {
     onOpen: nothing,
@@ -253,7 +253,7 @@ test('a connection is shared with another role, which keeps it (rule 13)', async
   assert.throws(() => new Provider().attach(connection), code('CLOSED'));
 });
 
-test('a bound provider serves every dispatcher that dials it', async () => {
+test('a bound provider serves several dispatchers, up to maxSessions', async () => {
   const world = new MemoryRuntime();
   const network = new MemoryNetwork(world);
   const provider = new Provider();
@@ -286,7 +286,7 @@ test('a bound provider serves every dispatcher that dials it', async () => {
   assert.equal(world.timers.size, 0);
 });
 
-test('messages of the application go both ways, and count as consumed when the listeners are done', async () => {
+test('sends and receives application messages, and returns credit when the listeners have finished', async () => {
   const { world, dispatcher, provider } = await bench();
   assert.equal(provider.send(200, 9, { up: 1 }, { key: 'k' }), true);
   for (const type of [2, 127, 256, 200.5]) assert.throws(() => provider.send(type, 1), code('OPTION_INVALID'));
@@ -302,7 +302,7 @@ test('messages of the application go both ways, and count as consumed when the l
   };
   dispatcher.send({ type: 130, code: 4, line: 8 });
   await world.settle();
-  assert.deepEqual(consumed.splice(0), [32], 'nobody listens, so the connection consumes it');
+  assert.deepEqual(consumed.splice(0), [32], 'without a listener, the connection returns the credit');
   let finish: () => void = nothing;
   provider.on('application', (message: DataMessage, reply: Reply) => {
     reply([message.type, message.code]);
@@ -320,7 +320,7 @@ test('messages of the application go both ways, and count as consumed when the l
   assert.deepEqual(consumed, [32]);
 });
 
-test('pending calls reject once when the link breaks, and nothing is left unhandled (F26)', async () => {
+test('rejects pending calls once when the link breaks, without unhandled rejections (F26)', async () => {
   const unhandled: unknown[] = [];
   const onUnhandled = (reason: unknown) => unhandled.push(reason);
   process.on('unhandledRejection', onUnhandled);

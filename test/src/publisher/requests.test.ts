@@ -4,7 +4,7 @@ import { payload, TrunklineError, Type } from '@trunkline/proto';
 import type { Subscription } from '@trunkline/publisher/core';
 import { bench, read } from './scripted-dispatcher.js';
 
-test('a request starts the handler once and is accepted; the cleanup runs once, on CANCEL', async () => {
+test('calls the handler once per request and its cleanup function once on CANCEL', async () => {
   const { world, dispatcher, provider } = await bench();
   const log: string[] = [];
   provider.provide(1001, (subscription) => {
@@ -19,7 +19,7 @@ test('a request starts the handler once and is accepted; the cleanup runs once, 
   assert.deepEqual([provider.subscriptions, provider.subscriptionsOf(1001)], [1, 1]);
   dispatcher.cancel(5, 0);
   await world.settle();
-  assert.equal(provider.subscriptions, 1, 'a CANCEL of an older generation is not for this one');
+  assert.equal(provider.subscriptions, 1, 'a CANCEL for an older generation is ignored');
   dispatcher.cancel(5);
   dispatcher.cancel(5);
   await world.settle();
@@ -28,7 +28,7 @@ test('a request starts the handler once and is accepted; the cleanup runs once, 
   assert.deepEqual([provider.subscriptions, provider.subscriptionsOf(1001)], [0, 0]);
 });
 
-test('a handler that is registered later gets one subscription, however often it was asked before (F2)', async () => {
+test('a handler registered late starts one subscription, however often it was requested (F2)', async () => {
   const { world, dispatcher, provider } = await bench();
   for (let attempt = 0; attempt < 4; attempt++) {
     dispatcher.request(100, 1);
@@ -50,7 +50,7 @@ test('a handler that is registered later gets one subscription, however often it
   assert.deepEqual(new Set(dispatcher.take()), new Set(['ACCEPTED 100/1/1']));
 });
 
-test('a slow handler is not started again by resent requests, and may still refuse (F2)', async () => {
+test('a repeated request does not restart a slow handler, which may still refuse (F2)', async () => {
   const { world, dispatcher, provider } = await bench();
   const starts: Subscription[] = [];
   let settle: (value?: unknown) => void = () => {};
@@ -74,12 +74,12 @@ test('a slow handler is not started again by resent requests, and may still refu
   let stopped = 0;
   settle(() => stopped++);
   await world.settle();
-  assert.equal(stopped, 1, 'a cleanup that comes after the end runs at once');
+  assert.equal(stopped, 1, 'a cleanup function returned after the end runs immediately');
   assert.deepEqual(dispatcher.take(), ['REFUSED 1/1/1']);
   assert.equal(provider.subscriptions, 0);
 });
 
-test('a higher generation replaces the subscription, a lower one is ignored', async () => {
+test('a higher generation replaces the subscription, and a lower one is ignored', async () => {
   const { world, dispatcher, provider } = await bench();
   const log: string[] = [];
   provider.provide(1, ({ generation }) => {
@@ -94,7 +94,7 @@ test('a higher generation replaces the subscription, a lower one is ignored', as
   assert.equal(provider.subscriptions, 1);
 });
 
-test('generations go on at 1 after the highest one', async () => {
+test('generations wrap around to 1 after the maximum', async () => {
   const { world, dispatcher, provider } = await bench();
   const log: string[] = [];
   provider.provide(1, ({ generation }) => {
@@ -117,7 +117,7 @@ test('generations go on at 1 after the highest one', async () => {
   );
 });
 
-test('a probe is answered; one that is not known is started (rule 5)', async () => {
+test('answers a probe, and starts a subscription for an unknown one (rule 5)', async () => {
   const { world, dispatcher, provider } = await bench();
   const started: unknown[] = [];
   provider.provide(1, ({ params }) => void started.push(params));
@@ -136,7 +136,7 @@ test('a probe is answered; one that is not known is started (rule 5)', async () 
   ]);
 });
 
-test('a provider probes by itself: answered, or told that nobody knows it', async () => {
+test('probe resolves on PROBE_REPLY and rejects if the dispatcher cancels', async () => {
   const { world, dispatcher, provider } = await bench();
   let subscription: Subscription | undefined;
   provider.provide(1, (given) => {
@@ -160,7 +160,7 @@ test('a provider probes by itself: answered, or told that nobody knows it', asyn
   await assert.rejects(subscription!.probe(), { code: 'ABORTED' });
 });
 
-test('a handler that fails refuses, or ends what it had accepted (F25)', async () => {
+test('a failing handler refuses the request, or ends the stream if it was already accepted (F25)', async () => {
   const { world, dispatcher, provider } = await bench();
   const errors: TrunklineError[] = [];
   provider.on('error', (error) => errors.push(error));
@@ -207,7 +207,7 @@ test('a handler that fails refuses, or ends what it had accepted (F25)', async (
   assert.deepEqual([provider.subscriptionsOf(5), provider.subscriptionsOf(6), provider.subscriptions], [1, 1, 2]);
 });
 
-test('a cleanup that fails is an error event, and nothing else', async () => {
+test('a failing cleanup function only causes an error event', async () => {
   const { world, dispatcher, provider } = await bench();
   const errors: string[] = [];
   provider.on('error', ({ code }) => {
@@ -228,7 +228,7 @@ test('a cleanup that fails is an error event, and nothing else', async () => {
   assert.equal(provider.subscriptions, 0);
 });
 
-test('a malformed request concerns nobody else', async () => {
+test('a malformed request does not affect other requests', async () => {
   const { world, dispatcher, provider } = await bench();
   provider.provide(1, () => {});
   dispatcher.send({ type: Type.REQUEST, code: 1, line: 1, generation: 1 }, Uint8Array.of(0x0a, 0xff));
@@ -239,7 +239,7 @@ test('a malformed request concerns nobody else', async () => {
   assert.deepEqual({ ...provider.connection!.session!.faults }, { payload: 1, unexpected: 1 });
 });
 
-test('params given as false, zero or an empty string are not params left out (F49)', async () => {
+test('distinguishes params of false, 0 or an empty string from absent params (F49)', async () => {
   const { world, dispatcher, provider } = await bench();
   const params: unknown[] = [];
   provider.provide(1, (subscription) => void params.push(subscription.params, subscription.paramsBytes.length));

@@ -17,7 +17,7 @@ async function subscribed({ world, dispatcher, provider }: Bench): Promise<Subsc
   return subscription!;
 }
 
-test('responses carry body, flags and meta, in order', async () => {
+test('sends responses in order with their body, flags and metadata', async () => {
   const it = await bench();
   const subscription = await subscribed(it);
   assert.equal(subscription.respond({ v: 0, b: false, s: '' }, { key: 'k', tag: 't', attrs: { v: 0 } }), true);
@@ -35,7 +35,7 @@ test('responses carry body, flags and meta, in order', async () => {
   assert.deepEqual(it.dispatcher.take(), Array(5).fill('RESPONSE 1/1/1'));
 });
 
-test('a response in the handler accepts first; what it returns is the final one (rule 10)', async () => {
+test("accepts the request before the first response, and sends the handler's return value as the final one (rule 10)", async () => {
   const { world, dispatcher, provider } = await bench();
   provider.provide(1, (subscription) => {
     subscription.respond('first');
@@ -61,7 +61,7 @@ test('a response in the handler accepts first; what it returns is the final one 
   assert.deepEqual([provider.subscriptions, provider.subscriptionsOf(3)], [1, 1]);
 });
 
-test('a request that crossed with the final response does not start the handler again (F2)', async () => {
+test('a request that crossed with the final response does not restart the handler (F2)', async () => {
   const { world, dispatcher, provider } = await bench();
   let started = 0;
   provider.provide(1, () => ++started);
@@ -76,7 +76,7 @@ test('a request that crossed with the final response does not start the handler 
   assert.equal(started, 2);
 });
 
-test('nothing is sent of what cannot be sent, and the subscription goes on', async () => {
+test('respond throws for an invalid response and keeps the subscription open', async () => {
   const it = await bench({ maxMessage: 1000 });
   const subscription = await subscribed(it);
   assert.equal(subscription.respond(new Uint8Array(1000 - 32)), true);
@@ -92,7 +92,7 @@ test('nothing is sent of what cannot be sent, and the subscription goes on', asy
   );
 });
 
-test('the first response that cannot be sent refuses the request', async () => {
+test('refuses the request if the first response is invalid', async () => {
   const { world, dispatcher, provider } = await bench({ maxMessage: 1000 });
   provider.provide(1, (subscription) => void subscription.respond(new Uint8Array(2000)));
   provider.provide(2, () => 'x'.repeat(2000));
@@ -103,7 +103,7 @@ test('the first response that cannot be sent refuses the request', async () => {
   assert.deepEqual(dispatcher.take(), ['REFUSED 1/1/1', 'REFUSED 2/2/1']);
 });
 
-test('a body may respond while it is encoded', async () => {
+test("a body's toJSON method may send another response", async () => {
   const it = await bench();
   const subscription = await subscribed(it);
   const tricky = {
@@ -121,7 +121,7 @@ test('a body may respond while it is encoded', async () => {
   ]);
 });
 
-test('END ends it for the dispatcher and for the handler', async () => {
+test('end sends END, aborts the signal and runs the cleanup function', async () => {
   const { world, dispatcher, provider } = await bench();
   const ends = [undefined, { exit: 0 }, { exit: -1, message: 'crashed' }, { code: 'FORBIDDEN', message: 'm' }] as const;
   let stopped = 0;
@@ -154,7 +154,7 @@ test('an accepted request cannot be refused', async () => {
   assert.throws(() => subscription.refuse(), code('STATE_INVALID'));
 });
 
-test('a loop that ignores "not taken" keeps memory bounded, and nothing is half sent (F38)', async () => {
+test('a loop that ignores backpressure uses limited memory and sends no partial response (F38)', async () => {
   const window = 65536;
   const it = await bench({ receiveWindow: window });
   it.dispatcher.consuming = false;
@@ -177,7 +177,7 @@ test('a loop that ignores "not taken" keeps memory bounded, and nothing is half 
   assert.equal(subscription.respond(body), true);
 });
 
-test('a provider that waits for room sends everything, in order', async () => {
+test('a provider that awaits drained sends all responses in order', async () => {
   const { world, dispatcher, provider } = await bench({ receiveWindow: 2000 });
   provider.provide(1, async (subscription) => {
     for (let index = 0; index < 500; index++) while (!subscription.respond(index)) await subscription.drained();
@@ -191,7 +191,7 @@ test('a provider that waits for room sends everything, in order', async () => {
   assert.deepEqual(values, [...Array.from({ length: 500 }, (_, index) => index), 'done']);
 });
 
-test('a final answer waits for room; waiting ends with the subscription', async () => {
+test('a returned final response waits for credit, and drained rejects when the subscription ends', async () => {
   const { world, dispatcher, provider } = await bench({ receiveWindow: 64 });
   dispatcher.consuming = false;
   const failures: unknown[] = [];
@@ -217,11 +217,11 @@ test('a final answer waits for room; waiting ends with the subscription', async 
       [2, true],
     ],
   );
-  assert.deepEqual(failures, [], 'a wait that is told of the end is no failure');
+  assert.deepEqual(failures, [], 'rethrowing the end reason is not a handler failure');
   assert.equal(provider.subscriptions, 0);
 });
 
-test('the signal is aborted with the reason, whenever it is asked for', async () => {
+test('aborts the signal with the reason when the subscription ends', async () => {
   const it = await bench();
   const subscription = await subscribed(it);
   const { signal } = subscription;

@@ -26,12 +26,12 @@ export interface Seen {
   readonly message: DataMessage;
 }
 
-/** A dispatcher that does what a test tells it to, and writes down what it gets. */
+/** A fake dispatcher that the test controls. It records the messages it receives. */
 export class ScriptedDispatcher {
   readonly host: SessionHost;
   readonly seen: Seen[] = [];
   session: Session | undefined;
-  /** Data is consumed at once, or kept unconsumed. */
+  /** Whether credit for data messages is returned immediately. If false, the test calls `consume`. */
   consuming = true;
   private unconsumed = 0;
 
@@ -64,7 +64,7 @@ export class ScriptedDispatcher {
     this.seen.push({ type: typeName(batch[at + OFFSET.type]!), code, line, generation, message });
   }
 
-  /** Consumes what was kept. */
+  /** Returns the credit for all data received while `consuming` was false. */
   consume(): void {
     this.session?.consume(this.unconsumed);
     this.unconsumed = 0;
@@ -87,7 +87,7 @@ export class ScriptedDispatcher {
     this.send({ type: Type.CANCEL, line, generation });
   }
 
-  /** What came since the last call, as `TYPE code/line/generation`, without OFFERs. */
+  /** Returns the messages received since the last call as `TYPE code/line/generation`, excluding OFFERs. */
   take(): string[] {
     const taken = this.seen.splice(0).filter(({ type }) => type !== 'OFFER');
     return taken.map(({ type, code, line, generation }) => `${type} ${code}/${line}/${generation}`);
@@ -98,9 +98,9 @@ export class ScriptedDispatcher {
   }
 }
 
-/** The payload of a message that is not data. */
+/** Decodes the payload of a control message. */
 export function read<T>(kind: payload.Codec<T>, message: DataMessage | undefined): T {
-  if (message === undefined) throw new Error('no such message came');
+  if (message === undefined) throw new Error('the expected message was not received');
   return payload.readPayload(kind, message.batch, message.at);
 }
 
@@ -116,7 +116,7 @@ export function dial(world: MemoryRuntime, network: MemoryNetwork, limits: Parti
   return new Connection({ context: world.context(limits), transport: network, addresses: [ADDRESS], log: silentLog });
 }
 
-/** A provider that dialled in to a scripted dispatcher. */
+/** Creates a provider that is connected to a scripted dispatcher. */
 export async function bench(limits: Partial<SessionLimits> = {}): Promise<Bench> {
   const world = new MemoryRuntime();
   const network = new MemoryNetwork(world);

@@ -11,7 +11,7 @@ import { bind, connect, type Provider } from '@trunkline/publisher';
 
 const LOOPBACK = 'tcp://127.0.0.1:*';
 
-/** Accepts, and lets a test see sessions and responses. */
+/** Starts a minimal dispatcher on a real socket that records sessions and responses. */
 async function listen() {
   const transport = new ZmtpTransport();
   const responses: string[] = [];
@@ -49,7 +49,7 @@ async function listen() {
   return { address, host, responses, sessions, until, close };
 }
 
-test('a provider dials in over ZeroMQ, answers, and leaves', async () => {
+test('a provider connects over ZeroMQ, responds and disconnects', async () => {
   const dispatcher = await listen();
   const provider: Provider = await connect(dispatcher.address, { name: 'p' });
   let stopped = 0;
@@ -65,7 +65,7 @@ test('a provider dials in over ZeroMQ, answers, and leaves', async () => {
   await dispatcher.close();
 });
 
-test('connect gives up when it is told to, and names what is wrong with an address', async () => {
+test('connect rejects when aborted or given an invalid address', async () => {
   const controller = new AbortController();
   const waiting = connect('tcp://127.0.0.1:1', { signal: controller.signal });
   controller.abort();
@@ -75,7 +75,7 @@ test('connect gives up when it is told to, and names what is wrong with an addre
   }
 });
 
-test('a bound provider tells its address and checks credentials', async () => {
+test('a bound provider exposes its address and authenticates dispatchers', async () => {
   await using provider = await bind(LOOPBACK, { token: 'secret' });
   assert.match(provider.address!, /^tcp:\/\/127\.0\.0\.1:[1-9]/);
   const stranger = openConnection(provider.address!, { token: 'guess' });
@@ -92,7 +92,7 @@ test('a bound provider tells its address and checks credentials', async () => {
   await dispatcher.close();
 });
 
-test('one connection may have a provider and others (rule 13)', async () => {
+test('connect uses an existing connection, which can have only one provider (rule 13)', async () => {
   const dispatcher = await listen();
   const connection = openConnection(dispatcher.address);
   const provider = await connect(connection);
@@ -102,7 +102,7 @@ test('one connection may have a provider and others (rule 13)', async () => {
   await dispatcher.close();
 });
 
-test('a closed provider lets the process end by itself (F28)', async () => {
+test('a closed provider does not keep the process alive (F28)', async () => {
   const dispatcher = await listen();
   const sdk = pathToFileURL(createRequire(import.meta.url).resolve('@trunkline/publisher')).href;
   const script = `

@@ -9,7 +9,7 @@ import { MemoryNetwork, MemoryRuntime } from '../support/memory-link.js';
 const FRONT = 'tcp://127.0.0.1:7400';
 const BACK = 'tcp://127.0.0.1:7500';
 
-/** A real dispatcher between real SDKs, in memory. Code 1: whoever offers it; code 2: a static address. */
+/** Runs a real dispatcher and real SDKs in memory. Service 1 has dynamic providers, and service 2 a static address. */
 async function bench() {
   const world = new MemoryRuntime();
   const network = new MemoryNetwork(world);
@@ -32,7 +32,7 @@ async function bench() {
   return { world, network, dispatcher, dial, client };
 }
 
-test('one handler call for many subscribers; the cleanup comes with the last that leaves', async () => {
+test('calls the handler once for many subscribers, and cleans up when the last one leaves', async () => {
   const { world, dial, client } = await bench();
   const other = new Client(dial());
   const provider = new Provider();
@@ -62,7 +62,7 @@ test('one handler call for many subscribers; the cleanup comes with the last tha
   assert.deepEqual([log.at(-1), provider.subscriptions], ['stopped', 0]);
 });
 
-test('request and answer; a refusal arrives with its code', async () => {
+test('a request resolves with the response, or rejects with the code of the refusal', async () => {
   const { world, network, client } = await bench();
   const provider = new Provider();
   await network.listen(BACK, provider.host(world.context()));
@@ -83,7 +83,7 @@ for (const [code, bound] of [
   [1, false],
   [2, true],
 ] as const) {
-  test(`a handler that is withdrawn and provided again serves the same subscribers (${bound ? 'bound' : 'dialled in'})`, async () => {
+  test(`a handler that is withdrawn and provided again serves the same subscribers (${bound ? 'bind' : 'connect'})`, async () => {
     const { world, network, dial, client } = await bench();
     const provider = new Provider();
     if (bound) await network.listen(BACK, provider.host(world.context()));
@@ -102,7 +102,7 @@ for (const [code, bound] of [
   });
 }
 
-test('a provider with an empty memory gets its subscriptions again (F1)', async () => {
+test('a restarted provider receives its subscriptions again (F1)', async () => {
   const { world, dial, client } = await bench();
   const got: string[] = [];
   client.subscribe(1, { params: [7] }, (message) => void got.push(message.text()));
@@ -127,7 +127,7 @@ test('a provider with an empty memory gets its subscriptions again (F1)', async 
   );
 });
 
-test('one connection subscribes to what it provides (rule 13)', async () => {
+test('one connection can subscribe to a service that it provides (rule 13)', async () => {
   const { world, client } = await bench();
   const provider = new Provider();
   provider.attach(client.connection);

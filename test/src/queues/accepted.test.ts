@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { QueueMessage } from '@trunkline/subscriber/core';
 import { events, QUEUE, settled, startQueueSystem, stored, texts } from '../support/memory-queue-system.js';
 
-test('a consumer is accepted when a restart would find its group, and misses nothing from then on', async () => {
+test('accepts a consumer only once its group is stored, so that a restart loses no message', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   await settled(system, provider.publish(QUEUE, 'before'));
@@ -11,13 +11,13 @@ test('a consumer is accepted when a restart would find its group, and misses not
   disk.behaviour.flush = [500, 500];
   const got: QueueMessage[] = [];
   const client = system.client();
-  const consumption = client.consume(QUEUE, { group: 'g', start: 'latest', ack: 'manual' }, (message) => {
+  const consumer = client.consume(QUEUE, { group: 'g', start: 'latest', ack: 'manual' }, (message) => {
     got.push(message);
   });
   await system.advance(300);
-  assert.equal(consumption.state, 'pending', 'not stored yet');
+  assert.equal(consumer.state, 'pending', 'the group is not stored yet');
   await system.advance(300);
-  assert.equal(consumption.state, 'active');
+  assert.equal(consumer.state, 'active');
   system.kill(client.connection);
   disk.behaviour.flush = [0, 2];
   await system.made.restart();
@@ -31,7 +31,7 @@ test('a consumer is accepted when a restart would find its group, and misses not
   );
 });
 
-test('what is dropped before a consumer is accepted comes as a gap afterwards', async () => {
+test('reports messages dropped before a consumer was accepted as a gap', async () => {
   const system = await startQueueSystem({ maxMessages: 2, full: 'dropOldest' });
   const provider = system.provider();
   await settled(system, provider.publishMany(QUEUE, [{ body: 'a' }, { body: 'b' }]));
@@ -39,10 +39,10 @@ test('what is dropped before a consumer is accepted comes as a gap afterwards', 
   const more = provider.publishMany(QUEUE, [{ body: 'c' }, { body: 'd' }, { body: 'e' }]);
   await system.settle();
   const got: QueueMessage[] = [];
-  const consumption = system.client().consume(QUEUE, { group: 'g' }, (message) => void got.push(message));
-  const seen = events(consumption);
+  const consumer = system.client().consume(QUEUE, { group: 'g' }, (message) => void got.push(message));
+  const seen = events(consumer);
   await system.advance(700);
-  assert.equal(consumption.state, 'pending', 'its group is not stored yet');
+  assert.equal(consumer.state, 'pending', 'the group is not stored yet');
   await system.advance(2000);
   await more;
   assert.deepEqual(texts(got), ['d', 'e']);

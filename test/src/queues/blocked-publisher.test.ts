@@ -6,14 +6,14 @@ import { Client } from '@trunkline/subscriber/core';
 import { QUEUE, settled, startQueueSystem, stored } from '../support/memory-queue-system.js';
 import { items } from '../support/queue-clients.js';
 
-test('a publisher that waits for room holds up neither acks nor deliveries of its own connection (F87)', async () => {
+test('a publisher under backpressure does not block acknowledgements or deliveries on its connection (F87)', async () => {
   const system = await startQueueSystem({}, [{ code: 4003, kind: 'queue', storage: 'memory' }]);
   const connection = system.dial();
   const client = new Client(connection);
   const provider = new Provider();
   provider.attach(connection);
   await settled(system, provider.publishMany(4003, [{ body: 'a' }, { body: 'b' }]));
-  // the device takes nothing for a minute: what is published holds back the credit
+  // Stall the disk for a minute, so that pending publishes use up the credit.
   const { disk, configuration } = system.made;
   disk.behaviour.flush = [60_000, 60_000];
   const { receiveWindow } = configuration.session;
@@ -38,7 +38,7 @@ test('a publisher that waits for room holds up neither acks nor deliveries of it
   );
 });
 
-test('publishes that are refused do not hold up acknowledgements of the same connection (F87)', async () => {
+test('refused publishes do not block automatic acknowledgements on the same connection (F87)', async () => {
   const system = await startQueueSystem();
   const connection = system.dial();
   const client = new Client(connection);
@@ -47,18 +47,18 @@ test('publishes that are refused do not hold up acknowledgements of the same con
   await items(system, provider, 50);
   system.made.disk.behaviour.capacity = 0;
   await assert.rejects(settled(system, provider.publish(QUEUE, 'x')), { code: 'STORE_FULL', retryable: true });
-  const consumption = client.consume(QUEUE, { group: 'g' }, () => {});
+  const consumer = client.consume(QUEUE, { group: 'g' }, () => {});
   for (let round = 0; round < 5; round++) {
     await settled(system, provider.publish(QUEUE, 'x')).catch(() => {});
   }
-  assert.equal(consumption.state, 'active');
+  assert.equal(consumer.state, 'active');
   assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 0);
   system.made.disk.behaviour.capacity = Number.POSITIVE_INFINITY;
   await system.advance(1000);
   assert.equal(await settled(system, provider.publish(QUEUE, 'y')), 51);
 });
 
-test('publishes that are refused hold up no acknowledgement of the same connection; publishing resumes (F87)', async () => {
+test('refused publishes do not block manual acknowledgements on the same connection, and publishing resumes (F87)', async () => {
   const system = await startQueueSystem();
   const connection = system.dial();
   const client = new Client(connection);
@@ -79,7 +79,7 @@ test('publishes that are refused hold up no acknowledgement of the same connecti
     assert.equal(each.status, 'rejected');
     assert.deepEqual([each.reason.code, each.reason.retryable], ['STORE_FULL', true]);
   }
-  assert.equal(held.length, 20, 'what was refused was not taken');
+  assert.equal(held.length, 20, 'the refused messages were not stored');
   await settled(system, Promise.all(held.splice(0).map((message) => message.ack())));
   assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 0);
   disk.behaviour.capacity = Number.POSITIVE_INFINITY;
@@ -92,7 +92,7 @@ test('publishes that are refused hold up no acknowledgement of the same connecti
   );
 });
 
-test('a publisher without a dispatcher keeps no more than its bound, and says what it did not take (F87)', async () => {
+test('a disconnected publisher rejects publishes beyond its limit of unconfirmed messages (F87)', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   const codes = new Map<string, number>();

@@ -10,19 +10,19 @@ import { until } from '../support/wait.js';
 const HOUR = 3_600_000;
 
 for (const by of [HOUR, -HOUR]) {
-  test(`the date jumps by ${by} ms: ackTimeout, delay and ttl keep their real time (F56)`, async (t) => {
+  test(`ackTimeout, delay and TTL are unaffected when the system date jumps by ${by} ms (F56)`, async (t) => {
     const local = await InProcessDaemon.start(t, [{ code: QUEUE, kind: 'queue', ackTimeout: '400ms' }], {
       dataDirectory: 'data',
     });
     await using provider = await connectProvider(local.address, quiet);
     await using client = await connect(local.address, quiet);
     const got: { text: string; at: number; deliveries: number }[] = [];
-    const consumption = client.consume(QUEUE, { group: 'g', ack: 'manual' }, (message) => {
+    const consumer = client.consume(QUEUE, { group: 'g', ack: 'manual' }, (message) => {
       const text = message.text();
       got.push({ text, at: performance.now(), deliveries: message.deliveries });
       if (text !== 'out' || message.redelivered) void message.ack();
     });
-    await consumption.accepted;
+    await consumer.accepted;
     const find = (text: string, deliveries = 1) =>
       got.find((each) => each.text === text && each.deliveries === deliveries)?.at;
     const began = performance.now();
@@ -32,17 +32,17 @@ for (const by of [HOUR, -HOUR]) {
       provider.publish(QUEUE, 'never', { delayMs: 400, ttlMs: 200 }),
     ];
     await Promise.all(sent);
-    await until(() => find('out') !== undefined, 'it is delivered');
+    await until(() => find('out') !== undefined, 'the message is delivered');
     const { now } = Date;
     Date.now = () => now() + by;
     t.after(() => {
       Date.now = now;
     });
-    await until(() => find('out', 2) !== undefined, 'the ack timeout is over');
-    await until(() => find('later') !== undefined, 'the delay is over');
-    assert.ok(find('out', 2)! - find('out')! >= 395, 'not before its time');
-    assert.ok(find('later')! - began >= 295, 'not before its time');
-    await until(() => local.dispatcher.queues.find(QUEUE)!.depth === 0, 'the third one has expired');
+    await until(() => find('out', 2) !== undefined, 'the acknowledgement timeout has expired');
+    await until(() => find('later') !== undefined, 'the delay has passed');
+    assert.ok(find('out', 2)! - find('out')! >= 395, 'the redelivery is not early');
+    assert.ok(find('later')! - began >= 295, 'the delayed message is not early');
+    await until(() => local.dispatcher.queues.find(QUEUE)!.depth === 0, 'the third message has expired');
     assert.equal(find('never'), undefined);
   });
 }

@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import { QUEUE, settled, startQueueSystem } from '../support/memory-queue-system.js';
 
 const COUNT = 6;
-/** What one message takes without a pause, ms: all of them take longer than the ackTimeout. */
+/** Blocking CPU time per message, in milliseconds. The total for all messages exceeds the `ackTimeout`. */
 const COMPUTES = 8000;
 
-test('a handler that computes acknowledges each message before it begins with the next', async () => {
+test('sends each acknowledgement of a CPU-bound handler before starting the next message', async () => {
   const system = await startQueueSystem({ ackTimeout: '20s' });
   const provider = system.provider();
   const got: unknown[] = [];

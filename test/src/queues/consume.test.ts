@@ -5,7 +5,7 @@ import { DEAD, events, QUEUE, settled, startQueueSystem, stored, texts } from '.
 
 const bodies = (count: number) => Array.from({ length: count }, (_, index) => ({ body: `m${index + 1}` }));
 
-test('two consumers of a group share, another group gets all, a group of its own begins with the latest', async () => {
+test('a group shares messages, another group gets all of them, and a consumer without a group starts at the latest', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   const got: Record<string, QueueMessage[]> = { one: [], two: [], all: [], live: [] };
@@ -27,22 +27,22 @@ test('two consumers of a group share, another group gets all, a group of its own
   );
 });
 
-test('the handler’s return acknowledges, its throw rejects, and the loop does likewise', async () => {
+test('acknowledges when the handler returns or the loop continues, and rejects on a throw or loop exit', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   const client = system.client();
   const seen: QueueMessage[] = [];
-  const consumption = client.consume(QUEUE, { group: 'g' }, async (message) => {
+  const consumer = client.consume(QUEUE, { group: 'g' }, async (message) => {
     seen.push(message);
     if (message.text() === 'm2' && !message.redelivered) throw new Error('not yet');
   });
-  const told = events(consumption);
+  const told = events(consumer);
   await settled(system, provider.publishMany(QUEUE, bodies(3)));
   await stored(system);
   assert.deepEqual(texts(seen), ['m1', 'm2', 'm3', 'm2:2']);
   assert.deepEqual(told, ['active', 'error HANDLER_FAILED']);
   assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 0);
-  await consumption.close();
+  await consumer.close();
 
   const loop = client.consume(QUEUE, { group: 'g' });
   await settled(system, provider.publishMany(QUEUE, bodies(3)));
@@ -56,12 +56,12 @@ test('the handler’s return acknowledges, its throw rejects, and the loop does 
   assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 2);
 });
 
-test('ack, nack and extend of messages; what is late or double fails alone (F77)', async () => {
+test('supports ack, nack and extend, and fails only the call that is late or repeated (F77)', async () => {
   const system = await startQueueSystem({ ackTimeout: '2s' });
   const provider = system.provider();
   const client = system.client();
   const seen: QueueMessage[] = [];
-  const consumption = client.consume(QUEUE, { group: 'g', ack: 'manual' }, (message) => void seen.push(message));
+  const consumer = client.consume(QUEUE, { group: 'g', ack: 'manual' }, (message) => void seen.push(message));
   await settled(system, provider.publishMany(QUEUE, bodies(5)));
   await stored(system);
   const [one, two, three, four, five] = seen.splice(0);
@@ -83,10 +83,10 @@ test('ack, nack and extend of messages; what is late or double fails alone (F77)
   await system.advance(1500);
   assert.deepEqual(texts(seen.splice(0)).sort(), ['m2:3', 'm3:2']);
   await settled(system, four!.ack());
-  assert.equal(consumption.state, 'active');
+  assert.equal(consumer.state, 'active');
 });
 
-test('a killed consumer’s messages go to the others at once, marked (F74, F75)', async () => {
+test('immediately redelivers the messages of a killed consumer to other members (F74, F75)', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   const first = system.client();
@@ -107,15 +107,15 @@ test('a killed consumer’s messages go to the others at once, marked (F74, F75)
   );
 });
 
-test('consumers go on after sessions and dispatchers that end; nothing that was acknowledged comes again', async () => {
+test('a consumer resumes after dispatcher restarts, and acknowledged messages are not redelivered', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   const client = system.client();
   const acked = new Set<string>();
-  /** The answer was lost with the session. */
+  /** Messages whose acknowledgement may have been stored, but whose reply was lost with the session. */
   const perhaps = new Set<string>();
   const twice: string[] = [];
-  const consumption = client.consume(QUEUE, { group: 'g', ack: 'manual', window: 5 }, async (message) => {
+  const consumer = client.consume(QUEUE, { group: 'g', ack: 'manual', window: 5 }, async (message) => {
     const text = message.text();
     if (acked.has(text)) twice.push(text);
     await message.ack().then(
@@ -123,7 +123,7 @@ test('consumers go on after sessions and dispatchers that end; nothing that was 
       () => perhaps.add(text),
     );
   });
-  const told = events(consumption);
+  const told = events(consumer);
   await settled(system, provider.publishMany(QUEUE, bodies(30)));
   for (let round = 0; round < 4; round++) {
     await system.advance(round);
@@ -134,10 +134,10 @@ test('consumers go on after sessions and dispatchers that end; nothing that was 
   assert.equal(new Set([...acked, ...perhaps]).size, 30);
   assert.deepEqual(twice, []);
   assert.ok(told.includes('disconnected'));
-  assert.equal(consumption.state, 'active');
+  assert.equal(consumer.state, 'active');
 });
 
-test('a private consumer goes on behind what it has done', async () => {
+test('a consumer without a group resumes after its last acknowledged message', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   const got: QueueMessage[] = [];
@@ -151,14 +151,14 @@ test('a private consumer goes on behind what it has done', async () => {
   assert.deepEqual(texts(got), ['m1', 'm2', 'm3', 'm1', 'm2']);
 });
 
-test('a message that is rejected too often is brought to the dead letter queue', async () => {
+test('dead-letters a message after maxDeliveries rejections', async () => {
   const system = await startQueueSystem({ maxDeliveries: 2, deadLetter: DEAD });
   const provider = system.provider();
   const client = system.client();
-  const consumption = client.consume(QUEUE, { group: 'g' }, () => {
+  const consumer = client.consume(QUEUE, { group: 'g' }, () => {
     throw new Error('bad message');
   });
-  events(consumption);
+  events(consumer);
   const dead: QueueMessage[] = [];
   client.consume(DEAD, { group: 'd' }, (message) => void dead.push(message));
   await settled(system, provider.publish(QUEUE, 'x', { key: 'k', attrs: { n: 1 } }));
@@ -179,7 +179,7 @@ test('a message that is rejected too often is brought to the dead letter queue',
   assert.equal(dead[0]!.key, 'k');
 });
 
-test('refusals of consumers: filters, groups, unknown codes; the queue may go', async () => {
+test('refuses a consumer with an invalid or conflicting filter, an unknown code or invalid options', async () => {
   const system = await startQueueSystem();
   const client = system.client();
   const filtered = client.consume(QUEUE, { group: 'g', filter: 'attrs.n > 1' }, () => {});
@@ -203,7 +203,7 @@ test('refusals of consumers: filters, groups, unknown codes; the queue may go', 
   }
 });
 
-test('queues are seen and administered through the SDK', async () => {
+test('declares, inspects, changes and deletes queues through the admin service', async () => {
   const system = await startQueueSystem();
   const client = system.client();
   const provider = system.provider();
@@ -249,7 +249,7 @@ test('queues are seen and administered through the SDK', async () => {
   await assert.rejects(ask({ do: 'deleteQueue', code: QUEUE }), { code: 'OPTION_INVALID' });
 });
 
-test('a loop that asks for several messages at once acknowledges all of them with its next step', async () => {
+test('a loop with concurrent next() calls acknowledges those messages on the following call', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   const loop = system.client().consume(QUEUE, { group: 'g' })[Symbol.asyncIterator]();
@@ -270,7 +270,7 @@ test('a loop that asks for several messages at once acknowledges all of them wit
   assert.equal(queue.groups.get('g')!.inFlightCount, 0);
 });
 
-test('peek shows exact integers, and how a body begins that is too long for an answer', async () => {
+test('peek returns exact integers and the beginning of an oversized body', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   const client = system.client();
@@ -288,7 +288,7 @@ test('peek shows exact integers, and how a body begins that is too long for an a
   assert.deepEqual(
     first.map(({ body }) => body),
     [{ n: 9007199254740993n }],
-    'an answer has an end',
+    'the reply is limited in size',
   );
   const [long] = await settled(system, client.queues.peek(QUEUE, { after: 1 }));
   assert.deepEqual([long!.size, long!.hex], [3_000_000, '07'.repeat(1024)]);
@@ -299,19 +299,19 @@ test('peek shows exact integers, and how a body begins that is too long for an a
   );
 });
 
-test('no handler is called after close, from within a handler neither; the rest goes to the others', async () => {
+test('calls no handler after close, even from inside a handler, and redelivers the remaining messages', async () => {
   const system = await startQueueSystem({ retain: '1h' });
   const provider = system.provider();
   await settled(system, provider.publishMany(QUEUE, bodies(6)));
   for (const concurrency of [1, 10]) {
     const calls: string[] = [];
-    const consumption = system.client().consume(QUEUE, { group: `g${concurrency}`, concurrency }, async (message) => {
+    const consumer = system.client().consume(QUEUE, { group: `g${concurrency}`, concurrency }, async (message) => {
       calls.push(message.text());
-      if (calls.length === 3) await consumption.close();
+      if (calls.length === 3) await consumer.close();
     });
     await stored(system);
     assert.deepEqual(calls, ['m1', 'm2', 'm3']);
-    assert.equal(consumption.buffered, 0);
+    assert.equal(consumer.buffered, 0);
     const rest: QueueMessage[] = [];
     const other = system.client().consume(QUEUE, { group: `g${concurrency}` }, (message) => void rest.push(message));
     await stored(system);
@@ -324,7 +324,7 @@ test('no handler is called after close, from within a handler neither; the rest 
   }
 });
 
-test('an acknowledgement that nobody waits for ends no process when its session ends, or it is too late', async () => {
+test('an unawaited acknowledgement causes no unhandled rejection when it is late or the session ends', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   const client = system.client();
@@ -332,7 +332,7 @@ test('an acknowledgement that nobody waits for ends no process when its session 
   client.consume(QUEUE, { group: 'g', ack: 'manual' }, (message) => {
     got.push(message);
     if (message.redelivered) return;
-    // the runner fails a test during which a promise is rejected that nobody listens to
+    // These promises are deliberately ignored. The test runner fails the test on any unhandled rejection.
     message.extend();
     if (message.text() === 'm3') message.nack();
     else message.ack();

@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Client, Consumption, QueueMessage } from '@trunkline/subscriber/core';
+import type { Client, Consumer, QueueMessage } from '@trunkline/subscriber/core';
 import { nothing } from '../support/memory-dispatcher.js';
 import type { MemorySystem } from '../support/memory-system.js';
 import { items, member, numbers, QUEUE, settled, startQueueSystem, stored } from '../support/queue-clients.js';
 
-type Leave = (system: MemorySystem, client: Client, consumptions: readonly Consumption[]) => unknown;
+type Leave = (system: MemorySystem, client: Client, consumers: readonly Consumer[]) => unknown;
 
 const ways: Record<string, Leave> = {
-  'closes politely': (_parts, client) => client.close(),
+  'closes gracefully': (_parts, client) => client.close(),
   'is killed': (system, client) => system.kill(client.connection),
-  'vanishes without a word': (system, client) => system.kill(client.connection, false),
-  'closes its consumptions one by one': async (system, _client, consumptions) => {
-    for (const consumption of consumptions) await settled(system, consumption.close());
+  'disappears silently': (system, client) => system.kill(client.connection, false),
+  'closes its consumers one by one': async (system, _client, consumers) => {
+    for (const consumer of consumers) await settled(system, consumer.close());
   },
-  'closes half of them and is killed': async (system, client, consumptions) => {
-    for (const consumption of consumptions.slice(10)) void consumption.close();
+  'closes half of its consumers and is killed': async (system, client, consumers) => {
+    for (const consumer of consumers.slice(10)) void consumer.close();
     await system.settle();
     system.kill(client.connection);
   },
@@ -27,7 +27,7 @@ const ways: Record<string, Leave> = {
 };
 
 for (const [what, leave] of Object.entries(ways)) {
-  test(`nothing but the groups is left of a consumer that ${what}, and what it held waits for others (F10)`, async () => {
+  test(`a client that ${what} leaves only its named groups behind, and its messages are redelivered (F10)`, async () => {
     const system = await startQueueSystem({ ackTimeout: '8s' });
     const { world, dispatcher } = system.made;
     await items(system, system.provider(), 5);
@@ -36,7 +36,7 @@ for (const [what, leave] of Object.entries(ways)) {
     const timers = world.timers.size;
     const sessions = dispatcher.peers.size;
     const client = system.client();
-    const consumptions = Array.from({ length: 20 }, (_, index) => {
+    const consumers = Array.from({ length: 20 }, (_, index) => {
       const group = index % 2 === 0 ? {} : { group: `g${index % 6}` };
       const filter = index % 6 === 3 ? { filter: 'key == ""' } : {};
       return client.consume(QUEUE, { start: 'earliest', ack: 'manual', ...group, ...filter }, () => {});
@@ -45,7 +45,7 @@ for (const [what, leave] of Object.entries(ways)) {
     assert.equal(queue.privateGroups.size, 10);
     const out = () => [...queue.allGroups()].reduce((sum, { inFlightCount }) => sum + inFlightCount, 0);
     assert.equal(out(), 13 * 5);
-    await leave(system, client, consumptions);
+    await leave(system, client, consumers);
     await system.advance(10_000);
     await client.close();
     await system.advance(60_000);
@@ -55,13 +55,13 @@ for (const [what, leave] of Object.entries(ways)) {
     for (const { members, waitingCount } of queue.groups.values()) {
       assert.deepEqual([members.length, waitingCount], [0, 5]);
     }
-    // the groups are where they were: somebody else gets it all
+    // The groups have not advanced, so a new consumer receives every message.
     const other = await member(system, { group: 'g1' });
     assert.deepEqual(numbers(other.got), [1, 2, 3, 4, 5]);
   });
 }
 
-test('consume, close, consume in one turn: each message comes once, and nothing after close has returned (F8)', async () => {
+test('consume, close and consume in one tick deliver each message once and none to the closed consumer (F8)', async () => {
   const system = await startQueueSystem();
   const client = system.client();
   const first: QueueMessage[] = [];
@@ -69,14 +69,14 @@ test('consume, close, consume in one turn: each message comes once, and nothing 
   const options = { group: 'g', ack: 'manual', window: 10 } as const;
   const closed = client.consume(QUEUE, options, (message) => void first.push(message));
   void closed.close();
-  const consumption = client.consume(QUEUE, options, (message) => void second.push(message));
+  const consumer = client.consume(QUEUE, options, (message) => void second.push(message));
   await items(system, system.provider(), 20);
   await stored(system);
-  assert.deepEqual([closed.state, consumption.state], ['ended', 'active']);
+  assert.deepEqual([closed.state, consumer.state], ['ended', 'active']);
   assert.deepEqual([numbers(first), numbers(second)], [[], [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]]);
   const group = system.made.dispatcher.queues.find(QUEUE)!.groups.get('g')!;
   assert.deepEqual([group.members.length, group.inFlightCount], [1, 10]);
-  await settled(system, consumption.close());
+  await settled(system, consumer.close());
   const other = await member(system);
   assert.deepEqual(
     [second.length, other.got.length, other.got.every(({ deliveries }) => deliveries <= 2)],
@@ -84,7 +84,7 @@ test('consume, close, consume in one turn: each message comes once, and nothing 
   );
 });
 
-test('two consumptions of one client in one group are two members; each ends alone (F14)', async () => {
+test('two consumers of one client in the same group are independent members (F14)', async () => {
   const system = await startQueueSystem();
   const client = system.client();
   const got: QueueMessage[][] = [[], []];
@@ -98,12 +98,12 @@ test('two consumptions of one client in one group are two members; each ends alo
   for (const message of got[1]!.splice(0)) await settled(system, message.ack());
   await stored(system);
   assert.equal(two!.state, 'active');
-  assert.deepEqual(numbers(got[1]!), numbers(got[0]!), 'what the other one held comes to this one');
+  assert.deepEqual(numbers(got[1]!), numbers(got[0]!), "the closed consumer's messages go to the remaining one");
   for (const message of got[1]!) await settled(system, message.ack());
   assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 0);
 });
 
-test('a consumer that was refused is over: it is not asked for again by the next session (F15)', async () => {
+test('does not retry a refused consumer in the next session (F15)', async () => {
   const system = await startQueueSystem();
   const client = system.client();
   const ends: string[] = [];

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { QUEUE, settled, startQueueSystem, stored } from '../support/memory-queue-system.js';
 
-test('a handler that asks a service over the same client gets its answer, however much of the queue waits', async () => {
+test('a queue handler can make a request on the same client, however large the backlog', async () => {
   const system = await startQueueSystem({}, [{ code: 1 }]);
   const provider = system.provider();
   provider.provide(1, ({ params }) => ({ asked: params }));
   const client = system.client();
   const body = 'x'.repeat(64 * 1024);
-  // half as much again as the credit of a session
+  // Publish 1.5 times the session's receive window.
   await settled(
     system,
     provider.publishMany(
@@ -17,11 +17,11 @@ test('a handler that asks a service over the same client gets its answer, howeve
     ),
   );
   const answers: unknown[] = [];
-  const consumption = client.consume(QUEUE, { group: 'g' }, async (message) => {
+  const consumer = client.consume(QUEUE, { group: 'g' }, async (message) => {
     const answer = await client.request(1, { params: message.sequence });
     answers.push((answer.json() as { asked: number }).asked);
   });
-  consumption.on('error', ({ code }) => answers.push(code));
+  consumer.on('error', ({ code }) => answers.push(code));
   for (let round = 0; round < 40; round++) await stored(system);
   assert.deepEqual(
     answers,

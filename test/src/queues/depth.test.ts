@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { items, QUEUE, startQueueSystem, stored } from '../support/queue-clients.js';
 
-test('the depth is counted from the store after a restart, and comes to 0 (F98)', async () => {
+test('recomputes the queue depth from the store after a restart, and drains to 0 (F98)', async () => {
   const system = await startQueueSystem();
   await items(system, system.provider(), 30);
   for (let round = 0; round < 2; round++) {
@@ -13,8 +13,8 @@ test('the depth is counted from the store after a restart, and comes to 0 (F98)'
   const queue = () => system.made.dispatcher.queues.find(QUEUE)!;
   assert.equal(queue().depth, 30);
   const gaps: number[] = [];
-  const consumption = system.client().consume(QUEUE, { group: 'g' }, () => {});
-  consumption.on('gap', ({ count }) => gaps.push(count));
+  const consumer = system.client().consume(QUEUE, { group: 'g' }, () => {});
+  consumer.on('gap', ({ count }) => gaps.push(count));
   await stored(system);
   await stored(system);
   assert.equal(queue().depth, 0);

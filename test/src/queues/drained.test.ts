@@ -7,7 +7,7 @@ import { QUEUE, settled, startQueueSystem } from '../support/memory-queue-system
 
 const bodies = (count: number) => Array.from({ length: count }, () => ({ body: 'x' }));
 
-test('publishMany never fails by its own length; publishes that find no room wait for drained', async () => {
+test('publishMany accepts more messages than the unconfirmed limit, and drained resolves when capacity returns', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   const many = MAX_UNCONFIRMED + 5000;
@@ -26,7 +26,7 @@ test('publishMany never fails by its own length; publishes that find no room wai
   assert.equal(await settled(system, provider.publish(QUEUE, 'last')), many + 1);
 });
 
-test('messages of a publishMany that wait for room go in order, time out, can be aborted and end with the provider', async () => {
+test('pending publishMany messages can time out, be aborted, or fail when the provider closes', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   await system.settle();
@@ -56,7 +56,7 @@ test('messages of a publishMany that wait for room go in order, time out, can be
   assert.equal(provider.unconfirmed, 0);
 });
 
-/** Confirms every PUBLISH that has come. */
+/** Confirms every PUBLISH received so far. */
 function confirm({ dispatcher }: Bench): void {
   for (const { code, line, batch, at } of dispatcher.of('PUBLISH')) {
     const number = readU53(batch, at + OFFSET.sequence);
@@ -67,7 +67,7 @@ function confirm({ dispatcher }: Bench): void {
   dispatcher.consume();
 }
 
-test('a queue that always has more to send does not starve another one, nor responses', async () => {
+test('publishing to a busy queue starves neither another queue nor responses', async () => {
   const it = await bench({ receiveWindow: 4096 });
   const { world, dispatcher, provider } = it;
   dispatcher.consuming = false;
@@ -99,7 +99,7 @@ test('a queue that always has more to send does not starve another one, nor resp
     confirm(it);
     more();
   }
-  assert.ok(confirmed, 'the other queue got its turn');
+  assert.ok(confirmed, 'the publish to the other queue is confirmed');
   assert.ok(responses >= 15, `${responses} responses`);
   await provider.close();
 });

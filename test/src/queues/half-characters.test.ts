@@ -7,12 +7,12 @@ import { MemoryDispatcher, type RawPeer } from '../support/memory-dispatcher.js'
 import { QUEUE, settled, startQueueSystem } from '../support/memory-queue-system.js';
 
 const LIVE = 1;
-/** Cut by length, inside of its last character. */
+/** A string truncated in the middle of its last character, so that it ends in a lone surrogate. */
 const HALF = 'team 😀'.slice(0, 6);
 const MARK = 'HALF';
 const invalid = { code: 'OPTION_INVALID' };
 
-/** The bytes that encoders write which do not look at surrogate pairs. */
+/** Replaces the marker with a lone surrogate, as a non-validating UTF-8 encoder would write it. */
 function withHalf(bytes: Uint8Array): Uint8Array {
   const at = Buffer.from(bytes).indexOf(MARK);
   const copy = bytes.slice();
@@ -20,7 +20,7 @@ function withHalf(bytes: Uint8Array): Uint8Array {
   return copy;
 }
 
-test('what cannot be encoded is refused by the call that it is given to', async () => {
+test('rejects a lone surrogate in the call that receives it', async () => {
   const system = await startQueueSystem({}, [{ code: LIVE }]);
   const client = system.client();
   for (const option of ['filter', 'group', 'return']) {
@@ -28,7 +28,7 @@ test('what cannot be encoded is refused by the call that it is given to', async 
   }
   assert.throws(() => client.subscribe(LIVE, { params: { a: HALF } }), { code: 'PARAMS_INVALID' });
   for (const option of ['filter', 'group']) assert.throws(() => client.consume(QUEUE, { [option]: HALF }), invalid);
-  assert.throws(() => client.consume(QUEUE, { group: '' }), invalid, 'an empty group is none');
+  assert.throws(() => client.consume(QUEUE, { group: '' }), invalid, 'an empty group name is invalid');
   await assert.rejects(client.queues.declare(9, {}, HALF), { code: 'PARAMS_INVALID' });
   await assert.rejects(client.queues.deleteGroup(QUEUE, HALF), { code: 'PARAMS_INVALID' });
   const provider = system.provider();
@@ -39,7 +39,7 @@ test('what cannot be encoded is refused by the call that it is given to', async 
   assert.throws(() => openConnection('tcp://127.0.0.1:1', { token: HALF }), invalid);
 });
 
-test('a rejection and a refusal say what can be said', async () => {
+test('refuse and end reject a message with a lone surrogate, and the request still fails cleanly', async () => {
   const system = await startQueueSystem({}, [{ code: LIVE }]);
   const provider = system.provider();
   const client = system.client();
@@ -69,7 +69,7 @@ async function refusedOf(made: MemoryDispatcher, peer: RawPeer): Promise<unknown
   return peer.take('REFUSED').map(({ fields }) => [fields.request, fields.code]);
 }
 
-test('a request that cannot be decoded is refused, whatever it is for', async () => {
+test('refuses an undecodable request for the admin service, a stream or a queue', async () => {
   const made = await MemoryDispatcher.start([{ code: LIVE }, { code: QUEUE, kind: 'queue', storage: 'memory' }]);
   const peer = await made.peer();
   for (const code of [0, LIVE, QUEUE]) {
@@ -78,7 +78,7 @@ test('a request that cannot be decoded is refused, whatever it is for', async ()
   }
 });
 
-test('a text for people that was cut by an older peer is no reason to leave anybody without an answer', async () => {
+test('forwards a refusal from an older peer whose message contains a lone surrogate', async () => {
   const made = await MemoryDispatcher.start([{ code: LIVE }]);
   const provider = await made.provider(LIVE);
   const peer = await made.peer();

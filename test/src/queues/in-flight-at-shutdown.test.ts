@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { items, member, numbers, QUEUE, settled, startQueueSystem, stored } from '../support/queue-clients.js';
 
-test('what was delivered and not acknowledged comes again after a kill (F80)', async () => {
+test('redelivers unacknowledged messages after a dispatcher crash (F80)', async () => {
   const system = await startQueueSystem();
   const one = await member(system, { window: 100 });
   await items(system, system.provider(), 100);
@@ -17,7 +17,7 @@ test('what was delivered and not acknowledged comes again after a kill (F80)', a
   assert.ok(one.got.every(({ redelivered }) => redelivered));
 });
 
-test('at a stop nothing new is handed out, and acknowledgements within the drain time count (F80)', async () => {
+test('a graceful shutdown delivers nothing new and accepts acknowledgements during the drain time (F80)', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   const one = await member(system, { window: 50 });
@@ -37,7 +37,7 @@ test('at a stop nothing new is handed out, and acknowledgements within the drain
   assert.deepEqual(numbers(one.got.slice(50)).slice(0, 12), [41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52]);
 });
 
-test('kills during publishes and acknowledgements lose nothing that was confirmed (F81)', async () => {
+test('crashes during publishes and acknowledgements lose no confirmed message (F81)', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   const acked = new Set<string>();

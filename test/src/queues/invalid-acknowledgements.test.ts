@@ -5,7 +5,7 @@ import type { QueueMessage } from '@trunkline/subscriber/core';
 import { QUEUE, settled, startQueueSystem, stored, texts } from '../support/memory-queue-system.js';
 import { items, member } from '../support/queue-clients.js';
 
-test('a wrong acknowledgement is an error of its own call (F77)', async () => {
+test('an invalid acknowledgement fails only its own call (F77)', async () => {
   const system = await startQueueSystem();
   const one = await member(system, { window: 5 });
   const other = await member(system, { window: 5 });
@@ -18,20 +18,20 @@ test('a wrong acknowledgement is an error of its own call (F77)', async () => {
   await assert.rejects(settled(system, second!.ack()), { code: 'NOT_HELD' });
   const { session } = one.client.connection;
   assert.ok(session !== undefined);
-  // an id from before a reconnect
+  // Reconnect, so that the third message belongs to an earlier session.
   system.made.network.cut(system.made.configuration.listen[0]!.address);
   await system.settle();
   system.made.network.restore(system.made.configuration.listen[0]!.address);
   await system.advance(5000);
   await assert.rejects(settled(system, third!.ack()), { code: 'NOT_HELD' });
-  // nothing was disturbed: both consumers are there and hold everything that is not done with
+  // Both consumers are still active and hold all of the remaining messages.
   const { queues } = system.made.dispatcher;
   assert.equal(queues.find(4001)!.groups.get('g')!.inFlightCount, 8);
   assert.equal(one.consumption.state, 'active');
   assert.equal(other.consumption.state, 'active');
 });
 
-test('a delay out of range is an error of its own call; the other items stay out (F57)', async () => {
+test('an out-of-range delay fails only its own call, and the messages stay in flight (F57)', async () => {
   const system = await startQueueSystem();
   const one = await member(system);
   await items(system, system.provider(), 3);
@@ -46,12 +46,12 @@ test('a delay out of range is an error of its own call; the other items stay out
   for (const message of one.got) await settled(system, message.ack());
 });
 
-test('ack twice, ack after nack, of another session, of a number never seen: each fails alone, none hangs (F77)', async () => {
+test('an ack that is repeated, follows a nack, or names another session or an unknown sequence fails alone (F77)', async () => {
   const system = await startQueueSystem({ ackTimeout: '1h' });
   const provider = system.provider();
   const client = system.client();
   const held: QueueMessage[] = [];
-  const consumption = client.consume(QUEUE, { group: 'g', ack: 'manual', window: 10 }, (message) => {
+  const consumer = client.consume(QUEUE, { group: 'g', ack: 'manual', window: 10 }, (message) => {
     held.push(message);
   });
   const other: QueueMessage[] = [];
@@ -64,10 +64,11 @@ test('ack twice, ack after nack, of another session, of a number never seen: eac
   await settled(system, b!.nack({ delayMs: 1000 }));
   await assert.rejects(settled(system, b!.ack()), { code: 'NOT_HELD' });
   await assert.rejects(settled(system, b!.extend()), { code: 'NOT_HELD' });
-  // what no SDK does: a number never seen, a foreign line and half a range, by hand
+  // Send acknowledgements that the SDK never would: an unknown sequence, another consumer's line ID, and malformed
+  // ranges.
   const { session } = client.connection;
   const failures: unknown[] = [];
-  const line = consumption.target!.line;
+  const line = consumer.target!.line;
   const settle = (to: number, call: number, ranges: number[]) =>
     session!.send({ type: Type.ACK, code: QUEUE, line: to }, payload.settle.encode({ call, ranges }));
   const from = system.wire.length;
@@ -77,17 +78,17 @@ test('ack twice, ack after nack, of another session, of a number never seen: eac
   settle(line, 77_004, [4, 2]);
   await stored(system);
   for (const { type } of system.wire.slice(from)) if (type === 'SETTLED') failures.push(type);
-  assert.equal(failures.length, 4, 'each is answered');
-  // the other messages in flight are untouched, and the other consumer's too
+  assert.equal(failures.length, 4, 'each call gets a reply');
+  // The other in-flight messages of both consumers are unaffected.
   await settled(system, c!.ack());
   await settled(system, d!.ack());
   for (const message of other) await settled(system, message.ack());
   await system.advance(1500);
   assert.deepEqual(texts(held), ['b:2']);
-  assert.equal(consumption.state, 'active');
+  assert.equal(consumer.state, 'active');
 });
 
-test('an ack of a message that an earlier session had (F77)', async () => {
+test('rejects the ack of a message delivered in an earlier session (F77)', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   const client = system.client();
@@ -95,7 +96,7 @@ test('an ack of a message that an earlier session had (F77)', async () => {
   client.consume(QUEUE, { group: 'g', ack: 'manual' }, (message) => void held.push(message));
   await settled(system, provider.publish(QUEUE, 'a'));
   await stored(system);
-  // the next commit says that it was delivered
+  // Wait for the next commit, which stores the delivery count.
   await system.advance(100);
   await system.made.restart();
   await system.advance(3000);

@@ -3,16 +3,16 @@ import { test } from 'node:test';
 import type { QueueMessage } from '@trunkline/subscriber/core';
 import { QUEUE, settled, startQueueSystem, stored } from '../support/memory-queue-system.js';
 
-test('what a handler says of a delivery that took too long has no effect on the next one (F77)', async () => {
+test('a late ack, nack or throw for a timed-out delivery does not affect the redelivery (F77)', async () => {
   for (const way of ['ack', 'nack', 'throw'] as const) {
     const system = await startQueueSystem({ ackTimeout: '1s', maxDeliveries: 3 });
     const got: QueueMessage[] = [];
     const ends: ((error?: Error) => void)[] = [];
-    const consumption = system.client().consume(QUEUE, { group: 'g', ack: 'manual' }, (message) => {
+    const consumer = system.client().consume(QUEUE, { group: 'g', ack: 'manual' }, (message) => {
       got.push(message);
       return new Promise<void>((resolve, reject) => ends.push((error) => (error ? reject(error) : resolve())));
     });
-    consumption.on('error', () => {});
+    consumer.on('error', () => {});
     await settled(system, system.provider().publishMany(QUEUE, [{ body: 'a' }, { body: 'b' }]));
     await stored(system);
     await system.advance(1500);
@@ -27,13 +27,13 @@ test('what a handler says of a delivery that took too long has no effect on the 
     await settled(system, got[1]!.ack());
     ends[1]!();
     await system.advance(10);
-    assert.deepEqual([got[2]!.text(), got[2]!.deliveries], ['b', 1], 'it was buffered, and nobody has seen it');
+    assert.deepEqual([got[2]!.text(), got[2]!.deliveries], ['b', 1], 'a buffered message that no handler started does not count as delivered');
     await settled(system, got[2]!.ack());
     assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 0);
   }
 });
 
-test('a loop that takes its time over a message that it has acknowledged costs the next one no delivery', async () => {
+test("a loop that lingers after an acknowledgement does not raise the next message's delivery count", async () => {
   const system = await startQueueSystem({ ackTimeout: '1s', maxDeliveries: 2 });
   const loop = system.client().consume(QUEUE, { group: 'g', ack: 'manual' })[Symbol.asyncIterator]();
   await settled(system, system.provider().publishMany(QUEUE, [{ body: 'a' }, { body: 'b' }]));

@@ -4,7 +4,7 @@ import type { QueueMessage } from '@trunkline/subscriber/core';
 import { decodeGroup, encodeGroup } from '../../../dispatcher/dist/queues/groups/group-record.js';
 import { QUEUE, settled, startQueueSystem, stored, texts } from '../support/memory-queue-system.js';
 
-test('a paused group gets nothing new and settles what it has, others go on, and a restart changes nothing', async () => {
+test('a paused group gets no deliveries but can acknowledge, other groups continue, and the pause survives a restart', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   const client = system.client();
@@ -54,7 +54,7 @@ test('a paused group gets nothing new and settles what it has, others go on, and
   assert.equal((await shown()).paused, false);
 });
 
-test('an operator is told of a paused group for which messages wait, and how to resume it', async () => {
+test('the overview reports a paused group with a backlog and the command to resume it', async () => {
   const system = await startQueueSystem();
   const client = system.client();
   client.consume(QUEUE, { group: 'g' }, () => {});
@@ -71,7 +71,7 @@ test('an operator is told of a paused group for which messages wait, and how to 
   assert.equal(item!.command, `trunkline resume ${QUEUE} --group g`);
 });
 
-test('only a pause changes what is stored of a group', () => {
+test('pausing a group appends one byte to its stored record', () => {
   const lost = { count: 0, first: 0, last: 0 };
   const head = { filter: 'true', position: 5, next: 9, reserved: 12, begun: [], lost, active: true, paused: false };
   const bytes = encodeGroup(head);

@@ -15,7 +15,7 @@ interface Calls {
   follow(call: Promise<unknown>): void;
 }
 
-// The runner fails a test during which a promise is rejected that nobody listens to.
+// The test runner fails a test on any unhandled rejection.
 const moments: Record<string, (calls: Calls) => void> = {
   publish: ({ provider, follow }) => {
     follow(provider.publish(QUEUE, 'x', { timeoutMs: 2000 }));
@@ -28,7 +28,7 @@ const moments: Record<string, (calls: Calls) => void> = {
     }
   },
   consume: ({ client, follow }) => follow(client.consume(QUEUE, { group: 'other' }, () => {}).accepted),
-  'a look at the queues': ({ client, follow }) => {
+  'queue administration': ({ client, follow }) => {
     follow(client.queues.list());
     follow(client.queues.purge(QUEUE));
   },
@@ -41,7 +41,7 @@ const moments: Record<string, (calls: Calls) => void> = {
 };
 
 for (const [moment, begin] of Object.entries(moments)) {
-  test(`a cut during ${moment}: every pending call ends once, with a code or its result (F26)`, async () => {
+  test(`every pending call settles exactly once after a network failure during ${moment} (F26)`, async () => {
     const system = await startQueueSystem({ ackTimeout: '1h' });
     let begun = 0;
     let ended = 0;
@@ -61,7 +61,7 @@ for (const [moment, begin] of Object.entries(moments)) {
       await items(system, provider, 3);
       const held: QueueMessage[] = [];
       client.consume(QUEUE, { group: `g${round}`, ack: 'manual' }, (message) => void held.push(message));
-      // without a listener it would go to the log, which is silent here
+      // Without a listener, errors would go to the log, which is silent in this test.
       client.on('error', () => {});
       await stored(system);
       begin({ client, provider, held, follow });
@@ -79,7 +79,7 @@ for (const [moment, begin] of Object.entries(moments)) {
   });
 }
 
-test('unconfirmed publishes, a full bound and held messages keep no process alive once both ends are closed (F28)', async (t) => {
+test('unconfirmed publishes and unacknowledged messages do not keep the process alive after close (F28)', async (t) => {
   const local = await InProcessDaemon.start(t, [{ code: QUEUE, kind: 'queue', storage: 'memory' }]);
   await assertExits(
     `const provider = await connectProvider(address);
@@ -95,7 +95,7 @@ test('unconfirmed publishes, a full bound and held messages keep no process aliv
      await calls;`,
     local.address,
   );
-  // the dispatcher was never there: what waits for it has five minutes
+  // Without a dispatcher, these publishes would otherwise wait for their five-minute timeout.
   await assertExits(
     `const provider = new Provider();
      provider.attach(openConnection('tcp://127.0.0.1:1', { attemptMs: 10 }));

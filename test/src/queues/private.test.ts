@@ -14,18 +14,18 @@ import {
 
 const bodies = (...texts: string[]) => texts.map((body) => ({ body }));
 
-test('a private consumer of a queue that began anew, with sequences from 1, gets everything of it', async () => {
+test('a consumer without a group receives all messages of a memory queue whose sequences restarted', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   const got: QueueMessage[] = [];
-  const consumption = system.client().consume(RING, {}, (message) => void got.push(message));
-  const told = events(consumption);
+  const consumer = system.client().consume(RING, {}, (message) => void got.push(message));
+  const told = events(consumer);
   await stored(system);
   await settled(system, provider.publishMany(RING, bodies('a', 'b', 'c')));
   await stored(system);
-  // the ring ends with the process
+  // The restart discards the memory queue's messages.
   await system.made.restart();
-  // here before the consumer is
+  // Publish before the consumer has reconnected.
   const early = system.provider();
   await settled(system, early.publish(RING, 'd'));
   await system.advance(3000);
@@ -35,7 +35,7 @@ test('a private consumer of a queue that began anew, with sequences from 1, gets
   assert.ok(told.includes('gap 0 history lost'), told.join());
 });
 
-test('nor does a store that was taken away make it deaf', async () => {
+test('a consumer without a group receives new messages after the store was wiped', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   const got: QueueMessage[] = [];
@@ -51,18 +51,18 @@ test('nor does a store that was taken away make it deaf', async () => {
   assert.deepEqual(texts(got), ['a', 'b', 'c', 'd', 'e']);
 });
 
-test('a private consumer that has seen nothing yet misses nothing while it is away', async () => {
+test('a consumer without a group that has received nothing misses no message while disconnected', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   await settled(system, provider.publishMany(QUEUE, bodies('before')));
   const client = system.client();
   const got: QueueMessage[] = [];
-  const consumption = client.consume(QUEUE, {}, (message) => void got.push(message));
-  const told = events(consumption);
+  const consumer = client.consume(QUEUE, {}, (message) => void got.push(message));
+  const told = events(consumer);
   await stored(system);
   (client.connection.session!.link as MemoryLink).cut();
   await system.settle();
-  assert.equal(consumption.state, 'disconnected');
+  assert.equal(consumer.state, 'disconnected');
   await settled(system, provider.publishMany(QUEUE, bodies('a', 'b')));
   system.made.network.restore(system.made.configuration.listen[0]!.address);
   await system.advance(3000);
@@ -77,18 +77,18 @@ test('a private consumer that has seen nothing yet misses nothing while it is aw
   );
 });
 
-test('a private consumer goes on with its group: a dead letter is one for good, and nothing behind it comes again', async () => {
+test('a consumer without a group gets neither a dead-lettered message nor its successors again after a reconnect', async () => {
   for (const restart of [false, true]) {
     const system = await startQueueSystem({ maxDeliveries: 3, deadLetter: RING });
     const client = system.client();
     const got: QueueMessage[] = [];
-    const consumption = client.consume(QUEUE, {}, (message) => {
+    const consumer = client.consume(QUEUE, {}, (message) => {
       got.push(message);
       if (message.text() === 'poison') throw new Error('no');
     });
-    consumption.on('error', () => {});
+    consumer.on('error', () => {});
     const gaps: unknown[] = [];
-    consumption.on('gap', (gap) => gaps.push(gap));
+    consumer.on('gap', (gap) => gaps.push(gap));
     await stored(system);
     await settled(system, system.provider().publishMany(QUEUE, bodies('poison', 'a', 'b')));
     await system.advance(200);
@@ -99,7 +99,7 @@ test('a private consumer goes on with its group: a dead letter is one for good, 
       system.made.network.restore(system.made.configuration.listen[0]!.address);
       await system.advance(3000);
     }
-    assert.equal(consumption.state, 'active');
+    assert.equal(consumer.state, 'active');
     assert.equal(got.filter((message) => message.text() === 'poison').length, 3, `restart: ${restart}`);
     assert.equal(got.length, 5);
     assert.deepEqual(gaps, []);

@@ -4,7 +4,7 @@ import { PublishManyError } from '@trunkline/publisher/core';
 import type { QueueMessage } from '@trunkline/subscriber/core';
 import { QUEUE, settled, startQueueSystem, stored, texts } from '../support/memory-queue-system.js';
 
-test('publish resolves with the sequence, consumers get what was published', async () => {
+test('publish resolves with the sequence, and consumers receive the message', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   const client = system.client();
@@ -25,7 +25,7 @@ test('publish resolves with the sequence, consumers get what was published', asy
   assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 0);
 });
 
-test('publishMany tells all sequences; what is refused is told one by one', async () => {
+test('publishMany resolves with all sequences, and reports which messages were refused', async () => {
   const system = await startQueueSystem({ maxMessages: 3 });
   const provider = system.provider();
   assert.deepEqual(await settled(system, provider.publishMany(QUEUE, [{ body: 'a' }, { body: 'b' }])), [1, 2]);
@@ -39,7 +39,7 @@ test('publishMany tells all sequences; what is refused is told one by one', asyn
   });
 });
 
-test('refusals have codes: unknown queue, too large, full store', async () => {
+test('rejects a publish with a code for an unknown queue, an oversized message or a full store', async () => {
   const system = await startQueueSystem({ maxMessage: 100 });
   const provider = system.provider();
   await system.settle();
@@ -56,12 +56,12 @@ test('refusals have codes: unknown queue, too large, full store', async () => {
   assert.equal(provider.unconfirmed, 0);
 });
 
-test('what was published before the connection is sent with it; sessions and dispatchers may come and go', async () => {
+test('sends publishes made before connecting, and stores publishes resent after a reconnect once', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   const early = provider.publish(QUEUE, 'early');
   assert.equal(await settled(system, early), 1);
-  // the answers are lost with the session, and the queue has the messages already
+  // Lose the confirmations with the session, after the queue has already received the messages.
   system.made.disk.behaviour.flush = [50, 50];
   const pending = Promise.all(['a', 'b', 'c'].map((body) => provider.publish(QUEUE, body)));
   await system.advance(1);
@@ -74,7 +74,7 @@ test('what was published before the connection is sent with it; sessions and dis
   assert.equal(system.made.dispatcher.queues.find(QUEUE)!.last, 4);
 });
 
-test('a publish repeated over a restart of the dispatcher is stored once', async () => {
+test('stores a publish once when it is resent after a dispatcher restart', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   await system.settle();
@@ -96,7 +96,7 @@ test('a publish repeated over a restart of the dispatcher is stored once', async
   );
 });
 
-test('timeout, abort and close tell what is known', async () => {
+test('a publish ended by a timeout, abort or close reports whether it may have been stored', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   await system.settle();
@@ -119,7 +119,7 @@ test('timeout, abort and close tell what is known', async () => {
   assert.equal(provider.unconfirmed, 0);
 });
 
-test('a publisher without confirmations is bounded', async () => {
+test('limits the total size of unconfirmed publishes', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();
   const body = new Uint8Array(1024 * 1024);

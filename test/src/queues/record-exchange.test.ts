@@ -7,7 +7,7 @@ import { BrokerOperator } from '../../../dispatcher/dist/amqp/broker/operator.js
 import { EMPTY_TABLE } from '../../../dispatcher/dist/amqp/codec/table.js';
 import { startQueueSystem, stored } from '../support/memory-queue-system.js';
 
-test('the stream of a live service fills queues behind an exchange, by the key of each message', async () => {
+test("records a live stream to an exchange, using each message's key as the routing key", async () => {
   const record = { exchange: 'quotes', params: [{ symbol: 'ACME' }] };
   const system = await startQueueSystem({}, [{ code: 1, record }]);
   const running: Request[] = [];
@@ -15,7 +15,7 @@ test('the stream of a live service fills queues behind an exchange, by the key o
     running.push(request);
   });
   await stored(system);
-  assert.equal(running.length, 0, 'what nobody can record yet is not asked for');
+  assert.equal(running.length, 0, 'the stream is not requested before the exchange exists');
 
   const { dispatcher } = system.made;
   const { queues, core } = dispatcher;

@@ -4,7 +4,7 @@ import type { Subscription as Request } from '@trunkline/publisher/core';
 import type { QueueMessage } from '@trunkline/subscriber/core';
 import { QUEUE, startQueueSystem, stored, texts } from '../support/memory-queue-system.js';
 
-test('a recorded stream lives without subscribers, and a group that was away misses nothing', async () => {
+test('a recorded stream runs without subscribers, and a disconnected group misses nothing', async () => {
   const params = { symbol: 'ACME' };
   const system = await startQueueSystem({}, [{ code: 1, record: { queue: QUEUE, params: [params] } }]);
   const provider = system.provider();
@@ -32,7 +32,7 @@ test('a recorded stream lives without subscribers, and a group that was away mis
   assert.equal(got[0]!.key, 'k');
   assert.deepEqual({ ...got[0]!.attrs }, { n: 1, originCode: 1, originParams: '{"symbol":"ACME"}' });
 
-  // its end is not the last of it
+  // The dispatcher resubscribes when the provider ends a recorded stream.
   running[0]!.end();
   await system.advance(1500);
   assert.equal(running.length, 2);
@@ -50,7 +50,7 @@ test('a recorded stream lives without subscribers, and a group that was away mis
   assert.equal(running.length, 2);
 });
 
-test('a queue that takes nothing does not disturb live subscribers', async () => {
+test('a full recording queue does not affect live subscribers', async () => {
   const system = await startQueueSystem({ maxMessages: 1 }, [{ code: 1, record: QUEUE }]);
   const provider = system.provider();
   provider.provide(1, (request) => {
@@ -64,7 +64,7 @@ test('a queue that takes nothing does not disturb live subscribers', async () =>
   assert.equal(system.made.dispatcher.core.counters.unrecorded, 2);
 });
 
-test('a provider that is faster than the store waits for it: nothing is left out, and memory is bounded', async () => {
+test('a slow store applies backpressure to the recorded provider, without loss and with limited memory', async () => {
   const system = await startQueueSystem({}, [{ code: 1, record: { queue: QUEUE, params: [1] } }]);
   const provider = system.provider();
   let taken = 0;
@@ -83,7 +83,7 @@ test('a provider that is faster than the store waits for it: nothing is left out
     await system.advance(10);
   }
   const minBytes = 4 * 1024 * 1024;
-  assert.ok(taken * body.length >= minBytes && taken * body.length < 3 * minBytes, `${taken} were taken`);
+  assert.ok(taken * body.length >= minBytes && taken * body.length < 3 * minBytes, `${taken} responses were accepted`);
   system.made.disk.behaviour.flush = [0, 2];
   await system.advance(20_000);
   for (let round = 0; round < 200 && taken < 1000; round++) {

@@ -4,7 +4,7 @@ import { items, member, numbers, settled, startQueueSystem, stored } from '../su
 
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, index) => from + index);
 
-test('items of a killed consumer come first and in order to the next one (F72)', async () => {
+test('redelivers the messages of a killed consumer first and in order (F72)', async () => {
   const system = await startQueueSystem();
   const one = await member(system, { window: 5 });
   await items(system, system.provider(), 8);
@@ -19,7 +19,7 @@ test('items of a killed consumer come first and in order to the next one (F72)',
   );
 });
 
-test('a nack, a timeout and a lost session bring an item back by one rule (F72)', async () => {
+test('redelivers in the same order after a nack, a timeout or a lost session (F72)', async () => {
   for (const way of ['nack', 'timeout', 'lost']) {
     const system = await startQueueSystem({ ackTimeout: '5s' });
     const one = await member(system, { window: 5 });
@@ -28,7 +28,7 @@ test('a nack, a timeout and a lost session bring an item back by one rule (F72)'
     const held = one.got.splice(0);
     let reader = one;
     if (way === 'nack') {
-      // 3 to 5 are still out, and 6 to 8 were never delivered
+      // Messages 3 to 5 are still in flight, and 6 to 8 have not been delivered yet.
       await settled(system, held[1]!.nack());
       assert.deepEqual(numbers(one.got), [2]);
       for (const message of [held[0]!, ...held.slice(2)]) await settled(system, message.ack());

@@ -3,12 +3,12 @@ import { test } from 'node:test';
 import { configure, noHandlers } from '../support/memory-dispatcher.js';
 import { events, QUEUE, settled, startQueueSystem, stored } from '../support/memory-queue-system.js';
 
-test('a reload adds, changes and takes out queues; one that cannot be applied changes nothing', async () => {
+test('a reload adds, changes and removes queues, and a failed reload changes nothing', async () => {
   const system = await startQueueSystem();
   const { dispatcher } = system.made;
   const provider = system.provider();
-  const consumption = system.client().consume(QUEUE, { group: 'g', ack: 'manual' }, () => {});
-  const seen = events(consumption);
+  const consumer = system.client().consume(QUEUE, { group: 'g', ack: 'manual' }, () => {});
+  const seen = events(consumer);
   await settled(system, provider.publish(QUEUE, 'a'));
   const reload = (services: object[]) => dispatcher.reload(configure(services, { dataDirectory: '/data' }), noHandlers);
   assert.throws(() => reload([{ code: QUEUE, kind: 'queue', storage: 'memory' }, { code: 9 }]), {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { QUEUE, settled, startQueueSystem, stored } from '../support/memory-queue-system.js';
 
-test('a queue that drops its oldest keeps its bound of bytes after a restart, too, when borders of chunks are not known', async () => {
+test('a dropOldest queue keeps its byte limit after a restart, when chunk boundaries are unknown', async () => {
   const maxBytes = 300 * 1024;
   const system = await startQueueSystem({ full: 'dropOldest', maxBytes: '300KiB' });
   const provider = system.provider();

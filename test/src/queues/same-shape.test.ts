@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Consumption, Subscription } from '@trunkline/subscriber/core';
+import type { Consumer, Subscription } from '@trunkline/subscriber/core';
 import { QUEUE, startQueueSystem, stored } from '../support/memory-queue-system.js';
 
 const LIVE = 1001;
 
-type Reading = Subscription | Consumption;
+type Reading = Subscription | Consumer;
 
-/** One function for both: it compiles only as long as they have the same shape. */
+/** Records state changes. This function compiles only while subscriptions and consumers have the same event API. */
 function watch(reading: Reading): string[] {
   const lines: string[] = [];
   if ('sequence' in reading) reading.on('state', (state) => lines.push(`state ${state}`));
@@ -15,7 +15,7 @@ function watch(reading: Reading): string[] {
   return lines;
 }
 
-test('subscriptions and consumptions are accepted, read in a loop and closed in the same way', async () => {
+test('subscriptions and consumers are accepted, iterated and closed in the same way', async () => {
   const system = await startQueueSystem({}, [{ code: LIVE }]);
   const provider = system.provider();
   provider.provide(LIVE, (subscription) => void subscription.respond('live'));
@@ -44,7 +44,7 @@ test('subscriptions and consumptions are accepted, read in a loop and closed in 
   ]);
 });
 
-test('what is given up or refused before it is accepted rejects in the same way', async () => {
+test('accepted() of subscriptions and consumers rejects in the same way on an abort or refusal', async () => {
   const system = await startQueueSystem({}, [{ code: LIVE }]);
   const client = system.client();
   const giveUp = new AbortController();
@@ -61,10 +61,10 @@ test('what is given up or refused before it is accepted rejects in the same way'
   await Promise.all(rejected);
 });
 
-test('`accepted` of a consumption is awaited as the property that it was first', async () => {
+test('`accepted` of a consumer can still be awaited as a property', async () => {
   const system = await startQueueSystem();
-  const consumption = system.client().consume(QUEUE, { group: 'g' });
-  const { accepted } = consumption;
+  const consumer = system.client().consume(QUEUE, { group: 'g' });
+  const { accepted } = consumer;
   assert.ok(accepted instanceof Promise);
   const order: string[] = [];
   const all = Promise.all([

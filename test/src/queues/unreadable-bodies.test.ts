@@ -8,7 +8,7 @@ import { items, QUEUE, settled, startQueueSystem, stored } from '../support/queu
 const utf8 = new TextEncoder();
 const broken = [Uint8Array.of(0xff, 0xfe), utf8.encode('{"n": '), utf8.encode('{}}')];
 
-/** Publishes bodies that say they are JSON, as no SDK does. */
+/** Publishes invalid bodies with the JSON flag, bypassing the SDK. */
 async function publishBroken(system: Awaited<ReturnType<typeof startQueueSystem>>): Promise<void> {
   const peer = await system.made.peer();
   for (const [index, body] of broken.entries()) {
@@ -26,7 +26,7 @@ async function publishBroken(system: Awaited<ReturnType<typeof startQueueSystem>
 }
 
 for (const how of ['handler', 'loop'] as const) {
-  test(`stored bodies that nobody can read are told, die after maxDeliveries and hold nobody up (${how}) (F50)`, async () => {
+  test(`reports unreadable bodies and dead-letters them after maxDeliveries without blocking the queue (${how}) (F50)`, async () => {
     const system = await startQueueSystem({ maxDeliveries: 3, deadLetter: DEAD });
     const provider = system.provider();
     await items(system, provider, 1);
@@ -38,11 +38,11 @@ for (const how of ['handler', 'loop'] as const) {
     const use = (message: QueueMessage) => {
       good.push(message.key === '' && !message.isJson ? message.text() : message.json());
     };
-    const consumption = client.consume(QUEUE, { group: 'g', window: 2 }, how === 'handler' ? use : undefined);
-    consumption.on('error', ({ code }) => errors.push(code));
+    const consumer = client.consume(QUEUE, { group: 'g', window: 2 }, how === 'handler' ? use : undefined);
+    consumer.on('error', ({ code }) => errors.push(code));
     if (how === 'loop') {
       (async () => {
-        for await (const message of consumption) {
+        for await (const message of consumer) {
           try {
             use(message);
           } catch (error) {
@@ -67,6 +67,6 @@ for (const how of ['handler', 'loop'] as const) {
       dead.map(({ key, attrs, body }) => [key, attrs.deadCount, body]),
       broken.map((body, index) => [`broken ${index}`, 3, body]),
     );
-    assert.equal(consumption.state, 'active', 'nobody reconnects');
+    assert.equal(consumer.state, 'active', 'the consumer stays connected');
   });
 }

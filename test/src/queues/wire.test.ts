@@ -24,7 +24,7 @@ interface Raw {
   readonly flags?: number;
 }
 
-/** Puts a PUBLISH on the wire as it is. */
+/** Sends a raw PUBLISH without validation. */
 function publish(peer: RawPeer, { number, code = QUEUE, line = 1, meta = {}, body = 'x', flags = 0 }: Raw): void {
   const bytes = meta instanceof Uint8Array ? meta : encodeMeta(meta);
   const text = new TextEncoder().encode(body);
@@ -52,7 +52,7 @@ async function world(options: object = {}) {
   return { made, peer: await made.peer() };
 }
 
-test('F50: a PUBLISH whose meta cannot be decoded is refused alone; the ones around it are stored', async () => {
+test('refuses only the PUBLISH with malformed metadata and stores the others (F50)', async () => {
   const { made, peer } = await world();
   const wrong = [
     Uint8Array.of(0x0a, 2, 0xff, 0xfe),
@@ -77,7 +77,7 @@ test('F50: a PUBLISH whose meta cannot be decoded is refused alone; the ones aro
   assert.equal(peer.session.credit, 4 * 1024 * 1024 - peer.session.outstanding);
 });
 
-test('F50: a body that no filter can read matches nothing and holds nothing up', async () => {
+test('an unparsable body matches no filter and does not block the group (F50)', async () => {
   const { made, peer } = await world();
   const ask = (request: number, group: string, filter: string) =>
     peer.request(QUEUE, request, { group, filter, window: 10 });
@@ -100,7 +100,7 @@ test('F50: a body that no filter can read matches nothing and holds nothing up',
   assert.equal(made.dispatcher.queues.find(QUEUE)!.groups.get('g')!.position, 1);
 });
 
-test('a publisher with another name for each message is answered as any other; unknown codes are refused', async () => {
+test('confirms publishes that each use a new publisher ID, and refuses unknown codes', async () => {
   const { made, peer } = await world();
   for (let line = 1; line <= 3000; line++)
     publish(peer, { number: 1, line, code: line % 2 === 0 ? QUEUE : 5000 + line });
@@ -116,7 +116,7 @@ test('a publisher with another name for each message is answered as any other; u
   );
 });
 
-test('acknowledgements that are wrong as such are answered as failed, to their session alone', async () => {
+test('fails malformed or foreign acknowledgements and replies only to their sender', async () => {
   const { made, peer } = await world();
   const other = await made.peer();
   publish(peer, { number: 1 });
@@ -163,7 +163,7 @@ test('acknowledgements that are wrong as such are answered as failed, to their s
   assert.deepEqual(seen(peer), [[8, '', false]]);
 });
 
-test('answers of thousands of ranges reach a process that takes only short messages', async () => {
+test('splits replies with thousands of ranges for a client with a small message size limit', async () => {
   const system = await startQueueSystem({ maxMessage: 100 });
   const connection = system.dial({ maxMessage: 16 * 1024 });
   const client = new Client(connection);

@@ -17,9 +17,9 @@ import { ADDRESS, setUp } from './fake-dispatcher.js';
 
 const NOTHING = { subscriptions: 0, lines: 0, calls: 0, sends: 0 };
 
-// ---- request ----
+// ---- Requests ----
 
-test('rule 10: request resolves with the first final response, whatever came before it', async () => {
+test('request resolves with the first final response and ignores earlier ones (rule 10)', async () => {
   const { client, dispatcher, world } = await setUp();
   const idle = world.timers.size;
   const answer = client.request(2001, { params: { id: 7 } });
@@ -34,7 +34,7 @@ test('rule 10: request resolves with the first final response, whatever came bef
   assert.equal(world.timers.size, idle);
 });
 
-test('identical concurrent requests share one; other params and later ones do not', async () => {
+test('deduplicates identical concurrent requests, but not later ones or ones with other params', async () => {
   const { client, dispatcher, world } = await setUp();
   const first = client.request(2001, { params: { a: 1, b: 2 } });
   const same = client.request(2001, { params: { b: 2, a: 1 } });
@@ -54,7 +54,7 @@ test('identical concurrent requests share one; other params and later ones do no
   assert.equal((await later).body.length, 0);
 });
 
-test('the last response answers a request whose stream ends well without a final one', async () => {
+test('request resolves with the last response if the stream completes without a final one', async () => {
   const { client, dispatcher, world } = await setUp();
   const [completed, exited] = [client.request(1), client.request(2)];
   const failed = assert.rejects(client.request(3), { code: 'EXITED', exit: 1 });
@@ -71,7 +71,7 @@ test('the last response answers a request whose stream ends well without a final
   await failed;
 });
 
-test('a request that is refused, ends without an answer or gets none in time rejects with a code', async () => {
+test('request rejects with a code when it is refused, ends without a response or times out', async () => {
   const { client, dispatcher, world, logged } = await setUp({ accepting: false });
   dispatcher.onRequest = (asked) => {
     if (asked.code === 1) dispatcher.refuse(asked, 'LIMIT_EXCEEDED', { retryable: true });
@@ -89,7 +89,7 @@ test('a request that is refused, ends without an answer or gets none in time rej
   const patient = client.request(4, { timeoutMs: 9000 });
   await world.advance(2001);
   await late;
-  assert.deepEqual(dispatcher.cancelled, [], 'somebody else still waits');
+  assert.deepEqual(dispatcher.cancelled, [], 'another caller is still waiting');
   dispatcher.respond(4, 1, 'at last', { flags: Flag.FINAL });
   await world.settle();
   assert.equal((await patient).text(), 'at last');
@@ -101,7 +101,7 @@ test('a request that is refused, ends without an answer or gets none in time rej
   assert.deepEqual(logged, []);
 });
 
-test('a request times out after 30 s by itself, also while there is no session', async () => {
+test('request times out after 30 s by default, even while disconnected', async () => {
   const { client, world, network } = await setUp();
   network.cut(ADDRESS);
   await world.settle();
@@ -113,7 +113,7 @@ test('a request times out after 30 s by itself, also while there is no session',
   assert.deepEqual(client.counts, NOTHING);
 });
 
-test('a request gives up with its signal', async () => {
+test('request rejects when its signal aborts', async () => {
   const { client, dispatcher, world } = await setUp();
   const controller = new AbortController();
   const answer = client.request(1, { signal: controller.signal });
@@ -125,7 +125,7 @@ test('a request gives up with its signal', async () => {
   await assert.rejects(client.request(1, { signal: AbortSignal.abort() }), { code: 'ABORTED' });
 });
 
-test('bad options of a request reject', async () => {
+test('request rejects invalid options', async () => {
   const { client } = await setUp();
   for (const timeoutMs of [0, -1, 2 ** 31, Number.NaN, Number.POSITIVE_INFINITY, '1' as never]) {
     await assert.rejects(client.request(1, { timeoutMs }), { code: 'OPTION_INVALID' });
@@ -135,7 +135,7 @@ test('bad options of a request reject', async () => {
   assert.deepEqual(client.counts, NOTHING);
 });
 
-test('a request that is under way when the session is lost is asked again', async () => {
+test('retries an in-flight request after a reconnect', async () => {
   const { client, dispatcher, world, reconnect } = await setUp();
   const answer = client.request(1);
   await world.settle();
@@ -146,9 +146,9 @@ test('a request that is under way when the session is lost is asked again', asyn
   assert.equal((await answer).text(), 'x');
 });
 
-// ---- application messages ----
+// ---- Application-defined messages ----
 
-test('application messages go both ways', async () => {
+test('sends and receives application messages', async () => {
   const { client, dispatcher, world, connection } = await setUp();
   const got: Message[] = [];
   const off = client.on('application', (message) => got.push(message));
@@ -167,7 +167,7 @@ test('application messages go both ways', async () => {
   assert.deepEqual([got.length, connection.session!.state], [1, 'open']);
 });
 
-test('an application message is given back when its listeners are done, whatever they did', async () => {
+test('returns the credit of an application message when its listeners finish, even if they fail', async () => {
   const { client, dispatcher, world } = await setUp({ limits: { receiveWindow: 100 } });
   const errors: string[] = [];
   let open = () => {};
@@ -183,7 +183,7 @@ test('an application message is given back when its listeners are done, whatever
   assert.deepEqual(errors, ['HANDLER_FAILED']);
 });
 
-test('send waits for credit, in order, and gives up with its signal', async () => {
+test('send waits for credit in order and rejects when its signal aborts', async () => {
   const { client, dispatcher, world } = await setUp({ dispatcherLimits: { receiveWindow: 100 } });
   dispatcher.consuming = false;
   const controller = new AbortController();
@@ -203,7 +203,7 @@ test('send waits for credit, in order, and gives up with its signal', async () =
   assert.deepEqual(codes, [1, 2, 4]);
 });
 
-test('a send that cannot be is a coded error', async () => {
+test('send rejects with a code when the message cannot be sent', async () => {
   const { client, dispatcher, world, network } = await setUp({
     dispatcherLimits: { receiveWindow: 40, maxMessage: 2000 },
   });
@@ -229,9 +229,9 @@ test('a send that cannot be is a coded error', async () => {
   assert.deepEqual(client.counts, NOTHING);
 });
 
-// ---- closing ----
+// ---- Closing ----
 
-/** Everything a client can be asked for. */
+/** Calls `subscribe`, `run`, `request` and `send`, and returns the error code of each. */
 function callAll(client: Client): Promise<(string | undefined)[]> {
   const calls: (() => unknown)[] = [
     () => client.subscribe(1),
@@ -252,7 +252,7 @@ function callAll(client: Client): Promise<(string | undefined)[]> {
 }
 const allClosed = ['CLOSED', 'CLOSED', 'CLOSED', 'CLOSED'];
 
-test('F26, F19: close rejects every pending call once, and every later one with CLOSED', async () => {
+test('close rejects every pending call once, and every later call with CLOSED (F26, F19)', async () => {
   const { client, dispatcher, world } = await setUp({
     accepting: false,
     dispatcherLimits: { receiveWindow: 40 },
@@ -282,7 +282,7 @@ test('F26, F19: close rejects every pending call once, and every later one with 
   assert.deepEqual([dispatcher.session, dispatcher.cancelled], [undefined, []]);
 });
 
-test('F27: close resolves in every state, and no timer is left', async () => {
+test('close resolves in every state and leaves no timer (F27)', async () => {
   const never = await setUp({ offline: true });
   await never.client.close();
   await never.client.close();
@@ -313,7 +313,7 @@ test('await using closes the client', async () => {
   assert.deepEqual([setup.client.state, setup.dispatcher.session], ['closed', undefined]);
 });
 
-test('F19: an ejected client says why, calls on it are CLOSED, and a new one works', async () => {
+test('a kicked client reports the reason and rejects calls with CLOSED, and a new client works (F19)', async () => {
   const { client, dispatcher, world, network, connection } = await setUp();
   const subscription = client.subscribe(100);
   const states: string[] = [];
@@ -342,7 +342,7 @@ test('F19: an ejected client says why, calls on it are CLOSED, and a new one wor
   await again.close();
 });
 
-test('close waits for the transport, also after the peer ended the session for good', async () => {
+test('close waits for the transport, even after the peer has ended the session permanently', async () => {
   const { dispatcher, world, network } = await setUp();
   let disposed = false;
   let dispose = () => {};
@@ -369,13 +369,13 @@ test('close waits for the transport, also after the peer ended the session for g
   await closing;
 });
 
-test('refused credentials close the client for good', async () => {
+test('an authentication failure closes the client permanently', async () => {
   const { client, connection } = await setUp({ authenticate: () => new TrunklineError('UNAUTHENTICATED') });
   assert.equal(client.state, 'closed');
   await assert.rejects(connection.ready(), { code: 'UNAUTHENTICATED' });
 });
 
-test('rule 13: a client on a shared connection leaves it to the other role, and takes back what it asked for', async () => {
+test('closing a client cancels its subscriptions and leaves a shared connection open (rule 13)', async () => {
   const { client, dispatcher, world, connection } = await setUp();
   const controls: number[] = [];
   const role: Role = {
@@ -393,7 +393,7 @@ test('rule 13: a client on a shared connection leaves it to the other role, and 
   client.subscribe(100);
   client.subscribe(101);
   await world.settle();
-  // a refusal of something that the client did not ask for is the other role's
+  // A refusal with a request ID that the client never issued goes to the other role.
   dispatcher.refuse({ ...dispatcher.asked[0]!, request: { ...dispatcher.asked[0]!.request, request: 99 } }, 'REFUSED');
   await world.settle();
   assert.equal(controls.length, 1);
@@ -411,7 +411,7 @@ test('rule 13: a client on a shared connection leaves it to the other role, and 
   assert.equal(connection.state, 'closed');
 });
 
-test('payloads that cannot be decoded are counted and disturb nothing', async () => {
+test('counts malformed payloads without disturbing subscriptions', async () => {
   const { client, dispatcher, world, connection } = await setUp();
   const subscription = client.subscribe(100);
   await world.settle();

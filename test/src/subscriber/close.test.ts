@@ -6,7 +6,7 @@ import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { FRONT, MemorySystem } from '../support/memory-system.js';
 import { until } from '../support/wait.js';
 
-test('close resolves in every state, also twice at once, without the clock going on (F27)', async () => {
+test('close resolves in every state without waiting for a timer, even when called concurrently (F27)', async () => {
   const states: Record<string, (system: MemorySystem) => Promise<void>> = {
     'never connected': (system) => system.advance(1000),
     connecting: async () => {},
@@ -17,7 +17,7 @@ test('close resolves in every state, also twice at once, without the clock going
       system.made.network.forget(FRONT);
       await system.advance(10_000);
     },
-    'the dispatcher is silent': async (system) => {
+    'the dispatcher is unresponsive': async (system) => {
       await system.advance(1000);
       for (const link of system.made.network.links(FRONT)) link.deaf = true;
     },
@@ -37,14 +37,14 @@ test('close resolves in every state, also twice at once, without the clock going
   }
 });
 
-test('the same over sockets: the dispatcher is there, gone, or never was (F27)', async (t) => {
+test('close resolves over real sockets after the dispatcher has stopped, and connect can be aborted (F27)', async (t) => {
   const local = await InProcessDaemon.start(t, [{ code: 100 }]);
   const client = await connect(local.address, quiet);
   const provider = await connectProvider(local.address, quiet);
   client.subscribe(100);
   const cut = await connect(local.address, quiet);
   await local.daemon.stop();
-  await until(() => cut.state === 'disconnected', 'the dispatcher is gone');
+  await until(() => cut.state === 'disconnected', 'the client is disconnected');
   await Promise.all([client.close(), provider.close(), cut.close(), cut.close()]);
   const signal = AbortSignal.timeout(50);
   await assert.rejects(connect('tcp://127.0.0.1:1', { ...quiet, signal }), { code: 'ABORTED' });

@@ -5,7 +5,7 @@ import { encodeMessage, Flag, type TrunklineError, Type } from '@trunkline/proto
 import type { Message } from '@trunkline/subscriber/core';
 import { type Setup, setUp } from './fake-dispatcher.js';
 
-/** A promise to settle by hand. */
+/** Returns a promise that the test resolves by calling `open`. */
 function gate(): { promise: Promise<void>; open: () => void } {
   let open = () => {};
   const promise = new Promise<void>((resolve) => {
@@ -14,16 +14,16 @@ function gate(): { promise: Promise<void>; open: () => void } {
   return { promise, open };
 }
 
-/** Data bytes that the dispatcher's end may still send. */
+/** Returns the dispatcher's remaining flow-control credit, in bytes. */
 const creditOf = ({ dispatcher }: Setup) => dispatcher.session!.credit;
 
-/** The dispatcher is one that cannot bound a single request, so that what waits holds the credit of the session. */
+/** Simulates a dispatcher without FLOW support, so that buffered messages keep holding the session's credit. */
 async function withoutFlow({ connection, world }: Setup): Promise<void> {
   await world.settle();
   connection.session!.peerFeatures = [];
 }
 
-test('a message can be logged and copied, and takes nothing of its session along', async () => {
+test('a message can be logged and cloned without exposing its session', async () => {
   const { client, dispatcher, world } = await setUp();
   const messages: Message[] = [];
   const subscription = client.subscribe(100, {}, (message) => void messages.push(message));
@@ -38,7 +38,7 @@ test('a message can be logged and copied, and takes nothing of its session along
   await subscription.unsubscribe();
 });
 
-test('F24: in ordered mode a handler waits for the promise of the one before it', async () => {
+test('in ordered mode, each handler call waits for the previous promise (F24)', async () => {
   const { client, dispatcher, world } = await setUp();
   const gates = Array.from({ length: 5 }, gate);
   const seen: string[] = [];
@@ -62,7 +62,7 @@ test('F24: in ordered mode a handler waits for the promise of the one before it'
   assert.deepEqual(seen, [...expected, 'gap', 'begin 5', 'done 5', 'end']);
 });
 
-test('unordered handlers run side by side', async () => {
+test('unordered handlers run concurrently', async () => {
   const { client, dispatcher, world } = await setUp();
   const gates = [gate(), gate()];
   const seen: string[] = [];
@@ -81,7 +81,7 @@ test('unordered handlers run side by side', async () => {
   assert.deepEqual(seen, ['done 2', 'done 1']);
 });
 
-test('F24: a stuck handler keeps the session alive and other subscriptions running, within the credit window', async () => {
+test('a stuck handler blocks neither the session nor other subscriptions, within the receive window (F24)', async () => {
   const setup = await setUp({ limits: { receiveWindow: 10_000 } });
   const { client, dispatcher, world, connection } = setup;
   const stuck = gate();
@@ -102,19 +102,19 @@ test('F24: a stuck handler keeps the session alive and other subscriptions runni
   }
   await world.settle();
   assert.deepEqual([handled, others], [1, 20]);
-  assert.ok(creditOf(setup) < 10_000 - 20 * 132, 'the waiting messages are not given back');
+  assert.ok(creditOf(setup) < 10_000 - 20 * 132, 'buffered messages keep their credit');
   await world.advance(120_000);
-  assert.equal(connection.session, session, 'heartbeats go on');
+  assert.equal(connection.session, session, 'heartbeats continue');
   dispatcher.respond(2, 21);
   await world.settle();
   assert.equal(others, 21);
   stuck.open();
   await world.settle();
   assert.equal(handled, 20);
-  assert.ok(creditOf(setup) > 7_500, 'given back in steps of a quarter of the window');
+  assert.ok(creditOf(setup) > 7_500, 'credit is returned in steps of a quarter of the window');
 });
 
-test('F25: a handler that throws or rejects is an error event, and everything goes on', async () => {
+test('a handler that throws or rejects causes an error event, and delivery continues (F25)', async () => {
   const { client, dispatcher, world, logged } = await setUp();
   const seen: unknown[] = [];
   const subscription = client.subscribe(100, {}, ({ sequence }) => {
@@ -138,7 +138,7 @@ test('F25: a handler that throws or rejects is an error event, and everything go
   assert.deepEqual(logged, []);
 });
 
-test('an error event without a listener goes to the log; so does one whose listener throws', async () => {
+test('logs an error event that has no listener or whose listener throws', async () => {
   const { client, dispatcher, world, logged } = await setUp();
   const subscription = client.subscribe(100, {}, () => {
     throw new Error('no');
@@ -146,16 +146,16 @@ test('an error event without a listener goes to the log; so does one whose liste
   await world.settle();
   dispatcher.respond(1, 1);
   await world.settle();
-  assert.deepEqual(logged, ['nobody listens to an error']);
+  assert.deepEqual(logged, ['unhandled error event']);
   subscription.on('error', async () => {
     throw new Error('nor this');
   });
   dispatcher.respond(1, 2);
   await world.settle();
-  assert.deepEqual(logged, ['nobody listens to an error', 'listener failed']);
+  assert.deepEqual(logged, ['unhandled error event', 'listener failed']);
 });
 
-test('listeners of other events that throw or reject disturb nothing', async () => {
+test('a failing event listener does not affect other listeners', async () => {
   const { client, dispatcher, world } = await setUp();
   const errors: string[] = [];
   const seen: string[] = [];
@@ -173,7 +173,7 @@ test('listeners of other events that throw or reject disturb nothing', async () 
   assert.deepEqual(seen, ['COMPLETED']);
 });
 
-/** A RESPONSE whose meta holds a tag of the bytes ff fe. */
+/** Encodes a RESPONSE whose tag is the invalid UTF-8 sequence ff fe. */
 function badMeta(sequence: number): Uint8Array {
   const message = encodeMessage({ type: Type.RESPONSE, code: 100, line: 1, sequence }, 'body', { tag: 'xx' });
   const at = message.indexOf(120);
@@ -182,7 +182,7 @@ function badMeta(sequence: number): Uint8Array {
   return message;
 }
 
-test('F50: a message whose meta cannot be read is one error event, and the next ones come', async () => {
+test('malformed metadata causes one error event, and delivery continues (F50)', async () => {
   const { client, dispatcher, world, connection } = await setUp();
   const seen: string[] = [];
   const subscription = client.subscribe(100, {}, ({ sequence, tag }) => seen.push(`${sequence} ${tag}`));
@@ -197,7 +197,7 @@ test('F50: a message whose meta cannot be read is one error event, and the next 
   assert.equal(connection.session, session);
 });
 
-test('F50: a loop does not end with a message whose meta cannot be read', async () => {
+test('a loop skips a message with malformed metadata (F50)', async () => {
   const { client, dispatcher, world } = await setUp();
   const errors: string[] = [];
   const subscription = client.subscribe(100);
@@ -212,18 +212,18 @@ test('F50: a loop does not end with a message whose meta cannot be read', async 
   assert.deepEqual([seen, errors], [[2], ['META_INVALID']]);
 });
 
-test('meta that nobody reads is never decoded', async () => {
+test('does not decode metadata that the handler never reads', async () => {
   const { client, dispatcher, world } = await setUp();
   const seen: number[] = [];
   const subscription = client.subscribe(100, {}, ({ sequence }) => seen.push(sequence));
-  subscription.on('error', () => assert.fail('nobody asked for the meta'));
+  subscription.on('error', () => assert.fail('the metadata should not be decoded'));
   await world.settle();
   dispatcher.session!.sendData(badMeta(1), 0, badMeta(1).length, 1);
   await world.settle();
   assert.deepEqual(seen, [1]);
 });
 
-test('a loop gets what came before it began, in order, and ends with the stream', async () => {
+test('a loop receives earlier buffered messages in order and ends with the stream', async () => {
   const { client, dispatcher, world } = await setUp();
   const subscription = client.subscribe(100);
   await world.settle();
@@ -243,7 +243,7 @@ test('a loop gets what came before it began, in order, and ends with the stream'
   assert.equal(subscription.state, 'ended');
 });
 
-test('a loop that begins after the end still gets what came, without holding credit until then', async () => {
+test('a loop started after the end receives the buffered messages, whose credit was already returned', async () => {
   const setup = await setUp({ limits: { receiveWindow: 1000 } });
   const { client, dispatcher, world } = setup;
   await withoutFlow(setup);
@@ -254,15 +254,15 @@ test('a loop that begins after the end still gets what came, without holding cre
   assert.ok(creditOf(setup) < 500);
   dispatcher.end(1, 'COMPLETED');
   await world.settle();
-  assert.ok(creditOf(setup) > 700, 'an abandoned subscription gives its bytes back');
+  assert.ok(creditOf(setup) > 700, 'an unread subscription returns its credit when it ends');
   const seen: number[] = [];
   for await (const { sequence } of subscription) seen.push(sequence);
   assert.deepEqual(seen, [1, 2, 3, 4, 5]);
   await world.settle();
-  assert.ok(creditOf(setup) <= 1000, 'and gives them back once');
+  assert.ok(creditOf(setup) <= 1000, 'the credit is returned only once');
 });
 
-test('a loop throws what ended the stream, after the messages before it', async () => {
+test('a loop throws the error that ended the stream, after the preceding messages', async () => {
   const { client, dispatcher, world } = await setUp();
   const subscription = client.subscribe(100);
   await world.settle();
@@ -295,7 +295,7 @@ test('a loop over a refused request throws the refusal', async () => {
   await next;
 });
 
-test('leaving the loop unsubscribes; unsubscribe after it is no error', async () => {
+test('leaving the loop unsubscribes, and a later unsubscribe succeeds', async () => {
   const { client, dispatcher, world } = await setUp();
   const subscription = client.subscribe(100);
   await world.settle();
@@ -311,7 +311,7 @@ test('leaving the loop unsubscribes; unsubscribe after it is no error', async ()
   await subscription.unsubscribe();
 });
 
-test('leaving one of two loops, or a loop beside a handler, ends nothing', async () => {
+test('leaving a loop does not unsubscribe while another loop or a handler remains', async () => {
   const { client, dispatcher, world } = await setUp();
   let handled = 0;
   const subscription = client.subscribe(100, {}, () => {
@@ -332,7 +332,7 @@ test('leaving one of two loops, or a loop beside a handler, ends nothing', async
   assert.deepEqual(dispatcher.cancelled, []);
 });
 
-test('a loop gives a message back when it takes the next one', async () => {
+test("a loop returns a message's credit when it requests the next one", async () => {
   const setup = await setUp({ limits: { receiveWindow: 1000 } });
   const { client, dispatcher, world } = setup;
   await withoutFlow(setup);
@@ -343,7 +343,7 @@ test('a loop gives a message back when it takes the next one', async () => {
   assert.equal(creditOf(setup), 0);
   await iterator.next();
   await world.settle();
-  assert.equal(creditOf(setup), 0, 'the loop works on the first');
+  assert.equal(creditOf(setup), 0, 'the loop is still processing the first message');
   await iterator.next();
   await world.settle();
   assert.equal(creditOf(setup), 250);
@@ -353,7 +353,7 @@ test('a loop gives a message back when it takes the next one', async () => {
   assert.deepEqual(await iterator.next(), { done: true, value: undefined });
 });
 
-test('several takes that wait at once are served in order, each giving back the one before', async () => {
+test('concurrent next() calls resolve in order, each returning the credit of the previous message', async () => {
   const setup = await setUp({ limits: { receiveWindow: 1000 } });
   const { client, dispatcher, world } = setup;
   const iterator = client.subscribe(100)[Symbol.asyncIterator]();
@@ -365,7 +365,7 @@ test('several takes that wait at once are served in order, each giving back the 
   assert.deepEqual([taken, creditOf(setup)], [[1, 2], 500]);
 });
 
-test('unsubscribe ends waiting loops and drops what waits', async () => {
+test('unsubscribe ends pending loops and drops buffered messages', async () => {
   const setup = await setUp({ limits: { receiveWindow: 1000 } });
   const { client, dispatcher, world } = setup;
   const stuck = gate();
@@ -391,7 +391,7 @@ test('unsubscribe ends waiting loops and drops what waits', async () => {
   assert.deepEqual(await waiting, { done: true, value: undefined });
 });
 
-test('unsubscribe right behind an end that waits for a handler tells the end once', async () => {
+test('emits end once when unsubscribe follows an end that is waiting for the handler', async () => {
   const { client, dispatcher, world } = await setUp();
   const stuck = gate();
   const ends: string[] = [];
@@ -408,7 +408,7 @@ test('unsubscribe right behind an end that waits for a handler tells the end onc
   assert.deepEqual(ends, ['COMPLETED']);
 });
 
-test('rule 8: unsubscribing inside of a handler is its last call, also within a batch', async () => {
+test('calls no handler after unsubscribing inside a handler, even within one batch (rule 8)', async () => {
   const { client, dispatcher, world } = await setUp();
   const seen: number[] = [];
   const subscription = client.subscribe(100, {}, ({ sequence }) => {
@@ -421,7 +421,7 @@ test('rule 8: unsubscribing inside of a handler is its last call, also within a 
   assert.deepEqual(seen, [1, 2]);
 });
 
-test('a message listener that comes later gets what waited; on, once and off', async () => {
+test('delivers buffered messages to a listener added later, and supports on, once and off', async () => {
   const { client, dispatcher, world } = await setUp();
   const subscription = client.subscribe(100);
   await world.settle();
@@ -434,7 +434,7 @@ test('a message listener that comes later gets what waited; on, once and off', a
   subscription.once('message', ({ sequence }) => seen.push(`once ${sequence}`));
   subscription.once('message', never);
   subscription.off('message', never);
-  assert.deepEqual(seen, [], 'not inside of the call that adds the listener');
+  assert.deepEqual(seen, [], 'messages are not delivered synchronously inside on()');
   await world.settle();
   dispatcher.respond(1, 2);
   await world.settle();
@@ -444,7 +444,7 @@ test('a message listener that comes later gets what waited; on, once and off', a
   assert.deepEqual(seen, ['on 1', 'once 1', 'on 2']);
 });
 
-test('a handler that subscribes and sends inside of a message is called for the next one after it', async () => {
+test('a handler may subscribe while it processes a message', async () => {
   const { client, dispatcher, world } = await setUp();
   const seen: string[] = [];
   client.subscribe(100, {}, ({ sequence }) => {
@@ -460,7 +460,7 @@ test('a handler that subscribes and sends inside of a message is called for the 
   assert.deepEqual(seen, ['first 1', 'first 2', 'second 1']);
 });
 
-test('bytes shared by two subscriptions of a line are given back when both are done', async () => {
+test('returns the credit of a shared response when both subscriptions have finished', async () => {
   const setup = await setUp({ accepting: false, limits: { receiveWindow: 1000 } });
   const { client, dispatcher, world } = setup;
   await withoutFlow(setup);

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MemorySystem } from '../support/memory-system.js';
 
-test('after a restart of the dispatcher everything is subscribed again, and meanwhile it is told (F5)', async () => {
+test('reports the disconnect and resubscribes after a dispatcher restart (F5)', async () => {
   const system = await MemorySystem.start([{ code: 100 }]);
   const running = new Set<unknown>();
   system.provider().provide(100, ({ params }) => {
-    assert.ok(!running.has(params), 'a duplicate');
+    assert.ok(!running.has(params), 'duplicate upstream subscription');
     running.add(params);
     return () => running.delete(params);
   });

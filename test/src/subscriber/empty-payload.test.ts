@@ -15,7 +15,7 @@ const ways: Record<string, SubscribeOptions> = {
 };
 
 for (const [what, options] of Object.entries(ways)) {
-  test(`an empty payload arrives, once and empty: ${what} (F51)`, async () => {
+  test(`delivers an empty body exactly once: ${what} (F51)`, async () => {
     const system = await MemorySystem.start([{ code: 100, keep: 'last' }]);
     const bodies = [new Uint8Array(0), '', undefined];
     for (const body of bodies) {
@@ -26,7 +26,7 @@ for (const [what, options] of Object.entries(ways)) {
       client.subscribe(100, options, (message) => void got.push(message.body.length, message.text().length));
       await system.advance(1000);
       assert.deepEqual(got, [0, 0], String(body));
-      // and as the one that was kept for who comes later
+      // A late subscriber receives the empty body in its snapshot too.
       const late: number[] = [];
       system
         .client()
@@ -39,7 +39,7 @@ for (const [what, options] of Object.entries(ways)) {
   });
 }
 
-test('an empty payload passes real sockets, as a response, an answer and an application message (F51)', async (t) => {
+test('delivers an empty body over real sockets, in a subscription and as the reply to a request (F51)', async (t) => {
   const local = await InProcessDaemon.start(t, [{ code: 100 }]);
   const provider = await connectProvider(local.address, quiet);
   provider.provide(100, (subscription) => {
@@ -49,7 +49,7 @@ test('an empty payload passes real sockets, as a response, an answer and an appl
   const client = await connect(local.address, quiet);
   const got: number[] = [];
   client.subscribe(100, {}, (message) => void got.push(message.body.length));
-  await until(() => got.length > 0, 'it is there');
+  await until(() => got.length > 0, 'the response has arrived');
   assert.equal((await client.request(100, { params: 'answer' })).text(), '');
   assert.deepEqual(got, [0]);
   await Promise.all([client.close(), provider.close()]);

@@ -38,15 +38,15 @@ export interface Answer {
   status?: string;
 }
 
-/** The dispatcher's end of the wire, that answers what a test tells it to. */
+/** A fake dispatcher whose replies the test controls. */
 export class FakeDispatcher implements SessionEvents, LinkEvents {
   readonly asked: Asked[] = [];
-  /** Request ids that were cancelled. */
+  /** IDs of the cancelled requests. */
   readonly cancelled: number[] = [];
   readonly application: Uint8Array[] = [];
   /** Called for each REQUEST. */
   onRequest: (asked: Asked) => void = () => {};
-  /** Whether application messages are consumed at once. */
+  /** Whether credit for application messages is returned immediately. */
   consuming = true;
   sessions = 0;
   session: Session | undefined;
@@ -70,7 +70,7 @@ export class FakeDispatcher implements SessionEvents, LinkEvents {
     });
   }
 
-  /** Another process takes the place of this one, without a word to anybody. */
+  /** Simulates a crash and restart, without sending BYE to any client. */
   restart(): void {
     for (const session of [...this.host.all()]) session.lost('the process is gone');
     this.host = this.createHost();
@@ -171,9 +171,9 @@ export interface Setup {
   readonly dispatcher: FakeDispatcher;
   readonly connection: Connection;
   readonly client: Client;
-  /** What the client wrote into its log. */
+  /** The messages that the client has logged. */
   readonly logged: string[];
-  /** Breaks the link and brings it back, until a session is open again. */
+  /** Cuts and restores the network, then waits for a new session. */
   reconnect(): Promise<void>;
 }
 
@@ -181,9 +181,9 @@ export interface SetupOptions {
   readonly limits?: Partial<SessionLimits>;
   readonly dispatcherLimits?: Partial<SessionLimits>;
   readonly client?: ClientOptions;
-  /** Accepts every request by itself. Default true. */
+  /** Whether the fake dispatcher accepts every request automatically. Default: true. */
   readonly accepting?: boolean;
-  /** Nobody listens at the address yet. */
+  /** Whether to start without a listener at the address. */
   readonly offline?: boolean;
   readonly authenticate?: () => TrunklineError | undefined;
 }

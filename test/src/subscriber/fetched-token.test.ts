@@ -4,7 +4,7 @@ import { connect } from '@trunkline/subscriber';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { until } from '../support/wait.js';
 
-test('a token is fetched anew for each session, and a fetch that fails is tried again', async (t) => {
+test('calls the token function for each session and retries when it fails', async (t) => {
   const local = await InProcessDaemon.start(t, [], { tokens: ['1', '3'] });
   let asked = 0;
   const token = async () => {
@@ -16,12 +16,12 @@ test('a token is fetched anew for each session, and a fetch that fails is tried 
   t.after(() => client.close());
   assert.equal(asked, 1);
   [...local.dispatcher.host.all()][0]!.lost('given up');
-  await until(() => client.state === 'disconnected', 'the client knows');
-  await until(() => client.state === 'connected', 'it is back with the third');
+  await until(() => client.state === 'disconnected', 'the client is disconnected');
+  await until(() => client.state === 'connected', 'the client has reconnected with the third token');
   assert.equal(asked, 3);
 });
 
-test('what is missing says why there is no token; a function may also give one at once', async (t) => {
+test('the connect timeout reports why the token function failed, and the function may be synchronous', async (t) => {
   const local = await InProcessDaemon.start(t, [], { tokens: ['right'] });
   const failing: (() => never)[] = [
     () => {
@@ -29,10 +29,10 @@ test('what is missing says why there is no token; a function may also give one a
     },
     (() => 7) as () => never,
   ];
-  for (const [index, reason] of ['no key', 'the function gave no text'].entries()) {
+  for (const [index, reason] of ['no key', 'the token function did not return a valid string'].entries()) {
     await assert.rejects(connect(local.address, { ...quiet, token: failing[index]!, timeoutMs: 200 }), {
       code: 'TIMEOUT',
-      message: new RegExp(`there is no token for it: ${reason}`),
+      message: new RegExp(`cannot obtain a token: ${reason}`),
     });
   }
   await (await connect(local.address, { ...quiet, token: () => 'right' })).close();

@@ -6,7 +6,7 @@ import { MemorySystem, record } from '../support/memory-system.js';
 
 const wrong = new Uint8Array([0xff, 0xfe]);
 
-/** Puts a response on the provider's session whose meta or JSON body is no UTF-8. */
+/** Sends a raw response whose metadata or JSON body is invalid UTF-8, bypassing the SDK's validation. */
 function respondWrong(provider: Provider, line: number, generation: number, where: 'key' | 'tag' | 'json'): void {
   const session = provider.connection!.session!;
   const meta = where === 'json' ? new Uint8Array(0) : Uint8Array.of(where === 'tag' ? 0x0a : 0x12, 2, ...wrong);
@@ -26,7 +26,7 @@ function respondWrong(provider: Provider, line: number, generation: number, wher
 }
 
 for (const where of ['key', 'tag', 'json'] as const) {
-  test(`text that is no UTF-8 (${where}) is one error event; the next items come, nobody reconnects (F50)`, async () => {
+  test(`invalid UTF-8 in the ${where} causes one error event, and delivery continues without a reconnect (F50)`, async () => {
     const system = await MemorySystem.start([{ code: 100, keep: { lastPerKey: 10 } }]);
     let line = 0;
     const { tap } = system.made.world;
@@ -62,7 +62,7 @@ for (const where of ['key', 'tag', 'json'] as const) {
     assert.ok(['META_INVALID', 'BODY_INVALID'].includes(errors[0]!), errors[0]);
     assert.deepEqual(filtered, ['live', '1', '1']);
     assert.ok(latest.includes('1'));
-    // it is kept, too: a late joiner meets it once and goes on
+    // The invalid response is retained too, and a late subscriber still receives the valid ones.
     const late = record(client.subscribe(100));
     await system.advance(10_000);
     assert.ok(late.includes('1'));

@@ -5,10 +5,10 @@ import type { Client, SubscribeOptions } from '@trunkline/subscriber/core';
 import { MemorySystem } from '../support/memory-system.js';
 
 const KEEPS = [{ code: 100, keep: 'lastPerKey' }];
-/** Longer than the dispatcher waits for the rest of what a provider has. */
+/** A delay in milliseconds that exceeds the dispatcher's wait for a provider's remaining keys. */
 const SETTLED = 1000;
 
-/** What a new subscriber gets, until it is told that this is all. */
+/** Subscribes, records the snapshot up to its `snapshot` event, and unsubscribes. */
 async function join(system: MemorySystem, client: Client, options: SubscribeOptions = {}): Promise<string[]> {
   const got: string[] = [];
   const subscription = client.subscribe(100, options, (message) => {
@@ -30,7 +30,7 @@ function provide(provider: Provider, keys: readonly string[]): { readonly all: P
   return { all };
 }
 
-test('the end of what was kept is told once for each answer, whatever there is', async () => {
+test('emits one snapshot event per acceptance, even for an empty snapshot', async () => {
   const system = await MemorySystem.start([...KEEPS, { code: 101 }]);
   const provider = system.provider();
   provide(provider, ['a', 'b']);
@@ -45,10 +45,10 @@ test('the end of what was kept is told once for each answer, whatever there is',
   const without: string[] = [];
   client.subscribe(101).on('snapshot', ({ count, sequence }) => without.push(`${count} at ${sequence}`));
   await system.settle();
-  assert.deepEqual(without, ['0 at 0'], 'a service that keeps nothing');
+  assert.deepEqual(without, ['0 at 0'], 'a service without retention emits an empty snapshot');
 });
 
-test('the end of what was kept comes when the handler is done with it', async () => {
+test('emits the snapshot event after the handler has finished the snapshot', async () => {
   const system = await MemorySystem.start(KEEPS);
   provide(system.provider(), ['a', 'b']);
   const client = system.client();
@@ -64,7 +64,7 @@ test('the end of what was kept comes when the handler is done with it', async ()
   assert.deepEqual(got, ['a', 'b', 'end']);
 });
 
-test('a session that breaks in the middle of what is kept goes on there, and the end is told once', async () => {
+test('resumes an interrupted snapshot after a reconnect and emits one snapshot event', async () => {
   const system = await MemorySystem.start(KEEPS);
   const keys = Array.from({ length: 60 }, (_, index) => `key ${index}`);
   system.provider().provide(100, (subscription) => {
@@ -83,14 +83,14 @@ test('a session that breaks in the middle of what is kept goes on there, and the
   slow.on('snapshot', () => told.push(`end of ${got.length}`));
   slow.on('gap', () => told.push('gap'));
   await system.advance(200);
-  assert.ok(got.length > 5 && got.length < 50, `${got.length} came`);
+  assert.ok(got.length > 5 && got.length < 50, `${got.length} responses arrived`);
   client.connection.session!.lost('the link broke');
   await system.advance(5000);
   assert.deepEqual(got, keys);
   assert.deepEqual(told, ['accepted false', 'accepted true', 'end of 60']);
 });
 
-test('a key that its provider takes back is told to everybody, and late subscribers get nothing of it', async () => {
+test('delivers a tombstone to current subscribers and omits the key from later snapshots', async () => {
   const system = await MemorySystem.start(KEEPS);
   const { all } = provide(system.provider(), ['a', 'b']);
   const client = system.client();
@@ -106,7 +106,7 @@ test('a key that its provider takes back is told to everybody, and late subscrib
   assert.deepEqual(await join(system, client), ['a=on', 'b=new', '2 kept']);
 });
 
-test('who was away is told of keys that were taken back meanwhile', async () => {
+test('delivers tombstones that a resuming subscriber missed', async () => {
   const system = await MemorySystem.start([{ code: 100, keep: { lastPerKey: 3 }, linger: '1m' }]);
   const { all } = provide(system.provider(), ['a', 'b']);
   const client = system.client();
@@ -116,13 +116,13 @@ test('who was away is told of keys that were taken back meanwhile', async () => 
   all[0]!.respond(undefined, { key: 'b', removed: true });
   await system.settle();
   assert.deepEqual(await join(system, client, { start: { after: sequence, epoch } }), ['b= removed', '1 kept']);
-  // what was taken back makes way before anything that is still true
+  // Tombstones are evicted before keys that still have a value.
   for (const key of ['c', 'd']) all[0]!.respond('on', { key });
   await system.settle();
   assert.deepEqual(await join(system, client), ['a=on', 'c=on', 'd=on', '3 kept']);
 });
 
-test('what a restarted provider does not send again goes, once it has sent what it has', async () => {
+test('discards retained keys that a restarted provider omits from its initial set', async () => {
   const system = await MemorySystem.start(KEEPS);
   const client = system.client();
   client.subscribe(100);
@@ -131,13 +131,13 @@ test('what a restarted provider does not send again goes, once it has sent what 
   await system.settle();
   await before.close();
   await system.settle();
-  assert.deepEqual(await join(system, client), ['a=on', 'b=on', 'c=on', '3 kept'], 'while it is away all stays');
+  assert.deepEqual(await join(system, client), ['a=on', 'b=on', 'c=on', '3 kept'], 'all keys are retained while the provider is offline');
   provide(system.provider(), ['b', 'd']);
   await system.advance(SETTLED);
   assert.deepEqual(await join(system, client), ['b=on', 'd=on', '2 kept']);
 });
 
-test('nothing goes before a restarted provider is done with a long list', async () => {
+test('discards no key until a restarted provider has sent its whole initial set', async () => {
   const system = await MemorySystem.start(KEEPS);
   const client = system.client();
   client.subscribe(100);
@@ -159,18 +159,18 @@ test('nothing goes before a restarted provider is done with a long list', async 
 
 for (const [what, begin] of [
   [
-    'sends only what changes',
+    'sends only changes',
     (subscription: Provided) => void Promise.resolve().then(() => subscription.respond('on', { key: 'b' })),
   ],
   [
-    'could not send all of it',
+    'could not send all of its keys',
     (subscription: Provided) => {
       subscription.respond('on', { key: 'b' });
       while (subscription.respond(new Uint8Array(100_000), { key: 'large' }));
     },
   ],
 ] as const) {
-  test(`nothing goes that may still be true: a restarted provider that ${what}`, async () => {
+  test(`keeps all retained keys after the restart of a provider that ${what}`, async () => {
     const system = await MemorySystem.start([{ code: 100, keep: 'lastPerKey' }]);
     const client = system.client();
     client.subscribe(100, { filter: "key == 'none'" });

@@ -6,7 +6,7 @@ import { MemorySystem } from '../support/memory-system.js';
 
 const CODE = 1;
 
-test('what one subscription writes into a message no equal one reads, and its credit comes back', async () => {
+test('identical subscriptions get independent messages, and the credit is returned', async () => {
   const system = await MemorySystem.start([{ code: CODE }]);
   const client = system.client();
   let source: Subscription | undefined;
@@ -23,7 +23,7 @@ test('what one subscription writes into a message no equal one reads, and its cr
     });
   }
   await system.settle();
-  // More than the window of a session: what is not given back would stop the stream.
+  // Send more than the receive window in total, so that leaked credit would stall the stream.
   const body = new Uint8Array(100_000).fill(1, 0, 1);
   for (let count = 0; count < 100; count++) {
     assert.equal(source!.respond(body, { attrs: { unit: 'USD' } }), true);
@@ -32,7 +32,7 @@ test('what one subscription writes into a message no equal one reads, and its cr
   for (const list of seen) assert.deepEqual(list, new Array(100).fill(['USD', 1, 0]));
 });
 
-test('two who wait for one request get a message each', async () => {
+test('two callers of one deduplicated request get independent messages', async () => {
   const system = await MemorySystem.start([{ code: CODE }]);
   const client = system.client();
   system.provider().provide(CODE, () => Uint8Array.of(1, 2, 3));

@@ -3,12 +3,12 @@ import { test } from 'node:test';
 import type { TrunklineError } from '@trunkline/proto';
 import { FRONT, MemorySystem } from '../support/memory-system.js';
 
-// The runner fails a test during which a promise is rejected that nobody listens to. The same over sockets, with
-// --unhandled-rejections=strict, is in the tests of the subscriber SDK.
+// The test runner fails a test on any unhandled rejection. sockets.test.ts repeats this scenario over real sockets with
+// --unhandled-rejections=strict.
 const moments = ['subscribe', 'unsubscribe', 'request', 'close', 'nothing'] as const;
 
 for (const moment of moments) {
-  test(`a cut during ${moment}: every pending call ends once, with a code or its result (F26)`, async () => {
+  test(`every pending call settles exactly once after a network failure during ${moment} (F26)`, async () => {
     const system = await MemorySystem.start([{ code: 100 }]);
     const provider = system.provider();
     provider.provide(100, ({ params }) => (params === undefined ? undefined : new Promise(() => {})));

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Client } from '@trunkline/subscriber/core';
 import { MemorySystem } from '../support/memory-system.js';
 
-test('subscriber SDK: sequence and epoch of a subscription always belong together', async () => {
+test('resets the sequence of a subscription when its epoch changes', async () => {
   const system = await MemorySystem.start([{ code: 100, keep: 'last' }]);
   const provider = system.provider();
   provider.provide(100, (subscription) => {
@@ -20,7 +20,7 @@ test('subscriber SDK: sequence and epoch of a subscription always belong togethe
   assert.equal(subscription.sequence, 5);
 });
 
-test('subscriber SDK: an abort also stops what had arrived before the end', async () => {
+test('an abort drops buffered messages even after the stream has ended', async () => {
   const system = await MemorySystem.start([{ code: 100 }]);
   system.provider().provide(100, (subscription) => {
     for (let n = 1; n <= 5; n++) subscription.respond(n);
@@ -39,7 +39,7 @@ test('subscriber SDK: an abort also stops what had arrived before the end', asyn
   assert.deepEqual(seen, [1, 2]);
 });
 
-test('subscriber SDK: a refusal that crosses a cancellation is no fault of the session', async () => {
+test('a refusal that crosses a cancellation is not a protocol violation', async () => {
   const system = await MemorySystem.start([{ code: 100 }]);
   const connection = system.dial();
   const client = new Client(connection);

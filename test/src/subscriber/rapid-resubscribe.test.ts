@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { nothing } from '../support/memory-dispatcher.js';
 import { MemorySystem } from '../support/memory-system.js';
 
-test('subscribe, unsubscribe, subscribe within 10 ms of a slow answer (F8)', async () => {
+test('handles subscribe, unsubscribe and subscribe within 10 ms while the reply is slow (F8)', async () => {
   const system = await MemorySystem.start([{ code: 100 }]);
   let started = 0;
   let stopped = 0;
@@ -35,13 +35,13 @@ test('subscribe, unsubscribe, subscribe within 10 ms of a slow answer (F8)', asy
   await system.advance(299);
   await third.unsubscribe();
   await system.advance(5000);
-  assert.deepEqual(got, ['item'], 'nothing after the unsubscribe');
+  assert.deepEqual(got, ['item'], 'no message is delivered after unsubscribe');
   assert.deepEqual([stopped, running.size], [1, 0]);
   assert.deepEqual(system.made.leftovers(), nothing);
   assert.deepEqual(client.counts, { subscriptions: 0, lines: 0, calls: 0, sends: 0 });
 });
 
-test('any quick series of subscribing and unsubscribing ends where its last word says (F8)', async () => {
+test('the last call decides the outcome of any rapid series of subscribes and unsubscribes (F8)', async () => {
   const system = await MemorySystem.start([{ code: 100, linger: '50ms' }]);
   const running = new Set<object>();
   system.provider().provide(100, (subscription) => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FRONT, MemorySystem } from '../support/memory-system.js';
 
-test('500 subscribers with 5 subscriptions each come back spread over time, and the provider gets each once (F30)', async () => {
+test('500 clients with 5 subscriptions each reconnect spread over time, and the provider gets each stream once (F30)', async () => {
   const system = await MemorySystem.start([{ code: 100 }]);
   const { world } = system.made;
   let started = 0;
@@ -10,7 +10,7 @@ test('500 subscribers with 5 subscriptions each come back spread over time, and 
   provider.provide(100, () => void started++);
   const clients = Array.from({ length: 500 }, () => system.client());
   for (const [index, client] of clients.entries()) {
-    // three of everybody, two of its own
+    // Three streams are shared by all clients, and two are unique to each client.
     for (const params of ['a', 'b', 'c', index, -index - 1]) client.subscribe(100, { params });
   }
   await system.advance(1000);
@@ -33,6 +33,6 @@ test('500 subscribers with 5 subscriptions each come back spread over time, and 
   assert.ok(clients.every(({ state }) => state === 'connected'));
   assert.equal(started, 1003);
   assert.equal(system.made.dispatcher.registry.streamCount, 1003);
-  assert.ok(arrivals.size > 20, `${arrivals.size} moments`);
-  assert.ok(Math.max(...arrivals.values()) < 100, 'no moment at which most of them came');
+  assert.ok(arrivals.size > 20, `${arrivals.size} distinct reconnect times`);
+  assert.ok(Math.max(...arrivals.values()) < 100, 'fewer than 100 clients reconnect at the same time');
 });

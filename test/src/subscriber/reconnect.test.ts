@@ -16,7 +16,7 @@ function record(subscription: Subscription): string[] {
   return lines;
 }
 
-test('F5: a lost session is told, and everything is requested again by itself, in one burst', async () => {
+test('reports a lost session and resubscribes automatically in one burst (F5)', async () => {
   const { client, dispatcher, world, network } = await setUp();
   const subscriptions = [1, 2, 3].map((code) => client.subscribe(code));
   const lines = subscriptions.map(record);
@@ -35,7 +35,7 @@ test('F5: a lost session is told, and everything is requested again by itself, i
   assert.deepEqual(client.counts, { subscriptions: 3, lines: 3, calls: 0, sends: 0 });
 });
 
-test('F6: subscribing in every connected event doubles nothing that was there', async () => {
+test('subscribing on every connected event does not duplicate existing subscriptions (F6)', async () => {
   const setup = await setUp();
   const { client, dispatcher, world, reconnect } = setup;
   const seen: string[] = [];
@@ -55,7 +55,7 @@ test('F6: subscribing in every connected event doubles nothing that was there', 
   assert.deepEqual(seen, ['first 1', 'more1 1', 'more2 1', 'more3 1', 'more4 1', 'more5 1']);
 });
 
-test('rule 9: a reconnect goes on after what was seen, in the history it was seen in', async () => {
+test('resumes after the last received sequence, in the same epoch (rule 9)', async () => {
   const setup = await setUp();
   const { client, dispatcher, world, reconnect } = setup;
   const lines = record(client.subscribe(100));
@@ -78,7 +78,7 @@ test('rule 9: a reconnect goes on after what was seen, in the history it was see
   assert.equal(startOf(setup).sequence, 45);
 });
 
-test('a stream that was joined without a message is gone on with after the joining', async () => {
+test('resumes from the join position if no message was received', async () => {
   const setup = await setUp({ accepting: false });
   setup.dispatcher.onRequest = (asked) => setup.dispatcher.accept(asked, { sequence: 7, resumed: true });
   const lines = record(setup.client.subscribe(100));
@@ -88,7 +88,7 @@ test('a stream that was joined without a message is gone on with after the joini
   assert.deepEqual(lines, ['live', 'disconnected', 'live']);
 });
 
-test('live only stays live only, and position 0 is a position', async () => {
+test('a live-only subscription stays live-only, and sequence 0 is a valid resume position', async () => {
   const setup = await setUp();
   setup.client.subscribe(100, { start: 'live' });
   setup.client.subscribe(101);
@@ -102,7 +102,7 @@ test('live only stays live only, and position 0 is a position', async () => {
   ]);
 });
 
-test('a snapshot that was cut off goes on where it was', async () => {
+test('resumes an interrupted snapshot after its last received response', async () => {
   const setup = await setUp({ accepting: false });
   const { dispatcher } = setup;
   dispatcher.onRequest = (asked) => {
@@ -118,7 +118,7 @@ test('a snapshot that was cut off goes on where it was', async () => {
   assert.deepEqual([startOf(setup).from, startOf(setup).sequence], [AFTER, 3]);
 });
 
-test('a snapshot that was complete is gone on with after the joining', async () => {
+test('resumes from the join position after a complete snapshot', async () => {
   const setup = await setUp({ accepting: false });
   const { dispatcher } = setup;
   dispatcher.onRequest = (asked) => {
@@ -132,7 +132,7 @@ test('a snapshot that was complete is gone on with after the joining', async () 
   assert.deepEqual([startOf(setup).from, startOf(setup).sequence], [AFTER, 9]);
 });
 
-test('a position in a lost history is not used again', async () => {
+test('discards the resume position when the epoch changes', async () => {
   const setup = await setUp();
   const { client, dispatcher, world, reconnect } = setup;
   client.subscribe(100);
@@ -147,7 +147,7 @@ test('a position in a lost history is not used again', async () => {
   assert.deepEqual([startOf(setup).sequence, [...startOf(setup).epoch]], [0, [7]]);
 });
 
-test('a history that was cut off while it was resumed goes on where it was', async () => {
+test('resumes an interrupted replay after its last received response', async () => {
   const setup = await setUp({ accepting: false });
   const { dispatcher } = setup;
   dispatcher.onRequest = (asked) => {
@@ -160,7 +160,9 @@ test('a history that was cut off while it was resumed goes on where it was', asy
   assert.deepEqual([startOf(setup).from, startOf(setup).sequence], [AFTER, 6]);
 });
 
-/** Sees message 5, reconnects, is answered so, and gets message 6; returns what was told since. */
+/**
+ * Receives message 5, reconnects with the given reply and receives message 6. Returns the events since the reconnect.
+ */
 async function resumed(answer: Answer, gap = ''): Promise<string[]> {
   const { client, dispatcher, world, reconnect } = await setUp();
   const lines = record(client.subscribe(100));
@@ -176,18 +178,18 @@ async function resumed(answer: Answer, gap = ''): Promise<string[]> {
   return lines.slice(3);
 }
 
-test('history that is lost is told, once and before what follows', async () => {
+test('reports lost history once, before later messages', async () => {
   const lost = ['live', 'gap 0 history lost', 'message 6'];
   assert.deepEqual(await resumed({ resumed: true }), ['live', 'message 6']);
   assert.deepEqual(await resumed({ resumed: false }), lost);
   assert.deepEqual(await resumed({ resumed: true, epoch: Uint8Array.of(2) }), lost);
   assert.deepEqual(await resumed({ resumed: false }, 'history'), ['live', 'gap 3 history', 'message 6']);
-  // a gap about something else does not stand for it
+  // A gap with another reason does not replace the report of lost history.
   const both = ['live', 'gap 0 history lost', 'gap 3 overflow', 'message 6'];
   assert.deepEqual(await resumed({ resumed: false }, 'overflow'), both);
 });
 
-test('lost history is told even if nothing follows, where the dispatcher does not say how much', async (context) => {
+test('reports lost history without a later message if the dispatcher lacks the position feature', async (context) => {
   const { encode } = payload.welcome;
   context.mock.method(payload.welcome, 'encode', (welcome: object) => encode({ ...welcome, features: [] }));
   const { client, dispatcher, world, reconnect } = await setUp();
@@ -199,7 +201,7 @@ test('lost history is told even if nothing follows, where the dispatcher does no
   assert.deepEqual(lines.slice(3), ['live', 'gap 0 history lost']);
 });
 
-test('after a new epoch its own sequences count', async () => {
+test('resumes with the sequences of the new epoch after an epoch change', async () => {
   const setup = await setUp();
   const { client, dispatcher, world, reconnect } = setup;
   client.subscribe(100);
@@ -216,12 +218,12 @@ test('after a new epoch its own sequences count', async () => {
   assert.deepEqual([startOf(setup).sequence, [...startOf(setup).epoch]], [2, [7]]);
 });
 
-test('rule 11: a dispatcher that restarted answers RESET, and all is back within the round trip', async () => {
+test('resubscribes within one round trip when a restarted dispatcher replies RESET (rule 11)', async () => {
   const { client, dispatcher, world } = await setUp();
   const states: string[] = [];
   client.on('state', (state) => states.push(state));
   const subscription = client.subscribe(100);
-  // a session that ended as soon as it began would not be begun again at once
+  // Let the session become stable first, because a short-lived session would reconnect with a backoff.
   await world.advance(1000);
   dispatcher.restart();
   const { time } = world;
@@ -232,7 +234,7 @@ test('rule 11: a dispatcher that restarted answers RESET, and all is back within
   assert.deepEqual([subscription.state, world.time], ['live', time]);
 });
 
-test('a dispatcher that restarted is noticed by heartbeats alone', async () => {
+test('detects a restarted dispatcher through heartbeats alone', async () => {
   const { client, dispatcher, world } = await setUp();
   client.subscribe(100);
   await world.settle();
@@ -241,7 +243,7 @@ test('a dispatcher that restarted is noticed by heartbeats alone', async () => {
   assert.deepEqual([dispatcher.requests, client.state], [[1, 1], 'connected']);
 });
 
-test('unsubscribing while disconnected is for good, and costs nothing later', async () => {
+test('does not resubscribe a subscription that was closed while disconnected', async () => {
   const { client, dispatcher, world, network } = await setUp();
   const subscription = client.subscribe(100);
   const other = client.subscribe(101);
@@ -255,7 +257,7 @@ test('unsubscribing while disconnected is for good, and costs nothing later', as
   assert.equal(other.state, 'live');
 });
 
-test('unsubscribing others when one is told of the loss', async () => {
+test('a disconnect listener may close other subscriptions', async () => {
   const { client, world, network } = await setUp();
   const subscriptions = [1, 2, 3].map((code) => client.subscribe(code));
   for (const subscription of subscriptions) {
@@ -269,7 +271,7 @@ test('unsubscribing others when one is told of the loss', async () => {
   assert.deepEqual([client.state, client.counts.subscriptions], ['disconnected', 0]);
 });
 
-test('messages that waited for a handler when the session was lost are still handled', async () => {
+test('still delivers the messages that were buffered when the session was lost', async () => {
   const { client, dispatcher, world, reconnect } = await setUp();
   let open = () => {};
   const stuck = new Promise<void>((resolve) => {
@@ -290,7 +292,7 @@ test('messages that waited for a handler when the session was lost are still han
   assert.deepEqual(seen, [1, 2]);
 });
 
-test('F30: clients that were cut at one moment come back spread over time', async () => {
+test('clients disconnected at the same moment reconnect spread over time (F30)', async () => {
   const setup = await setUp();
   const { world, reconnect } = setup;
   const times = new Set<number>();
@@ -304,6 +306,6 @@ test('F30: clients that were cut at one moment come back spread over time', asyn
   await world.settle();
   times.clear();
   await reconnect();
-  assert.ok(times.size > 4, `${times.size} different moments`);
+  assert.ok(times.size > 4, `${times.size} distinct reconnect times`);
   await Promise.all(clients.map((client) => client.close()));
 });

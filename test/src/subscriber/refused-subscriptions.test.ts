@@ -5,13 +5,13 @@ import { FRONT, MemorySystem, record } from '../support/memory-system.js';
 
 const requests: Record<string, [code: number, options: object, expected: string]> = {
   'an unknown code': [999, {}, 'UNKNOWN_SERVICE'],
-  'what the provider refuses': [100, {}, 'FORBIDDEN'],
-  'a bad filter': [100, { filter: 'key ==' }, 'FILTER_INVALID'],
-  'a return handler that is none': [100, { return: 'nonsense' }, 'RETURN_HANDLER_NOT_ALLOWED'],
+  'a request that the provider refuses': [100, {}, 'FORBIDDEN'],
+  'an invalid filter': [100, { filter: 'key ==' }, 'FILTER_INVALID'],
+  'an unknown return handler': [100, { return: 'nonsense' }, 'RETURN_HANDLER_NOT_ALLOWED'],
 };
 
 for (const [what, [code, options, expected]] of Object.entries(requests)) {
-  test(`${what} is refused for good; a reconnect does not ask again (F15)`, async () => {
+  test(`${what} ends the subscription permanently, and a reconnect does not retry it (F15)`, async () => {
     const system = await MemorySystem.start([{ code: 100 }]);
     system.provider().provide(100, () => {
       throw new TrunklineError('FORBIDDEN', 'not you');

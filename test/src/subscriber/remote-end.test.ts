@@ -20,7 +20,7 @@ async function running() {
   return { system, provider, current, client, subscription, given, said, beside };
 }
 
-test('a code that leaves the table ends the subscription, once, with a reason; it does not come back by itself (F18)', async () => {
+test('removing a service ends its subscription once with a reason, without resubscribing (F18)', async () => {
   const { system, client, subscription, given, said, beside } = await running();
   const { dispatcher } = system.made;
   dispatcher.reload(configure([{ code: 200 }]), noHandlers);
@@ -30,15 +30,15 @@ test('a code that leaves the table ends the subscription, once, with a reason; i
   assert.deepEqual(said, ['live', 'first', 'end SERVICE_REMOVED']);
   assert.equal(subscription.state, 'ended');
   assert.ok(given.every((message) => typeof (message as { text?: unknown }).text === 'function'));
-  assert.deepEqual(beside, ['live', 'first'], 'the other code saw nothing');
-  // the application subscribes again when it wants to
+  assert.deepEqual(beside, ['live', 'first'], 'the other service is unaffected');
+  // The application can subscribe again explicitly.
   const again = record(client.subscribe(100));
   await system.settle();
   assert.deepEqual(again, ['live', 'first']);
   await subscription.unsubscribe();
 });
 
-test('a provider that ends the stream later is one end event with its reason (F18)', async () => {
+test('a stream ended by its provider emits one end event with the reason (F18)', async () => {
   const { system, current, said, beside } = await running();
   current.get(100)!.end({ code: 'FORBIDDEN', message: 'licence is over' });
   await system.advance(60_000);
@@ -51,7 +51,7 @@ test('a provider that ends the stream later is one end event with its reason (F1
   );
 });
 
-test('a provider that withdraws the code is not the end: stale, and live again when it is back (F18)', async () => {
+test('a stream becomes stale when its provider leaves, and live when a provider returns (F18)', async () => {
   const { system, provider, said } = await running();
   await provider.close();
   await system.advance(60_000);

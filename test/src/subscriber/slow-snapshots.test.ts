@@ -5,9 +5,11 @@ import type { Client, SubscribeOptions, Subscription } from '@trunkline/subscrib
 import { MemorySystem } from '../support/memory-system.js';
 
 const KIB = 1024;
-/** With a KiB each, several times the client's window and the outbox. */
+/** Number of keys. At 1 KiB each, the snapshot is several times the size of the client's window and of the outbox. */
 const KEYS = 200;
-/** As many change while somebody reads. They fit into what the dispatcher keeps waiting for one of several slow ones. */
+/**
+ * Number of keys that change during a snapshot. The changes fit into the dispatcher's buffer for one slow subscription.
+ */
 const SOME = 10;
 const SERVICES = [
   { code: 100, keep: 'lastPerKey', overflow: ['dropOldest', 'latest', 'disconnect', 'block'] },
@@ -16,15 +18,15 @@ const SERVICES = [
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, index) => from + index);
 const values = (word: string) => range(1, KEYS).map((key) => `${key} ${word}`);
 
-/** What a subscription is told, in its order. */
+/** A subscription with its messages and events, recorded in order. */
 interface Reader {
   readonly got: string[];
   readonly subscription: Subscription;
-  /** Lets the handler, which stops at its first message, go on. */
+  /** Unblocks the handler, which blocks on its first message. */
   open(): void;
 }
 
-/** A provider with many keys of a KiB, and a client with a window of 64 KiB. */
+/** Test setup: a provider with many 1 KiB values, and a client with a 64 KiB receive window. */
 class Stage {
   private readonly asked = new Map<number, Asked>();
 
@@ -38,14 +40,14 @@ class Stage {
     const stage = new Stage(system, system.client({ receiveWindow: 64 * KIB }));
     const provider = system.provider();
     for (const { code } of SERVICES) provider.provide(code, (asked) => void stage.asked.set(code, asked));
-    // somebody who keeps the streams
+    // Keep the streams alive with a separate subscriber.
     for (const { code } of SERVICES) system.client().subscribe(code, {}, () => {});
     await system.advance(1000);
     await stage.set(100, 'old');
     return stage;
   }
 
-  /** Sets the last keys, which a slow subscriber reads last. */
+  /** Updates the last `count` keys, which come last in a slow subscriber's snapshot. */
   async set(code: number, word: string, count = KEYS): Promise<void> {
     for (const key of range(KEYS - count + 1, KEYS)) {
       const body = `${key} ${word}`.padEnd(KIB);
@@ -67,7 +69,7 @@ class Stage {
     return { got, subscription, open: () => open() };
   }
 
-  /** Nothing is held for readers, and no subscriber is called slow any more. */
+  /** Asserts that the dispatcher holds no snapshot data and throttles no subscriber. */
   checkDone(): void {
     const { dispatcher } = this.system.made;
     for (const stream of dispatcher.registry.allStreams()) assert.equal(stream.history?.heldBytes ?? 0, 0);
@@ -78,7 +80,7 @@ class Stage {
 }
 
 for (const overflow of ['dropOldest', 'latest', 'disconnect', 'block'] as const) {
-  test(`${overflow}: who becomes slow in the middle of its snapshot gets the rest later, and holds up nobody (F24)`, async () => {
+  test(`${overflow}: a subscriber that stalls in its snapshot gets the rest later and blocks no other (F24)`, async () => {
     const stage = await Stage.start();
     const { system } = stage;
     const slow = stage.read(100, true, { overflow });
@@ -87,7 +89,7 @@ for (const overflow of ['dropOldest', 'latest', 'disconnect', 'block'] as const)
     assert.equal([...system.made.dispatcher.peers.values()].filter((peer) => peer.slow?.waiting).length, 1);
     await stage.set(101, 'live');
     assert.deepEqual(other.got, ['0 kept', ...values('live')]);
-    // what the reader has still to get is replaced meanwhile
+    // Replace values that the stalled subscriber has not received yet.
     await stage.set(100, 'new', SOME);
     assert.equal(slow.got.length, 1);
     slow.open();
@@ -98,7 +100,7 @@ for (const overflow of ['dropOldest', 'latest', 'disconnect', 'block'] as const)
   });
 }
 
-test('of equal subscriptions one that is stuck in its snapshot takes the rest of it along', async () => {
+test('a subscription stalled in its snapshot neither blocks identical ones nor loses the rest of the snapshot', async () => {
   const stage = await Stage.start();
   const { system } = stage;
   const slow = stage.read(100, true);
@@ -117,7 +119,7 @@ test('of equal subscriptions one that is stuck in its snapshot takes the rest of
   stage.checkDone();
 });
 
-test('who ends while it is slow and has a snapshot to read leaves nothing behind', async () => {
+test('releases the snapshot of a slow subscription when it closes', async () => {
   const stage = await Stage.start();
   const { system } = stage;
   const one = stage.read(100, true);
@@ -127,7 +129,7 @@ test('who ends while it is slow and has a snapshot to read leaves nothing behind
   await one.subscription.close();
   await system.advance(1000);
   const [stream] = system.made.dispatcher.registry.allStreams();
-  assert.ok(stream!.history!.heldBytes > 0, 'for the other one');
+  assert.ok(stream!.history!.heldBytes > 0, 'the snapshot is still held for the other subscription');
   await equal.subscription.close();
   await system.advance(1000);
   stage.checkDone();

@@ -22,7 +22,10 @@ import { until } from '../support/wait.js';
 
 const LOOPBACK = 'tcp://127.0.0.1:*';
 
-/** Accepts every request, answers it with one final response that holds its params, and can be killed and reborn. */
+/**
+ * Starts a minimal dispatcher on a real socket. It accepts every request and, except for service 1, echoes the params
+ * as the final response.
+ */
 async function listen(address = LOOPBACK, token = '') {
   const transport = new ZmtpTransport();
   const sessions: Session[] = [];
@@ -53,13 +56,13 @@ async function listen(address = LOOPBACK, token = '') {
   const close = async (politely = true) => {
     if (politely) host.close();
     await transport.close();
-    // stops what runs on timers; nobody hears it any more
+    // Stop the host's timers. The transport is already closed, so no BYE reaches the clients.
     host.close();
   };
   return { address: listener.address, host, sessions, requests, close };
 }
 
-test('connect over ZeroMQ: request, subscribe, close', async () => {
+test('connects over ZeroMQ, requests, subscribes and closes', async () => {
   const dispatcher = await listen();
   await using client = await connect(dispatcher.address, { name: 'reader' });
   assert.equal(client.state, 'connected');
@@ -70,11 +73,11 @@ test('connect over ZeroMQ: request, subscribe, close', async () => {
   assert.equal(dispatcher.sessions[0]!.peer.name, 'reader');
   await subscription.unsubscribe();
   await client.close();
-  await until(() => dispatcher.host.size === 0, 'the session is gone');
+  await until(() => dispatcher.host.size === 0, 'the session has ended');
   await dispatcher.close();
 });
 
-test('connect rejects with a code, and leaves nothing', async () => {
+test('connect rejects with a code for bad credentials, an abort or an invalid address', async () => {
   const dispatcher = await listen(LOOPBACK, 'secret');
   await assert.rejects(connect(dispatcher.address, { token: 'guess' }), { code: 'UNAUTHENTICATED' });
   const client = await connect(['tcp://127.0.0.1:1', dispatcher.address], { token: 'secret', attemptMs: 50 });
@@ -90,7 +93,7 @@ test('connect rejects with a code, and leaves nothing', async () => {
   }
 });
 
-test('rule 13: connect shares the connection of another role', async () => {
+test('connect uses an existing connection, which can have only one client (rule 13)', async () => {
   const dispatcher = await listen();
   const connection = openConnection(dispatcher.address);
   const client = await connect(connection);
@@ -102,7 +105,7 @@ test('rule 13: connect shares the connection of another role', async () => {
   await dispatcher.close();
 });
 
-/** Runs a module of its own that must end by itself with nothing said but `expected`. */
+/** Runs a script in a child process, which must exit on its own and print exactly `expected`. */
 async function run(script: string, expected: string): Promise<void> {
   const sdk = pathToFileURL(createRequire(import.meta.url).resolve('@trunkline/subscriber')).href;
   const source = `const { connect } = await import(${JSON.stringify(sdk)});\n${script}`;
@@ -113,7 +116,7 @@ async function run(script: string, expected: string): Promise<void> {
   assert.deepEqual([status, output.join('')], [0, expected]);
 }
 
-test('F28: nothing that was closed keeps the process alive', async () => {
+test('closed clients and aborted connects do not keep the process alive (F28)', async () => {
   const dispatcher = await listen();
   await run(
     `
@@ -137,13 +140,13 @@ test('F28: nothing that was closed keeps the process alive', async () => {
   await dispatcher.close();
 });
 
-test('F26: cut during subscribe, request, unsubscribe, send and close, nothing is rejected behind the back', async () => {
+test('disconnects during subscribe, request, unsubscribe, send and close cause no unhandled rejection (F26)', async () => {
   let dispatcher = await listen();
   const { address } = dispatcher;
   const cutting = (async () => {
     for (let round = 0; round < 6; round++) {
       const { requests } = dispatcher;
-      await until(() => requests.length > 0, 'somebody asked', 20_000);
+      await until(() => requests.length > 0, 'a request has arrived', 20_000);
       await dispatcher.close(round % 2 === 0);
       dispatcher = await listen(address);
     }

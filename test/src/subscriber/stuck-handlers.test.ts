@@ -6,7 +6,7 @@ import { nothing } from '../support/memory-dispatcher.js';
 import { MemorySystem } from '../support/memory-system.js';
 
 const KIB = 1024;
-/** Codes 100 to 119 are live services, 4001 is a queue. */
+/** Service codes 100 to 119 are live services, and 4001 is a queue. */
 const CODES = Array.from({ length: 20 }, (_, index) => 100 + index);
 const SERVICES = [
   ...CODES.map((code) => ({ code, overflow: ['dropOldest', 'latest', 'disconnect', 'block'] })),
@@ -14,7 +14,10 @@ const SERVICES = [
 ];
 const forever = () => new Promise<void>(() => {});
 
-/** A provider that sends all its subscriptions a number and a KiB every 5 ms, a client with a window of 64 KiB. */
+/**
+ * Test setup: providers that send each subscription a numbered 1 KiB response every 5 ms, and a client with a 64 KiB
+ * receive window.
+ */
 class Feed {
   readonly asked = new Set<Asked>();
   readonly slow: SlowEvent[] = [];
@@ -49,7 +52,7 @@ class Feed {
     }
   }
 
-  /** Subscribes with a handler that is done at once, and notes what it gets. */
+  /** Subscribes with a synchronous handler and returns the array in which it records the message numbers. */
   async quick(code: number, params?: unknown): Promise<number[]> {
     const seen: number[] = [];
     this.client.subscribe(code, { params }, (message) => void seen.push(numberOf(message)));
@@ -57,7 +60,7 @@ class Feed {
     return seen;
   }
 
-  /** What `trunkline sessions` says of slow requests. */
+  /** Returns the slow subscriptions as `trunkline sessions` lists them. */
   async shown(): Promise<{ code: number; params?: string; heldBytes: number; waitingBytes: number }[]> {
     const client = this.system.client();
     const answer = client.request(0, { params: { show: 'sessions' } });
@@ -71,10 +74,10 @@ class Feed {
 const numberOf = (message: Message) => Number.parseInt(message.text(), 10);
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, index) => from + index);
 
-/** Every way in which a subscription takes no messages. */
+/** The ways in which a subscription can stop processing messages. */
 const stuck: Record<string, (client: Client, code: number) => Subscription> = {
-  'a handler that never ends': (client, code) => client.subscribe(code, { params: { way: 'handler' } }, forever),
-  'handlers side by side that never end': (client, code) => client.subscribe(code, { ordered: false }, forever),
+  'a handler that never finishes': (client, code) => client.subscribe(code, { params: { way: 'handler' } }, forever),
+  'unordered handlers that never finish': (client, code) => client.subscribe(code, { ordered: false }, forever),
   'a loop that pauses': (client, code) => {
     const subscription = client.subscribe(code);
     void (async () => {
@@ -82,8 +85,8 @@ const stuck: Record<string, (client: Client, code: number) => Subscription> = {
     })();
     return subscription;
   },
-  'a subscription that nobody reads': (client, code) => client.subscribe(code),
-  'a listener that never ends': (client, code) => {
+  'an unread subscription': (client, code) => client.subscribe(code),
+  'a listener that never finishes': (client, code) => {
     const subscription = client.subscribe(code);
     subscription.on('message', forever);
     return subscription;
@@ -92,7 +95,7 @@ const stuck: Record<string, (client: Client, code: number) => Subscription> = {
 
 for (const latency of [0, 40]) {
   for (const [name, begin] of Object.entries(stuck)) {
-    test(`${name} holds up nobody else, and is named; ${latency} ms away (F24)`, async () => {
+    test(`${name} is reported as slow and blocks no other subscription, at ${latency} ms latency (F24)`, async () => {
       const feed = await Feed.start(latency);
       const subscription = begin(feed.client, 100);
       const seen = await feed.quick(101);
@@ -107,12 +110,12 @@ for (const latency of [0, 40]) {
       const [shown, ...more] = await feed.shown();
       assert.deepEqual([shown!.code, more.length], [100, 0]);
       assert.equal(shown!.params, subscription.params === undefined ? '' : '{"way":"handler"}');
-      assert.ok(shown!.waitingBytes > 32 * KIB && shown!.waitingBytes <= 64 * KIB, `${shown!.waitingBytes} wait`);
+      assert.ok(shown!.waitingBytes > 32 * KIB && shown!.waitingBytes <= 64 * KIB, `${shown!.waitingBytes} bytes are buffered`);
     });
   }
 }
 
-test('several that are stuck hold up nobody else, and share a bound in the dispatcher', async () => {
+test('several stuck subscriptions block no other and share one buffer limit in the dispatcher', async () => {
   const feed = await Feed.start();
   const begin = Object.values(stuck);
   const subscriptions = range(100, 114).map((code) => begin[code % begin.length]!(feed.client, code));
@@ -121,7 +124,7 @@ test('several that are stuck hold up nobody else, and share a bound in the dispa
   assert.deepEqual(seen, range(1, 400));
   assert.equal(new Set(feed.slow.map(({ subscription }) => subscription)).size, subscriptions.length);
   const waiting = [...feed.system.made.dispatcher.peers.values()].reduce((sum, peer) => sum + peer.waitingBytes, 0);
-  assert.ok(waiting <= 64 * KIB, `${waiting} bytes wait`);
+  assert.ok(waiting <= 64 * KIB, `${waiting} bytes are buffered`);
   for (const subscription of subscriptions) await subscription.close();
   await feed.run(100);
   assert.deepEqual(seen, range(1, 500));
@@ -130,7 +133,7 @@ test('several that are stuck hold up nobody else, and share a bound in the dispa
   assert.deepEqual(feed.system.made.leftovers(), nothing);
 });
 
-test('one that goes on gets what waited, in order, and is told exactly what was dropped', async () => {
+test('a recovered subscription gets its backlog in order, with exact gaps for dropped responses', async () => {
   const feed = await Feed.start();
   let open = () => {};
   const gate = new Promise<void>((resolve) => {
@@ -152,12 +155,12 @@ test('one that goes on gets what waited, in order, and is told exactly what was 
   await feed.run(200);
   await feed.system.advance(1000);
   assert.deepEqual([got, seen], [range(1, 700), range(1, 700)]);
-  assert.deepEqual(await feed.shown(), [], 'it is slow no more');
+  assert.deepEqual(await feed.shown(), [], 'the subscription is no longer slow');
   await feed.run(100);
   assert.deepEqual([got, seen], [range(1, 800), range(1, 800)]);
 });
 
-test('of equal subscriptions one that is stuck leaves the others, and goes on where it was', async () => {
+test('a stuck subscription does not block identical ones, and resumes where it stopped', async () => {
   const feed = await Feed.start();
   let open = () => {};
   const gate = new Promise<void>((resolve) => {
@@ -181,14 +184,14 @@ test('of equal subscriptions one that is stuck leaves the others, and goes on wh
   await feed.run(100);
   await feed.system.advance(1000);
   assert.deepEqual([got, first, second], [range(1, 500), range(1, 500), range(1, 500)]);
-  assert.equal(accepted.length, 1, 'another line is no news');
+  assert.equal(accepted.length, 1, 'moving to another line emits no second accepted event');
 });
 
-test('queue consumers and live subscriptions of a client do not hold each other up', async () => {
+test('queue consumers and live subscriptions of one client do not block each other', async () => {
   const feed = await Feed.start();
   const { system, client } = feed;
   const taken: number[] = [];
-  const consumption = client.consume(4001, { group: 'stuck' }, forever);
+  const consumer = client.consume(4001, { group: 'stuck' }, forever);
   client.consume(4001, { group: 'quick' }, (message) => void taken.push(message.sequence));
   client.subscribe(100, {}, forever);
   const seen = await feed.quick(101);
@@ -200,11 +203,11 @@ test('queue consumers and live subscriptions of a client do not hold each other 
   }
   await system.advance(1000);
   assert.deepEqual([taken, seen], [range(1, 200), range(1, 200)]);
-  assert.ok(feed.slow.some(({ subscription }) => subscription === consumption));
+  assert.ok(feed.slow.some(({ subscription }) => subscription === consumer));
   assert.deepEqual((await feed.shown()).map(({ code }) => code).sort(), [100, 4001]);
 });
 
-test('a stuck member of a group that leaves holds up its equals no longer', async () => {
+test('closing a stuck group member unblocks the other members', async () => {
   const feed = await Feed.start();
   const group = { return: 'group', group: 'red' } as const;
   const first = feed.client.subscribe(100, group, forever);
@@ -215,10 +218,10 @@ test('a stuck member of a group that leaves holds up its equals no longer', asyn
   await first.close();
   await feed.run(100);
   assert.equal(seen.at(-1), 310);
-  assert.ok(seen.length >= 100, `${seen.length} came`);
+  assert.ok(seen.length >= 100, `${seen.length} responses arrived`);
 });
 
-test('latest keeps the newest of each key for one that is stuck; block keeps all, and disconnect ends the session', async () => {
+test('for a stuck subscription, latest conflates, block keeps everything and disconnect ends the session', async () => {
   for (const overflow of ['latest', 'block', 'disconnect'] as const) {
     const feed = await Feed.start();
     let open = () => {};
@@ -237,7 +240,7 @@ test('latest keeps the newest of each key for one that is stuck; block keeps all
     open();
     await feed.system.advance(5000);
     if (overflow === 'block') assert.deepEqual(got, range(1, 400));
-    if (overflow === 'latest') assert.ok(got.at(-1) === 400 && got.length < 100, `${got.length} came`);
+    if (overflow === 'latest') assert.ok(got.at(-1) === 400 && got.length < 100, `${got.length} responses arrived`);
     assert.equal(states.includes('disconnected'), overflow === 'disconnect');
   }
 });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FRONT, MemorySystem } from '../support/memory-system.js';
 
-test('subscribing in one tick before the connection is up: each request goes out once, no error (F7)', async () => {
+test('sends each subscription made before connecting exactly once, without errors (F7)', async () => {
   const system = await MemorySystem.start([{ code: '100-299' }]);
   const asked: number[] = [];
   const provider = system.provider();
@@ -17,7 +17,7 @@ test('subscribing in one tick before the connection is up: each request goes out
   client.on('error', (error) => errors.push(error));
   const got: string[] = [];
   const codes = Array.from({ length: 200 }, (_, index) => 100 + index);
-  // the first code twice
+  // Subscribe to the first service twice.
   const subscriptions = [100, ...codes].map((code) =>
     client.subscribe(code, {}, (message) => void got.push(message.text())),
   );
@@ -27,7 +27,7 @@ test('subscribing in one tick before the connection is up: each request goes out
   assert.deepEqual(asked, codes);
   assert.deepEqual(got.map(Number).sort(), [100, ...codes]);
   assert.deepEqual(errors, []);
-  // from a dispatcher to its provider, and from the client: one for each handle
+  // The dispatcher sends one REQUEST per stream, and the client one per subscription.
   assert.equal(system.sent(`from ${FRONT}`, 'REQUEST'), 200);
   assert.equal(system.sent(FRONT, 'REQUEST'), 201);
   assert.deepEqual(

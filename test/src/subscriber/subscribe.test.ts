@@ -7,7 +7,7 @@ import { ADDRESS, EPOCH, setUp } from './fake-dispatcher.js';
 
 const { KEPT, LIVE, AFTER } = payload.StartFrom;
 
-/** Everything a subscription tells, as lines of text. */
+/** Records a subscription's messages and events as lines of text. */
 function record(subscription: Subscription, lines: string[] = []): string[] {
   subscription.on('message', (message) => lines.push(`message ${message.sequence}${message.snapshot ? ' kept' : ''}`));
   subscription.on('accepted', ({ sequence, resumed }) =>
@@ -20,7 +20,7 @@ function record(subscription: Subscription, lines: string[] = []): string[] {
   return lines;
 }
 
-test('a REQUEST carries every option, and its answer is told', async () => {
+test('sends every option in the REQUEST and reports the acceptance', async () => {
   const { client, dispatcher, world } = await setUp();
   const subscription = client.subscribe(1001, {
     params: { b: 1, a: 'x' },
@@ -49,7 +49,7 @@ test('a REQUEST carries every option, and its answer is told', async () => {
   assert.deepEqual(subscription.params, { b: 1, a: 'x' });
 });
 
-test('blank filters are no filter, absent params are no bytes, and the reading begins with what is kept', async () => {
+test('treats a blank filter as none and absent params as empty, and starts with the snapshot by default', async () => {
   const { client, dispatcher, world } = await setUp();
   client.subscribe(1, { filter: ' ' });
   await world.settle();
@@ -57,7 +57,7 @@ test('blank filters are no filter, absent params are no bytes, and the reading b
   assert.deepEqual([filter, params.length, start.from], ['', 0, KEPT]);
 });
 
-test('bad options are coded errors at once', async () => {
+test('throws a coded error synchronously for invalid options', async () => {
   const { client } = await setUp();
   const code = (run: () => unknown) => {
     try {
@@ -111,7 +111,7 @@ test('bad options are coded errors at once', async () => {
   assert.equal(client.counts.subscriptions, 0);
 });
 
-test('messages come lazily decoded, and views of what was sent', async () => {
+test('exposes the header, metadata and body of received messages', async () => {
   const { client, dispatcher, world } = await setUp();
   const got: Message[] = [];
   client.subscribe(100, {}, (message) => got.push(message));
@@ -127,7 +127,7 @@ test('messages come lazily decoded, and views of what was sent', async () => {
   assert.throws(() => second.json(), { code: 'BODY_INVALID' });
 });
 
-test('F51: an empty body is a message, once', async () => {
+test('delivers an empty body exactly once (F51)', async () => {
   const { client, dispatcher, world } = await setUp();
   const bodies: number[] = [];
   client.subscribe(100, {}, ({ body }) => bodies.push(body.length));
@@ -137,7 +137,7 @@ test('F51: an empty body is a message, once', async () => {
   assert.deepEqual(bodies, [0]);
 });
 
-test('F14: the same request twice shares a line; each handle gets everything and ends alone', async () => {
+test('identical subscriptions share a line, each receives every message, and they end independently (F14)', async () => {
   const { client, dispatcher, world } = await setUp({ accepting: false });
   dispatcher.onRequest = (asked) => dispatcher.accept(asked, { line: 9 });
   const seen: string[] = [];
@@ -160,7 +160,7 @@ test('F14: the same request twice shares a line; each handle gets everything and
   assert.deepEqual(client.counts, { subscriptions: 0, lines: 0, calls: 0, sends: 0 });
 });
 
-test('a snapshot goes to the one that joins, and what was sent to the line before does not', async () => {
+test('delivers a snapshot only to the joining subscription, which skips earlier live responses', async () => {
   const { client, dispatcher, world } = await setUp({ accepting: false });
   const seen: string[] = [];
   dispatcher.onRequest = (asked) => dispatcher.accept(asked, { line: 9 });
@@ -170,7 +170,7 @@ test('a snapshot goes to the one that joins, and what was sent to the line befor
     dispatcher.accept(asked, { line: 9, sequence: 3, snapshot: true });
     dispatcher.respond(9, 3, undefined, { flags: Flag.SNAPSHOT });
     dispatcher.respond(9, 3, undefined, { flags: Flag.SNAPSHOT_END });
-    // were waiting for credit when the second one joined
+    // Responses 2 and 3 were waiting for credit when the second subscription joined.
     dispatcher.respond(9, 2);
     dispatcher.respond(9, 3);
     dispatcher.respond(9, 4);
@@ -180,7 +180,7 @@ test('a snapshot goes to the one that joins, and what was sent to the line befor
   assert.deepEqual(seen, ['new 3 kept', 'old 2', 'old 3', 'old 4', 'new 4']);
 });
 
-test('a snapshot for a request that was cancelled meanwhile is for nobody', async () => {
+test('discards the snapshot of a cancelled request', async () => {
   const { client, dispatcher, world } = await setUp({ accepting: false });
   const seen: string[] = [];
   dispatcher.onRequest = (asked) => dispatcher.accept(asked, { line: 9 });
@@ -197,7 +197,7 @@ test('a snapshot for a request that was cancelled meanwhile is for nobody', asyn
   assert.deepEqual(seen, ['live 4']);
 });
 
-test('an answer that comes twice changes nothing, and its snapshot is for nobody', async () => {
+test('ignores a duplicate ACCEPTED and its snapshot', async () => {
   const { client, dispatcher, world } = await setUp({ accepting: false });
   const lines = record(client.subscribe(100));
   await world.settle();
@@ -208,10 +208,10 @@ test('an answer that comes twice changes nothing, and its snapshot is for nobody
   }
   await world.advance(200_000);
   assert.deepEqual(lines, ['accepted 1', 'status live 1', 'message 1 kept']);
-  assert.deepEqual(dispatcher.requests, [1], 'nothing is sent again');
+  assert.deepEqual(dispatcher.requests, [1], 'the request is not resent');
 });
 
-test('a REQUEST is not sent again within its session, and at once in the next', async () => {
+test('never retries a REQUEST within a session, and resends it in the next one', async () => {
   const { client, dispatcher, reconnect, world } = await setUp({ accepting: false });
   client.subscribe(100);
   await world.advance(600_000);
@@ -220,7 +220,7 @@ test('a REQUEST is not sent again within its session, and at once in the next', 
   assert.deepEqual(dispatcher.requests, [1, 1]);
 });
 
-test('status, gap and end come typed (F18), and the handler never gets anything else than messages', async () => {
+test('emits status, gap and end as events, and passes only messages to the handler (F18)', async () => {
   const { client, dispatcher, world } = await setUp();
   const values: unknown[] = [];
   const subscription = client.subscribe(100, {}, (message) => values.push(message.sequence));
@@ -251,7 +251,7 @@ test('status, gap and end come typed (F18), and the handler never gets anything 
   assert.deepEqual(dispatcher.cancelled, []);
 });
 
-test('the exit code of a command comes with the end', async () => {
+test('the end event carries the exit code of the command', async () => {
   const { client, dispatcher, world } = await setUp();
   const lines = record(client.subscribe(100));
   const other = record(client.subscribe(100));
@@ -263,7 +263,7 @@ test('the exit code of a command comes with the end', async () => {
   assert.equal(other.at(-1), 'end REFUSED 3');
 });
 
-test('a response flagged FINAL ends the subscription for everyone on the line', async () => {
+test('a FINAL response ends every subscription on the line', async () => {
   const { client, dispatcher, world } = await setUp({ accepting: false });
   dispatcher.onRequest = (asked) => dispatcher.accept(asked, { line: 9 });
   const lines = record(client.subscribe(100));
@@ -278,7 +278,7 @@ test('a response flagged FINAL ends the subscription for everyone on the line', 
   assert.deepEqual(dispatcher.cancelled, []);
 });
 
-test('F15: a refused request is final: told once, never sent again', async () => {
+test('reports a refusal once and never resends the request (F15)', async () => {
   const { client, dispatcher, world, reconnect } = await setUp({ accepting: false });
   dispatcher.onRequest = (asked) => dispatcher.refuse(asked, 'FILTER_INVALID', { position: 4 });
   const subscription = client.subscribe(100);
@@ -296,16 +296,16 @@ test('F15: a refused request is final: told once, never sent again', async () =>
   await client.close();
 });
 
-test('a refusal that nobody listens to is in the log and rejects nothing', async () => {
+test('logs a refusal that has no listener, without an unhandled rejection', async () => {
   const { client, dispatcher, world, logged } = await setUp({ accepting: false });
   dispatcher.onRequest = (asked) => dispatcher.refuse(asked, 'UNKNOWN_SERVICE');
   const subscription = client.subscribe(100);
   await world.settle();
   assert.equal(subscription.state, 'ended');
-  assert.deepEqual(logged, ['nobody listens to an error']);
+  assert.deepEqual(logged, ['unhandled error event']);
 });
 
-test('F8: subscribe, unsubscribe, subscribe while the first answer is pending', async () => {
+test('handles subscribe, unsubscribe and subscribe while the first reply is pending (F8)', async () => {
   const { client, dispatcher, world } = await setUp({ accepting: false });
   const seen: string[] = [];
   const first = client.subscribe(100, {}, () => seen.push('first'));
@@ -313,7 +313,7 @@ test('F8: subscribe, unsubscribe, subscribe while the first answer is pending', 
   const second = client.subscribe(100, {}, ({ sequence }) => seen.push(`second ${sequence}`));
   await world.settle();
   assert.deepEqual([dispatcher.requests, dispatcher.cancelled], [[1, 2], [1]]);
-  // the late answer of the first, with a snapshot, and then that of the second
+  // Send the late reply and snapshot of the first request, then the reply to the second.
   dispatcher.accept(dispatcher.asked[0]!, { line: 5, snapshot: true });
   dispatcher.respond(5, 1, undefined, { flags: Flag.SNAPSHOT });
   dispatcher.respond(5, 1, undefined, { flags: Flag.SNAPSHOT_END });
@@ -329,7 +329,7 @@ test('F8: subscribe, unsubscribe, subscribe while the first answer is pending', 
   assert.deepEqual(dispatcher.session!.faults, {});
 });
 
-test('F7: subscriptions before there is a session go out once each when it comes', async () => {
+test('sends each subscription made while offline once when the session opens (F7)', async () => {
   const { client, dispatcher, world, network } = await setUp({ offline: true });
   for (let code = 1; code <= 200; code++) client.subscribe(code);
   client.subscribe(1);
@@ -340,7 +340,7 @@ test('F7: subscriptions before there is a session go out once each when it comes
   assert.equal(new Set(dispatcher.requests).size, 201);
 });
 
-test('F13: nothing stays of subscriptions that ended', async () => {
+test('ended subscriptions leave no state or timers behind (F13)', async () => {
   const { client, world } = await setUp();
   const idle = world.timers.size;
   for (let round = 0; round < 20; round++) {
@@ -353,7 +353,7 @@ test('F13: nothing stays of subscriptions that ended', async () => {
   assert.equal(world.timers.size, idle);
 });
 
-test('an abort ends the subscription and leaves no listener at the signal', async () => {
+test('an abort ends the subscription, and ending removes the abort listener', async () => {
   const { client, dispatcher, world } = await setUp();
   const controller = new AbortController();
   const { signal } = controller;
@@ -368,13 +368,13 @@ test('an abort ends the subscription and leaves no listener at the signal', asyn
   assert.deepEqual(dispatcher.cancelled, [1, 2]);
   await assert.rejects(
     async () => {
-      for await (const _ of subscription) assert.fail('nothing comes');
+      for await (const _ of subscription) assert.fail('no message should arrive');
     },
     { code: 'ABORTED' },
   );
 });
 
-test('accepted() gives up with its signal, and rejects when the subscription ends before the answer', async () => {
+test('accepted() rejects when its signal aborts or the subscription ends before the reply', async () => {
   const { client, world } = await setUp({ accepting: false });
   const subscription = client.subscribe(100);
   const controller = new AbortController();
@@ -389,7 +389,7 @@ test('accepted() gives up with its signal, and rejects when the subscription end
   await world.settle();
 });
 
-test('answered() waits for the first answer of all that was subscribed before, whatever it is', async () => {
+test('answered() waits for the first reply to every earlier subscription, including refusals', async () => {
   const { client, dispatcher, world, reconnect } = await setUp({ accepting: false });
   const done: string[] = [];
   const tell = (name: string) => client.answered().then(() => done.push(name));
@@ -401,7 +401,7 @@ test('answered() waits for the first answer of all that was subscribed before, w
   void tell('1 to 5');
   client.subscribe(6);
   await world.settle();
-  // one answer after the other; an accepted one that is asked again after a cut counts once
+  // Reply one by one. A subscription that is accepted again after a reconnect counts only once.
   dispatcher.accept(dispatcher.asked[4]!);
   dispatcher.accept(dispatcher.asked[0]!);
   await world.settle();
@@ -428,7 +428,7 @@ test('answered() waits for the first answer of all that was subscribed before, w
   assert.equal(done.at(-1), 'closed');
 });
 
-test('a request larger than the peer takes is refused here and disturbs nothing', async () => {
+test("refuses a request over the dispatcher's size limit locally, without affecting others", async () => {
   const { client, dispatcher, world } = await setUp({ dispatcherLimits: { maxMessage: 1000 } });
   const subscription = client.subscribe(100, { params: 'x'.repeat(1000) });
   const lines = record(subscription);
@@ -440,7 +440,7 @@ test('a request larger than the peer takes is refused here and disturbs nothing'
   await subscription.unsubscribe();
 });
 
-test('await using unsubscribes, and does not mind that it was done', async () => {
+test('await using unsubscribes, and tolerates an earlier unsubscribe', async () => {
   const { client, dispatcher, world } = await setUp();
   {
     await using subscription = client.subscribe(100);
@@ -455,7 +455,7 @@ test('await using unsubscribes, and does not mind that it was done', async () =>
   assert.deepEqual(dispatcher.cancelled, [1, 2]);
 });
 
-test('a task object gets everything in its methods', async () => {
+test('routes messages and events to the methods of a task', async () => {
   const { client, dispatcher, world } = await setUp();
   class Watch {
     readonly code = 100;
@@ -491,18 +491,18 @@ test('a task object gets everything in its methods', async () => {
   assert.deepEqual(task.lines, ['live', 'message 1', 'HANDLER_FAILED two', 'gap 4', 'COMPLETED']);
 });
 
-test('messages for a line that nobody has are consumed and otherwise ignored', async () => {
+test('discards messages for an unknown line ID and returns their credit', async () => {
   const { client, dispatcher, world, connection } = await setUp({ limits: { receiveWindow: 1000 } });
   for (let sequence = 1; sequence <= 50; sequence++) dispatcher.respond(77, sequence, 'x'.repeat(100));
   dispatcher.status(77, 'stale');
   dispatcher.end(77, 'COMPLETED');
   await world.settle();
-  assert.ok(dispatcher.session!.credit > 0, 'the credit came back');
+  assert.ok(dispatcher.session!.credit > 0, 'the credit was returned');
   assert.equal(connection.session!.state, 'open');
   assert.equal(client.counts.lines, 0);
 });
 
-test('rule 9: start names a position of an earlier history', async () => {
+test('the start option resumes from an earlier sequence and epoch (rule 9)', async () => {
   const { client, dispatcher, world } = await setUp({ accepting: false });
   dispatcher.onRequest = (asked) => {
     dispatcher.accept(asked, { line: 5, snapshot: true, resumed: true, sequence: 12 });

@@ -14,7 +14,7 @@ function logTo(lines: string[]): Log {
   };
 }
 
-test('an option that nobody knows brings one warning for its name, with the nearest one that is known', async () => {
+test('warns once about each unknown option and suggests the closest known one', async () => {
   const system = await MemorySystem.start([{ code: 1 }]);
   const lines: string[] = [];
   const log = logTo(lines);
@@ -42,7 +42,7 @@ test('an option that nobody knows brings one warning for its name, with the near
   await Promise.all([connection.close(), bound.close(), client.close(), provider.close()]);
 });
 
-test('without a log of its own a client speaks through the console that the program has', async (t) => {
+test("logs to the application's console when no logger is given", async (t) => {
   const warn = t.mock.method(console, 'warn', () => {});
   const connection = openConnection('tcp://127.0.0.1:1', { tokn: 'a' } as object);
   await connection.close();

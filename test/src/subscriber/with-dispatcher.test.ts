@@ -5,7 +5,7 @@ import { Provider, type Subscription as Request } from '@trunkline/publisher/cor
 import { Client, type Subscription } from '@trunkline/subscriber/core';
 import { ADDRESS, MemoryDispatcher, nothing } from '../support/memory-dispatcher.js';
 
-/** A real dispatcher between real SDKs, in memory. */
+/** Runs a real dispatcher and real SDKs in memory. */
 async function bench(service: object, more: object = {}) {
   const dispatcher = await MemoryDispatcher.start([{ code: 1, providers: 'dynamic', ...service }], more);
   const dial = (limits: Partial<SessionLimits> = {}) => {
@@ -14,7 +14,7 @@ async function bench(service: object, more: object = {}) {
   };
   const provider = new Provider();
   provider.attach(dial());
-  /** The requests that run at the provider now. */
+  /** The provider's active subscriptions. */
   const running = new Set<Request>();
   provider.provide(1, (request) => {
     running.add(request);
@@ -42,7 +42,7 @@ function record(subscription: Subscription): string[] {
   return lines;
 }
 
-test('rule 9: late joiners of one session share its line, and each gets its own snapshot', async () => {
+test('late subscriptions of one session share a line, and each gets its own snapshot (rule 9)', async () => {
   const { dispatcher, dial, respond } = await bench({ keep: { ring: 3 } });
   const client = new Client(dial());
   const first = record(client.subscribe(1));
@@ -65,7 +65,7 @@ test('rule 9: late joiners of one session share its line, and each gets its own 
   assert.deepEqual(dispatcher.leftovers(), nothing);
 });
 
-test('rules 9 and 11: a reconnect joins the kept history, or is told what is missing', async () => {
+test('a reconnect replays the retained responses and reports a gap for the rest (rules 9 and 11)', async () => {
   const { dispatcher, dial, respond } = await bench({ keep: { ring: 2 } });
   const holder = new Client(dial());
   holder.subscribe(1, {}, () => {});
@@ -78,7 +78,7 @@ test('rules 9 and 11: a reconnect joins the kept history, or is told what is mis
   const miss = async (values: number[]) => {
     link!.deaf = true;
     link!.peer!.deaf = true;
-    // both ends give the session up, and the link is not dialled anew yet
+    // Wait until both sides have timed out the session, but before the client replaces the link.
     await dispatcher.advance(10_000);
     for (const value of values) respond(value);
     await dispatcher.settle();
@@ -103,7 +103,7 @@ test('rules 9 and 11: a reconnect joins the kept history, or is told what is mis
   ]);
 });
 
-test('F5: after a restart of the dispatcher everything is back by itself, and lost history is told', async () => {
+test('resubscribes after a dispatcher restart and reports the lost history (F5)', async () => {
   const { dispatcher, dial, respond, running } = await bench({ keep: 'last' });
   const client = new Client(dial());
   const lines = record(client.subscribe(1));
@@ -118,11 +118,11 @@ test('F5: after a restart of the dispatcher everything is back by itself, and lo
   assert.deepEqual(lines, ['live', '1', 'disconnected', 'live', 'gap 0 history lost', '2']);
 });
 
-test('F8: subscribe, unsubscribe, subscribe in one turn, with the real dispatcher', async () => {
+test('handles subscribe, unsubscribe and subscribe in one tick with a real dispatcher (F8)', async () => {
   const { dispatcher, dial, respond, running } = await bench({});
   const client = new Client(dial());
   const seen: unknown[] = [];
-  const first = client.subscribe(1, {}, () => assert.fail('was unsubscribed'));
+  const first = client.subscribe(1, {}, () => assert.fail('the handler was called after unsubscribe'));
   await first.unsubscribe();
   const second = client.subscribe(1, {}, (message) => seen.push(message.json()));
   await dispatcher.settle();
@@ -135,7 +135,7 @@ test('F8: subscribe, unsubscribe, subscribe in one turn, with the real dispatche
   assert.deepEqual(dispatcher.leftovers(), nothing);
 });
 
-test('F18: a service that is taken away ends the subscription once, and may be asked for again', async () => {
+test('removing a service ends the subscription once, and subscribing works again after it is restored (F18)', async () => {
   const { dispatcher, dial } = await bench({});
   const client = new Client(dial());
   const lines = record(client.subscribe(1));
@@ -153,7 +153,7 @@ test('F18: a service that is taken away ends the subscription once, and may be a
   await again.accepted();
 });
 
-test('rule 10: identical requests of two clients are one call upstream', async () => {
+test('identical requests from two clients share one upstream subscription (rule 10)', async () => {
   const { dispatcher, dial, running } = await bench({});
   const clients = [new Client(dial()), new Client(dial())];
   await dispatcher.settle();
@@ -166,7 +166,7 @@ test('rule 10: identical requests of two clients are one call upstream', async (
   assert.deepEqual(dispatcher.leftovers(), nothing);
 });
 
-test('a slow loop is told what it missed, and goes on', async () => {
+test('a slow loop gets gap events for dropped responses and continues', async () => {
   const { dispatcher, dial, respond } = await bench({}, { session: { outbox: '64KiB' } });
   const client = new Client(dial({ receiveWindow: 20_000 }));
   const subscription = client.subscribe(1);
@@ -186,7 +186,7 @@ test('a slow loop is told what it missed, and goes on', async () => {
   await loop;
 });
 
-test('rule 13: one process subscribes to what it provides, over one connection', async () => {
+test('one connection can subscribe to a service that it provides (rule 13)', async () => {
   const { dispatcher, provider, respond } = await bench({});
   const client = new Client(provider.connection!);
   const lines = record(client.subscribe(1));
@@ -200,7 +200,7 @@ test('rule 13: one process subscribes to what it provides, over one connection',
   assert.deepEqual(dispatcher.leftovers(), nothing);
 });
 
-test('snapshots leave the credit as it was', async () => {
+test('snapshots do not leak credit', async () => {
   const { dispatcher, dial, respond } = await bench({ keep: 'last' });
   const client = new Client(dial({ receiveWindow: 2000 }));
   client.subscribe(1, {}, () => {});

@@ -8,7 +8,7 @@ import { connect as connectProvider } from '@trunkline/publisher';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { until } from '../support/wait.js';
 
-test('a worker that is terminated with a client in it: the process lives and the dispatcher lets go (F37)', async (t) => {
+test('terminating a worker that has a client keeps the process alive and ends the session (F37)', async (t) => {
   const local = await InProcessDaemon.start(t, [{ code: 100 }], { session: { heartbeat: '100ms' } });
   const provider = await connectProvider(local.address, quiet);
   provider.provide(100, (subscription) => void subscription.respond('item'));
@@ -24,8 +24,8 @@ test('a worker that is terminated with a client in it: the process lives and the
     );
     assert.deepEqual(await once(worker, 'message'), ['item']);
     await worker.terminate();
-    await until(() => local.dispatcher.peers.size === 1, 'the session is gone');
-    await until(() => provider.subscriptions === 0, 'and what it asked for');
+    await until(() => local.dispatcher.peers.size === 1, 'the session has ended');
+    await until(() => provider.subscriptions === 0, 'the upstream subscription has ended');
   }
   await provider.close();
 });

@@ -37,25 +37,25 @@ const listenable: [string, Address][] = [
   ['ws://*:*/x', web('ws', '*', 0, '/x')],
 ];
 
-test('a WebSocket address has the usual port where it names none, for dialling', () => {
+test('uses the default WebSocket port when connecting, but not when listening', () => {
   assert.deepEqual(parseAddress('ws://plant.example.com'), web('ws', 'plant.example.com', 80));
   assert.deepEqual(parseAddress('wss://[::1]/x'), web('wss', '::1', 443, '/x'));
-  assert.throws(() => parseAddress('wss://plant.example.com', { listen: true }), /no port/);
+  assert.throws(() => parseAddress('wss://plant.example.com', { listen: true }), /the port is missing/);
 });
 
-test('addresses that are valid', () => {
+test('parses valid addresses', () => {
   for (const [text, address] of dialable) assert.deepEqual(parseAddress(text), address, text);
   for (const [text, address] of listenable) assert.deepEqual(parseAddress(text, { listen: true }), address, text);
 });
 
 const broken: [string, RegExp][] = [
-  ['', /no scheme/],
-  ['127.0.0.1:7400', /no scheme/],
+  ['', /the scheme is missing/],
+  ['127.0.0.1:7400', /the scheme is missing/],
   ['udp://127.0.0.1:7400', /scheme "udp" is unknown/],
   ['TCP://127.0.0.1:7400', /scheme "TCP" is unknown/],
-  ['tcp://', /no port/],
-  ['tcp://127.0.0.1', /no port/],
-  ['tcp://:7400', /no host/],
+  ['tcp://', /the port is missing/],
+  ['tcp://127.0.0.1', /the port is missing/],
+  ['tcp://:7400', /the host is missing/],
   ['tcp://127.0.0.1:', /port ""/],
   ['tcp://127.0.0.1:70000', /port "70000" is not a number from 1 to 65535/],
   ['tcp://127.0.0.1:65536', /port "65536"/],
@@ -80,22 +80,22 @@ const broken: [string, RegExp][] = [
   ['tcp://a..b:7400', /not a host name/],
   ['tcp://user@host:7400', /not a host name/],
   [`tcp://${'a'.repeat(64)}:7400`, /not a host name/],
-  ['ws://', /no (host|port)/],
+  ['ws://', /the (host|port) is missing/],
   ['ws://127.0.0.1:70000/trunkline', /port "70000"/],
   ['ws://user:password@127.0.0.1:7401/trunkline', /port|host/],
-  ['ws://127.0.0.1:7401/trunkline?token=x', /not a path of a URL/],
-  ['ws://127.0.0.1:7401/a b', /not a path of a URL/],
+  ['ws://127.0.0.1:7401/trunkline?token=x', /not a valid URL path/],
+  ['ws://127.0.0.1:7401/a b', /not a valid URL path/],
   ['http://127.0.0.1:7401', /scheme "http" is unknown/],
-  ['ipc://', /no path/],
+  ['ipc://', /the path is missing/],
   ['ipc://*', /wildcard/],
   ['ipc://@name', /abstract/],
-  ['ipc:///tmp/', /folder/],
+  ['ipc:///tmp/', /directory/],
   ['ipc:///tmp/a\0b', /NUL/],
-  [`ipc:///${'p'.repeat(107)}`, /108 bytes, at most 107/],
-  [`ipc:///${'é'.repeat(54)}`, /109 bytes, at most 107/],
+  [`ipc:///${'p'.repeat(107)}`, /108 bytes long, but the maximum is 107/],
+  [`ipc:///${'é'.repeat(54)}`, /109 bytes long, but the maximum is 107/],
 ];
 
-test('addresses that are broken, each with its reason', () => {
+test('rejects invalid addresses with the reason', () => {
   for (const [text, reason] of broken) {
     for (const listen of [false, true]) {
       assert.throws(
@@ -108,13 +108,13 @@ test('addresses that are broken, each with its reason', () => {
   }
 });
 
-test('what is for listening only is refused for dialling', () => {
+test('rejects wildcard hosts and ports when connecting', () => {
   for (const text of ['tcp://*:7400', 'tcp://127.0.0.1:0', 'tcp://127.0.0.1:*']) {
     assert.throws(() => parseAddress(text), { code: 'ADDRESS_INVALID', message: /for listening only/ }, text);
   }
 });
 
-test('whatever is parsed reads the same when written again, and nothing else than a coded error is thrown', () => {
+test('any input either round-trips through formatAddress or throws ADDRESS_INVALID', () => {
   const pieces = fc.constantFrom(
     'tcp://',
     'ipc://',

@@ -21,15 +21,15 @@ import {
   transport,
 } from './record.js';
 
-/** Where nobody listens. */
+/** Returns a local address on which no process listens. */
 const nobody = (kind: Kind): string => anyPort(kind).replace(/0$/, '1');
 
-testKinds('F27: close resolves in every state, also twice at once', async (t, kind) => {
+testKinds('close resolves in every state, even when called concurrently (F27)', async (t, kind) => {
   const server = new Record();
   const { address } = await transport(t, kind).listen(anyPort(kind), server);
   const silent = createServer(() => {});
   silent.listen(0, '127.0.0.1');
-  await until(() => silent.listening, 'the silent one listens');
+  await until(() => silent.listening, 'the unresponsive server is listening');
   t.after(() => silent.close());
   const silentAddress = anyPort(kind).replace(/0$/, String((silent.address() as { port: number }).port));
   const place = await folder(t);
@@ -56,7 +56,7 @@ testKinds('F27: close resolves in every state, also twice at once', async (t, ki
   }
 });
 
-testKinds('close while listening begins: the call is refused and nothing is left', async (t, kind) => {
+testKinds('closing during listen rejects the call and releases the address', async (t, kind) => {
   const place = await folder(t);
   const port = anyPort(kind);
   const paths = kind === 'ws' ? [] : [`ipc://${join(place, 'main')}`];
@@ -69,7 +69,7 @@ testKinds('close while listening begins: the call is refused and nothing is left
   for (const path of paths) await transport(t, kind).listen(path, new Record());
 });
 
-testKinds('close at any moment of binding leaves nobody who listens', async (t, kind) => {
+testKinds('closing at any point during binding leaves no listener behind', async (t, kind) => {
   const address = await freeAddress(t, kind);
   for (let turns = 0; turns < 8; turns++) {
     const closing = transport(t, kind);
@@ -83,14 +83,14 @@ testKinds('close at any moment of binding leaves nobody who listens', async (t, 
   }
 });
 
-testEnds('no event comes after close, and sends after it are dropped', async (t, ...kinds) => {
+testEnds('emits no events and drops batches after close', async (t, ...kinds) => {
   const { dialling, server, client, listener, link } = await connected(t, ...kinds, { handle: echo });
   client.handle = (from) => {
     from.close();
     from.close();
   };
   for (let i = 0; i < 100; i++) link.send(numbered(i));
-  await until(() => client.batches.length > 0 && server.batches.length === 100, 'batches passed');
+  await until(() => client.batches.length > 0 && server.batches.length === 100, 'the batches have arrived');
   await dialling.close();
   assert.equal(client.batches.length, 1);
   assert.deepEqual(client.told, ['up']);
@@ -105,7 +105,7 @@ testEnds('no event comes after close, and sends after it are dropped', async (t,
   );
 });
 
-testKinds('an address is free again once its listener is closed', async (t, kind) => {
+testKinds('releases the address when its listener is closed', async (t, kind) => {
   const listening = transport(t, kind);
   let address = anyPort(kind);
   for (let round = 0; round < 10; round++) {
@@ -126,10 +126,10 @@ const script = (kind: Kind, body: string) => `
   ${body}`;
 
 const endings: [string, string][] = [
-  ['a link to nobody, closed at once', `transport.dial(nobody, events); await transport.close();`],
-  ['a link to nobody, closed later', `transport.dial(nobody, events); setTimeout(() => transport.close(), 50);`],
+  ['an unconnected link, closed immediately', `transport.dial(nobody, events); await transport.close();`],
+  ['an unconnected link, closed later', `transport.dial(nobody, events); setTimeout(() => transport.close(), 50);`],
   ['a link that was up', 'transport.dial(address, events); await isUp; await transport.close();'],
-  ['one link closed by itself', 'const link = transport.dial(address, events); await isUp; link.close();'],
+  ['a link closed without closing the transport', 'const link = transport.dial(address, events); await isUp; link.close();'],
   ['a listener', `await transport.listen(anyPort, events); await transport.close();`],
   ['nothing', ''],
 ];
@@ -144,7 +144,7 @@ function run(t: TestContext, kind: Kind, body: string, ...words: string[]) {
   return child;
 }
 
-testKinds('F28: a closed transport keeps no process alive', async (t, kind) => {
+testKinds('a closed transport does not keep the process alive (F28)', async (t, kind) => {
   const { address } = await transport(t, kind).listen(anyPort(kind), new Record());
   for (const [what, body] of endings) {
     const child = run(t, kind, body, address);
@@ -153,7 +153,7 @@ testKinds('F28: a closed transport keeps no process alive', async (t, kind) => {
   }
 });
 
-testKinds('F101: what was sent leaves even when the process ends right after close', async (t, kind) => {
+testKinds('delivers sent batches even if the process exits right after close (F101)', async (t, kind) => {
   const server = new Record();
   const { address } = await transport(t, kind).listen(anyPort(kind), server);
   const child = run(
@@ -165,10 +165,10 @@ testKinds('F101: what was sent leaves even when the process ends right after clo
     address,
   );
   await once(child, 'exit');
-  await until(() => server.batches.length === 100, 'all arrived');
+  await until(() => server.batches.length === 100, 'all batches have arrived');
 });
 
-test('the routing ids of two processes do not begin at the same number', async (t) => {
+test('routing IDs start at different values in different processes', async (t) => {
   const body = `
     const listener = await transport.listen('tcp://127.0.0.1:0', {
       onBatch(link) { console.log(link.label.split('#')[1]); transport.close(); },
@@ -183,7 +183,7 @@ test('the routing ids of two processes do not begin at the same number', async (
   assert.ok(new Set(ids).size > 1, ids.join());
 });
 
-testKinds('F37: a worker that is terminated with a link and a listener leaves the process alive', async (t, kind) => {
+testKinds('the process survives terminating a worker that has a link and a listener (F37)', async (t, kind) => {
   const server = new Record();
   server.handle = echo;
   const listening = transport(t, kind);
@@ -208,20 +208,20 @@ testKinds('F37: a worker that is terminated with a link and a listener leaves th
     );
     await once(worker, 'message');
     await worker.terminate();
-    if (kind === 'zmq') await until(() => server.suspects > round, 'the listener heard that somebody left');
+    if (kind === 'zmq') await until(() => server.suspects > round, 'the listener has reported an unidentified disconnect');
     const link = server.links[round]!;
     await until(() => {
       link.send(numbered(1));
       return server.told.length > round;
-    }, 'the peer is gone');
+    }, 'the peer is reported as down');
     const client = new Record();
     const own = listening.dial(address, client);
-    await until(() => client.up, 'the process goes on');
+    await until(() => client.up, 'the process can still connect');
     own.close();
   }
 });
 
-testKinds('in a worker a link comes up, goes down, comes back and closes', async (t, kind) => {
+testKinds('a link in a worker thread connects, disconnects, reconnects and closes', async (t, kind) => {
   const address = await freeAddress(t, kind);
   const worker = new Worker(
     `const { parentPort, workerData } = require('node:worker_threads');
@@ -245,7 +245,7 @@ testKinds('in a worker a link comes up, goes down, comes back and closes', async
     server.handle = echo;
     const peer = transport(t, kind);
     await peer.listen(address, server);
-    await until(() => said.filter((text) => text === 'hello').length === round, 'the echo is there');
+    await until(() => said.filter((text) => text === 'hello').length === round, 'the batch is echoed');
     await peer.close();
     await until(() => said.filter((text) => text.startsWith('down')).length === round, 'the link is down');
   }

@@ -4,7 +4,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { GCProfiler } from 'node:v8';
 import { collectGarbageEarly, collectYoung } from '../../../../proto/dist/transports/collect-young.js';
 
-test('a process that rests after a burst collects all of its garbage', async (t) => {
+test('runs a full garbage collection when the process is idle after a burst', async (t) => {
   const timer = { unref: () => timer, refresh: () => timer };
   const { mock } = t.mock.method(globalThis, 'setTimeout', () => timer);
   collectGarbageEarly();

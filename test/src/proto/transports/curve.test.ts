@@ -7,7 +7,7 @@ import { serverSecurity } from '../../../../proto/dist/transports/zmq/curve.js';
 import { until } from '../../support/wait.js';
 import { echo, numbered, Record, testZmqKinds, transport } from './record.js';
 
-test('Z85 writes the test case of its specification', () => {
+test('z85 encodes the test vector of its specification', () => {
   assert.equal(z85(Buffer.from('864fd26fb559f75b', 'hex')), 'HelloWorld');
 });
 
@@ -15,7 +15,7 @@ const server = curveKeyPair();
 const known = curveKeyPair();
 const unknown = curveKeyPair();
 
-test('an allowed key is let in, and batches pass both ways', async (t) => {
+test('accepts an allowed key and carries batches in both directions', async (t) => {
   const record = new Record();
   record.handle = echo;
   const zmq = transport(t, 'zmq', { curve: { ...server, allowedKeys: [known.publicKey] } });
@@ -24,12 +24,12 @@ test('an allowed key is let in, and batches pass both ways', async (t) => {
   const link = transport(t, 'zmq', { curve: { ...known, serverKey: server.publicKey } }).dial(address, client);
   await until(() => client.up, 'the link is up');
   for (let i = 0; i < 200; i++) link.send(numbered(i, 1000));
-  await until(() => client.batches.length === 200, 'all came back');
+  await until(() => client.batches.length === 200, 'all batches are echoed');
   assert.deepEqual(client.numbers, [...Array(200).keys()]);
   assert.equal(zmq.counters.refusedHandshakes, 0);
 });
 
-test('without a list whoever has the server key is let in', async (t) => {
+test('accepts any client that knows the server key when there is no allowlist', async (t) => {
   const { address } = await transport(t, 'zmq', { curve: server }).listen('tcp://127.0.0.1:0', new Record());
   const client = new Record();
   transport(t, 'zmq', { curve: { ...unknown, serverKey: () => server.publicKey } }).dial(address, client);
@@ -42,21 +42,21 @@ const refused = {
 };
 
 for (const [what, curve] of Object.entries(refused)) {
-  test(`F43: ${what} is told as a refused handshake, once, and close ends`, async (t) => {
+  test(`reports ${what} once as a refused handshake, and can still be closed (F43)`, async (t) => {
     const listening = transport(t, 'zmq', { curve: { ...server, allowedKeys: [known.publicKey] } });
     const { address } = await listening.listen('tcp://127.0.0.1:0', new Record());
     const client = new Record();
     const zmq = transport(t, 'zmq', { reconnectMs: 5, reconnectMaxMs: 10, refusedMs: 10, curve });
     zmq.dial(address, client);
-    await until(() => client.told.length > 0, 'the refusal was told', 3000);
-    await until(() => zmq.counters.refusedHandshakes >= 3, 'it was tried again');
+    await until(() => client.told.length > 0, 'the refusal is reported', 3000);
+    await until(() => zmq.counters.refusedHandshakes >= 3, 'the link has retried');
     assert.deepEqual(client.told, ['down: handshake refused']);
     assert.ok(listening.counters.refusedHandshakes >= 2);
     await zmq.close();
   });
 }
 
-testZmqKinds('F43: no CURVE at all is told as a refused handshake, once, and close ends', async (t, kind) => {
+testZmqKinds('reports a client without CURVE once as a refused handshake, and can still be closed (F43)', async (t, kind) => {
   for (const allowedKeys of [undefined, [known.publicKey]]) {
     const curve = allowedKeys === undefined ? server : { ...server, allowedKeys };
     const listening = transport(t, 'zmq', { curve });
@@ -64,15 +64,15 @@ testZmqKinds('F43: no CURVE at all is told as a refused handshake, once, and clo
     const client = new Record();
     const plain = transport(t, kind, { reconnectMs: 5, reconnectMaxMs: 10 });
     plain.dial(address, client);
-    await until(() => plain.counters.refusedHandshakes >= 3, 'it was tried again');
+    await until(() => plain.counters.refusedHandshakes >= 3, 'the link has retried');
     assert.deepEqual(client.told, ['down: handshake refused']);
-    await until(() => listening.counters.refusedHandshakes >= 2, 'the listener knows');
+    await until(() => listening.counters.refusedHandshakes >= 2, 'the listener has counted the refusals');
     await plain.close();
   }
 });
 
 testZmqKinds(
-  'F43: a client with CURVE at a listener without is refused, told once, and tries again',
+  'a CURVE client reports a plaintext listener once as a refused handshake and retries (F43)',
   async (t, kind) => {
     const record = new Record();
     const listening = transport(t, kind);
@@ -81,27 +81,27 @@ testZmqKinds(
     const curve = { ...known, serverKey: server.publicKey };
     const zmq = transport(t, 'zmq', { curve, reconnectMs: 5, reconnectMaxMs: 10 });
     zmq.dial(address, client);
-    await until(() => zmq.counters.refusedHandshakes >= 3, 'it was tried again');
+    await until(() => zmq.counters.refusedHandshakes >= 3, 'the link has retried');
     assert.deepEqual(client.told, ['down: handshake refused']);
-    await until(() => listening.counters.refusedHandshakes >= 2, 'the listener knows');
+    await until(() => listening.counters.refusedHandshakes >= 2, 'the listener has counted the refusals');
     assert.deepEqual([record.told, record.batches], [[], []]);
   },
 );
 
-testZmqKinds('a peer that connects and says nothing counts as refused, and is told apart', async (t, kind) => {
+testZmqKinds('counts a handshake timeout as refused and reports it with a separate reason', async (t, kind) => {
   const silent = createServer(() => {});
   silent.listen(0, '127.0.0.1');
-  await until(() => silent.listening, 'the silent one listens');
+  await until(() => silent.listening, 'the unresponsive server is listening');
   t.after(() => silent.close());
   const client = new Record();
   const made = transport(t, kind, { handshakeTimeoutMs: 50 });
   made.dial(`tcp://127.0.0.1:${(silent.address() as { port: number }).port}`, client);
-  await until(() => client.told.length > 0, 'it was told');
-  assert.deepEqual(client.told, ['down: handshake not answered']);
+  await until(() => client.told.length > 0, 'the timeout is reported');
+  assert.deepEqual(client.told, ['down: handshake timed out']);
   assert.ok(made.counters.refusedHandshakes > 0);
 });
 
-test('F105: changed keys count from the next handshake, running links stay', async (t) => {
+test('applies changed keys to new handshakes and keeps existing links (F105)', async (t) => {
   const record = new Record();
   record.handle = echo;
   const listening = transport(t, 'zmq', { curve: { ...server, allowedKeys: [known.publicKey] } });
@@ -113,13 +113,13 @@ test('F105: changed keys count from the next handshake, running links stay', asy
   listening.setCurve({ ...server, allowedKeys: [unknown.publicKey] });
   transport(t, 'zmq', { curve: mine }).dial(address, late);
   transport(t, 'zmq', { curve: { ...unknown, serverKey: server.publicKey } }).dial(address, fresh);
-  await until(() => late.told.length > 0 && fresh.up, 'the old key is refused, the new one let in');
+  await until(() => late.told.length > 0 && fresh.up, 'the old key is refused and the new key accepted');
   running.send(numbered(1));
-  await until(() => early.batches.length === 1, 'the running link runs');
+  await until(() => early.batches.length === 1, 'the existing link still works');
   assert.deepEqual([early.told, late.told], [['up'], ['down: handshake refused']]);
 });
 
-test('a client that changes its keys comes in with the next attempt', async (t) => {
+test('a client connects on the next attempt after changing its keys', async (t) => {
   const listening = transport(t, 'zmq', { curve: { ...server, allowedKeys: [known.publicKey] } });
   const { address } = await listening.listen('tcp://127.0.0.1:0', new Record());
   const client = new Record();
@@ -130,8 +130,8 @@ test('a client that changes its keys comes in with the next attempt', async (t) 
   await until(() => client.up, 'the link is up');
 });
 
-test('a listener with a list lets nobody in while nobody answers for it', async (t) => {
-  // the listener's own context has no guard
+test('a listener with an allowlist rejects all clients while no ZAP handler is running', async (t) => {
+  // This socket's context has no ZAP handler.
   const router = new Router({
     ...serverSecurity({ ...server, allowedKeys: [known.publicKey] }),
     linger: 0,
@@ -143,11 +143,11 @@ test('a listener with a list lets nobody in while nobody answers for it', async 
   const curve = { ...known, serverKey: server.publicKey };
   const zmq = transport(t, 'zmq', { curve, handshakeTimeoutMs: 300 });
   zmq.dial(router.lastEndpoint!, client);
-  await until(() => client.told.length > 0, 'it is told');
+  await until(() => client.told.length > 0, 'the failure is reported');
   assert.notEqual(client.told[0], 'up');
 });
 
-test('wrong keys are refused without showing them', (t) => {
+test('rejects invalid keys without revealing them in the error', (t) => {
   const wrong = [
     { publicKey: 'short', secretKey: server.secretKey },
     { publicKey: server.publicKey, secretKey: `${server.secretKey.slice(1)}~` },

@@ -13,7 +13,7 @@ const hosts: [string, RegExp][] = [
 ];
 
 testZmqEnds(
-  'F41: every kind of host is listened at, and named hosts are dialled by IPv4 and IPv6',
+  'listens on every form of host and connects over IPv4, IPv6 and host names (F41)',
   async (t, listens, dials) => {
     const families = new Set((await lookup('localhost', { all: true })).map((entry) => entry.family));
     for (const [text, expected] of hosts) {
@@ -30,14 +30,14 @@ testZmqEnds(
         const link = transport(t, dials, { reconnectMs: 5 }).dial(target, client);
         await until(() => client.up, `${text} is reached by ${target}`);
         link.send(numbered(7));
-        await until(() => client.batches.length === 1, 'the batch came back');
+        await until(() => client.batches.length === 1, 'the batch is echoed');
         link.close();
       }
     }
   },
 );
 
-testZmqKinds('wrong addresses and taken ports are coded errors', async (t, kind) => {
+testZmqKinds('throws coded errors for invalid addresses and ports in use', async (t, kind) => {
   const made = transport(t, kind);
   const { address } = await made.listen('tcp://127.0.0.1:0', new Record());
   await assert.rejects(made.listen(address, new Record()), { code: 'ADDRESS_IN_USE', message: new RegExp(address) });
@@ -48,7 +48,7 @@ testZmqKinds('wrong addresses and taken ports are coded errors', async (t, kind)
   assert.throws(() => made.dial('tcp://127.0.0.1', new Record()), { code: 'ADDRESS_INVALID' });
 });
 
-testZmqKinds('an unknown host name is looked up again and again, without an event', async (t, kind) => {
+testZmqKinds('retries the lookup of an unknown host name without emitting an event', async (t, kind) => {
   const client = new Record();
   const warned: string[] = [];
   const log = { debug() {}, info() {}, warn: (_: object, message: string) => void warned.push(message), error() {} };
@@ -56,13 +56,13 @@ testZmqKinds('an unknown host name is looked up again and again, without an even
     'tcp://no-such-host.invalid:1',
     client,
   );
-  await until(() => warned.length >= 3, 'it was tried three times');
+  await until(() => warned.length >= 3, 'the lookup has failed three times');
   link.close();
   assert.deepEqual(client.told, []);
-  assert.deepEqual(new Set(warned), new Set(['the host name is unknown']));
+  assert.deepEqual(new Set(warned), new Set(['the host name cannot be resolved']));
 });
 
-testZmqKinds('options out of range are refused', (_t, kind) => {
+testZmqKinds('rejects out-of-range options', (_t, kind) => {
   const wrong = [
     { maxBatchBytes: 31 },
     { stepBatches: 0 },

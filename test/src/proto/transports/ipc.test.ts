@@ -43,11 +43,11 @@ async function assertEcho(t: TestContext, kind: Kind, path: string): Promise<voi
   const link = transport(t, kind, { reconnectMs: 5 }).dial(`ipc://${path}`, client);
   await until(() => client.up, 'the link is up');
   link.send(numbered(5));
-  await until(() => client.batches.length === 1, 'the batch came back');
+  await until(() => client.batches.length === 1, 'the batch is echoed');
   link.close();
 }
 
-testZmqKinds('ipc goes both ways, and close leaves no file', async (t, kind) => {
+testZmqKinds('carries batches over ipc in both directions and removes the socket file on close', async (t, kind) => {
   const place = await folder(t);
   const path = join(place, 'main');
   const server = new Record();
@@ -61,7 +61,7 @@ testZmqKinds('ipc goes both ways, and close leaves no file', async (t, kind) => 
   }
 });
 
-testZmqKinds('F39: a path that somebody serves is refused, and the first goes on serving', async (t, kind) => {
+testZmqKinds('refuses a path that is in use without disturbing its listener (F39)', async (t, kind) => {
   const path = join(await folder(t), 'main');
   const server = new Record();
   server.handle = echo;
@@ -74,7 +74,7 @@ testZmqKinds('F39: a path that somebody serves is refused, and the first goes on
   await assertEcho(t, kind, path);
 });
 
-testZmqKinds('a socket of another program that answers is left alone', async (t, kind) => {
+testZmqKinds('does not replace the live socket of another application', async (t, kind) => {
   const path = join(await folder(t), 'other');
   const other = createServer().listen(path);
   await once(other, 'listening');
@@ -83,7 +83,7 @@ testZmqKinds('a socket of another program that answers is left alone', async (t,
   assert.ok(existsSync(path));
 });
 
-testZmqKinds('the socket of a killed process is taken over', async (t, kind) => {
+testZmqKinds('takes over the socket file of a killed process', async (t, kind) => {
   const path = join(await folder(t), 'main');
   const first = child(t, kind, path);
   assert.equal(await first.said, 'listening');
@@ -96,7 +96,7 @@ testZmqKinds('the socket of a killed process is taken over', async (t, kind) => 
   await assertEcho(t, kind, path);
 });
 
-testZmqKinds('of several that start at once on a stale socket exactly one listens', async (t, kind) => {
+testZmqKinds('exactly one of several concurrent listeners takes over a stale socket', async (t, kind) => {
   const place = await folder(t);
   const path = join(place, 'main');
   const first = child(t, kind, path);
@@ -111,7 +111,7 @@ testZmqKinds('of several that start at once on a stale socket exactly one listen
 });
 
 testZmqKinds(
-  'a regular file, a folder in its place and a missing folder are clear errors; nothing is removed',
+  'reports a regular file, a directory or a missing directory at the path, and removes nothing',
   async (t, kind) => {
     const place = await folder(t);
     const listening = transport(t, kind);
@@ -119,7 +119,7 @@ testZmqKinds(
     await writeFile(file, 'precious');
     await assert.rejects(listening.listen(`ipc://${file}`, new Record()), {
       code: 'ADDRESS_INVALID',
-      message: /no socket/,
+      message: /is not a socket/,
     });
     assert.equal(await readFile(file, 'utf8'), 'precious');
     await mkdir(join(place, 'sub'));
@@ -130,13 +130,13 @@ testZmqKinds(
     });
     await assert.rejects(listening.listen(`ipc://${file}/main`, new Record()), {
       code: 'ADDRESS_INVALID',
-      message: /folder/,
+      message: /is not a directory/,
     });
     assert.deepEqual((await readdir(place)).sort(), ['file', 'sub']);
   },
 );
 
-testZmqKinds('close does not remove what another one put in its place', async (t, kind) => {
+testZmqKinds('close does not remove a file that has replaced the socket', async (t, kind) => {
   const place = await folder(t);
   const path = join(place, 'main');
   const listener = await transport(t, kind).listen(`ipc://${path}`, new Record());
@@ -146,7 +146,7 @@ testZmqKinds('close does not remove what another one put in its place', async (t
   assert.equal(await readFile(path, 'utf8'), 'somebody else');
 });
 
-testZmqKinds('a lock that a dead process left behind does not stop a start', async (t, kind) => {
+testZmqKinds('ignores a stale lock file from a crashed process', async (t, kind) => {
   const place = await folder(t);
   const path = join(place, 'main');
   await writeFile(`${path}.lock`, '');
@@ -156,7 +156,7 @@ testZmqKinds('a lock that a dead process left behind does not stop a start', asy
   assert.deepEqual(await readdir(place), ['main']);
 });
 
-testZmqKinds('a path of 107 bytes works', async (t, kind) => {
+testZmqKinds('supports a path of 107 bytes', async (t, kind) => {
   const place = await folder(t);
   const path = `${place}/${'p'.repeat(106 - place.length)}`;
   assert.equal(Buffer.byteLength(path), 107);
@@ -166,7 +166,7 @@ testZmqKinds('a path of 107 bytes works', async (t, kind) => {
   await assertEcho(t, kind, path);
 });
 
-testZmqEnds('a path of 107 bytes works whose last part has one letter', async (t, listens, dials) => {
+testZmqEnds('supports a path of 107 bytes with a one-letter file name', async (t, listens, dials) => {
   const place = await folder(t);
   const inner = `${place}/${'p'.repeat(104 - place.length)}`;
   await mkdir(inner);

@@ -4,21 +4,21 @@ import { curveKeyBytes, parseKey, parseKeys, publicKeyOf } from '@trunkline/prot
 import { curveKeyPair, z85 } from '@trunkline/proto/zmq';
 import fc from 'fast-check';
 
-test('the bytes of a key are read back, and nothing else is a key', () => {
+test('decodes any Z85 key and rejects other values', () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 32, maxLength: 32 }), (bytes) => {
       assert.deepEqual(curveKeyBytes(z85(bytes)), new Uint8Array(bytes));
     }),
   );
   const { publicKey } = curveKeyPair();
-  // five # are 85^5 - 1, which no four bytes hold
+  // Five # digits encode 85^5 - 1, which does not fit in four bytes.
   const beyond = `#####${publicKey.slice(5)}`;
   for (const wrong of ['', publicKey.slice(1), `${publicKey}0`, `~${publicKey.slice(1)}`, beyond, 5, undefined]) {
     assert.equal(curveKeyBytes(wrong), undefined, String(wrong));
   }
 });
 
-test('the public key that ZeroMQ makes is the one that belongs to the secret key', () => {
+test('derives the same public key as ZeroMQ', () => {
   for (let round = 0; round < 20; round++) {
     const { publicKey, secretKey } = curveKeyPair();
     assert.equal(publicKeyOf(secretKey), publicKey);
@@ -26,7 +26,7 @@ test('the public key that ZeroMQ makes is the one that belongs to the secret key
   assert.equal(publicKeyOf('none'), undefined);
 });
 
-test('key files have one key a line, with comments', () => {
+test('parses key files with one key per line and comments', () => {
   const [one, two] = [curveKeyPair().publicKey, curveKeyPair().publicKey];
   const text = `\ufeff# ours\r\n\r\n  ${one}\t# the first # one\r\n#${two}\r\n${two}`;
   assert.deepEqual(parseKeys(text), { keys: [one, two] });
@@ -34,16 +34,16 @@ test('key files have one key a line, with comments', () => {
   assert.deepEqual(parseKey(`# mine\n${one}\n`), { key: one });
 });
 
-test('no key begins with #, so a comment is never one', () => {
+test('never mistakes a comment for a key, because no key starts with #', () => {
   const key = `#0000${curveKeyPair().publicKey.slice(5)}`;
   assert.equal(curveKeyBytes(key), undefined);
   assert.deepEqual(parseKeys(`${key}\n`), { keys: [] });
 });
 
-test('what is no key is told by its line and never shown', () => {
+test('reports an invalid key by line number without revealing it', () => {
   const { publicKey, secretKey } = curveKeyPair();
-  const fault = { line: 2, message: 'this is no key of 40 characters (Z85)' };
-  // one digit short; a # at the front would make it a comment
+  const fault = { line: 2, message: 'expected a key of 40 characters (Z85)' };
+  // Make the key one digit short. It starts with 0, because a leading # would make the line a comment.
   const short = `0${secretKey.slice(2)}`;
   for (const wrong of [short, `${secretKey} ${publicKey}`, `${secretKey}x`]) {
     assert.deepEqual(parseKeys(`${publicKey}\n${wrong}\n`), fault);

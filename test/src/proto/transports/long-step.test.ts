@@ -7,17 +7,17 @@ const spin = (ms: number) => {
 };
 
 testEnds(
-  'what is expensive to handle ends a step: timers run between such batches, however many wait',
+  'ends the receive step after each expensive batch, so that timers can run',
   async (t, ...kinds) => {
     const { server, link } = await connected(t, ...kinds, { handle: () => spin(30) });
     for (let count = 0; count < 20; count++) link.send(new Uint8Array(200));
-    await until(() => server.batches.length === 20, 'all arrived');
-    await until(() => server.steps.length === 20, 'each was a step of its own');
+    await until(() => server.batches.length === 20, 'all batches have arrived');
+    await until(() => server.steps.length === 20, 'each batch had its own step');
     assert.ok(server.steps.every((batches) => batches === 1));
   },
 );
 
-testEnds('steps that are full before they are long do not add up: timers run between them', async (t, ...kinds) => {
+testEnds('runs timers between consecutive full receive steps', async (t, ...kinds) => {
   const { server, link } = await connected(t, ...kinds, { listening: { stepBatches: 4 } });
   let turns = 0;
   const ticking = setInterval(() => turns++, 1);
@@ -33,11 +33,11 @@ testEnds('steps that are full before they are long do not add up: timers run bet
     most = Math.max(most, spent);
   };
   for (let count = 0; count < 200; count++) link.send(new Uint8Array(200));
-  await until(() => server.batches.length === 200, 'all arrived');
+  await until(() => server.batches.length === 200, 'all batches have arrived');
   assert.ok(most <= 40, `${most} batches without a timer`);
 });
 
-testEnds('a link that is expensive to handle has steps of one batch too, and all in order', async (t, ...kinds) => {
+testEnds('an outgoing link processes expensive batches in order, one per step', async (t, ...kinds) => {
   const { server, client, link } = await connected(t, ...kinds);
   const sizes = [200, 200, 40_000, 200, 200, 150_000, 200, 200, 200, 200];
   server.handle = (from) => {
@@ -45,7 +45,7 @@ testEnds('a link that is expensive to handle has steps of one batch too, and all
   };
   client.handle = () => spin(30);
   link.send(numbered(0));
-  await until(() => client.steps.length === sizes.length, 'each was a step of its own');
+  await until(() => client.steps.length === sizes.length, 'each batch had its own step');
   assert.deepEqual(client.numbers, [...sizes.keys()]);
   assert.deepEqual(
     client.batches.map((batch) => batch.length),

@@ -6,7 +6,7 @@ import type { Link } from '@trunkline/proto';
 import { until } from '../../support/wait.js';
 import { echo, type Kind, numbered, Record, testZmqKinds, transport } from './record.js';
 
-/** A running echo, to see that nothing disturbs it. */
+/** Starts an echo listener and a client, used to check that malformed input does not disturb other links. */
 async function running(t: TestContext, kind: Kind) {
   const listening = transport(t, kind, { maxBatchBytes: 100_000 });
   const server = new Record();
@@ -18,14 +18,14 @@ async function running(t: TestContext, kind: Kind) {
   let sent = 0;
   const assertRuns = async (what: string) => {
     for (let i = 0; i < 50; i++) link.send(numbered(sent++));
-    await until(() => client.batches.length === sent, `the echo runs after ${what}`);
+    await until(() => client.batches.length === sent, `the echo works after ${what}`);
     assert.deepEqual(client.numbers, [...Array(sent).keys()], what);
     assert.deepEqual(client.told, ['up'], what);
   };
   return { listening, port: Number(address.split(':').at(-1)), assertRuns };
 }
 
-/** Sends bytes and waits until the connection is gone; a reset is as good an end as another. */
+/** Sends bytes on a new connection and waits until it closes or is reset. */
 function raw(port: number, bytes: Uint8Array): Promise<void> {
   return new Promise((resolve) => {
     const socket = connect({ port, host: '127.0.0.1' });
@@ -37,7 +37,7 @@ function raw(port: number, bytes: Uint8Array): Promise<void> {
   });
 }
 
-/** Bytes that look random and are the same in every run. */
+/** Returns deterministic pseudo-random bytes. */
 function noise(length: number): Uint8Array {
   const bytes = new Uint8Array(length);
   let state = 12345;
@@ -48,7 +48,7 @@ function noise(length: number): Uint8Array {
   return bytes;
 }
 
-/** The greeting of ZMTP 3.0 with the NULL mechanism, as a client sends it. */
+/** A client's ZMTP 3.0 greeting with the NULL mechanism. */
 const greeting = Buffer.alloc(64);
 greeting.set([0xff, 0, 0, 0, 0, 0, 0, 0, 0, 0x7f, 3, 0]);
 greeting.write('NULL', 12);
@@ -69,7 +69,7 @@ const garbage: [string, Uint8Array][] = [
   ['READY with broken metadata', Buffer.concat([greeting, Buffer.from('040805524541445900ff', 'hex')])],
 ];
 
-testZmqKinds('F46: bytes of strangers at the port disturb no running link', async (t, kind) => {
+testZmqKinds('malformed input on the port does not disturb an existing link (F46)', async (t, kind) => {
   const { listening, port, assertRuns } = await running(t, kind);
   for (const [what, bytes] of garbage) {
     await raw(port, bytes);
@@ -79,7 +79,7 @@ testZmqKinds('F46: bytes of strangers at the port disturb no running link', asyn
   assert.equal(listening.counters.faults, 0);
 });
 
-testZmqKinds('F46: a thousand connections that close at once disturb no running link', async (t, kind) => {
+testZmqKinds('a thousand connections that close immediately do not disturb an existing link (F46)', async (t, kind) => {
   const { port, assertRuns } = await running(t, kind);
   for (let round = 0; round < 20; round++) {
     await Promise.all(Array.from({ length: 50 }, () => raw(port, Buffer.alloc(0))));
@@ -88,7 +88,7 @@ testZmqKinds('F46: a thousand connections that close at once disturb no running 
 });
 
 testZmqKinds(
-  'a dialled address where a stranger answers does not stop the link from coming up later',
+  'connects once a valid listener replaces a server of another protocol',
   async (t, kind) => {
     const stranger = createServer((socket) => {
       socket.on('error', () => {});
@@ -103,7 +103,7 @@ testZmqKinds(
     let knocks = 0;
     stranger.on('connection', () => knocks++);
     const link = zmq.dial(`tcp://127.0.0.1:${port}`, client);
-    await until(() => knocks > 2, 'the stranger was dialled again and again');
+    await until(() => knocks > 2, 'the link has retried the wrong server');
     stranger.close();
     await once(stranger, 'close');
     const server = new Record();
@@ -111,6 +111,6 @@ testZmqKinds(
     await zmq.listen(`tcp://127.0.0.1:${port}`, server);
     await until(() => client.up, 'the link is up');
     link.send(numbered(1));
-    await until(() => client.batches.length === 1, 'the batch came back');
+    await until(() => client.batches.length === 1, 'the batch is echoed');
   },
 );

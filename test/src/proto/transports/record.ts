@@ -13,7 +13,7 @@ interface Kinds {
   zmtp: { made: ZmtpTransport; options: TransportOptions };
   ws: { made: WsTransport; options: WsTransportOptions };
 }
-/** ZeroMQ's library, its protocol on sockets of Node, or WebSocket. */
+/** A transport implementation: the ZeroMQ library, ZMTP on Node.js sockets, or WebSocket. */
 export type Kind = keyof Kinds;
 const zmqKinds: readonly Kind[] = ['zmtp', 'zmq'];
 
@@ -23,34 +23,34 @@ export const classNames: Readonly<{ [K in Kind]: string }> = {
   ws: 'WsTransport',
 };
 
-/** Any free port of this machine, for a kind. */
+/** Returns a local address with a free port for a transport kind. */
 export const anyPort = (kind: Kind): string => `${kind === 'ws' ? 'ws' : 'tcp'}://127.0.0.1:0`;
 
-/** A test of each kind. */
+/** Defines a test for each transport kind. */
 export function testKinds(name: string, run: (t: TestContext, kind: Kind) => Promise<void> | void): void {
   for (const kind of [...zmqKinds, 'ws'] as const) test(`${name} [${kind}]`, (t) => run(t, kind));
 }
 
-/** As `testKinds`, for what only ZeroMQ's protocol does. */
+/** Defines a test for each transport that uses ZeroMQ's wire protocol. */
 export function testZmqKinds(name: string, run: (t: TestContext, kind: Kind) => Promise<void> | void): void {
   for (const kind of zmqKinds) test(`${name} [${kind}]`, (t) => run(t, kind));
 }
 
 type EndsTest = (t: TestContext, listens: Kind, dials: Kind) => Promise<void>;
 
-/** A test of each kind that listens with each kind that dials there. */
+/** Defines a test for each compatible pair of listening and connecting transports. */
 export function testEnds(name: string, run: EndsTest): void {
   testZmqEnds(name, run);
   test(`${name} [ws]`, (t) => run(t, 'ws', 'ws'));
 }
 
-/** As `testEnds`, for what only links over ZeroMQ's protocol do. */
+/** Defines a test for each pair of transports that use ZeroMQ's wire protocol. */
 export function testZmqEnds(name: string, run: EndsTest): void {
   for (const listens of zmqKinds)
     for (const dials of zmqKinds) test(`${name} [${listens} listens, ${dials} dials]`, (t) => run(t, listens, dials));
 }
 
-/** A transport that the end of the test closes. */
+/** Creates a transport that is closed when the test ends. */
 export function transport<K extends Kind>(
   t: TestContext,
   kind: K,
@@ -66,7 +66,7 @@ function create(kind: Kind, options: TransportOptions): Kinds[Kind]['made'] {
   return kind === 'zmq' ? new ZmqTransport(options) : new ZmtpTransport(options);
 }
 
-/** A listener, and a link to it that is up. */
+/** A listener and a connected link to it. */
 export interface Ends {
   readonly listening: Kinds[Kind]['made'];
   readonly dialling: Kinds[Kind]['made'];
@@ -92,21 +92,21 @@ export async function connected(
   return { listening, dialling, server, client, listener, link };
 }
 
-/** A folder that the end of the test removes. */
+/** Creates a temporary directory that is removed when the test ends. */
 export async function folder(t: TestContext): Promise<string> {
   const path = await mkdtemp(join(tmpdir(), 'trunkline-'));
   t.after(() => rm(path, { recursive: true, force: true }));
   return path;
 }
 
-/** Hears of links and keeps what it hears. */
+/** Records link events and received batches. */
 export class Record implements LinkEvents {
   readonly batches: Uint8Array[] = [];
   readonly links: Link[] = [];
   readonly told: string[] = [];
   readonly steps: number[] = [];
   suspects = 0;
-  /** What to do with a batch besides keeping it. */
+  /** Called for each batch after it is recorded. */
   handle: (link: Link, batch: Uint8Array) => void = () => {};
   #inStep = 0;
 
@@ -143,7 +143,7 @@ export class Record implements LinkEvents {
   }
 }
 
-/** A batch that begins with a number. */
+/** Creates a batch whose first four bytes hold `number`. */
 export function numbered(number: number, bytes = 8): Uint8Array {
   const batch = new Uint8Array(bytes);
   new DataView(batch.buffer).setUint32(0, number, true);

@@ -6,7 +6,7 @@ import { until } from '../../support/wait.js';
 
 const BATCHES = 20;
 
-test('what was read before a connection is reset is handled, also in later steps', async (t) => {
+test('processes all batches read before a connection reset, even over several steps', async (t) => {
   const transport = openTransport();
   t.after(() => transport.close());
   let received = 0;
@@ -33,11 +33,11 @@ test('what was read before a connection is reset is handled, also in later steps
       for (let batch = 0; batch < BATCHES; batch++) link.send(new Uint8Array(32));
     },
   });
-  await until(() => receivedAtEnd !== undefined, 'the connection is over');
+  await until(() => receivedAtEnd !== undefined, 'the connection is closed');
   assert.equal(receivedAtEnd, BATCHES);
 });
 
-test('a connection that is abandoned ends at once, with what waits to be sent', async (t) => {
+test('abandon closes a connection immediately', async (t) => {
   const transport = openTransport();
   t.after(() => transport.close());
   const listener = await transport.listen('tcp://127.0.0.1:0', { onBatch: (link) => link.abandon?.() });
@@ -47,5 +47,5 @@ test('a connection that is abandoned ends at once, with what waits to be sent', 
     onUp: () => link.send(new Uint8Array(32)),
     onDown: () => void downs++,
   });
-  await until(() => downs > 0, 'the other end knows');
+  await until(() => downs > 0, 'the peer has noticed the disconnect');
 });

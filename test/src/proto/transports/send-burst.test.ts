@@ -5,7 +5,7 @@ import { connect } from '@trunkline/subscriber';
 import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
 import { until } from '../../support/wait.js';
 
-test('a thousand responses, requests and application messages in one tick arrive in order (F31)', async (t) => {
+test('delivers a thousand responses and a thousand requests sent in one tick, in order (F31)', async (t) => {
   const local = await InProcessDaemon.start(t, [{ code: '100-200' }]);
   const provider = await connectProvider(local.address, quiet);
   provider.provide({ from: 100, to: 200 }, (subscription) => {
@@ -17,7 +17,7 @@ test('a thousand responses, requests and application messages in one tick arrive
   const got: unknown[] = [];
   client.subscribe(100, {}, (message) => void got.push(message.json()));
   const answers = await Promise.all(Array.from({ length: 1000 }, (_, params) => client.request(101, { params })));
-  await until(() => got.length >= 1000, 'all are there');
+  await until(() => got.length >= 1000, 'all responses have arrived');
   assert.deepEqual(
     got,
     Array.from({ length: 1000 }, (_, index) => index),

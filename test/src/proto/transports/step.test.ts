@@ -5,7 +5,7 @@ import { LONGEST_TURN } from '@trunkline/proto';
 import { settingsOf, type TransportOptions } from '../../../../proto/dist/transports/settings.js';
 import { SocketStep } from '../../../../proto/dist/transports/step.js';
 
-/** A step, the batches of each that ended, and the clock. */
+/** Creates a `SocketStep` with a mock clock, and records the number of batches in each finished step. */
 function made(t: TestContext, options: TransportOptions = {}) {
   let now = 1000;
   t.mock.method(performance, 'now', () => now);
@@ -28,14 +28,14 @@ function made(t: TestContext, options: TransportOptions = {}) {
   return { step, take, ends, received, owner, settings, pass: (ms: number) => (now += ms) };
 }
 
-test('all batches of a turn are one step, told of at its end', async (t) => {
+test('groups the batches of one event-loop iteration into one step', async (t) => {
   const { take, ends, received } = made(t);
   for (let count = 0; count < 5; count++) take(10);
   assert.deepEqual(ends, []);
   await nextTurn();
   assert.deepEqual([ends, received], [[5], [50]]);
   await nextTurn();
-  assert.deepEqual(ends, [5], 'a turn without batches is no step');
+  assert.deepEqual(ends, [5], 'an iteration without batches ends no step');
   take(1);
   await nextTurn();
   assert.deepEqual(
@@ -47,7 +47,7 @@ test('all batches of a turn are one step, told of at its end', async (t) => {
   );
 });
 
-test('a step is full at its number of batches, or of bytes', async (t) => {
+test('ends a step at its batch limit or byte limit', async (t) => {
   const { take, ends, received } = made(t, { stepBatches: 3, stepBytes: 100 });
   for (let count = 0; count < 7; count++) take(1);
   assert.deepEqual(ends, [3, 3]);
@@ -63,10 +63,10 @@ test('a step is full at its number of batches, or of bytes', async (t) => {
     ],
   );
   await nextTurn();
-  assert.equal(ends.length, 4, 'and nothing is left of it');
+  assert.equal(ends.length, 4, 'no further step ends afterwards');
 });
 
-test('a turn is overdue after its time, in however many steps it went', async (t) => {
+test('becomes overdue when the time slice is used up, across several steps', async (t) => {
   const { step, take, pass } = made(t, { stepBatches: 2 });
   assert.equal(step.overdue, false);
   for (let count = 0; count < 5; count++) {
@@ -87,12 +87,12 @@ test('a turn is overdue after its time, in however many steps it went', async (t
   await nextTurn();
   assert.equal(resumed, 2);
   take(1);
-  assert.equal(step.overdue, false, 'time counts from the turn');
+  assert.equal(step.overdue, false, 'the time slice restarts in each iteration');
   await nextTurn();
   assert.equal(resumed, 2);
 });
 
-test('an owner that throws at the end of a step is counted, and the next step is as ever', async (t) => {
+test('counts an exception from stepEnd and continues with the next step', async (t) => {
   const { take, owner, settings, received } = made(t);
   owner.stepEnd = () => {
     throw new Error('broken receiver');

@@ -5,12 +5,12 @@ import { Dealer, Request, Router } from 'zeromq';
 import { until } from '../../support/wait.js';
 import { echo, folder, type Kind, numbered, Record, testZmqKinds, transport } from './record.js';
 
-/* Plain sockets of ZeroMQ's library at the other end. */
+/* Interoperability tests against plain sockets of the ZeroMQ library. */
 
 const MAX = 16 * 1024 * 1024;
 const lengths = [0, 1, 255, 256, 65_535, 65_536, 1024 * 1024, MAX];
 
-/** Bytes by which a batch can be told from another and its places from each other. */
+/** Returns bytes whose pattern depends on both the length and the offset, so that any mix-up is detected. */
 function patterned(length: number): Buffer {
   const bytes = Buffer.allocUnsafe(length);
   for (let at = 0; at < length; at++) bytes[at] = (at * 7 + (at >>> 8) + length) & 255;
@@ -34,7 +34,7 @@ function closing<S extends { close(): void }>(t: TestContext, socket: S): S {
   return socket;
 }
 
-testZmqKinds('a Dealer gets back what it sends, of every length, over tcp and ipc', async (t, kind) => {
+testZmqKinds('echoes batches of every length to a Dealer over tcp and ipc', async (t, kind) => {
   for (const place of await places(t)) {
     const { address } = await listen(t, kind, place);
     const dealer = closing(t, new Dealer({ linger: 0 }));
@@ -49,7 +49,7 @@ testZmqKinds('a Dealer gets back what it sends, of every length, over tcp and ip
   }
 });
 
-testZmqKinds('a Router is dialled and gets back what it sends, of every length, over tcp and ipc', async (t, kind) => {
+testZmqKinds('connects to a Router and echoes batches of every length over tcp and ipc', async (t, kind) => {
   for (const place of await places(t)) {
     const router = closing(t, new Router({ linger: 0 }));
     await router.bind(place.replace(':0', ':*'));
@@ -69,7 +69,7 @@ testZmqKinds('a Router is dialled and gets back what it sends, of every length, 
   }
 });
 
-testZmqKinds('a Dealer that heartbeats stays, and a Dealer may be dialled', async (t, kind) => {
+testZmqKinds('connects to a Dealer that sends ZMTP heartbeats and stays connected', async (t, kind) => {
   const dealer = closing(t, new Dealer({ linger: 0, heartbeatInterval: 5, heartbeatTimeout: 1000 }));
   await dealer.bind('tcp://127.0.0.1:*');
   const client = new Record();
@@ -84,11 +84,11 @@ testZmqKinds('a Dealer that heartbeats stays, and a Dealer may be dialled', asyn
   assert.deepEqual(client.told, ['up']);
 });
 
-testZmqKinds('a Router may dial a listener, by a name of its own for it', async (t, kind) => {
+testZmqKinds('accepts a Router that connects with its own routing ID for the listener', async (t, kind) => {
   const { address } = await listen(t, kind, 'tcp://127.0.0.1:0');
   const router = closing(t, new Router({ linger: 0, mandatory: true }));
   router.connect(address, { routingId: 'main' });
-  await until(() => router.send(['main', numbered(5)]).then(...outcome), 'it is connected');
+  await until(() => router.send(['main', numbered(5)]).then(...outcome), 'the Router is connected');
   const [id, batch] = await router.receive();
   assert.deepEqual([String(id), batch!.readUInt32LE()], ['main', 5]);
 });
@@ -96,14 +96,14 @@ testZmqKinds('a Router may dial a listener, by a name of its own for it', async 
 const outcome = [() => true, () => false] as const;
 
 testZmqKinds(
-  'a Request, whose messages have an empty frame before them, is no peer and disturbs none',
+  'rejects a REQ socket or drops its messages, without disturbing other peers',
   async (t, kind) => {
     const { server, made, address } = await listen(t, kind, 'tcp://127.0.0.1:0');
     const request = closing(t, new Request({ linger: 0 }));
     request.connect(address);
     await request.send('hello');
     const { counters } = made;
-    await until(() => counters.droppedFrames + counters.refusedHandshakes > 0, 'it is refused, or its message is');
+    await until(() => counters.droppedFrames + counters.refusedHandshakes > 0, 'the socket is rejected or its message dropped');
     const dealer = closing(t, new Dealer({ linger: 0 }));
     dealer.connect(address);
     await dealer.send('hello');
@@ -112,7 +112,7 @@ testZmqKinds(
   },
 );
 
-testZmqKinds('messages with another number of frames are dropped and counted', async (t, kind) => {
+testZmqKinds('drops and counts multipart messages on a listener', async (t, kind) => {
   const zmq = transport(t, kind);
   const server = new Record();
   const listener = await zmq.listen('tcp://127.0.0.1:0', server);
@@ -123,7 +123,7 @@ testZmqKinds('messages with another number of frames are dropped and counted', a
   await dealer.send(Array(20).fill('x'));
   await dealer.send('');
   await dealer.send('good');
-  await until(() => server.batches.length === 2, 'the single frames are here');
+  await until(() => server.batches.length === 2, 'the single-frame messages have arrived');
   assert.deepEqual(
     server.batches.map((batch) => Buffer.from(batch).toString()),
     ['', 'good'],
@@ -132,7 +132,7 @@ testZmqKinds('messages with another number of frames are dropped and counted', a
   assert.equal(server.links.length, 1);
 });
 
-testZmqKinds('messages of several frames from a dialled Router are dropped and counted', async (t, kind) => {
+testZmqKinds('drops and counts multipart messages on an outgoing link', async (t, kind) => {
   const router = closing(t, new Router({ linger: 0 }));
   await router.bind('tcp://127.0.0.1:*');
   const client = new Record();
@@ -143,12 +143,12 @@ testZmqKinds('messages of several frames from a dialled Router are dropped and c
   const [id] = await router.receive();
   await router.send([id!, '', 'a']);
   await router.send([id!, 'good']);
-  await until(() => client.batches.length === 1, 'the single frame is here');
+  await until(() => client.batches.length === 1, 'the single-frame message has arrived');
   assert.equal(Buffer.from(client.batches[0]!).toString(), 'good');
   assert.equal(dialling.counters.droppedFrames, 1);
 });
 
-testZmqKinds('routing ids chosen by clients are bytes: none collapses into another', async (t, kind) => {
+testZmqKinds('keeps binary routing IDs chosen by clients distinct', async (t, kind) => {
   const { server, address } = await listen(t, kind, 'tcp://127.0.0.1:0');
   const ids = [Buffer.from([0xff, 0xfe]), Buffer.from([0xff, 0xfd]), Buffer.from('7'), Buffer.from([0xef, 0xbf, 0xbd])];
   const dealers = ids.map((id) => {
@@ -164,7 +164,7 @@ testZmqKinds('routing ids chosen by clients are bytes: none collapses into anoth
   assert.equal(server.links.length, ids.length);
 });
 
-testZmqKinds('F34: a client with a fixed routing id that comes back works at once', async (t, kind) => {
+testZmqKinds('serves a reconnecting client with a fixed routing ID immediately (F34)', async (t, kind) => {
   const { address } = await listen(t, kind, 'tcp://127.0.0.1:0');
   for (let round = 0; round < 5; round++) {
     const dealer = new Dealer({ linger: 0, routingId: 'fixed' });
@@ -175,7 +175,7 @@ testZmqKinds('F34: a client with a fixed routing id that comes back works at onc
   }
 });
 
-test('F34: two that live with one routing id are two links, and neither takes the place of the other [zmtp]', async (t) => {
+test('keeps two connected clients with the same routing ID on separate links [zmtp] (F34)', async (t) => {
   const { server, address } = await listen(t, 'zmtp', 'tcp://127.0.0.1:0');
   const dealers = [1, 2].map(() => closing(t, new Dealer({ linger: 0, routingId: 'same' })));
   for (const dealer of dealers) dealer.connect(address);

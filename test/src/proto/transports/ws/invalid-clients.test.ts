@@ -8,11 +8,11 @@ import { WebSocket } from 'ws';
 import { until } from '../../../support/wait.js';
 import { echo, numbered, Record, transport } from '../record.js';
 
-/* Whoever may knock at a listener for WebSocket. */
+/* Tests of a WebSocket listener against invalid and misbehaving clients. */
 
 const SUBPROTOCOL = 'trunkline.1';
 
-/** A listener that echoes, with a link of its own that has to go on, and why it refused somebody. */
+/** Starts an echo listener with one well-behaved client, and records the listener's warnings. */
 async function listening(t: TestContext, options: WsTransportOptions = {}) {
   const reasons: string[] = [];
   const warn = (fields: object, message: string) =>
@@ -29,13 +29,13 @@ async function listening(t: TestContext, options: WsTransportOptions = {}) {
   const goesOn = async () => {
     const before = client.batches.length;
     link.send(numbered(before));
-    await until(() => client.batches.length > before, 'the other link goes on');
+    await until(() => client.batches.length > before, 'the well-behaved link still works');
     assert.deepEqual(client.told, ['up']);
   };
   return { server, address, reasons, goesOn, counters: made.counters, port: Number(new URL(address).port) };
 }
 
-/** Opens a WebSocket and tells how it ends. */
+/** Opens a WebSocket and records its error and close code. */
 function open(t: TestContext, address: string, options: { origin?: string; protocol?: string | null } = {}) {
   const { origin, protocol = SUBPROTOCOL } = options;
   const socket = new WebSocket(address, protocol ?? [], origin === undefined ? {} : { origin });
@@ -50,7 +50,7 @@ function open(t: TestContext, address: string, options: { origin?: string; proto
   return { socket, seen };
 }
 
-test('pages of other origins stay outside, own pages and programs come in', async (t) => {
+test('rejects foreign origins, and accepts allowed origins and clients without an Origin header', async (t) => {
   const { address, port, reasons, goesOn } = await listening(t, {
     web: { 'ws://127.0.0.1:0': { origins: ['https://app.example.com'] } },
   });
@@ -70,14 +70,14 @@ test('pages of other origins stay outside, own pages and programs come in', asyn
   ];
   for (const origin of foreign) {
     const { seen } = open(t, address, { origin });
-    await until(() => seen.closed !== undefined, 'it was refused');
+    await until(() => seen.closed !== undefined, 'the request is rejected');
     assert.match(seen.error!, /403/, origin);
   }
-  assert.equal(reasons[0], 'handshake refused: pages of null may not come in');
+  assert.equal(reasons[0], 'handshake refused: the origin null is not allowed');
   await goesOn();
 });
 
-test('another path, no subprotocol and plain requests are answered with what would do', async (t) => {
+test('answers a wrong path, a missing subprotocol and plain HTTP requests with an error status', async (t) => {
   const { address, goesOn, port } = await listening(t);
   for (const [target, protocol, status] of [
     [address.replace('/trunkline', '/other'), SUBPROTOCOL, /404/],
@@ -85,39 +85,39 @@ test('another path, no subprotocol and plain requests are answered with what wou
     [address, 'graphql-ws', /400/],
   ] as const) {
     const { seen } = open(t, target, { protocol });
-    await until(() => seen.closed !== undefined, 'it was refused');
+    await until(() => seen.closed !== undefined, 'the request is rejected');
     assert.match(seen.error!, status);
   }
   const response = await fetch(`http://127.0.0.1:${port}/trunkline`);
-  assert.deepEqual([response.status, await response.text()], [426, 'this port speaks WebSocket\n']);
+  assert.deepEqual([response.status, await response.text()], [426, 'this port accepts only WebSocket connections\n']);
   await goesOn();
 });
 
-test('text, a batch that is too large and broken frames end their own connection, and nothing of them is a batch', async (t) => {
+test('closes only the connection that sends text, an oversized batch or a malformed frame', async (t) => {
   const { server, address, reasons, goesOn } = await listening(t);
   const text = open(t, address);
   await once(text.socket, 'open');
   text.socket.send('hello');
-  await until(() => text.seen.closed !== undefined, 'text ends it');
+  await until(() => text.seen.closed !== undefined, 'the text frame has closed the connection');
   assert.equal(text.seen.closed, 1003);
-  assert.equal(reasons[0], 'connection broken off: it sent text, a batch is a binary frame');
+  assert.equal(reasons[0], 'connection aborted: received a text frame, but batches must be binary frames');
   const large = open(t, address);
   await once(large.socket, 'open');
   large.socket.send(new Uint8Array(100_001));
-  await until(() => large.seen.closed !== undefined, 'size ends it');
+  await until(() => large.seen.closed !== undefined, 'the oversized batch has closed the connection');
   assert.equal(large.seen.closed, 1009);
-  // not masked, reserved bits, a continuation of nothing, a length of 2^63
+  // Invalid frames: unmasked, reserved bits set, a continuation without a start, and a length near 2^63.
   for (const frame of ['820100', 'f28100000000ff', '808100000000ff', '82ff7fffffffffffffff00000000']) {
     const raw = await upgraded(t, address);
     raw.write(Buffer.from(frame, 'hex'));
     await once(raw, 'close');
   }
-  await until(() => server.links.length === 1, 'only one ever spoke');
+  await until(() => server.links.length === 1, 'only the well-behaved client has a link');
   assert.ok(server.batches.every((batch) => batch.length === 8));
   await goesOn();
 });
 
-/** A socket on which the handshake was done, for frames of any kind. */
+/** Returns a raw socket after the WebSocket handshake, for sending arbitrary frames. */
 async function upgraded(t: TestContext, address: string) {
   const asked = request(address.replace('ws:', 'http:'), {
     headers: {
@@ -136,7 +136,7 @@ async function upgraded(t: TestContext, address: string) {
   return socket;
 }
 
-test('whoever says nothing, half a request or half a frame is let go of after a while', async (t) => {
+test('disconnects a client that sends nothing, half a request or half a frame, after a timeout', async (t) => {
   const { address, port, server, goesOn } = await listening(t, { strangerMs: 1000 });
   const idle = await Promise.all(
     Array.from({ length: 50 }, async (_, index) => {
@@ -151,28 +151,28 @@ test('whoever says nothing, half a request or half a frame is let go of after a 
   const silent = await upgraded(t, address);
   const half = await upgraded(t, address);
   half.write(Buffer.from('82fe100000000000ffffff', 'hex'));
-  await until(() => [...idle, silent, half].every((socket) => socket.closed), 'all were let go of');
+  await until(() => [...idle, silent, half].every((socket) => socket.closed), 'all idle clients are disconnected');
   assert.equal(server.links.length, 1);
   await goesOn();
 });
 
-test('whoever begins with more than a greeting is refused before it is complete; later batches may be long', async (t) => {
+test('rejects an oversized first batch before it is complete, but allows large later batches', async (t) => {
   const { address, server, reasons } = await listening(t, { strangerBytes: 1000 });
   const greedy = open(t, address);
   await once(greedy.socket, 'open');
   greedy.socket.send(new Uint8Array(900), { fin: false });
   greedy.socket.send(new Uint8Array(900), { fin: false });
-  await until(() => greedy.seen.closed !== undefined, 'it was refused');
-  assert.deepEqual(reasons, ['connection broken off: it begins with more than a greeting']);
+  await until(() => greedy.seen.closed !== undefined, 'the client is disconnected');
+  assert.deepEqual(reasons, ['connection aborted: the first message is too large for a HELLO']);
   const { socket } = open(t, address);
   await once(socket, 'open');
   socket.send(new Uint8Array(900));
-  await until(() => server.links.length === 2, 'it has begun');
+  await until(() => server.links.length === 2, 'the first batch has arrived');
   socket.send(new Uint8Array(90_000));
-  await until(() => server.batches.at(-1)?.length === 90_000, 'all of it came');
+  await until(() => server.batches.at(-1)?.length === 90_000, 'the large batch has arrived');
 });
 
-test('a forgotten peer hears of it at once: its connection is closed behind what it was sent', async (t) => {
+test('closing an accepted link closes its WebSocket after the batches already sent', async (t) => {
   const { address, server } = await listening(t);
   server.handle = (from, batch) => {
     from.send(batch);
@@ -185,17 +185,17 @@ test('a forgotten peer hears of it at once: its connection is closed behind what
   await once(socket, 'open');
   socket.send(new Uint8Array(90_000));
   socket.send(new Uint8Array(1));
-  await until(() => seen.closed !== undefined, 'it was closed');
+  await until(() => seen.closed !== undefined, 'the WebSocket is closed');
   assert.deepEqual([seen.closed, got.map(({ length }) => length)], [1000, [90_000]]);
   assert.deepEqual(server.told, []);
 });
 
-test('a batch of a slow stream holds no slab of what was read', async (t) => {
+test('a small batch does not pin the read buffer', async (t) => {
   const { address, server } = await listening(t);
   const { socket } = open(t, address);
   await once(socket, 'open');
   const before = server.batches.length;
   for (let i = 0; i < 100; i++) socket.send(numbered(i, 200));
-  await until(() => server.batches.length === before + 100, 'all arrived');
+  await until(() => server.batches.length === before + 100, 'all batches have arrived');
   for (const batch of server.batches.slice(before)) assert.ok(batch.buffer.byteLength <= 400);
 });

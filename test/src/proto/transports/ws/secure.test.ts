@@ -22,7 +22,7 @@ async function subjectAt(port: number): Promise<string> {
   return String(CN);
 }
 
-/** What a process hears that trusts a certificate, as the operator of the client says in its environment. */
+/** Connects from a child process that trusts a certificate through NODE_EXTRA_CA_CERTS, and records its output. */
 function dialsTrusting(t: TestContext, name: string, address: string) {
   const child = spawn(
     process.execPath,
@@ -46,7 +46,7 @@ function dialsTrusting(t: TestContext, name: string, address: string) {
   return { child, said };
 }
 
-test('wss: a renewed certificate is for later connections, and those that stand stay', async (t) => {
+test('wss: applies a renewed certificate to new connections and keeps existing ones', async (t) => {
   const text = 'wss://localhost:0';
   const listening = transport(t, 'ws', { web: { [text]: { tls: certificate('one') } } });
   const server = new Record();
@@ -55,23 +55,23 @@ test('wss: a renewed certificate is for later connections, and those that stand 
   const port = Number(new URL(address).port);
   assert.equal(await subjectAt(port), 'localhost');
   const trusting = dialsTrusting(t, 'one', address);
-  await until(() => trusting.said.length === 1, 'it is up');
+  await until(() => trusting.said.length === 1, 'the client is connected');
 
   listening.setWeb({ [text]: { tls: certificate('two') } });
   assert.equal(await subjectAt(port), 'renewed');
   server.links[0]!.send(new Uint8Array(4));
-  await until(() => trusting.said.length === 2, 'it stands');
+  await until(() => trusting.said.length === 2, 'the existing connection still works');
   assert.deepEqual(trusting.said, ['echo\n', 'echo\n']);
   trusting.child.stdin.end('end');
   await once(trusting.child, 'exit');
 
   const outdated = dialsTrusting(t, 'one', address);
-  await until(() => outdated.said.length === 1, 'it is told');
+  await until(() => outdated.said.length === 1, 'the refusal is reported');
   assert.match(outdated.said[0]!, /^handshake refused self.signed certificate/);
 });
 
-test('wss without a certificate is refused', async (t) => {
+test('wss: listen fails without a certificate', async (t) => {
   await assert.rejects(transport(t, 'ws').listen('wss://127.0.0.1:0', new Record()), {
-    message: /needs a certificate/,
+    message: /requires a TLS certificate/,
   });
 });

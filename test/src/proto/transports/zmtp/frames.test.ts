@@ -7,7 +7,7 @@ import { COMMAND, frame, LONG, longHeader, MORE } from './raw.js';
 const MAX = 2000;
 const MAX_COMMAND = 65536;
 
-/** Keeps what it hears as text, and halts where it is told to and after a fault. */
+/** Records decoded frames as text. It halts after a fault, or when `halts` returns true. */
 class Owner implements FrameOwner {
   readonly heard: string[] = [];
   readonly messages: Uint8Array[] = [];
@@ -41,14 +41,14 @@ class Owner implements FrameOwner {
   }
 }
 
-/** Frames, and what is to be heard of them. */
+/** Encoded frames and the events that decoding them should produce. */
 interface Piece {
   readonly bytes: Buffer;
   readonly heard: readonly string[];
 }
 
 const body = (maxLength: number) => fc.uint8Array({ maxLength });
-/** Short frames mostly, and some that need eight bytes for their length. */
+/** Generates mostly short frame bodies, and some that need an eight-byte length. */
 const content = fc.oneof(body(20), body(20), body(600));
 const flag = fc.constantFrom(0, LONG);
 
@@ -64,7 +64,7 @@ const command = fc.tuple(flag, content).map(
     heard: [`command ${Buffer.from(bytes).toString('hex')}`],
   }),
 );
-/** A message of two to four frames, with or without commands between them. */
+/** Generates a multipart message of two to four frames, optionally with commands in between. */
 const foreign = fc
   .array(fc.tuple(flag, content, fc.option(command, { nil: undefined })), { minLength: 2, maxLength: 4 })
   .map((parts): Piece => {
@@ -79,16 +79,16 @@ const foreign = fc
     return { bytes: Buffer.concat(pieces), heard: [...heard, 'foreign'] };
   });
 const pieces = fc.array(fc.oneof(message, message, command, foreign), { maxLength: 12 });
-/** Where a stream is cut, in thousandths of it. */
+/** Generates positions at which to split a stream, in thousandths of its length. */
 const cuts = fc.array(fc.integer({ min: 0, max: 1000 }), { maxLength: 20 });
 
 function chunksOf(bytes: Buffer, at: readonly number[]): Buffer[] {
   const places = [...at.map((cut) => Math.floor((cut * bytes.length) / 1000)), bytes.length].sort((a, b) => a - b);
-  // each in memory of its own, as sockets give it
+  // Copy each chunk into its own buffer, as a socket would deliver it.
   return places.map((end, index) => Buffer.from(bytes.subarray(places[index - 1] ?? 0, end)));
 }
 
-/** Reads a chunk as a connection does: what was left where the owner halted is read again later. */
+/** Feeds a chunk to the reader as a connection does, resuming with the remainder whenever the owner halts. */
 function feed(reader: FrameReader, owner: Owner, chunk: Buffer): void {
   for (let rest = chunk; rest.length > 0; ) {
     const taken = reader.read(rest);
@@ -99,7 +99,7 @@ function feed(reader: FrameReader, owner: Owner, chunk: Buffer): void {
   }
 }
 
-test('frames cut into any chunks are heard as they were sent, also by one who halts at any of them', () => {
+test('decodes frames split into arbitrary chunks, even if the owner halts at any frame', () => {
   fc.assert(
     fc.property(pieces, cuts, fc.integer({ min: 1, max: 5 }), (sent, at, every) => {
       const owner = new Owner((count) => count % every === 0);
@@ -114,7 +114,7 @@ test('frames cut into any chunks are heard as they were sent, also by one who ha
   );
 });
 
-test('the same, byte by byte', () => {
+test('decodes frames delivered byte by byte', () => {
   fc.assert(
     fc.property(pieces, (sent) => {
       const owner = new Owner();
@@ -131,7 +131,7 @@ test('the same, byte by byte', () => {
   );
 });
 
-test('any bytes at all are frames or one fault, and never an exception', () => {
+test('decodes arbitrary bytes to frames or a single fault, and never throws', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), cuts, (bytes, at) => {
       const owner = new Owner();
@@ -148,7 +148,7 @@ test('any bytes at all are frames or one fault, and never an exception', () => {
   );
 });
 
-test('a message within a chunk is a view of it, and one that chunks share has memory of its own', () => {
+test('returns a view for a message within one chunk, and a copy for one that spans separate chunks', () => {
   const owner = new Owner();
   const reader = new FrameReader(owner, MAX);
   const bytes = Buffer.concat([frame(0, 'whole'), frame(0, 'parted')]);
@@ -164,7 +164,7 @@ test('a message within a chunk is a view of it, and one that chunks share has me
   );
 });
 
-test('who has halted is given nothing', () => {
+test('decodes nothing while the owner is halted', () => {
   const owner = new Owner(() => true);
   const reader = new FrameReader(owner, MAX);
   const bytes = Buffer.concat([frame(0, 'one'), frame(0, 'two'), frame(0, 'three')]);
@@ -175,21 +175,21 @@ test('who has halted is given nothing', () => {
 });
 
 const faults: [string, Buffer, string][] = [
-  ['a message of one byte too many', frame(0, Buffer.alloc(MAX + 1)), `a message has more than ${MAX} bytes`],
-  ['the header of one alone', longHeader(0, BigInt(MAX + 1)), `a message has more than ${MAX} bytes`],
-  ['a command of one byte too many', longHeader(COMMAND, BigInt(MAX_COMMAND + 1)), `more than ${MAX_COMMAND} bytes`],
+  ['a message one byte over the limit', frame(0, Buffer.alloc(MAX + 1)), `a message exceeds the limit of ${MAX} bytes`],
+  ['the header of an oversized message', longHeader(0, BigInt(MAX + 1)), `a message exceeds the limit of ${MAX} bytes`],
+  ['a command one byte over the limit', longHeader(COMMAND, BigInt(MAX_COMMAND + 1)), `exceeds the limit of ${MAX_COMMAND} bytes`],
   [
-    'frames of one message that are too many together',
+    'a multipart message whose total size is over the limit',
     Buffer.concat([frame(MORE, Buffer.alloc(MAX - 5)), frame(MORE, 'xxxxx'), frame(0, 'y')]),
-    `a message has more than ${MAX} bytes`,
+    `a message exceeds the limit of ${MAX} bytes`,
   ],
   ...[2n ** 31n, 2n ** 32n, 2n ** 32n + 1n, 2n ** 53n + 1n, 2n ** 63n, 2n ** 64n - 1n].map(
-    (length): [string, Buffer, string] => [`a length of ${length}`, longHeader(0, length), 'more than'],
+    (length): [string, Buffer, string] => [`a length of ${length}`, longHeader(0, length), 'exceeds the limit of'],
   ),
 ];
 
 for (const [what, bytes, reason] of faults) {
-  test(`${what} is a fault, however it is cut, and nothing behind it is heard`, () => {
+  test(`rejects ${what}, however it is split, and decodes nothing after it`, () => {
     for (const cut of [0, 1, 5, 8, bytes.length]) {
       const owner = new Owner();
       const reader = new FrameReader(owner, MAX);
@@ -200,13 +200,13 @@ for (const [what, bytes, reason] of faults) {
   });
 }
 
-test('what is just small enough is none', () => {
+test('accepts messages and commands exactly at the size limit', () => {
   const owner = new Owner();
   const reader = new FrameReader(owner, MAX);
   reader.read(frame(0, Buffer.alloc(MAX)));
   reader.read(Buffer.concat([frame(MORE, Buffer.alloc(MAX - 1)), frame(0, 'y')]));
   reader.read(frame(COMMAND, Buffer.alloc(MAX_COMMAND)));
-  // the bytes of an earlier message of several frames count for it alone
+  // The size of the earlier multipart message must not count towards this one.
   reader.read(Buffer.concat([frame(MORE, Buffer.alloc(MAX)), frame(0, '')]));
   assert.deepEqual(
     owner.heard.map((what) => what.split(' ')[0]),
@@ -214,7 +214,7 @@ test('what is just small enough is none', () => {
   );
 });
 
-test('a command between the frames of a long message is no fault: its own length counts', () => {
+test('checks a command inside a large multipart message against its own length only', () => {
   const owner = new Owner();
   const reader = new FrameReader(owner, 10 * MAX_COMMAND);
   reader.read(Buffer.concat([frame(MORE, Buffer.alloc(2 * MAX_COMMAND)), frame(COMMAND, 'ping'), frame(0, 'x')]));
@@ -224,27 +224,27 @@ test('a command between the frames of a long message is no fault: its own length
   );
 });
 
-test('flags that do not exist are a fault', () => {
+test('rejects unknown frame flags', () => {
   for (let flags = 0; flags < 256; flags++) {
     const owner = new Owner();
     new FrameReader(owner, MAX).read(frame(flags, ''));
     const [heard] = owner.heard;
-    if (flags > (MORE | LONG | COMMAND)) assert.equal(heard, 'fault it sends frames of an unknown kind');
+    if (flags > (MORE | LONG | COMMAND)) assert.equal(heard, 'fault received a frame with unknown flags');
     else assert.ok(heard === undefined || !heard.startsWith('fault'), `${flags}`);
   }
 });
 
-test('before the handshake commands are read and nothing else, not even a message that only begins', () => {
+test('accepts only commands before the handshake, and rejects even the header of a message', () => {
   for (const bytes of [frame(0, 'x'), frame(MORE, 'x'), longHeader(0, 1000n)]) {
     const owner = new Owner();
     owner.ready = false;
     const reader = new FrameReader(owner, MAX);
     reader.read(Buffer.concat([frame(COMMAND, 'c'), bytes]));
-    assert.deepEqual(owner.heard, ['command 63', 'fault it breaks off the handshake']);
+    assert.deepEqual(owner.heard, ['command 63', 'fault the peer did not complete the handshake']);
   }
 });
 
-test('a length alone takes little memory, and a long message comes whole out of a growing one', () => {
+test('allocates little for a huge announced length, and reassembles a large message as it arrives', () => {
   const huge = 1024 * 1024 * 1024;
   const before = process.memoryUsage().arrayBuffers;
   const readers = Array.from({ length: 8 }, () => new FrameReader(new Owner(), 2 * huge));
@@ -261,7 +261,7 @@ test('a length alone takes little memory, and a long message comes whole out of 
   assert.ok(sent.equals(owner.messages[0]!));
 });
 
-test('a message of several chunks that lie one behind the other is a view of their memory', () => {
+test('returns a view for a message that spans chunks contiguous in memory', () => {
   const owner = new Owner();
   const reader = new FrameReader(owner, MAX);
   const bytes = Buffer.alloc(1500);

@@ -13,14 +13,14 @@ import { COMMAND, command, commandBody, greeting, property } from './raw.js';
 
 const read = (frame: Buffer) => readCommand(frame.subarray(2));
 
-test('the greeting is that of ZMTP 3.1 with the NULL mechanism, and no beginning of it is a fault', () => {
+test('sends the ZMTP 3.1 NULL greeting and accepts every prefix of it', () => {
   assert.deepEqual(ownGreeting, greeting());
   for (let length = 0; length <= 64; length++) {
     assert.equal(greetingFault(ownGreeting.subarray(0, length)), undefined, `${length}`);
   }
 });
 
-test('later versions, an end that calls itself a server and whatever fills the gaps are no fault', () => {
+test('accepts later versions, the as-server flag and arbitrary padding in a greeting', () => {
   for (const version of [
     [3, 0],
     [3, 255],
@@ -35,8 +35,8 @@ test('later versions, an end that calls itself a server and whatever fills the g
   assert.equal(greetingFault(odd), undefined);
 });
 
-const stranger = 'it does not speak ZeroMQ';
-const insecure = 'it wants security that this end does not have';
+const stranger = 'the peer does not use the ZeroMQ protocol';
+const insecure = 'the peer requires a security mechanism that is not enabled here';
 const wrong = (change: (bytes: Buffer) => void) => {
   const bytes = greeting();
   change(bytes);
@@ -46,18 +46,18 @@ const wrong = (change: (bytes: Buffer) => void) => {
 const faults: [string, Buffer, string, number][] = [
   ['HTTP', Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n'), stranger, 1],
   ['an early version of ZMTP', Buffer.from([0x01, 0x00]), stranger, 1],
-  ['no end of the signature', wrong((bytes) => bytes.fill(0, 9, 10)), stranger, 10],
-  ['version 2', greeting('NULL', [2, 0]), 'its version of ZeroMQ is older than 4', 11],
-  ['version 0', greeting('NULL', [0, 0]), 'its version of ZeroMQ is older than 4', 11],
+  ['an invalid signature end', wrong((bytes) => bytes.fill(0, 9, 10)), stranger, 10],
+  ['version 2', greeting('NULL', [2, 0]), 'the peer uses a ZeroMQ version older than 4', 11],
+  ['version 0', greeting('NULL', [0, 0]), 'the peer uses a ZeroMQ version older than 4', 11],
   ['the mechanism CURVE', greeting('CURVE'), insecure, 32],
   ['the mechanism PLAIN', greeting('PLAIN'), insecure, 32],
   ['no mechanism', greeting(''), insecure, 32],
-  ['a mechanism that goes on behind NULL', greeting('NULLS'), insecure, 32],
+  ['a mechanism that only starts with NULL', greeting('NULLS'), insecure, 32],
   ['a mechanism whose last byte is not 0', wrong((bytes) => bytes.fill(1, 31, 32)), insecure, 32],
 ];
 
 for (const [what, bytes, reason, known] of faults) {
-  test(`${what} is a fault as soon as it is seen: after ${known} bytes`, () => {
+  test(`rejects ${what} after ${known} bytes`, () => {
     for (let length = 0; length <= bytes.length; length++) {
       assert.equal(greetingFault(bytes.subarray(0, length)), length < known ? undefined : reason, `${length}`);
     }
@@ -66,17 +66,17 @@ for (const [what, bytes, reason, known] of faults) {
 
 const types = ['ROUTER', 'DEALER', 'REQ', 'REP', 'PUB', 'SUB', 'XPUB', 'XSUB', 'PUSH', 'PULL', 'PAIR', 'dealer'];
 
-test('READY names a socket type whose messages can be batches, or none, or is a fault', () => {
+test('accepts READY only with the socket type ROUTER, DEALER or none', () => {
   for (const type of types) {
     const fault = readyFault(read(command('READY', property('Socket-Type', type))));
-    assert.equal(fault, ['ROUTER', 'DEALER'].includes(type) ? undefined : `a ${type} is no partner`);
+    assert.equal(fault, ['ROUTER', 'DEALER'].includes(type) ? undefined : `the socket type ${type} is not supported`);
   }
   for (const data of [property('Identity', ''), property('Socket-Type', ''), '']) {
     assert.equal(readyFault(read(command('READY', data))), undefined);
   }
 });
 
-test('what READY says besides does not matter, nor how the name of its property is written', () => {
+test('ignores other READY properties and the case of the property name', () => {
   const socketType = property('SOCKET-type', 'DEALER');
   const other = [property('Identity', 'x'.repeat(255)), property('X-Empty', ''), property('', 'nameless')];
   for (const data of [[socketType], [...other, socketType], [socketType, ...other]]) {
@@ -84,25 +84,25 @@ test('what READY says besides does not matter, nor how the name of its property 
   }
 });
 
-test('READY that breaks off is a fault', () => {
+test('rejects a truncated READY', () => {
   const data = property('Socket-Type', 'DEALER');
   for (let length = 1; length < data.length; length++) {
     const broken = read(command('READY', data.subarray(0, length)));
-    assert.equal(readyFault(broken), 'its READY cannot be read', `${length}`);
+    assert.equal(readyFault(broken), 'the peer sent a malformed READY command', `${length}`);
   }
 });
 
-test('any other command in place of READY is a fault, ERROR one of its own', () => {
+test('rejects any other command in place of READY, and reports the reason of an ERROR', () => {
   for (const name of ['PING', 'PONG', 'ready', 'READYX', 'INITIATE', 'SUBSCRIBE']) {
     const other = read(command(name, property('Socket-Type', 'DEALER')));
-    assert.equal(readyFault(other), 'it breaks off the handshake');
+    assert.equal(readyFault(other), 'the peer did not complete the handshake');
   }
-  assert.equal(readyFault(undefined), 'it breaks off the handshake');
-  assert.equal(readyFault(read(command('ERROR', '\x07no room'))), 'it refuses this end: no room');
-  for (const silent of ['\0', '']) assert.equal(readyFault(read(command('ERROR', silent))), 'it refuses this end');
+  assert.equal(readyFault(undefined), 'the peer did not complete the handshake');
+  assert.equal(readyFault(read(command('ERROR', '\x07no room'))), 'the peer rejected the connection: no room');
+  for (const silent of ['\0', '']) assert.equal(readyFault(read(command('ERROR', silent))), 'the peer rejected the connection');
 });
 
-test('a command has a name', () => {
+test('readCommand requires a complete, non-empty name', () => {
   assert.equal(readCommand(Buffer.alloc(0)), undefined);
   assert.equal(readCommand(Buffer.from([0, 1, 2])), undefined);
   assert.equal(readCommand(Buffer.from([3, 65, 66])), undefined);
@@ -110,7 +110,7 @@ test('a command has a name', () => {
   assert.deepEqual(readCommand(Buffer.from([1, 65, 0, 255])), { name: 'A', data: Buffer.from([0, 255]) });
 });
 
-test('any bytes at all are a command and a READY or not, and never an exception', () => {
+test('parsing arbitrary bytes as a command or READY never throws', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 100 }), fc.boolean(), (bytes, asReady) => {
       const data = Buffer.from(bytes);
@@ -121,7 +121,7 @@ test('any bytes at all are a command and a READY or not, and never an exception'
   );
 });
 
-test('what this end sends is what it would take, and whole frames', () => {
+test('sends well-formed READY frames that it would accept itself', () => {
   for (const own of ['ROUTER', 'DEALER'] as const) {
     const frame = readyFrame(own);
     assert.deepEqual([frame[0], frame[1]], [COMMAND, frame.length - 2]);
@@ -129,7 +129,7 @@ test('what this end sends is what it would take, and whole frames', () => {
   }
 });
 
-test('a PONG has the context of its PING, of which no more than 16 bytes are one', () => {
+test('a PONG echoes up to 16 bytes of the PING context', () => {
   for (const length of [0, 1, 16]) {
     const context = Buffer.alloc(length, 7);
     assert.deepEqual(pongFrame(context), command('PONG', context));

@@ -21,9 +21,9 @@ import {
   ready,
 } from './raw.js';
 
-/* Whoever may knock at a listener, byte by byte. */
+/* Byte-level tests of a ZMTP listener against invalid and misbehaving clients. */
 
-/** A listener that echoes, and why it refused somebody or broke a connection off. */
+/** Starts an echo listener and records its warnings about rejected or aborted connections. */
 async function listening(t: TestContext, options: TransportOptions = {}, place = 'tcp://127.0.0.1:0') {
   const reasons: string[] = [];
   const warn = (fields: object, message: string) =>
@@ -40,41 +40,41 @@ async function listening(t: TestContext, options: TransportOptions = {}, place =
 }
 
 const refused: [string, Buffer[], string][] = [
-  ['HTTP', [Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n')], 'it does not speak ZeroMQ'],
-  ['a TLS hello', [Buffer.from('16030100c8010000c40303', 'hex')], 'it does not speak ZeroMQ'],
-  ['one NUL byte', [Buffer.of(0)], 'it does not speak ZeroMQ'],
-  ['ZMTP 2', [greeting('NULL', [2, 0]).subarray(0, 12)], 'its version of ZeroMQ is older than 4'],
-  ['CURVE', [greeting('CURVE')], 'it wants security that this end does not have'],
-  ['PLAIN', [greeting('PLAIN')], 'it wants security that this end does not have'],
-  ['READY of a PUB', [greeting(), ready('PUB')], 'a PUB is no partner'],
-  ['READY of a REP', [greeting(), ready('REP')], 'a REP is no partner'],
-  ['READY of a REQ', [greeting(), ready('REQ')], 'a REQ is no partner'],
-  ['READY with broken properties', [greeting(), command('READY', '\xffxx')], 'its READY cannot be read'],
-  ['ERROR', [greeting(), command('ERROR', '\x05never')], 'it refuses this end: never'],
-  ['PING in place of READY', [greeting(), ping('x')], 'it breaks off the handshake'],
-  ['a command without a name', [greeting(), frame(COMMAND, '')], 'it breaks off the handshake'],
-  ['a message before READY', [greeting(), frame(0, 'early'), ready('DEALER')], 'it breaks off the handshake'],
+  ['HTTP', [Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n')], 'the peer does not use the ZeroMQ protocol'],
+  ['a TLS hello', [Buffer.from('16030100c8010000c40303', 'hex')], 'the peer does not use the ZeroMQ protocol'],
+  ['one NUL byte', [Buffer.of(0)], 'the peer does not use the ZeroMQ protocol'],
+  ['ZMTP 2', [greeting('NULL', [2, 0]).subarray(0, 12)], 'the peer uses a ZeroMQ version older than 4'],
+  ['CURVE', [greeting('CURVE')], 'the peer requires a security mechanism that is not enabled here'],
+  ['PLAIN', [greeting('PLAIN')], 'the peer requires a security mechanism that is not enabled here'],
+  ['READY of a PUB', [greeting(), ready('PUB')], 'the socket type PUB is not supported'],
+  ['READY of a REP', [greeting(), ready('REP')], 'the socket type REP is not supported'],
+  ['READY of a REQ', [greeting(), ready('REQ')], 'the socket type REQ is not supported'],
+  ['READY with broken properties', [greeting(), command('READY', '\xffxx')], 'the peer sent a malformed READY command'],
+  ['ERROR', [greeting(), command('ERROR', '\x05never')], 'the peer rejected the connection: never'],
+  ['PING in place of READY', [greeting(), ping('x')], 'the peer did not complete the handshake'],
+  ['a command without a name', [greeting(), frame(COMMAND, '')], 'the peer did not complete the handshake'],
+  ['a message before READY', [greeting(), frame(0, 'early'), ready('DEALER')], 'the peer did not complete the handshake'],
   [
-    'a message of several frames before READY',
+    'a multipart message before READY',
     [greeting(), frame(MORE, 'early'), frame(0, 'x'), ready('DEALER')],
-    'it breaks off the handshake',
+    'the peer did not complete the handshake',
   ],
-  ['the length of a message before READY', [greeting(), longHeader(0, 90_000n)], 'it breaks off the handshake'],
-  ['a command too long', [greeting(), longHeader(COMMAND, 100_001n)], 'a message has more than 100000 bytes'],
+  ['the length of a message before READY', [greeting(), longHeader(0, 90_000n)], 'the peer did not complete the handshake'],
+  ['an oversized command', [greeting(), longHeader(COMMAND, 100_001n)], 'a message exceeds the limit of 100000 bytes'],
   [
     'a command of 2^64-1 bytes',
     [greeting(), longHeader(COMMAND, 2n ** 64n - 1n)],
-    'a message has more than 100000 bytes',
+    'a message exceeds the limit of 100000 bytes',
   ],
-  ['a frame of an unknown kind', [greeting(), frame(8, 'x')], 'it sends frames of an unknown kind'],
+  ['a frame with unknown flags', [greeting(), frame(8, 'x')], 'received a frame with unknown flags'],
 ];
 
 for (const [what, parts, reason] of refused) {
-  test(`F46: ${what} is refused at once, whether it comes whole or byte by byte`, async (t) => {
+  test(`rejects ${what} immediately, whether sent whole or byte by byte (F46)`, async (t) => {
     const { server, address, reasons, counters } = await listening(t);
     const whole = await knock(t, address);
     whole.say(...parts);
-    await until(() => whole.closed, 'the connection was ended');
+    await until(() => whole.closed, 'the first connection is closed');
     assert.deepEqual(reasons, [`handshake refused: ${reason}`]);
     const slow = await knock(t, address);
     for (const byte of Buffer.concat(parts)) {
@@ -82,54 +82,54 @@ for (const [what, parts, reason] of refused) {
       slow.say(Buffer.of(byte));
       await nextTurn();
     }
-    await until(() => slow.closed, 'the connection was ended again');
+    await until(() => slow.closed, 'the second connection is closed');
     assert.equal(counters.refusedHandshakes, 2);
     assert.deepEqual([server.batches, server.told, counters.faults], [[], [], 0]);
     const friend = await dealer(t, address);
     friend.say(frame(0, 'hello'));
-    await until(() => friend.frames.length === 1, 'somebody else is served');
+    await until(() => friend.frames.length === 1, 'a valid client is served');
   });
 }
 
 const brokenOff: [string, Buffer, string][] = [
-  ['a frame of an unknown kind', frame(0x80, 'x'), 'it sends frames of an unknown kind'],
-  ['a message too long', longHeader(0, 100_001n), 'a message has more than 100000 bytes'],
-  ['a message of 2^64-1 bytes', longHeader(0, 2n ** 64n - 1n), 'a message has more than 100000 bytes'],
+  ['a frame with unknown flags', frame(0x80, 'x'), 'received a frame with unknown flags'],
+  ['an oversized message', longHeader(0, 100_001n), 'a message exceeds the limit of 100000 bytes'],
+  ['a message of 2^64-1 bytes', longHeader(0, 2n ** 64n - 1n), 'a message exceeds the limit of 100000 bytes'],
   [
-    'a message of several frames that is too long',
+    'an oversized multipart message',
     Buffer.concat([frame(MORE, Buffer.alloc(60_000)), frame(MORE, Buffer.alloc(60_000))]),
-    'a message has more than 100000 bytes',
+    'a message exceeds the limit of 100000 bytes',
   ],
-  ['a command too long', longHeader(COMMAND, 100_001n), 'a message has more than 100000 bytes'],
+  ['an oversized command', longHeader(COMMAND, 100_001n), 'a message exceeds the limit of 100000 bytes'],
 ];
 
 for (const [what, bytes, reason] of brokenOff) {
-  test(`${what} ends a connection that stood, and its link`, async (t) => {
+  test(`${what} closes an established connection and its link`, async (t) => {
     const { server, address, reasons, counters } = await listening(t);
     const [bad, mute] = [await dealer(t, address), await dealer(t, address)];
     bad.say(frame(0, 'one'), frame(0, 'two'), bytes, frame(0, 'three'));
     mute.say(bytes);
-    await until(() => bad.closed && mute.closed, 'the connections were ended');
-    await until(() => server.told.length > 0, 'the end of the link was told');
-    assert.deepEqual(server.told, ['down: unreachable'], 'of the one who had spoken');
+    await until(() => bad.closed && mute.closed, 'the connections are closed');
+    await until(() => server.told.length > 0, 'the link is reported as down');
+    assert.deepEqual(server.told, ['down: unreachable'], 'only the peer that had sent a batch is reported');
     assert.equal(server.batches.length, 2);
-    assert.equal(reasons[0], `connection broken off: ${reason}`);
+    assert.equal(reasons[0], `connection aborted: ${reason}`);
     assert.deepEqual([counters.refusedHandshakes, counters.unreachable], [0, 1]);
     server.links[0]!.send(numbered(1));
     assert.equal(counters.droppedSends, 1);
   });
 }
 
-test('what is sent between the fault of a peer and the word of it is dropped and counted', async (t) => {
+test('drops and counts a batch sent between a protocol violation and onDown', async (t) => {
   const { server, address, counters } = await listening(t);
   server.handle = (link) => queueMicrotask(() => link.send(numbered(1)));
   const peer = await dealer(t, address);
   peer.say(Buffer.concat([frame(0, 'one'), frame(0x80, 'x')]));
-  await until(() => server.told.length > 0, 'the end of the link was told');
+  await until(() => server.told.length > 0, 'the link is reported as down');
   assert.deepEqual([server.batches.length, counters.droppedSends], [1, 1]);
 });
 
-test('commands that say nothing to a listener are read over', async (t) => {
+test('ignores commands that are irrelevant to a listener', async (t) => {
   const { server, address } = await listening(t);
   const peer = await dealer(t, address);
   peer.say(
@@ -140,26 +140,26 @@ test('commands that say nothing to a listener are read over', async (t) => {
     frame(COMMAND, ''),
   );
   peer.say(frame(COMMAND | LONG, Buffer.alloc(50_000, 1)), frame(0, 'hello'));
-  await until(() => peer.frames.length === 1, 'the echo is there');
+  await until(() => peer.frames.length === 1, 'the batch is echoed');
   assert.deepEqual([server.links.length, server.told], [1, []]);
 });
 
-test('a peer that does not say its type, and whose READY is long, is served', async (t) => {
+test('serves a peer with a large READY that has no socket type', async (t) => {
   const { address } = await listening(t);
   const peer = await knock(t, address);
   peer.say(greeting(), command('READY', property('X-Note', 'x'.repeat(50_000))), frame(0, 'hello'));
-  await until(() => peer.frames.length === 1, 'the echo is there');
+  await until(() => peer.frames.length === 1, 'the batch is echoed');
 });
 
-test('a message of several frames is dropped, and the log says what to send', async (t) => {
+test('drops a multipart message and logs how to send correctly', async (t) => {
   const { address, reasons } = await listening(t);
   const peer = await dealer(t, address);
   peer.say(frame(MORE, ''), frame(0, 'asked'), frame(0, 'hello'));
-  await until(() => peer.frames.length === 1, 'the echo is there');
-  assert.deepEqual(reasons, ['message dropped: it has several frames, a batch has one; dial with a DEALER']);
+  await until(() => peer.frames.length === 1, 'the batch is echoed');
+  assert.deepEqual(reasons, ['message dropped: multipart messages are not supported: connect with a DEALER socket and send one frame per batch']);
 });
 
-test('a peer is cut off when it is silent for longer than its last PING allows, and not before', async (t) => {
+test('disconnects a peer only after it has been idle for the TTL of its last PING', async (t) => {
   const { server, address, reasons } = await listening(t);
   const [brief, lasting, changed] = [await dealer(t, address), await dealer(t, address), await dealer(t, address)];
   const lives = (tenths: number) => command('PING', Buffer.of(0, tenths));
@@ -167,26 +167,26 @@ test('a peer is cut off when it is silent for longer than its last PING allows, 
   lasting.say(lives(0));
   changed.say(lives(1), lives(0));
   let sent = 0;
-  // as long as something comes, whatever it is, the peer stays
+  // Any incoming data keeps the peer connected.
   await until(() => {
     brief.say(frame(0, 'on'));
     return ++sent > 100;
-  }, 'it spoke for a while');
+  }, 'the peer has kept sending for a while');
   assert.equal(brief.closed, false);
-  await until(() => brief.closed, 'it is cut off');
-  await until(() => server.told.length > 0, 'the end of the link was told');
-  assert.deepEqual(reasons, ['connection broken off: it is silent for longer than its PING allows']);
+  await until(() => brief.closed, 'the idle peer is disconnected');
+  await until(() => server.told.length > 0, 'the link is reported as down');
+  assert.deepEqual(reasons, ['connection aborted: the peer sent nothing within the TTL of its PING']);
   for (const peer of [lasting, changed]) peer.say(frame(0, 'hello'));
-  await until(() => lasting.frames.length === 2 && changed.frames.length === 3, 'who has no limit stays');
+  await until(() => lasting.frames.length === 2 && changed.frames.length === 3, 'peers without a TTL stay connected');
 });
 
-test('PING is answered by PONG with its context, also between the frames of a message', async (t) => {
+test('answers PING with a PONG that echoes the context, even inside a multipart message', async (t) => {
   const { address, counters } = await listening(t);
   const peer = await dealer(t, address);
   const long = Buffer.alloc(50_000);
   peer.say(ping(''), ping('0123456789abcdef'), frame(MORE, long), ping('between'), frame(0, 'x'));
   peer.say(ping('y'.repeat(1000)), command('PING'), command('PING', '\0'), frame(0, 'hello'));
-  await until(() => peer.frames.some((heard) => heard.flags === 0), 'the echo is there');
+  await until(() => peer.frames.some((heard) => heard.flags === 0), 'the batch is echoed');
   assert.deepEqual(
     peer.frames.map(({ flags, body }) => [flags, body.toString()]),
     [
@@ -202,7 +202,7 @@ test('PING is answered by PONG with its context, also between the frames of a me
   assert.equal(counters.droppedFrames, 1);
 });
 
-test('who sends PING without end and does not read is answered no more than a bound', async (t) => {
+test('limits the PONGs buffered for a peer that floods PINGs without reading', async (t) => {
   const { server, address } = await listening(t, {}, `ipc://${join(await folder(t), 'main')}`);
   server.handle = () => {};
   const peer = await dealer(t, address);
@@ -213,17 +213,17 @@ test('who sends PING without end and does not read is answered no more than a bo
     if (!peer.socket.write(many)) await once(peer.socket, 'drain');
   }
   peer.say(frame(0, 'last'));
-  await until(() => server.batches.length === 1, 'all was read, so nothing holds up the listener');
+  await until(() => server.batches.length === 1, 'the listener has read all input');
   server.handle = echo;
   peer.socket.resume();
   peer.say(frame(0, 'hello'));
-  await until(() => peer.heard.includes('hello'), 'the connection is in use');
+  await until(() => peer.heard.includes('hello'), 'the connection still works');
   const answered = peer.heardBytes - before;
-  // what the system keeps for a socket, and 64 KiB
+  // The limit is the kernel's socket buffer plus 64 KiB.
   assert.ok(answered > 10_000 && answered < 1024 * 1024, `${answered} bytes of PONG for 9,600,000 of PING`);
 });
 
-test('who asks without end, has no link of its own and does not read is cut off', async (t) => {
+test('disconnects a peer without a session that keeps sending and does not read the replies', async (t) => {
   const { server, address, reasons, counters } = await listening(t, {}, `ipc://${join(await folder(t), 'main')}`);
   server.handle = (link) => {
     link.send(new Uint8Array(10_000));
@@ -235,17 +235,17 @@ test('who asks without end, has no link of its own and does not read is cut off'
     greedy.say(frame(0, numbered(round)));
     if (round % 10 === 0) await nextTurn();
   }
-  await until(() => reasons.length > 0, 'it is cut off');
-  assert.deepEqual(reasons, ['connection broken off: it does not read']);
-  assert.ok(server.batches.length < 300, `${server.batches.length} answers`);
+  await until(() => reasons.length > 0, 'the peer is disconnected');
+  assert.deepEqual(reasons, ['connection aborted: the peer is not reading']);
+  assert.ok(server.batches.length < 300, `${server.batches.length} replies`);
   for (let round = 1; round <= 300; round++) {
     fair.say(frame(0, numbered(round)));
-    if (round % 10 === 0) await until(() => fair.frames.length === round, 'who reads is answered');
+    if (round % 10 === 0) await until(() => fair.frames.length === round, 'a peer that reads gets its replies');
   }
   assert.deepEqual([server.told, counters.refusedHandshakes], [[], 0]);
 });
 
-test('what receivers throw when a link comes or goes is counted and ends nothing', async (t) => {
+test('counts exceptions from onUp and onDown and keeps running', async (t) => {
   const { server, address, counters } = await listening(t);
   const fail = () => {
     throw new Error('broken receiver');
@@ -255,17 +255,17 @@ test('what receivers throw when a link comes or goes is counted and ends nothing
   const client = new Record();
   client.onUp = fail;
   const link = dialling.dial(address, client);
-  await until(() => dialling.counters.faults === 1, 'it is up');
+  await until(() => dialling.counters.faults === 1, 'onUp has thrown');
   link.send(numbered(1));
-  await until(() => client.batches.length === 1, 'it works all the same');
+  await until(() => client.batches.length === 1, 'the link still works');
   link.close();
-  await until(() => counters.faults === 1, 'the listener told its end');
+  await until(() => counters.faults === 1, 'onDown has thrown');
   const peer = await dealer(t, address);
   peer.say(frame(0, 'hello'));
-  await until(() => peer.frames.length === 1, 'the listener goes on');
+  await until(() => peer.frames.length === 1, 'the listener still works');
 });
 
-test('F46: 200 strangers that connect and say nothing disturb nobody, and hold up no close', async (t) => {
+test('200 idle connections neither disturb other peers nor delay close (F46)', async (t) => {
   const { server, address, close, counters } = await listening(t);
   const peer = await dealer(t, address);
   const strangers = await Promise.all(Array.from({ length: 200 }, () => knock(t, address)));
@@ -276,48 +276,48 @@ test('F46: 200 strangers that connect and say nothing disturb nobody, and hold u
     link.send(numbered(i));
     peer.say(frame(0, numbered(i)));
   }
-  await until(() => client.batches.length === 100 && peer.frames.length === 100, 'all is echoed');
+  await until(() => client.batches.length === 100 && peer.frames.length === 100, 'all batches are echoed');
   assert.ok(strangers.every((stranger) => !stranger.closed && stranger.heardBytes === 64));
   assert.equal(server.links.length, 2);
   await close();
-  await until(() => strangers.every((stranger) => stranger.closed), 'the strangers are gone too');
+  await until(() => strangers.every((stranger) => stranger.closed), 'the idle connections are closed too');
   assert.equal(counters.refusedHandshakes, 0);
 });
 
-test('a stranger that does not end its handshake is sent away after its time, at whatever place it stopped', async (t) => {
+test('disconnects a peer that stalls at any point of the handshake, after the timeout', async (t) => {
   const { server, address, reasons, counters } = await listening(t);
   t.mock.timers.enable({ apis: ['setTimeout'] });
   const begun = [Buffer.alloc(0), greeting().subarray(0, 30), greeting(), Buffer.concat([greeting(), Buffer.of(4)])];
   const friend = await dealer(t, address);
   friend.say(frame(0, 'hello'));
-  await until(() => friend.frames.length === 1, 'one has begun');
+  await until(() => friend.frames.length === 1, 'the valid peer is served');
   const slow = await Promise.all(begun.map(() => knock(t, address)));
   for (const [index, bytes] of begun.entries()) if (bytes.length > 0) slow[index]!.say(bytes);
-  await until(() => slow.every((stranger, index) => stranger.heardBytes >= (index > 1 ? 65 : 64)), 'all are met');
+  await until(() => slow.every((stranger, index) => stranger.heardBytes >= (index > 1 ? 65 : 64)), 'the listener has greeted all stalled peers');
   t.mock.timers.tick(9_999);
   await nextTurn();
   assert.ok(slow.every((stranger) => !stranger.closed));
   t.mock.timers.tick(1);
   t.mock.timers.reset();
-  await until(() => slow.every((stranger) => stranger.closed), 'they are sent away');
-  assert.deepEqual(reasons, ['handshake refused: the handshake takes too long']);
+  await until(() => slow.every((stranger) => stranger.closed), 'the stalled peers are disconnected');
+  assert.deepEqual(reasons, ['handshake refused: handshake timed out']);
   assert.equal(counters.refusedHandshakes, begun.length);
   friend.say(frame(0, 'hello'));
-  await until(() => friend.frames.length === 2, 'who has begun stays');
+  await until(() => friend.frames.length === 2, 'the valid peer stays connected');
   assert.deepEqual(server.told, []);
 });
 
-test('a connection that is reset in the middle of a frame loses that frame and ends its link, once', async (t) => {
+test('a connection reset in the middle of a frame drops that frame and reports the link once', async (t) => {
   const { server, address, counters } = await listening(t);
   const [bad, mute, good] = [await dealer(t, address), await dealer(t, address), await dealer(t, address)];
   bad.say(frame(0, 'whole'), frame(0, Buffer.alloc(1000)).subarray(0, 500));
   mute.say(frame(0, Buffer.alloc(200)).subarray(0, 100));
-  await until(() => bad.frames.length === 1, 'the whole one is echoed');
+  await until(() => bad.frames.length === 1, 'the complete frame is echoed');
   bad.socket.resetAndDestroy();
   mute.socket.resetAndDestroy();
-  await until(() => server.told.length > 0, 'it is told');
+  await until(() => server.told.length > 0, 'the link is reported as down');
   good.say(frame(0, 'hello'));
-  await until(() => good.frames.length === 1, 'others go on');
+  await until(() => good.frames.length === 1, 'other peers are still served');
   assert.deepEqual(server.told, ['down: unreachable']);
   assert.deepEqual(
     server.batches.map((batch) => Buffer.from(batch).toString()),
@@ -326,63 +326,63 @@ test('a connection that is reset in the middle of a frame loses that frame and e
   assert.deepEqual([counters.unreachable, counters.refusedHandshakes, counters.faults], [1, 0, 0]);
 });
 
-test('who goes within its handshake counts as refused, and who says nothing does not', async (t) => {
+test('counts a disconnect during the handshake as refused, unless the peer sent nothing', async (t) => {
   const { server, address, reasons, counters, close } = await listening(t);
   const silent = await knock(t, address);
-  await until(() => silent.heardBytes > 0, 'it is met');
+  await until(() => silent.heardBytes > 0, 'the listener has sent its greeting');
   silent.socket.end();
-  await until(() => silent.closed, 'it is gone');
+  await until(() => silent.closed, 'the connection is closed');
   for (const bytes of [greeting().subarray(0, 1), greeting(), Buffer.concat([greeting(), Buffer.of(COMMAND)])]) {
     const stranger = await knock(t, address);
     stranger.say(bytes);
-    await until(() => stranger.heardBytes > 0, 'it is met');
+    await until(() => stranger.heardBytes > 0, 'the listener has sent its greeting');
     stranger.socket.end();
-    await until(() => stranger.closed, 'it is gone');
+    await until(() => stranger.closed, 'the connection is closed');
   }
   const friend = await dealer(t, address);
   friend.socket.end();
-  await until(() => friend.closed, 'it is gone');
-  await until(() => counters.refusedHandshakes === 3, 'they are counted');
+  await until(() => friend.closed, 'the connection is closed');
+  await until(() => counters.refusedHandshakes === 3, 'the refused handshakes are counted');
   await close();
   assert.deepEqual([server.told, counters.refusedHandshakes, counters.unreachable], [[], 3, 0]);
-  assert.deepEqual(reasons, ['handshake refused: it leaves within the handshake']);
+  assert.deepEqual(reasons, ['handshake refused: the peer disconnected during the handshake']);
 });
 
-test('who says all it has and ends its half is answered to the end', async (t) => {
+test('sends all replies to a peer that has half-closed its connection', async (t) => {
   const { address } = await listening(t);
   const peer = await knock(t, address, { allowHalfOpen: true });
   peer.say(greeting(), ready('DEALER'), ...Array.from({ length: 1000 }, (_, i) => frame(0, numbered(i, 1000))));
   peer.socket.end();
-  await until(() => peer.closed, 'the connection is over');
+  await until(() => peer.closed, 'the connection is closed');
   assert.deepEqual(
     peer.frames.map(({ body }) => body.readUInt32LE()),
     [...Array(1000).keys()],
   );
 });
 
-test('a peer that does not read while much is sent to it has all of it in order when it comes back', async (t) => {
+test('buffers batches for a peer that pauses reading, and delivers them in order', async (t) => {
   const { server, address } = await listening(t);
   const [slow, good] = [await dealer(t, address), await dealer(t, address)];
   slow.say(frame(0, numbered(0)));
-  await until(() => server.links.length === 1, 'it is known');
+  await until(() => server.links.length === 1, 'the peer has a link');
   slow.socket.pause();
   const [link] = server.links;
   for (let i = 1; i <= 20_000; i++) link!.send(numbered(i, 1000));
   good.say(frame(0, 'hello'));
-  await until(() => good.frames.length === 1, 'another one is not held up');
+  await until(() => good.frames.length === 1, 'another peer is not blocked');
   slow.socket.resume();
-  await until(() => slow.heardBytes > 20_000 * 1009, 'all is there');
+  await until(() => slow.heardBytes > 20_000 * 1009, 'all batches have arrived');
   assert.deepEqual(
     slow.frames.map(({ body }) => body.readUInt32LE()),
     [...Array(20_001).keys()],
   );
 });
 
-test('what waits for a peer takes as much memory as it has bytes, however small the pieces', async (t) => {
+test('the send buffer of a stalled peer uses memory in proportion to its bytes, even for small batches', async (t) => {
   const { server, address } = await listening(t, {}, `ipc://${join(await folder(t), 'main')}`);
   const peer = await dealer(t, address);
   peer.say(frame(0, numbered(0)));
-  await until(() => server.links.length === 1, 'it is known');
+  await until(() => server.links.length === 1, 'the peer has a link');
   peer.socket.pause();
   const before = process.memoryUsage().arrayBuffers;
   for (let i = 1; i <= 10_000; i++) {
@@ -390,14 +390,14 @@ test('what waits for a peer takes as much memory as it has bytes, however small 
     await nextTurn();
   }
   const held = (process.memoryUsage().arrayBuffers - before) / 2 ** 20;
-  assert.ok(held < 32, `${held} MiB for one`);
+  assert.ok(held < 32, `${held} MiB held for 1 MiB of batches`);
 });
 
-test('a peer that wants more and more and never reads is cut off, but not for what is sent at one time', async (t) => {
+test('disconnects a peer whose send buffer stays over the limit, but not for a single burst', async (t) => {
   const { server, address, reasons } = await listening(t, { unreadMs: 200 });
   const peer = await dealer(t, address);
   peer.say(frame(0, numbered(0)));
-  await until(() => server.links.length === 1, 'it is known');
+  await until(() => server.links.length === 1, 'the peer has a link');
   peer.socket.pause();
   const [link] = server.links;
   const batch = new Uint8Array(1024 * 1024);
@@ -406,11 +406,11 @@ test('a peer that wants more and more and never reads is cut off, but not for wh
   await until(() => {
     link!.send(batch);
     return server.told.length > 0;
-  }, 'its link is down');
-  assert.deepEqual(reasons, ['connection broken off: it does not read']);
+  }, 'the link is down');
+  assert.deepEqual(reasons, ['connection aborted: the peer is not reading']);
 });
 
-test('a peer that writes byte by byte is heard like any other', async (t) => {
+test('serves a peer that writes byte by byte', async (t) => {
   const { server, address } = await listening(t);
   const peer = await knock(t, address);
   const sent = [frame(0, ''), frame(0, 'x'), ping('abc'), frame(LONG, 'long'), frame(0, Buffer.alloc(300, 7))];
@@ -418,7 +418,7 @@ test('a peer that writes byte by byte is heard like any other', async (t) => {
     peer.say(Buffer.of(byte));
     await nextTurn();
   }
-  await until(() => peer.frames.length === 5, 'all is answered');
+  await until(() => peer.frames.length === 5, 'all frames are answered');
   assert.deepEqual(
     peer.frames.map(({ body }) => body.toString('latin1')),
     ['', 'x', '\x04PONGabc', 'long', '\x07'.repeat(300)],
@@ -426,21 +426,21 @@ test('a peer that writes byte by byte is heard like any other', async (t) => {
   assert.equal(server.links.length, 1);
 });
 
-test('closing does not wait longer than its linger for a peer that does not read', async (t) => {
+test('close waits at most the linger time for a peer that does not read', async (t) => {
   const { server, address, close } = await listening(t, { lingerMs: 20 });
   const peer = await dealer(t, address);
   peer.say(frame(0, numbered(0)));
-  await until(() => server.links.length === 1, 'it is known');
+  await until(() => server.links.length === 1, 'the peer has a link');
   peer.socket.pause();
   for (let i = 0; i < 20; i++) server.links[0]!.send(new Uint8Array(1024 * 1024));
   await close();
   peer.socket.resume();
-  await until(() => peer.closed, 'the connection is over');
+  await until(() => peer.closed, 'the connection is closed');
   assert.ok(peer.heardBytes < 20 * 1024 * 1024);
   assert.deepEqual(server.told, []);
 });
 
-test('whoever has no session is sent away after a while, also if it talks all the time', async (t) => {
+test('disconnects a peer that opens no session in time, even if it keeps sending', async (t) => {
   const { server, address, reasons, counters } = await listening(t, { strangerMs: 2000 });
   server.handle = (from, batch) => {
     from.send(batch);
@@ -450,11 +450,11 @@ test('whoever has no session is sent away after a while, also if it talks all th
   friend.say(frame(0, 'hello'));
   const talking = setInterval(() => loud.say(frame(0, 'refuse me')), 50);
   t.after(() => clearInterval(talking));
-  await until(() => silent.closed && loud.closed, 'both are sent away');
+  await until(() => silent.closed && loud.closed, 'both peers are disconnected');
   clearInterval(talking);
-  assert.ok(loud.frames.length > 1, 'it was answered until then');
+  assert.ok(loud.frames.length > 1, 'the peer got replies until the timeout');
   assert.equal(counters.silent, 2);
-  assert.equal(reasons[0], 'connection broken off: it has no session for too long');
+  assert.equal(reasons[0], 'connection aborted: the peer did not open a session in time');
   friend.say(frame(0, 'hello'));
-  await until(() => friend.frames.length === 2, 'the other one goes on');
+  await until(() => friend.frames.length === 2, 'the peer with a session is still served');
 });

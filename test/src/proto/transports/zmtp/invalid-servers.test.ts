@@ -6,7 +6,7 @@ import { until } from '../../../support/wait.js';
 import { echo, numbered, Record, transport } from '../record.js';
 import { COMMAND, command, frame, greeting, longHeader, MORE, ping, pretend, type Raw, ready } from './raw.js';
 
-/* Whoever may be at an address that is dialled. */
+/* Tests of an outgoing ZMTP link against invalid and misbehaving servers. */
 
 function dialled(t: TestContext, address: string, options: TransportOptions = {}) {
   const made = transport(t, 'zmtp', {
@@ -34,14 +34,14 @@ const refusing: [string, Buffer[]][] = [
   ['READY of a REP', [greeting(), ready('REP')]],
   ['ERROR', [greeting(), command('ERROR', '\x05never')]],
   ['a message before READY', [greeting(), frame(0, 'early'), ready('ROUTER')]],
-  ['a command too long', [greeting(), longHeader(COMMAND, 100_001n)]],
+  ['an oversized command', [greeting(), longHeader(COMMAND, 100_001n)]],
 ];
 
 for (const [what, parts] of refusing) {
-  test(`an address that answers with ${what} is told as a refusal once, and tried again and again`, async (t) => {
+  test(`reports a server that answers with ${what} once as a refusal, and keeps retrying`, async (t) => {
     const address = await pretend(t, (raw) => raw.say(...parts));
     const { client, counters } = dialled(t, address);
-    await until(() => counters.refusedHandshakes >= 3, 'it was tried three times');
+    await until(() => counters.refusedHandshakes >= 3, 'the link has tried three times');
     assert.deepEqual(client.told, ['down: handshake refused']);
     assert.deepEqual(client.batches, []);
   });
@@ -53,17 +53,17 @@ for (const [what, parts] of [
   ['a greeting alone', [greeting()]],
   ['half of READY', [greeting(), ready('ROUTER').subarray(0, 10)]],
 ] as [string, Buffer[]][]) {
-  test(`an address that accepts and says ${what} is told as unanswered once its time is over`, async (t) => {
+  test(`reports a handshake timeout for a server that sends ${what}`, async (t) => {
     const address = await pretend(t, (raw) => {
       if (parts.length > 0) raw.say(...parts);
     });
     const { client, counters } = dialled(t, address, { handshakeTimeoutMs: 30 });
-    await until(() => counters.refusedHandshakes >= 2, 'it was tried again');
-    assert.deepEqual(client.told, ['down: handshake not answered']);
+    await until(() => counters.refusedHandshakes >= 2, 'the link has retried');
+    assert.deepEqual(client.told, ['down: handshake timed out']);
   });
 }
 
-test('an address that accepts and ends without a fault is tried again without a word', async (t) => {
+test('retries silently when the server closes the connection without an error', async (t) => {
   let met = 0;
   const address = await pretend(t, (raw, count) => {
     met = count + 1;
@@ -72,11 +72,11 @@ test('an address that accepts and ends without a fault is tried again without a 
     else router(raw);
   });
   const { client, counters } = dialled(t, address);
-  await until(() => client.up, 'the fifth attempt is the one');
+  await until(() => client.up, 'the fifth attempt succeeds');
   assert.deepEqual([client.told, met, counters.refusedHandshakes], [['up'], 5, 0]);
 });
 
-test('an address that refuses this end with ERROR is left alone for long, and the link says why', async (t) => {
+test('backs off for refusedMs after an ERROR command and exposes its reason', async (t) => {
   let met = 0;
   const address = await pretend(t, (raw, count) => {
     met = count + 1;
@@ -85,14 +85,14 @@ test('an address that refuses this end with ERROR is left alone for long, and th
   const pauses: number[] = [];
   const later = t.mock.method(globalThis, 'setTimeout');
   const { client, link, counters } = dialled(t, address, { refusedMs: 60_000 });
-  await until(() => counters.refusedHandshakes === 2, 'it was refused with ERROR');
+  await until(() => counters.refusedHandshakes === 2, 'the server has sent ERROR');
   for (const { arguments: args } of later.mock.calls) pauses.push(Number(args[1]));
-  assert.deepEqual([met, client.told, link.trouble], [2, ['down: handshake refused'], 'it refuses this end: no room']);
+  assert.deepEqual([met, client.told, link.trouble], [2, ['down: handshake refused'], 'the peer rejected the connection: no room']);
   assert.ok(pauses.at(-1)! >= 45_000, `${pauses.at(-1)} ms`);
 });
 
 for (const mechanism of ['NULL', 'CURVE']) {
-  test(`an address that waits for a whole greeting gets one, and answers with ${mechanism}`, async (t) => {
+  test(`sends the whole greeting to a server that waits for it before answering with ${mechanism}`, async (t) => {
     let peer: Raw | undefined;
     const address = await pretend(t, (raw) => {
       peer ??= raw;
@@ -101,24 +101,24 @@ for (const mechanism of ['NULL', 'CURVE']) {
       });
     });
     const { client } = dialled(t, address);
-    await until(() => client.told.length > 0, 'it was answered');
+    await until(() => client.told.length > 0, 'the server has answered');
     assert.deepEqual(client.told, [mechanism === 'NULL' ? 'up' : 'down: handshake refused']);
     assert.deepEqual(peer!.heard.subarray(0, 64), greeting());
   });
 }
 
-test('an address with another mechanism gets the whole greeting before this end leaves', async (t) => {
+test('sends the whole greeting before disconnecting from a server with another mechanism', async (t) => {
   let peer: Raw | undefined;
   const address = await pretend(t, (raw) => {
     peer ??= raw;
     raw.say(greeting('PLAIN'));
   });
   dialled(t, address);
-  await until(() => peer?.closed === true, 'it is left');
+  await until(() => peer?.closed === true, 'the connection is closed');
   assert.deepEqual(peer!.heard, greeting());
 });
 
-test('each refusal is told once for as long as it lasts', async (t) => {
+test('reports each series of refusals once', async (t) => {
   const address = await pretend(t, (raw, count) => {
     if (count === 2 || count === 5) {
       router(raw);
@@ -127,30 +127,30 @@ test('each refusal is told once for as long as it lasts', async (t) => {
   });
   const { client } = dialled(t, address);
   const round = ['down: handshake refused', 'up', 'down: connection lost'];
-  await until(() => client.told.length === 7, 'it was refused for the third time');
+  await until(() => client.told.length === 7, 'the third series of refusals is reported');
   assert.deepEqual(client.told, [...round, ...round, 'down: handshake refused']);
 });
 
 for (const [what, bytes] of [
-  ['a frame of an unknown kind', frame(0x40, 'x')],
-  ['a message too long', longHeader(0, 100_001n)],
-  ['a command too long', longHeader(COMMAND, 100_001n)],
+  ['a frame with unknown flags', frame(0x40, 'x')],
+  ['an oversized message', longHeader(0, 100_001n)],
+  ['an oversized command', longHeader(COMMAND, 100_001n)],
 ] as [string, Buffer][]) {
-  test(`${what} ends the connection, and the link comes back`, async (t) => {
+  test(`closes the connection on ${what} and reconnects`, async (t) => {
     const address = await pretend(t, (raw, count) => {
       router(raw);
       raw.say(frame(0, numbered(count)));
       if (count === 0) raw.say(bytes, frame(0, numbered(9)));
     });
     const { client, counters } = dialled(t, address);
-    await until(() => client.batches.length === 2, 'it is there again');
+    await until(() => client.batches.length === 2, 'the link has reconnected');
     assert.deepEqual(client.numbers, [0, 1]);
     assert.deepEqual(client.told, ['up', 'down: connection lost', 'up']);
     assert.equal(counters.refusedHandshakes, 0);
   });
 }
 
-test('a reset in the middle of a frame is a lost connection; what came whole was heard', async (t) => {
+test('treats a reset in the middle of a frame as a lost connection, after delivering complete frames', async (t) => {
   const address = await pretend(t, (raw, count) => {
     router(raw);
     if (count > 0) return;
@@ -160,12 +160,12 @@ test('a reset in the middle of a frame is a lost connection; what came whole was
     });
   });
   const { client } = dialled(t, address);
-  await until(() => client.told.length === 3, 'it is there again');
+  await until(() => client.told.length === 3, 'the link has reconnected');
   assert.deepEqual(client.numbers, [1]);
   assert.deepEqual(client.told, ['up', 'down: connection lost', 'up']);
 });
 
-test('a listener that heartbeats, sends messages of several frames and odd commands is borne', async (t) => {
+test('tolerates PINGs, multipart messages and unexpected commands from the server', async (t) => {
   let peer: Raw | undefined;
   const address = await pretend(t, (raw) => {
     peer = raw;
@@ -173,7 +173,7 @@ test('a listener that heartbeats, sends messages of several frames and odd comma
     raw.say(ping('abc'), frame(MORE, 'a'), frame(0, 'b'), command('PONG'), frame(COMMAND, ''), frame(0, numbered(5)));
   });
   const { client, counters } = dialled(t, address);
-  await until(() => peer?.frames.length === 2, 'the answers are there');
+  await until(() => peer?.frames.length === 2, 'the replies have arrived');
   assert.deepEqual(
     peer!.frames.map(({ flags }) => flags),
     [COMMAND, 0],
@@ -182,7 +182,7 @@ test('a listener that heartbeats, sends messages of several frames and odd comma
   assert.deepEqual([client.numbers, client.told, counters.droppedFrames], [[5], ['up'], 1]);
 });
 
-test('a listener that does not read while much is sent to it has all of it in order when it comes back', async (t) => {
+test('buffers batches for a server that pauses reading, and delivers them in order', async (t) => {
   let peer: Raw | undefined;
   const address = await pretend(t, (raw) => {
     peer = raw;
@@ -193,17 +193,17 @@ test('a listener that does not read while much is sent to it has all of it in or
   peer!.socket.pause();
   for (let i = 0; i < 20_000; i++) link.send(numbered(i, 1000));
   peer!.say(frame(0, numbered(20_000)));
-  await until(() => client.batches.length === 1, 'what it says is heard meanwhile');
+  await until(() => client.batches.length === 1, 'the link still receives in the meantime');
   peer!.socket.resume();
-  await until(() => peer!.heardBytes > 20_000 * 1009, 'all is there');
-  await until(() => peer!.frames.length === 20_001, 'and the echo');
+  await until(() => peer!.heardBytes > 20_000 * 1009, 'all batches have arrived');
+  await until(() => peer!.frames.length === 20_001, 'the echo has arrived too');
   assert.deepEqual(
     peer!.frames.map(({ body }) => body.readUInt32LE()),
     [...Array(20_001).keys()],
   );
 });
 
-test('close waits no longer than its linger for one who does not read, and the connection ends', async (t) => {
+test('close waits at most the linger time for a server that does not read', async (t) => {
   let peer: Raw | undefined;
   const address = await pretend(t, (raw) => {
     peer = raw;
@@ -215,12 +215,12 @@ test('close waits no longer than its linger for one who does not read, and the c
   for (let i = 0; i < 20; i++) link.send(new Uint8Array(1024 * 1024));
   await made.close();
   peer!.socket.resume();
-  await until(() => peer!.closed, 'the connection is over');
+  await until(() => peer!.closed, 'the connection is closed');
   assert.ok(peer!.heardBytes < 20 * 1024 * 1024);
   assert.deepEqual(client.told, ['up']);
 });
 
-test('a link may be closed at any place of its handshake, and its connection with it', async (t) => {
+test('closing a link at any point of the handshake closes its connection', async (t) => {
   for (const parts of [[], [greeting().subarray(0, 30)], [greeting()], [greeting(), Buffer.of(COMMAND)]]) {
     let peer: Raw | undefined;
     const address = await pretend(t, (raw) => {
@@ -228,15 +228,15 @@ test('a link may be closed at any place of its handshake, and its connection wit
       if (parts.length > 0) raw.say(...parts);
     });
     const { client, link, made } = dialled(t, address);
-    await until(() => (peer?.heardBytes ?? 0) >= 11, 'it is met');
+    await until(() => (peer?.heardBytes ?? 0) >= 11, 'the link has sent the start of its greeting');
     link.close();
     await made.close();
-    await until(() => peer!.closed, 'the connection is over');
+    await until(() => peer!.closed, 'the connection is closed');
     assert.deepEqual(client.told, []);
   }
 });
 
-test('a link that its receiver closes hears nothing of what came with it', async (t) => {
+test('delivers no further batches after the link is closed in onBatch', async (t) => {
   let peer: Raw | undefined;
   const address = await pretend(t, (raw) => {
     peer = raw;
@@ -245,13 +245,13 @@ test('a link that its receiver closes hears nothing of what came with it', async
   });
   const { client, link, made } = dialled(t, address);
   client.handle = () => link.close();
-  await until(() => peer?.closed === true, 'the connection is over');
+  await until(() => peer?.closed === true, 'the connection is closed');
   await made.close();
   assert.deepEqual([client.numbers, client.told], [[1], ['up']]);
 });
 
-test('an attempt to connect that is not answered ends after its time', async (t) => {
-  // it listens with the shortest queue and accepts nobody
+test('times out an unanswered connection attempt', async (t) => {
+  // The server has a minimal backlog and blocks its thread, so it never accepts a connection.
   const worker = new Worker(
     `const { parentPort } = require('node:worker_threads');
      const wake = new Int32Array(new SharedArrayBuffer(4));
@@ -271,7 +271,7 @@ test('an attempt to connect that is not answered ends after its time', async (t)
   const clients = Array.from({ length: 6 }, () =>
     dialled(t, `tcp://127.0.0.1:${port}`, { connectTimeoutMs: 30, handshakeTimeoutMs: 60_000 }),
   );
-  await until(() => pauses >= 6, 'attempts were given up');
+  await until(() => pauses >= 6, 'the connection attempts have timed out');
   for (const { client, counters, made } of clients) {
     await made.close();
     assert.deepEqual([client.told, counters.refusedHandshakes], [[], 0]);

@@ -8,7 +8,7 @@ import { until } from '../../../support/wait.js';
 import { dealer, frame, knock } from './raw.js';
 
 test(
-  'whoever is beyond the open files of the process is sent away, and the others are served',
+  'rejects connections beyond the open-file limit and keeps serving existing ones',
   requires('sh'),
   async (t) => {
     const code = `
@@ -23,25 +23,25 @@ test(
     t.after(() => child.kill('SIGKILL'));
     const lines: string[] = [];
     createInterface(child.stdout).on('line', (line) => lines.push(line));
-    await until(() => lines.length === 1, 'it listens');
+    await until(() => lines.length === 1, 'the child process is listening');
     const address = lines[0]!;
     const friend = await dealer(t, address);
     const strangers = await Promise.all(Array.from({ length: 45 }, () => knock(t, address)));
-    await until(() => strangers.filter((stranger) => stranger.closed).length === 10, 'ten are sent away');
+    await until(() => strangers.filter((stranger) => stranger.closed).length === 10, 'ten connections are rejected');
     friend.say(frame(0, 'hello'));
-    await until(() => friend.frames.length === 1, 'the one who was there before is served');
+    await until(() => friend.frames.length === 1, 'the existing peer is still served');
     for (const stranger of strangers) stranger.socket.destroy();
     let served = false;
     await until(async () => {
       const late = await knock(t, address);
-      await until(() => late.closed || late.heardBytes === 64, 'it is met or sent away');
+      await until(() => late.closed || late.heardBytes === 64, 'the connection is greeted or rejected');
       served = !late.closed;
       late.socket.destroy();
       return served;
-    }, 'there is room again');
+    }, 'new connections are accepted again');
     child.stdin.write('?');
-    await until(() => lines.length >= 3, 'it tells');
-    assert.equal(lines[1], 'accepting a connection failed: more than 36 connections');
+    await until(() => lines.length >= 3, 'the child process has printed its counter');
+    assert.equal(lines[1], 'accepting a connection failed: the limit of 36 connections is reached');
     assert.ok(Number(lines.at(-1)) >= 10);
     child.kill();
     await once(child, 'exit');

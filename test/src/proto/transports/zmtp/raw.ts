@@ -3,7 +3,7 @@ import { type AddressInfo, connect, createServer, type NetConnectOpts, type Sock
 import type { TestContext } from 'node:test';
 import { until } from '../../../support/wait.js';
 
-/* ZMTP 3.1 by hand: what a peer may send, rightly or not. */
+/* Helpers that build raw ZMTP 3.1 data, both valid and invalid. */
 
 export const MORE = 1;
 export const LONG = 2;
@@ -16,7 +16,7 @@ export function greeting(mechanism = 'NULL', version = [3, 1]): Buffer {
   return bytes;
 }
 
-/** A frame; with 8 bytes of length where its flags say so or its body is long. */
+/** Encodes a frame. The length takes 8 bytes if the LONG flag is set or the body exceeds 255 bytes. */
 export function frame(flags: number, body: Uint8Array | string): Buffer {
   const bytes = Buffer.from(body as string, 'latin1');
   if (bytes.length < 256 && (flags & LONG) === 0) return Buffer.concat([Buffer.of(flags, bytes.length), bytes]);
@@ -46,10 +46,10 @@ export function property(name: string, value: string): Buffer {
 
 export const ready = (type: string): Buffer => command('READY', property('Socket-Type', type));
 
-/** A PING whose context is answered; its first two bytes are a time to live. */
+/** Encodes a PING with a context and a time to live of 0. */
 export const ping = (context: string): Buffer => command('PING', `\0\0${context}`);
 
-/** One end of a connection that does as it is told, and keeps what it hears. */
+/** A raw socket that the test controls. It records the bytes it receives. */
 export class Raw {
   private readonly chunks: Buffer[] = [];
   heardBytes = 0;
@@ -77,7 +77,7 @@ export class Raw {
     return all;
   }
 
-  /** The frames heard so far behind the greeting and READY, those that came whole. */
+  /** The complete frames received after the greeting and READY. */
   get frames(): { flags: number; body: Buffer }[] {
     const { heard } = this;
     const found: { flags: number; body: Buffer }[] = [];
@@ -95,7 +95,7 @@ export class Raw {
   }
 }
 
-/** A stranger at a listener, connected. */
+/** Opens a raw connection to a listener, without a handshake. */
 export async function knock(t: TestContext, address: string, more: Partial<NetConnectOpts> = {}): Promise<Raw> {
   const place = address.startsWith('ipc:')
     ? { path: address.slice('ipc://'.length) }
@@ -107,7 +107,7 @@ export async function knock(t: TestContext, address: string, more: Partial<NetCo
   return raw;
 }
 
-/** One who shook hands as a DEALER. */
+/** Opens a raw connection and completes the handshake as a DEALER. */
 export async function dealer(t: TestContext, address: string): Promise<Raw> {
   const raw = await knock(t, address);
   raw.say(greeting(), ready('DEALER'));
@@ -115,7 +115,7 @@ export async function dealer(t: TestContext, address: string): Promise<Raw> {
   return raw;
 }
 
-/** A listener that hands each connection to `meet`, with its number from 0. */
+/** Starts a raw server that passes each connection and its 0-based index to `meet`. Returns the address. */
 export async function pretend(t: TestContext, meet: (raw: Raw, count: number) => void): Promise<string> {
   let count = 0;
   const server = createServer((socket) => {

@@ -5,12 +5,12 @@ import { type FrameOwner, FrameReader } from '../../../../../proto/dist/transpor
 import { ReadBuffer } from '../../../../../proto/dist/transports/zmtp/read-buffer.js';
 import { frame } from './raw.js';
 
-/** What a read finds there, in thousandths of the room it has. */
+/** Generates read sizes, in thousandths of the available buffer space. */
 const reads = fc.array(fc.oneof(fc.integer({ min: 0, max: 1000 }), fc.constantFrom(0, 1, 250, 1000)), {
   maxLength: 40,
 });
 
-test('what was read stays as it was, however much is read behind it', () => {
+test('later reads never overwrite earlier ones', () => {
   fc.assert(
     fc.property(reads, (parts) => {
       const room = new ReadBuffer();
@@ -30,7 +30,7 @@ test('what was read stays as it was, however much is read behind it', () => {
   );
 });
 
-test('a read that finds little keeps no more memory than it found; reads that fill their room get more, up to a bound', () => {
+test('copies small reads to exactly sized buffers, and grows the slab up to a limit for full reads', () => {
   const room = new ReadBuffer();
   for (const bytes of [1, 100, 16 * 1024]) {
     room.next().fill(7, 0, bytes);
@@ -45,7 +45,9 @@ test('a read that finds little keeps no more memory than it found; reads that fi
   assert.deepEqual(sizes, [64, 128, 256, 512, 512, 512, 512]);
 });
 
-/** Reads a stream as a dialled link does: what a read finds is a part of the room it has, in thousandths. */
+/**
+ * Reads a stream as an outgoing link does. `parts` gives each read's size in thousandths of the available buffer space.
+ */
 function readAll(
   stream: Buffer,
   parts: readonly number[],
@@ -84,7 +86,7 @@ const lengths = fc.array(fc.oneof(fc.nat(300), fc.nat(70_000), fc.nat(300_000), 
   maxLength: 30,
 });
 
-test('messages come as they were sent and stay so, however their reads fall', () => {
+test('delivers messages intact for any sequence of read sizes', () => {
   fc.assert(
     fc.property(lengths, fc.array(fc.oneof(fc.nat(1000), fc.constant(1000)), { minLength: 1 }), (sizes, parts) => {
       const owner = new Kept();
@@ -98,7 +100,7 @@ test('messages come as they were sent and stay so, however their reads fall', ()
   );
 });
 
-test('at full speed every message is a view of the memory that it was read to, and that is all of one size', () => {
+test('at full speed, every message is a view into a slab of the maximum size', () => {
   const owner = new Kept();
   const room = new ReadBuffer();
   const reader = new FrameReader(owner, 1_000_000);
