@@ -40,8 +40,8 @@ async function deafSubscriber(t: TestContext, address: string) {
   const raw = await dealer(t, address);
   const limits = { heartbeatMs: 100, maxMessage: 65_536, credit: 10_000_000 };
   const names = { nonce: Uint8Array.of(1), instance: Uint8Array.of(2), name: 'deaf' };
-  raw.say(frame(0, singleMessage({ type: Type.HELLO }, payload.hello.encode({ ...names, ...limits }))));
-  raw.say(frame(0, singleMessage({ type: Type.REQUEST, code: 1 }, payload.request.encode({ request: 1 }))));
+  raw.write(frame(0, singleMessage({ type: Type.HELLO }, payload.hello.encode({ ...names, ...limits }))));
+  raw.write(frame(0, singleMessage({ type: Type.REQUEST, code: 1 }, payload.request.encode({ request: 1 }))));
   raw.socket.pause();
   return raw;
 }

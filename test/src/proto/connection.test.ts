@@ -20,7 +20,7 @@ const [A, B, C] = ['tcp://127.0.0.1:1', 'tcp://127.0.0.1:2', 'tcp://127.0.0.1:3'
 class ConnectionWorld {
   readonly world = new MemoryRuntime();
   readonly network = new MemoryNetwork(this.world);
-  readonly told: string[] = [];
+  readonly eventLog: string[] = [];
   readonly sessions: Session[] = [];
 
   /** Starts a peer that accepts every HELLO, unless `refuse` returns an error. */
@@ -44,11 +44,11 @@ class ConnectionWorld {
 
   role(name = ''): Role {
     return {
-      onOpen: () => this.told.push(`${name}open`),
+      onOpen: () => this.eventLog.push(`${name}open`),
       onControl: () => false,
       onData: () => false,
       onCredit: () => {},
-      onLost: ({ code }, final) => this.told.push(`${name}${final ? 'over' : 'lost'} ${code}`),
+      onLost: ({ code }, final) => this.eventLog.push(`${name}${final ? 'over' : 'lost'} ${code}`),
     };
   }
 
@@ -152,7 +152,7 @@ test('closes the connection with the code of a non-retryable rejection', async (
   await made.listen(A, () => new TrunklineError('UNAUTHENTICATED'));
   const connection = made.connect([A]);
   await assert.rejects(Promise.all([connection.ready(), made.world.settle()]), { code: 'UNAUTHENTICATED' });
-  assert.deepEqual(made.told, ['over UNAUTHENTICATED']);
+  assert.deepEqual(made.eventLog, ['over UNAUTHENTICATED']);
   await assert.rejects(connection.ready(), { code: 'UNAUTHENTICATED' });
   assert.equal(made.world.timers.size, 0);
 });
@@ -171,7 +171,7 @@ test('closes the connection on a BYE in another protocol version (M-88)', async 
     code: 'VERSION_UNSUPPORTED',
     message: 'the peer uses protocol version 2, but only version 1 is supported',
   });
-  assert.deepEqual(made.told, ['over VERSION_UNSUPPORTED']);
+  assert.deepEqual(made.eventLog, ['over VERSION_UNSUPPORTED']);
   assert.equal(made.world.timers.size, 0);
 });
 
@@ -180,11 +180,11 @@ test('reconnects immediately after one RESET, and backs off after repeated RESET
   await made.listen(A);
   const connection = made.connect([A]);
   await made.world.advance(5000);
-  assert.deepEqual(made.told.splice(0), ['open']);
+  assert.deepEqual(made.eventLog.splice(0), ['open']);
   const reset = (session: Session) => session.link.send(singleMessage({ type: Type.RESET }));
   reset(made.sessions[0]!);
   await made.world.settle();
-  assert.deepEqual(made.told.splice(0), ['lost SESSION_LOST', 'open']);
+  assert.deepEqual(made.eventLog.splice(0), ['lost SESSION_LOST', 'open']);
   let resets = 0;
   const seen = new Set(made.sessions.slice(0, 1));
   for (let step = 0; step < 600; step++) {
@@ -268,7 +268,7 @@ test('lets a role close the connection from inside a callback', async () => {
   connection.addRole(leaving);
   connection.addRole(made.role('third '));
   await made.world.settle();
-  assert.deepEqual(made.told, ['open', 'over CLOSED', 'second over CLOSED', 'third over CLOSED']);
+  assert.deepEqual(made.eventLog, ['open', 'over CLOSED', 'second over CLOSED', 'third over CLOSED']);
   assert.equal(host.size, 0);
 
   disposed = false;
@@ -342,15 +342,15 @@ test('reports each outage once after a second, with every address that was tried
   await made.listen(B);
   await made.world.advance(5000);
   assert.equal(connection.state, 'open');
-  const heard: string[] = [];
-  connection.addRole({ ...made.role(), onWaiting: ({ message }) => heard.push(message) > 0 });
+  const received: string[] = [];
+  connection.addRole({ ...made.role(), onWaiting: ({ message }) => received.push(message) > 0 });
   made.network.cut(B);
   made.network.forget(B);
   await made.world.advance(900);
-  assert.deepEqual(heard, [], 'a short outage is not reported');
+  assert.deepEqual(received, [], 'a short outage is not reported');
   await made.world.advance(60_000);
-  assert.equal(heard.length, 1);
-  assert.match(heard[0]!, /^no provider at .*; still trying$/);
+  assert.equal(received.length, 1);
+  assert.match(received[0]!, /^no provider at .*; still trying$/);
   assert.deepEqual(lines, []);
   await connection.close();
 });

@@ -16,21 +16,21 @@ test(
     execFileSync('mkfifo', [pipe]);
     const fd = openSync(pipe, constants.O_RDWR | constants.O_NONBLOCK);
     t.after(() => closeSync(fd));
-    const told: number[] = [];
+    const eventLog: number[] = [];
     let dropped = 0;
-    const output = new LogOutput((lines) => told.push(lines), fd);
+    const output = new LogOutput((lines) => eventLog.push(lines), fd);
     output.onDropped = () => dropped++;
 
     const count = 30_000;
     for (let line = 0; line < count; line++) output.write(`${String(line).padStart(99)}\n`);
     assert.ok(dropped > 0 && dropped < count);
-    assert.deepEqual(told, []);
+    assert.deepEqual(eventLog, []);
 
-    const room = Buffer.alloc(65_536);
+    const buffer = Buffer.alloc(65_536);
     let text = '';
     await until(() => {
       try {
-        text += room.toString('latin1', 0, readSync(fd, room));
+        text += buffer.toString('latin1', 0, readSync(fd, buffer));
       } catch {
         // The pipe is empty until the next lines are written.
       }
@@ -40,7 +40,7 @@ test(
       text.trimEnd().split('\n').map(Number),
       Array.from({ length: count - dropped }, (_, line) => line),
     );
-    await until(() => told.length > 0, 'the dropped lines are reported');
-    assert.deepEqual(told, [dropped]);
+    await until(() => eventLog.length > 0, 'the dropped lines are reported');
+    assert.deepEqual(eventLog, [dropped]);
   },
 );

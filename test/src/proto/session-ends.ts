@@ -56,7 +56,7 @@ export class Scripted {
 /** A session connected to a scripted peer, with a record of the session's events. */
 export class Pair {
   readonly peer = new Scripted();
-  readonly told: string[] = [];
+  readonly eventLog: string[] = [];
   readonly session: Session;
   readonly context: SessionContext;
   closed: { code: string; retryable: boolean; message: string } | undefined;
@@ -85,23 +85,23 @@ export class Pair {
   private events(): SessionEvents {
     return {
       onOpen: (session) => {
-        this.told.push('open');
+        this.eventLog.push('open');
         this.on.onOpen?.(session);
       },
       onControl: (session, type, batch, at) => {
-        this.told.push(typeName(type));
+        this.eventLog.push(typeName(type));
         this.on.onControl?.(session, type, batch, at);
       },
       onData: (session, batch, start, end, count) => {
-        this.told.push(`data ${count}`);
+        this.eventLog.push(`data ${count}`);
         this.on.onData?.(session, batch, start, end, count);
       },
       onCredit: (session) => {
-        this.told.push(`credit ${session.credit}`);
+        this.eventLog.push(`credit ${session.credit}`);
         this.on.onCredit?.(session);
       },
       onClosed: (session, { code, retryable, message }) => {
-        this.told.push('closed');
+        this.eventLog.push('closed');
         this.closed = { code, retryable, message };
         this.on.onClosed?.(session, { code, retryable, message } as never);
       },
@@ -118,7 +118,7 @@ export class Pair {
     this.welcome(fields);
     await this.world.settle();
     this.peer.batches.length = 0;
-    this.told.length = 0;
+    this.eventLog.length = 0;
     return this;
   }
 

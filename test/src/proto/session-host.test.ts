@@ -76,10 +76,10 @@ test('rejects a HELLO whose name or token contains a lone surrogate, with the re
     assert.deepEqual([bye!.code, bye!.retryable], ['REQUEST_INVALID', false]);
     assert.match(bye!.message, /truncated in the middle of a character/);
   }
-  const stranger = made.peer();
-  stranger.send({ type: Type.HELLO }, Uint8Array.of(0x1a, 3, 0xff, 0xfe, 0xfd));
+  const malformed = made.peer();
+  malformed.send({ type: Type.HELLO }, Uint8Array.of(0x1a, 3, 0xff, 0xfe, 0xfd));
   await made.world.settle();
-  assert.deepEqual([stranger.take(), made.open], [[], []]);
+  assert.deepEqual([malformed.take(), made.open], [[], []]);
 });
 
 test('answers a repeated HELLO again, and starts a new session for a new nonce (M-23, M-24)', async () => {

@@ -16,7 +16,7 @@ const many = (count: number, line = 1) => batchOf(...Array.from({ length: count 
 
 /** Returns the total number of data messages delivered so far. */
 const messages = (pair: Pair) =>
-  pair.told.reduce((sum, told) => sum + (told.startsWith('data ') ? Number(told.slice(5)) : 0), 0);
+  pair.eventLog.reduce((sum, eventLog) => sum + (eventLog.startsWith('data ') ? Number(eventLog.slice(5)) : 0), 0);
 
 /** Runs a 1 ms timer and records the longest time it had to wait, in milliseconds. */
 function watch(world: MemoryRuntime): { longest: number; turns: number; stop(): void } {
@@ -68,7 +68,7 @@ test('processes at least one message per time slice', async () => {
 
 test('keeps cheap runs whole and splits a run once when the line ID changes', async () => {
   const pair = await new Pair().open();
-  const { world, peer, told } = pair;
+  const { world, peer, eventLog: told } = pair;
   for (let count = 0; count < 2; count++) peer.link.send(many(2500));
   await world.settle();
   told.length = 0;
@@ -97,7 +97,7 @@ test('measures an expensive line separately from a cheap one', async () => {
 
 test('keeps later batches and control messages in order, and checks heartbeat counts in that order (M-26)', async () => {
   const pair = expensive(await new Pair().open({ heartbeatMs: 100_000, credit: 0 }), 5);
-  const { world, session, peer, told } = pair;
+  const { world, session, peer, eventLog: told } = pair;
   peer.link.send(many(100));
   peer.send({ type: Type.OFFER });
   peer.link.send(new Uint8Array(40));
@@ -178,7 +178,7 @@ test('drops deferred messages and timers when the link goes down', async () => {
   await pair.world.advance(1000);
   assert.equal(pair.closed?.code, 'SESSION_LOST');
   assert.equal(messages(pair), handled);
-  assert.equal(pair.told.at(-1), 'closed');
+  assert.equal(pair.eventLog.at(-1), 'closed');
   assert.equal(pair.world.timers.size, 0);
   assert.equal(pair.context.turns.size, 0);
   assert.ok(!pair.session.behind);
@@ -201,7 +201,7 @@ test('processes all deferred messages of a peer that sent BYE and disconnected (
 test('drops deferred messages when the session is closed', async () => {
   for (const how of ['from outside', 'by a handler'] as const) {
     const pair = expensive(await new Pair().open({ heartbeatMs: 100_000 }), 5);
-    const { world, session, peer, told } = pair;
+    const { world, session, peer, eventLog: told } = pair;
     const { onData } = pair.on;
     let parts = 0;
     pair.on.onData = (...args) => {
@@ -286,12 +286,12 @@ test('limits the deferred bytes of a peer that keeps sending', async () => {
   assert.ok(pair.session.behind);
   await world.advance(10_000);
   assert.equal(messages(pair), 5000);
-  assert.equal(pair.told.filter((each) => each === 'OFFER').length, 100);
+  assert.equal(pair.eventLog.filter((each) => each === 'OFFER').length, 100);
 });
 
 test('defers a batch that arrives while another is being processed', async () => {
   const pair = await new Pair().open();
-  const { session, told } = pair;
+  const { session, eventLog: told } = pair;
   pair.on.onControl = (_session, type) => {
     if (type === Type.OFFER) session.receive(singleMessage({ type: Type.REQUEST }));
   };

@@ -42,7 +42,7 @@ test('a connecting session ignores everything except its WELCOME and BYE (M-16, 
   pair.welcome({ nonce: new Uint8Array([9, 9]) });
   await pair.world.settle();
   assert.equal(pair.session.state, 'connecting');
-  assert.deepEqual(pair.told, []);
+  assert.deepEqual(pair.eventLog, []);
   pair.peer.send({ type: Type.BYE }, bye('UNAUTHENTICATED'));
   await pair.world.settle();
   assert.deepEqual(pair.closed, { code: 'UNAUTHENTICATED', retryable: false, message: 'why' });
@@ -98,7 +98,7 @@ test('drops only the batch that contains a malformed message (M-10)', async () =
   pair.peer.link.send(batchOf(response('good'), bad));
   pair.peer.link.send(response('next'));
   await pair.world.settle();
-  assert.deepEqual(pair.told, ['data 1']);
+  assert.deepEqual(pair.eventLog, ['data 1']);
   assert.deepEqual(pair.session.faults, { version: 1 });
 });
 
@@ -107,7 +107,7 @@ test('delivers data in runs of one line ID, and a FINAL message alone', async ()
   const two = response('b', false, 2);
   pair.peer.link.send(batchOf(response('a'), response('a'), two, response('a'), response('end', true), response('a')));
   await pair.world.settle();
-  assert.deepEqual(pair.told, ['data 2', 'data 1', 'data 1', 'data 1', 'data 1']);
+  assert.deepEqual(pair.eventLog, ['data 2', 'data 1', 'data 1', 'data 1', 'data 1']);
 });
 
 test('lets one message exceed the credit, then blocks until more is granted (M-35, M-39)', async () => {
@@ -121,12 +121,12 @@ test('lets one message exceed the credit, then blocks until more is granted (M-3
   pair.credit(150);
   pair.credit(100);
   await pair.world.settle();
-  assert.deepEqual(pair.told, [], 'credit is still negative, and a lower limit is ignored');
+  assert.deepEqual(pair.eventLog, [], 'credit is still negative, and a lower limit is ignored');
   assert.equal(session.credit, -30);
   pair.credit(300);
   pair.credit(400);
   await pair.world.settle();
-  assert.deepEqual(pair.told, ['credit 120'], 'onCredit is called once');
+  assert.deepEqual(pair.eventLog, ['credit 120'], 'onCredit is called once');
   assert.equal(session.credit, 220);
   pair.credit(Number.MAX_SAFE_INTEGER);
   pair.credit(Number.MAX_SAFE_INTEGER);
@@ -138,7 +138,7 @@ test('calls onCredit for the first credit of a session that started with none', 
   const pair = await new Pair().open({ credit: 0 });
   pair.credit(10);
   await pair.world.settle();
-  assert.deepEqual(pair.told, ['credit 10']);
+  assert.deepEqual(pair.eventLog, ['credit 10']);
 });
 
 test('grants credit to a fast stream in large steps, and the remainder shortly after (M-38)', async () => {
@@ -220,7 +220,7 @@ test('ends the session with the code of a BYE, or CLOSED for an unknown code (M-
     pair.peer.send({ type: Type.RESET });
     await pair.world.settle();
     assert.deepEqual([pair.closed?.code, pair.closed?.retryable], [read, retryable]);
-    assert.deepEqual(pair.told, ['closed']);
+    assert.deepEqual(pair.eventLog, ['closed']);
     assert.deepEqual(pair.peer.take(), [], 'BYE gets no reply');
   }
 });
@@ -247,7 +247,7 @@ test('close is idempotent in every state and sends BYE as the last batch (M-31)'
   open.session.ping();
   await open.world.settle();
   assert.deepEqual(open.peer.take(), ['OFFER', 'BYE']);
-  assert.deepEqual(open.told, ['closed']);
+  assert.deepEqual(open.eventLog, ['closed']);
   for (const { world } of [connecting, open]) {
     assert.equal(world.timers.size, 0);
     await world.advance(100_000);
@@ -260,7 +260,7 @@ test('stops processing a batch when a callback closes the session', async () => 
   pair.on.onData = (session) => session.close();
   pair.peer.link.send(batchOf(response('a', true), response('b', true), singleMessage({ type: Type.REQUEST })));
   await pair.world.settle();
-  assert.deepEqual(pair.told, ['data 1', 'closed']);
+  assert.deepEqual(pair.eventLog, ['data 1', 'closed']);
 });
 
 test('reports an exception from a message callback and resets the session', async () => {

@@ -45,12 +45,12 @@ test('respond signals backpressure in a tight loop, limits memory and loses no a
   assert.ok(taken >= 1 && taken * 1000 < receiveWindow + 2000, `${taken} responses were accepted`);
   assert.ok(process.memoryUsage().arrayBuffers - before < 2 * receiveWindow + 1e6);
   // Further responses are rejected until `drained` resolves.
-  let room = false;
+  let hasDrained = false;
   const drained = source.drained().then(() => {
-    room = true;
+    hasDrained = true;
   });
   assert.equal(source.respond(item), false);
-  assert.equal(room, false);
+  assert.equal(hasDrained, false);
   await system.settle();
   await drained;
   assert.deepEqual(

@@ -16,7 +16,7 @@ async function listen() {
   const transport = new ZmtpTransport();
   const responses: string[] = [];
   const sessions: Session[] = [];
-  let heard: () => void = () => {};
+  let notify: () => void = () => {};
   const host = new SessionHost({
     context: nodeContext({ name: 'dispatcher' }),
     maxSessions: 10,
@@ -28,17 +28,17 @@ async function listen() {
       onData: (session, batch, start, end) => {
         session.consume(end - start);
         responses.push(new TextDecoder().decode(batch.subarray(start + 32, end)));
-        heard();
+        notify();
       },
       onCredit: () => {},
-      onClosed: () => heard(),
+      onClosed: () => notify(),
     },
   });
   const { address } = await transport.listen(LOOPBACK, host);
   const until = async (condition: () => boolean) => {
     while (!condition()) {
       await new Promise<void>((resolve) => {
-        heard = resolve;
+        notify = resolve;
       });
     }
   };
@@ -78,8 +78,8 @@ test('connect rejects when aborted or given an invalid address', async () => {
 test('a bound provider exposes its address and authenticates dispatchers', async () => {
   await using provider = await bind(LOOPBACK, { token: 'secret' });
   assert.match(provider.address!, /^tcp:\/\/127\.0\.0\.1:[1-9]/);
-  const stranger = openConnection(provider.address!, { token: 'guess' });
-  await assert.rejects(stranger.ready(), { code: 'UNAUTHENTICATED' });
+  const unauthenticated = openConnection(provider.address!, { token: 'guess' });
+  await assert.rejects(unauthenticated.ready(), { code: 'UNAUTHENTICATED' });
   const dispatcher = openConnection(provider.address!, { token: 'secret' });
   await dispatcher.ready();
   assert.equal(provider.state, 'connected');

@@ -36,11 +36,11 @@ test('acknowledges when the handler returns or the loop continues, and rejects o
     seen.push(message);
     if (message.text() === 'm2' && !message.redelivered) throw new Error('not yet');
   });
-  const told = events(consumer);
+  const eventLog = events(consumer);
   await settled(system, provider.publishMany(QUEUE, bodies(3)));
   await stored(system);
   assert.deepEqual(texts(seen), ['m1', 'm2', 'm3', 'm2:2']);
-  assert.deepEqual(told, ['active', 'error HANDLER_FAILED']);
+  assert.deepEqual(eventLog, ['active', 'error HANDLER_FAILED']);
   assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 0);
   await consumer.close();
 
@@ -123,7 +123,7 @@ test('a consumer resumes after dispatcher restarts, and acknowledged messages ar
       () => perhaps.add(text),
     );
   });
-  const told = events(consumer);
+  const eventLog = events(consumer);
   await settled(system, provider.publishMany(QUEUE, bodies(30)));
   for (let round = 0; round < 4; round++) {
     await system.advance(round);
@@ -133,7 +133,7 @@ test('a consumer resumes after dispatcher restarts, and acknowledged messages ar
   await stored(system);
   assert.equal(new Set([...acked, ...perhaps]).size, 30);
   assert.deepEqual(twice, []);
-  assert.ok(told.includes('disconnected'));
+  assert.ok(eventLog.includes('disconnected'));
   assert.equal(consumer.state, 'active');
 });
 
@@ -187,13 +187,13 @@ test('refuses a consumer with an invalid or conflicting filter, an unknown code 
   const broken = client.consume(QUEUE, { group: 'h', filter: 'attrs.n >' }, () => {});
   const other = client.consume(QUEUE, { group: 'g', filter: 'attrs.n > 2' }, () => {});
   const unknown = client.consume(98, {}, () => {});
-  const told = [broken, other, unknown].map(events);
+  const eventLog = [broken, other, unknown].map(events);
   await stored(system);
   await filtered.accepted;
   await assert.rejects(broken.accepted, { code: 'FILTER_INVALID' });
   await assert.rejects(other.accepted, { code: 'FILTER_INVALID' });
   await assert.rejects(unknown.accepted, { code: 'UNKNOWN_SERVICE' });
-  assert.deepEqual(told, [
+  assert.deepEqual(eventLog, [
     ['ended', 'end FILTER_INVALID'],
     ['ended', 'end FILTER_INVALID'],
     ['ended', 'end UNKNOWN_SERVICE'],

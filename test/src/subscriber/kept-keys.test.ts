@@ -74,20 +74,20 @@ test('resumes an interrupted snapshot after a reconnect and emits one snapshot e
   await system.settle();
   const client = system.client({ receiveWindow: 4096 });
   const got: string[] = [];
-  const told: string[] = [];
+  const eventLog: string[] = [];
   const slow = client.subscribe(100, {}, async ({ key }) => {
     got.push(key);
     await system.sleep(10);
   });
-  slow.on('accepted', ({ resumed }) => told.push(`accepted ${resumed}`));
-  slow.on('snapshot', () => told.push(`end of ${got.length}`));
-  slow.on('gap', () => told.push('gap'));
+  slow.on('accepted', ({ resumed }) => eventLog.push(`accepted ${resumed}`));
+  slow.on('snapshot', () => eventLog.push(`end of ${got.length}`));
+  slow.on('gap', () => eventLog.push('gap'));
   await system.advance(200);
   assert.ok(got.length > 5 && got.length < 50, `${got.length} responses arrived`);
   client.connection.session!.lost('the link broke');
   await system.advance(5000);
   assert.deepEqual(got, keys);
-  assert.deepEqual(told, ['accepted false', 'accepted true', 'end of 60']);
+  assert.deepEqual(eventLog, ['accepted false', 'accepted true', 'end of 60']);
 });
 
 test('delivers a tombstone to current subscribers and omits the key from later snapshots', async () => {
@@ -131,7 +131,11 @@ test('discards retained keys that a restarted provider omits from its initial se
   await system.settle();
   await before.close();
   await system.settle();
-  assert.deepEqual(await join(system, client), ['a=on', 'b=on', 'c=on', '3 kept'], 'all keys are retained while the provider is offline');
+  assert.deepEqual(
+    await join(system, client),
+    ['a=on', 'b=on', 'c=on', '3 kept'],
+    'all keys are retained while the provider is offline',
+  );
   provide(system.provider(), ['b', 'd']);
   await system.advance(SETTLED);
   assert.deepEqual(await join(system, client), ['b=on', 'd=on', '2 kept']);

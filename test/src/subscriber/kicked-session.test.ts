@@ -8,7 +8,7 @@ test('a kicked client rejects calls with CLOSED, and a new client in the same pr
   system.provider().provide(100, (subscription) => void subscription.respond('item'));
   for (let round = 0; round < 3; round++) {
     const client = system.client();
-    const said = record(client.subscribe(100));
+    const output = record(client.subscribe(100));
     const pending = assert.rejects(client.request(100, { timeoutMs: 60_000 }), { code: 'KICKED' });
     await system.settle();
     const { dispatcher } = system.made;
@@ -16,7 +16,7 @@ test('a kicked client rejects calls with CLOSED, and a new client in the same pr
     await system.advance(60_000);
     await pending;
     assert.equal(client.state, 'closed');
-    assert.deepEqual(said, ['live', 'item', 'end KICKED']);
+    assert.deepEqual(output, ['live', 'item', 'end KICKED']);
     const closed = (error: unknown) =>
       error instanceof TrunklineError && error.code === 'CLOSED' && (error.cause as TrunklineError).code === 'KICKED';
     assert.throws(() => client.subscribe(100), closed);

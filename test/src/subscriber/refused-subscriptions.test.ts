@@ -18,9 +18,9 @@ for (const [what, [code, options, expected]] of Object.entries(requests)) {
     });
     const client = system.client();
     const subscription = client.subscribe(code, options);
-    const said = record(subscription);
+    const output = record(subscription);
     await system.settle();
-    assert.deepEqual(said, [`error ${expected}`, `end ${expected}`]);
+    assert.deepEqual(output, [`error ${expected}`, `end ${expected}`]);
     await system.made.restart();
     system.wire.length = 0;
     await system.advance(120_000);
@@ -29,6 +29,6 @@ for (const [what, [code, options, expected]] of Object.entries(requests)) {
     await subscription.unsubscribe();
     await client.close();
     await system.settle();
-    assert.equal(said.length, 2);
+    assert.equal(output.length, 2);
   });
 }

@@ -14,10 +14,10 @@ async function running() {
   const client = system.client();
   const given: unknown[] = [];
   const subscription = client.subscribe(100, {}, (message) => void given.push(message));
-  const said = record(subscription);
+  const output = record(subscription);
   const beside = record(client.subscribe(200));
   await system.settle();
-  return { system, provider, current, client, subscription, given, said, beside };
+  return { system, provider, current, client, subscription, given, said: output, beside };
 }
 
 test('removing a service ends its subscription once with a reason, without resubscribing (F18)', async () => {

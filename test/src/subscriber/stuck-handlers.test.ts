@@ -110,7 +110,10 @@ for (const latency of [0, 40]) {
       const [shown, ...more] = await feed.shown();
       assert.deepEqual([shown!.code, more.length], [100, 0]);
       assert.equal(shown!.params, subscription.params === undefined ? '' : '{"way":"handler"}');
-      assert.ok(shown!.waitingBytes > 32 * KIB && shown!.waitingBytes <= 64 * KIB, `${shown!.waitingBytes} bytes are buffered`);
+      assert.ok(
+        shown!.waitingBytes > 32 * KIB && shown!.waitingBytes <= 64 * KIB,
+        `${shown!.waitingBytes} bytes are buffered`,
+      );
     });
   }
 }

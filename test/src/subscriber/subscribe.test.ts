@@ -392,13 +392,13 @@ test('accepted() rejects when its signal aborts or the subscription ends before 
 test('answered() waits for the first reply to every earlier subscription, including refusals', async () => {
   const { client, dispatcher, world, reconnect } = await setUp({ accepting: false });
   const done: string[] = [];
-  const tell = (name: string) => client.answered().then(() => done.push(name));
+  const track = (name: string) => client.answered().then(() => done.push(name));
   await client.answered();
   const [first] = [client.subscribe(1), client.subscribe(2), client.subscribe(3), client.subscribe(4)];
-  void tell('1 to 4');
-  void tell('1 to 4 again');
+  void track('1 to 4');
+  void track('1 to 4 again');
   client.subscribe(5);
-  void tell('1 to 5');
+  void track('1 to 5');
   client.subscribe(6);
   await world.settle();
   // Reply one by one. A subscription that is accepted again after a reconnect counts only once.
@@ -420,7 +420,7 @@ test('answered() waits for the first reply to every earlier subscription, includ
   dispatcher.accept(again[3]!);
   await world.settle();
   assert.deepEqual(done, ['1 to 4', '1 to 4 again', '1 to 5']);
-  void tell('closed');
+  void track('closed');
   await world.settle();
   assert.equal(done.length, 3);
   await client.close();

@@ -22,7 +22,7 @@ import {
 } from './record.js';
 
 /** Returns a local address on which no process listens. */
-const nobody = (kind: Kind): string => anyPort(kind).replace(/0$/, '1');
+const unusedAddress = (kind: Kind): string => anyPort(kind).replace(/0$/, '1');
 
 testKinds('close resolves in every state, even when called concurrently (F27)', async (t, kind) => {
   const server = new Record();
@@ -38,8 +38,8 @@ testKinds('close resolves in every state, even when called concurrently (F27)', 
   for (const target of [
     address,
     silentAddress,
-    nobody(kind),
-    nobody(kind).replace('127.0.0.1', 'no-such-host.invalid'),
+    unusedAddress(kind),
+    unusedAddress(kind).replace('127.0.0.1', 'no-such-host.invalid'),
     ...(kind === 'ws' ? [] : [`ipc://${place}/x`]),
   ]) {
     const closing = transport(t, kind);
@@ -50,7 +50,7 @@ testKinds('close resolves in every state, even when called concurrently (F27)', 
     await closing.close();
     link.send(numbered(2));
     link.close();
-    assert.deepEqual(client.told, [], target);
+    assert.deepEqual(client.eventLog, [], target);
     assert.throws(() => closing.dial(target, client), { code: 'CLOSED' });
     await assert.rejects(closing.listen(anyPort(kind), server), { code: 'CLOSED' });
   }
@@ -93,14 +93,14 @@ testEnds('emits no events and drops batches after close', async (t, ...kinds) =>
   await until(() => client.batches.length > 0 && server.batches.length === 100, 'the batches have arrived');
   await dialling.close();
   assert.equal(client.batches.length, 1);
-  assert.deepEqual(client.told, ['up']);
+  assert.deepEqual(client.eventLog, ['up']);
   const [peer] = server.links;
   await listener.close();
   peer!.send(numbered(1));
   peer!.close();
   await listener.close();
   assert.deepEqual(
-    server.told.filter((told) => told !== 'down: unreachable'),
+    server.eventLog.filter((eventLog) => eventLog !== 'down: unreachable'),
     [],
   );
 });
@@ -118,7 +118,7 @@ testKinds('releases the address when its listener is closed', async (t, kind) =>
 const script = (kind: Kind, body: string) => `
   import { ${classNames[kind]} as Transport } from '@trunkline/proto/${kind}';
   const [address] = process.argv.slice(1);
-  const [anyPort, nobody] = ['${anyPort(kind)}', '${nobody(kind)}'];
+  const [anyPort, nobody] = ['${anyPort(kind)}', '${unusedAddress(kind)}'];
   const events = { onBatch() {}, onUp() { up(); } };
   let up;
   const isUp = new Promise((resolve) => { up = resolve; });
@@ -129,7 +129,10 @@ const endings: [string, string][] = [
   ['an unconnected link, closed immediately', `transport.dial(nobody, events); await transport.close();`],
   ['an unconnected link, closed later', `transport.dial(nobody, events); setTimeout(() => transport.close(), 50);`],
   ['a link that was up', 'transport.dial(address, events); await isUp; await transport.close();'],
-  ['a link closed without closing the transport', 'const link = transport.dial(address, events); await isUp; link.close();'],
+  [
+    'a link closed without closing the transport',
+    'const link = transport.dial(address, events); await isUp; link.close();',
+  ],
   ['a listener', `await transport.listen(anyPort, events); await transport.close();`],
   ['nothing', ''],
 ];
@@ -208,11 +211,12 @@ testKinds('the process survives terminating a worker that has a link and a liste
     );
     await once(worker, 'message');
     await worker.terminate();
-    if (kind === 'zmq') await until(() => server.suspects > round, 'the listener has reported an unidentified disconnect');
+    if (kind === 'zmq')
+      await until(() => server.suspects > round, 'the listener has reported an unidentified disconnect');
     const link = server.links[round]!;
     await until(() => {
       link.send(numbered(1));
-      return server.told.length > round;
+      return server.eventLog.length > round;
     }, 'the peer is reported as down');
     const client = new Record();
     const own = listening.dial(address, client);
@@ -238,20 +242,20 @@ testKinds('a link in a worker thread connects, disconnects, reconnects and close
     { eval: true, workerData: address },
   );
   t.after(() => worker.terminate());
-  const said: string[] = [];
-  worker.on('message', (text) => said.push(text));
+  const output: string[] = [];
+  worker.on('message', (text) => output.push(text));
   for (let round = 1; round <= 2; round++) {
     const server = new Record();
     server.handle = echo;
     const peer = transport(t, kind);
     await peer.listen(address, server);
-    await until(() => said.filter((text) => text === 'hello').length === round, 'the batch is echoed');
+    await until(() => output.filter((text) => text === 'hello').length === round, 'the batch is echoed');
     await peer.close();
-    await until(() => said.filter((text) => text.startsWith('down')).length === round, 'the link is down');
+    await until(() => output.filter((text) => text.startsWith('down')).length === round, 'the link is down');
   }
   worker.postMessage('close');
   await once(worker, 'exit');
-  assert.deepEqual(said, [...Array(2).fill(['up', 'hello', 'down: connection lost']).flat(), 'closed']);
+  assert.deepEqual(output, [...Array(2).fill(['up', 'hello', 'down: connection lost']).flat(), 'closed']);
 });
 
 async function freeAddress(t: TestContext, kind: Kind): Promise<string> {

@@ -48,28 +48,31 @@ for (const [what, curve] of Object.entries(refused)) {
     const client = new Record();
     const zmq = transport(t, 'zmq', { reconnectMs: 5, reconnectMaxMs: 10, refusedMs: 10, curve });
     zmq.dial(address, client);
-    await until(() => client.told.length > 0, 'the refusal is reported', 3000);
+    await until(() => client.eventLog.length > 0, 'the refusal is reported', 3000);
     await until(() => zmq.counters.refusedHandshakes >= 3, 'the link has retried');
-    assert.deepEqual(client.told, ['down: handshake refused']);
+    assert.deepEqual(client.eventLog, ['down: handshake refused']);
     assert.ok(listening.counters.refusedHandshakes >= 2);
     await zmq.close();
   });
 }
 
-testZmqKinds('reports a client without CURVE once as a refused handshake, and can still be closed (F43)', async (t, kind) => {
-  for (const allowedKeys of [undefined, [known.publicKey]]) {
-    const curve = allowedKeys === undefined ? server : { ...server, allowedKeys };
-    const listening = transport(t, 'zmq', { curve });
-    const { address } = await listening.listen('tcp://127.0.0.1:0', new Record());
-    const client = new Record();
-    const plain = transport(t, kind, { reconnectMs: 5, reconnectMaxMs: 10 });
-    plain.dial(address, client);
-    await until(() => plain.counters.refusedHandshakes >= 3, 'the link has retried');
-    assert.deepEqual(client.told, ['down: handshake refused']);
-    await until(() => listening.counters.refusedHandshakes >= 2, 'the listener has counted the refusals');
-    await plain.close();
-  }
-});
+testZmqKinds(
+  'reports a client without CURVE once as a refused handshake, and can still be closed (F43)',
+  async (t, kind) => {
+    for (const allowedKeys of [undefined, [known.publicKey]]) {
+      const curve = allowedKeys === undefined ? server : { ...server, allowedKeys };
+      const listening = transport(t, 'zmq', { curve });
+      const { address } = await listening.listen('tcp://127.0.0.1:0', new Record());
+      const client = new Record();
+      const plain = transport(t, kind, { reconnectMs: 5, reconnectMaxMs: 10 });
+      plain.dial(address, client);
+      await until(() => plain.counters.refusedHandshakes >= 3, 'the link has retried');
+      assert.deepEqual(client.eventLog, ['down: handshake refused']);
+      await until(() => listening.counters.refusedHandshakes >= 2, 'the listener has counted the refusals');
+      await plain.close();
+    }
+  },
+);
 
 testZmqKinds(
   'a CURVE client reports a plaintext listener once as a refused handshake and retries (F43)',
@@ -82,9 +85,9 @@ testZmqKinds(
     const zmq = transport(t, 'zmq', { curve, reconnectMs: 5, reconnectMaxMs: 10 });
     zmq.dial(address, client);
     await until(() => zmq.counters.refusedHandshakes >= 3, 'the link has retried');
-    assert.deepEqual(client.told, ['down: handshake refused']);
+    assert.deepEqual(client.eventLog, ['down: handshake refused']);
     await until(() => listening.counters.refusedHandshakes >= 2, 'the listener has counted the refusals');
-    assert.deepEqual([record.told, record.batches], [[], []]);
+    assert.deepEqual([record.eventLog, record.batches], [[], []]);
   },
 );
 
@@ -96,8 +99,8 @@ testZmqKinds('counts a handshake timeout as refused and reports it with a separa
   const client = new Record();
   const made = transport(t, kind, { handshakeTimeoutMs: 50 });
   made.dial(`tcp://127.0.0.1:${(silent.address() as { port: number }).port}`, client);
-  await until(() => client.told.length > 0, 'the timeout is reported');
-  assert.deepEqual(client.told, ['down: handshake timed out']);
+  await until(() => client.eventLog.length > 0, 'the timeout is reported');
+  assert.deepEqual(client.eventLog, ['down: handshake timed out']);
   assert.ok(made.counters.refusedHandshakes > 0);
 });
 
@@ -113,10 +116,10 @@ test('applies changed keys to new handshakes and keeps existing links (F105)', a
   listening.setCurve({ ...server, allowedKeys: [unknown.publicKey] });
   transport(t, 'zmq', { curve: mine }).dial(address, late);
   transport(t, 'zmq', { curve: { ...unknown, serverKey: server.publicKey } }).dial(address, fresh);
-  await until(() => late.told.length > 0 && fresh.up, 'the old key is refused and the new key accepted');
+  await until(() => late.eventLog.length > 0 && fresh.up, 'the old key is refused and the new key accepted');
   running.send(numbered(1));
   await until(() => early.batches.length === 1, 'the existing link still works');
-  assert.deepEqual([early.told, late.told], [['up'], ['down: handshake refused']]);
+  assert.deepEqual([early.eventLog, late.eventLog], [['up'], ['down: handshake refused']]);
 });
 
 test('a client connects on the next attempt after changing its keys', async (t) => {
@@ -125,7 +128,7 @@ test('a client connects on the next attempt after changing its keys', async (t) 
   const client = new Record();
   const zmq = transport(t, 'zmq', { curve: { ...unknown, serverKey: server.publicKey }, reconnectMs: 5 });
   zmq.dial(address, client);
-  await until(() => client.told.length > 0, 'refused');
+  await until(() => client.eventLog.length > 0, 'refused');
   zmq.setCurve({ ...known, serverKey: server.publicKey });
   await until(() => client.up, 'the link is up');
 });
@@ -143,8 +146,8 @@ test('a listener with an allowlist rejects all clients while no ZAP handler is r
   const curve = { ...known, serverKey: server.publicKey };
   const zmq = transport(t, 'zmq', { curve, handshakeTimeoutMs: 300 });
   zmq.dial(router.lastEndpoint!, client);
-  await until(() => client.told.length > 0, 'the failure is reported');
-  assert.notEqual(client.told[0], 'up');
+  await until(() => client.eventLog.length > 0, 'the failure is reported');
+  assert.notEqual(client.eventLog[0], 'up');
 });
 
 test('rejects invalid keys without revealing them in the error', (t) => {

@@ -58,7 +58,7 @@ testZmqKinds('retries the lookup of an unknown host name without emitting an eve
   );
   await until(() => warned.length >= 3, 'the lookup has failed three times');
   link.close();
-  assert.deepEqual(client.told, []);
+  assert.deepEqual(client.eventLog, []);
   assert.deepEqual(new Set(warned), new Set(['the host name cannot be resolved']));
 });
 

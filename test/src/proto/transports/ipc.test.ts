@@ -34,8 +34,8 @@ const child = (t: TestContext, kind: Kind, path: string) => {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   t.after(() => started.kill('SIGKILL'));
-  const said = once(started.stdout, 'data').then(([data]) => String(data).trim());
-  return { process: started, said };
+  const output = once(started.stdout, 'data').then(([data]) => String(data).trim());
+  return { process: started, said: output };
 };
 
 async function assertEcho(t: TestContext, kind: Kind, path: string): Promise<void> {

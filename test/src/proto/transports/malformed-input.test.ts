@@ -20,7 +20,7 @@ async function running(t: TestContext, kind: Kind) {
     for (let i = 0; i < 50; i++) link.send(numbered(sent++));
     await until(() => client.batches.length === sent, `the echo works after ${what}`);
     assert.deepEqual(client.numbers, [...Array(sent).keys()], what);
-    assert.deepEqual(client.told, ['up'], what);
+    assert.deepEqual(client.eventLog, ['up'], what);
   };
   return { listening, port: Number(address.split(':').at(-1)), assertRuns };
 }
@@ -87,30 +87,27 @@ testZmqKinds('a thousand connections that close immediately do not disturb an ex
   }
 });
 
-testZmqKinds(
-  'connects once a valid listener replaces a server of another protocol',
-  async (t, kind) => {
-    const stranger = createServer((socket) => {
-      socket.on('error', () => {});
-      socket.resume();
-      socket.end('HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n'.repeat(5));
-    });
-    stranger.listen(0, '127.0.0.1');
-    await once(stranger, 'listening');
-    const { port } = stranger.address() as { port: number };
-    const zmq = transport(t, kind, { reconnectMs: 5, reconnectMaxMs: 20 });
-    const client = new Record();
-    let knocks = 0;
-    stranger.on('connection', () => knocks++);
-    const link = zmq.dial(`tcp://127.0.0.1:${port}`, client);
-    await until(() => knocks > 2, 'the link has retried the wrong server');
-    stranger.close();
-    await once(stranger, 'close');
-    const server = new Record();
-    server.handle = echo;
-    await zmq.listen(`tcp://127.0.0.1:${port}`, server);
-    await until(() => client.up, 'the link is up');
-    link.send(numbered(1));
-    await until(() => client.batches.length === 1, 'the batch is echoed');
-  },
-);
+testZmqKinds('connects once a valid listener replaces a server of another protocol', async (t, kind) => {
+  const httpServer = createServer((socket) => {
+    socket.on('error', () => {});
+    socket.resume();
+    socket.end('HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n'.repeat(5));
+  });
+  httpServer.listen(0, '127.0.0.1');
+  await once(httpServer, 'listening');
+  const { port } = httpServer.address() as { port: number };
+  const zmq = transport(t, kind, { reconnectMs: 5, reconnectMaxMs: 20 });
+  const client = new Record();
+  let attempts = 0;
+  httpServer.on('connection', () => attempts++);
+  const link = zmq.dial(`tcp://127.0.0.1:${port}`, client);
+  await until(() => attempts > 2, 'the link has retried the wrong server');
+  httpServer.close();
+  await once(httpServer, 'close');
+  const server = new Record();
+  server.handle = echo;
+  await zmq.listen(`tcp://127.0.0.1:${port}`, server);
+  await until(() => client.up, 'the link is up');
+  link.send(numbered(1));
+  await until(() => client.batches.length === 1, 'the batch is echoed');
+});

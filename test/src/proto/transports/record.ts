@@ -103,7 +103,7 @@ export async function folder(t: TestContext): Promise<string> {
 export class Record implements LinkEvents {
   readonly batches: Uint8Array[] = [];
   readonly links: Link[] = [];
-  readonly told: string[] = [];
+  readonly eventLog: string[] = [];
   readonly steps: number[] = [];
   suspects = 0;
   /** Called for each batch after it is recorded. */
@@ -118,11 +118,11 @@ export class Record implements LinkEvents {
   }
 
   onUp(): void {
-    this.told.push('up');
+    this.eventLog.push('up');
   }
 
   onDown(_link: Link, reason: string): void {
-    this.told.push(`down: ${reason}`);
+    this.eventLog.push(`down: ${reason}`);
   }
 
   onSuspect(): void {
@@ -135,7 +135,7 @@ export class Record implements LinkEvents {
   }
 
   get up(): boolean {
-    return this.told.at(-1) === 'up';
+    return this.eventLog.at(-1) === 'up';
   }
 
   get numbers(): number[] {

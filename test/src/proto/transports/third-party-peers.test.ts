@@ -81,7 +81,7 @@ testZmqKinds('connects to a Dealer that sends ZMTP heartbeats and stays connecte
     assert.equal((await dealer.receive())[0]!.readUInt32LE(), round);
     await new Promise((resolve) => setTimeout(resolve, 2));
   }
-  assert.deepEqual(client.told, ['up']);
+  assert.deepEqual(client.eventLog, ['up']);
 });
 
 testZmqKinds('accepts a Router that connects with its own routing ID for the listener', async (t, kind) => {
@@ -95,22 +95,22 @@ testZmqKinds('accepts a Router that connects with its own routing ID for the lis
 
 const outcome = [() => true, () => false] as const;
 
-testZmqKinds(
-  'rejects a REQ socket or drops its messages, without disturbing other peers',
-  async (t, kind) => {
-    const { server, made, address } = await listen(t, kind, 'tcp://127.0.0.1:0');
-    const request = closing(t, new Request({ linger: 0 }));
-    request.connect(address);
-    await request.send('hello');
-    const { counters } = made;
-    await until(() => counters.droppedFrames + counters.refusedHandshakes > 0, 'the socket is rejected or its message dropped');
-    const dealer = closing(t, new Dealer({ linger: 0 }));
-    dealer.connect(address);
-    await dealer.send('hello');
-    assert.equal(String((await dealer.receive())[0]), 'hello');
-    assert.equal(server.links.length, 1);
-  },
-);
+testZmqKinds('rejects a REQ socket or drops its messages, without disturbing other peers', async (t, kind) => {
+  const { server, made, address } = await listen(t, kind, 'tcp://127.0.0.1:0');
+  const request = closing(t, new Request({ linger: 0 }));
+  request.connect(address);
+  await request.send('hello');
+  const { counters } = made;
+  await until(
+    () => counters.droppedFrames + counters.refusedHandshakes > 0,
+    'the socket is rejected or its message dropped',
+  );
+  const dealer = closing(t, new Dealer({ linger: 0 }));
+  dealer.connect(address);
+  await dealer.send('hello');
+  assert.equal(String((await dealer.receive())[0]), 'hello');
+  assert.equal(server.links.length, 1);
+});
 
 testZmqKinds('drops and counts multipart messages on a listener', async (t, kind) => {
   const zmq = transport(t, kind);
@@ -185,5 +185,5 @@ test('keeps two connected clients with the same routing ID on separate links [zm
       assert.equal((await dealer.receive())[0]!.readUInt32LE(), 10 * round + index);
     }
   }
-  assert.deepEqual([server.links.length, server.told], [2, []]);
+  assert.deepEqual([server.links.length, server.eventLog], [2, []]);
 });

@@ -13,7 +13,7 @@ for (const bytes of [8, 128, 129, 5000, 17_000]) {
       assert.deepEqual(server.numbers, [...Array(1000).keys()]);
       assert.ok(client.batches.every((batch) => batch.length === bytes));
       assert.equal(server.links.length, 1);
-      assert.deepEqual(client.told, ['up']);
+      assert.deepEqual(client.eventLog, ['up']);
     },
   );
 }
@@ -84,21 +84,18 @@ testEnds('delivers batches as plain Uint8Arrays, whose slice makes a copy', asyn
   assert.deepEqual([listening.counters.faults, dialling.counters.faults], [0, 0]);
 });
 
-testEnds(
-  'lets the receiver retain and modify a batch without affecting others',
-  async (t, ...kinds) => {
-    const { server, link } = await connected(t, ...kinds);
-    const sizes = [0, 1, 32, 33, 100, 128, 129, 500, 4000, 9000, 70_000];
-    const rounds = 20;
-    server.handle = (_link, batch) => batch.fill(server.batches.length % 251);
-    for (let round = 0; round < rounds; round++) for (const size of sizes) link.send(new Uint8Array(size).fill(255));
-    await until(() => server.batches.length === rounds * sizes.length, 'all batches have arrived');
-    for (const [index, batch] of server.batches.entries()) {
-      assert.equal(batch.length, sizes[index % sizes.length]);
-      assert.ok(batch.every((byte) => byte === (index + 1) % 251));
-    }
-  },
-);
+testEnds('lets the receiver retain and modify a batch without affecting others', async (t, ...kinds) => {
+  const { server, link } = await connected(t, ...kinds);
+  const sizes = [0, 1, 32, 33, 100, 128, 129, 500, 4000, 9000, 70_000];
+  const rounds = 20;
+  server.handle = (_link, batch) => batch.fill(server.batches.length % 251);
+  for (let round = 0; round < rounds; round++) for (const size of sizes) link.send(new Uint8Array(size).fill(255));
+  await until(() => server.batches.length === rounds * sizes.length, 'all batches have arrived');
+  for (const [index, batch] of server.batches.entries()) {
+    assert.equal(batch.length, sizes[index % sizes.length]);
+    assert.ok(batch.every((byte) => byte === (index + 1) % 251));
+  }
+});
 
 testEnds('carries batches of 16 MiB in both directions', async (t, ...kinds) => {
   const { client, link } = await connected(t, ...kinds, { handle: echo });
@@ -117,7 +114,7 @@ testZmqEnds('creates a new link when a peer sends again after its link was close
   server.links[1]!.close();
   server.links[0]!.close();
   assert.equal(listening.counters.droppedSends, 1);
-  assert.deepEqual(server.told, []);
+  assert.deepEqual(server.eventLog, []);
 });
 
 testEnds('delivers the last batches of a closing listener before reporting the link as down', async (t, ...kinds) => {
@@ -155,7 +152,7 @@ testEnds('close waits within the linger time for sent batches to be delivered', 
   await dialling.close();
   await until(() => server.batches.length === 1, 'the batch has arrived');
   assert.equal(server.batches[0]!.length, bytes);
-  assert.deepEqual(client.told, ['up']);
+  assert.deepEqual(client.eventLog, ['up']);
 });
 
 testEnds('connects once the peer starts listening', async (t, listens, dials) => {
@@ -172,6 +169,6 @@ testEnds('connects once the peer starts listening', async (t, listens, dials) =>
   await until(() => client.up, 'the link is up');
   link.send(numbered(2));
   await until(() => server.batches.length === 1, 'the batch has arrived');
-  assert.deepEqual([server.numbers, client.told], [[2], ['up']]);
+  assert.deepEqual([server.numbers, client.eventLog], [[2], ['up']]);
   assert.equal(dialling.counters.droppedSends, 1);
 });

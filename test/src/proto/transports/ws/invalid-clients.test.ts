@@ -26,13 +26,20 @@ async function listening(t: TestContext, options: WsTransportOptions = {}) {
   const link = transport(t, 'ws').dial(address, client);
   await until(() => client.up, 'a link is up');
   link.send(numbered(0));
-  const goesOn = async () => {
+  const assertStillWorks = async () => {
     const before = client.batches.length;
     link.send(numbered(before));
     await until(() => client.batches.length > before, 'the well-behaved link still works');
-    assert.deepEqual(client.told, ['up']);
+    assert.deepEqual(client.eventLog, ['up']);
   };
-  return { server, address, reasons, goesOn, counters: made.counters, port: Number(new URL(address).port) };
+  return {
+    server,
+    address,
+    reasons,
+    goesOn: assertStillWorks,
+    counters: made.counters,
+    port: Number(new URL(address).port),
+  };
 }
 
 /** Opens a WebSocket and records its error and close code. */
@@ -187,7 +194,7 @@ test('closing an accepted link closes its WebSocket after the batches already se
   socket.send(new Uint8Array(1));
   await until(() => seen.closed !== undefined, 'the WebSocket is closed');
   assert.deepEqual([seen.closed, got.map(({ length }) => length)], [1000, [90_000]]);
-  assert.deepEqual(server.told, []);
+  assert.deepEqual(server.eventLog, []);
 });
 
 test('a small batch does not pin the read buffer', async (t) => {

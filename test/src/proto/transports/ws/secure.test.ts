@@ -41,9 +41,9 @@ function dialsTrusting(t: TestContext, name: string, address: string) {
     { stdio: ['pipe', 'pipe', 'inherit'], env: { ...process.env, NODE_EXTRA_CA_CERTS: fileOf(`${name}.pem`) } },
   );
   t.after(() => child.kill('SIGKILL'));
-  const said: string[] = [];
-  child.stdout.on('data', (text) => said.push(String(text)));
-  return { child, said };
+  const output: string[] = [];
+  child.stdout.on('data', (text) => output.push(String(text)));
+  return { child, said: output };
 }
 
 test('wss: applies a renewed certificate to new connections and keeps existing ones', async (t) => {

@@ -9,7 +9,7 @@ const MAX_COMMAND = 65536;
 
 /** Records decoded frames as text. It halts after a fault, or when `halts` returns true. */
 class Owner implements FrameOwner {
-  readonly heard: string[] = [];
+  readonly received: string[] = [];
   readonly messages: Uint8Array[] = [];
   halted = false;
   ready = true;
@@ -19,32 +19,32 @@ class Owner implements FrameOwner {
   onMessage(batch: Uint8Array): void {
     assert.equal(Object.getPrototypeOf(batch), Uint8Array.prototype);
     this.messages.push(batch);
-    this.hear(`message ${Buffer.from(batch).toString('hex')}`);
+    this.record(`message ${Buffer.from(batch).toString('hex')}`);
   }
 
   onMultipart(): void {
-    this.hear('foreign');
+    this.record('foreign');
   }
 
   onCommand(body: Buffer): void {
-    this.hear(`command ${body.toString('hex')}`);
+    this.record(`command ${body.toString('hex')}`);
   }
 
   onFault(reason: string): void {
-    this.heard.push(`fault ${reason}`);
+    this.received.push(`fault ${reason}`);
     this.halted = true;
   }
 
-  private hear(what: string): void {
-    this.heard.push(what);
-    this.halted = this.halts(this.heard.length);
+  private record(what: string): void {
+    this.received.push(what);
+    this.halted = this.halts(this.received.length);
   }
 }
 
 /** Encoded frames and the events that decoding them should produce. */
 interface Piece {
   readonly bytes: Buffer;
-  readonly heard: readonly string[];
+  readonly received: readonly string[];
 }
 
 const body = (maxLength: number) => fc.uint8Array({ maxLength });
@@ -55,28 +55,28 @@ const flag = fc.constantFrom(0, LONG);
 const message = fc.tuple(flag, content).map(
   ([flags, bytes]): Piece => ({
     bytes: frame(flags, bytes),
-    heard: [`message ${Buffer.from(bytes).toString('hex')}`],
+    received: [`message ${Buffer.from(bytes).toString('hex')}`],
   }),
 );
 const command = fc.tuple(flag, content).map(
   ([flags, bytes]): Piece => ({
     bytes: frame(COMMAND | flags, bytes),
-    heard: [`command ${Buffer.from(bytes).toString('hex')}`],
+    received: [`command ${Buffer.from(bytes).toString('hex')}`],
   }),
 );
 /** Generates a multipart message of two to four frames, optionally with commands in between. */
 const foreign = fc
   .array(fc.tuple(flag, content, fc.option(command, { nil: undefined })), { minLength: 2, maxLength: 4 })
   .map((parts): Piece => {
-    const heard: string[] = [];
+    const received: string[] = [];
     const pieces = parts.flatMap(([flags, bytes, between], index) => {
       const last = index === parts.length - 1;
       const own = frame(flags | (last ? 0 : MORE), bytes.subarray(0, 400));
       if (last || between === undefined) return [own];
-      heard.push(...between.heard);
+      received.push(...between.received);
       return [own, between.bytes];
     });
-    return { bytes: Buffer.concat(pieces), heard: [...heard, 'foreign'] };
+    return { bytes: Buffer.concat(pieces), received: [...received, 'foreign'] };
   });
 const pieces = fc.array(fc.oneof(message, message, command, foreign), { maxLength: 12 });
 /** Generates positions at which to split a stream, in thousandths of its length. */
@@ -106,8 +106,8 @@ test('decodes frames split into arbitrary chunks, even if the owner halts at any
       const reader = new FrameReader(owner, MAX);
       for (const chunk of chunksOf(Buffer.concat(sent.map((piece) => piece.bytes)), at)) feed(reader, owner, chunk);
       assert.deepEqual(
-        owner.heard,
-        sent.flatMap((piece) => piece.heard),
+        owner.received,
+        sent.flatMap((piece) => piece.received),
       );
     }),
     { numRuns: 500 },
@@ -123,8 +123,8 @@ test('decodes frames delivered byte by byte', () => {
         assert.equal(reader.read(Buffer.of(byte)), 1);
       }
       assert.deepEqual(
-        owner.heard,
-        sent.flatMap((piece) => piece.heard),
+        owner.received,
+        sent.flatMap((piece) => piece.received),
       );
     }),
     { numRuns: 50 },
@@ -141,8 +141,8 @@ test('decodes arbitrary bytes to frames or a single fault, and never throws', ()
         const taken = reader.read(chunk);
         assert.equal(taken, halted ? 0 : chunk.length);
       }
-      const fault = owner.heard.findIndex((what) => what.startsWith('fault'));
-      assert.ok(fault < 0 || fault === owner.heard.length - 1);
+      const fault = owner.received.findIndex((what) => what.startsWith('fault'));
+      assert.ok(fault < 0 || fault === owner.received.length - 1);
     }),
     { numRuns: 500 },
   );
@@ -171,13 +171,17 @@ test('decodes nothing while the owner is halted', () => {
   const taken = reader.read(bytes);
   assert.equal(taken, 5);
   assert.equal(reader.read(bytes.subarray(taken)), 0);
-  assert.equal(owner.heard.length, 1);
+  assert.equal(owner.received.length, 1);
 });
 
 const faults: [string, Buffer, string][] = [
   ['a message one byte over the limit', frame(0, Buffer.alloc(MAX + 1)), `a message exceeds the limit of ${MAX} bytes`],
   ['the header of an oversized message', longHeader(0, BigInt(MAX + 1)), `a message exceeds the limit of ${MAX} bytes`],
-  ['a command one byte over the limit', longHeader(COMMAND, BigInt(MAX_COMMAND + 1)), `exceeds the limit of ${MAX_COMMAND} bytes`],
+  [
+    'a command one byte over the limit',
+    longHeader(COMMAND, BigInt(MAX_COMMAND + 1)),
+    `exceeds the limit of ${MAX_COMMAND} bytes`,
+  ],
   [
     'a multipart message whose total size is over the limit',
     Buffer.concat([frame(MORE, Buffer.alloc(MAX - 5)), frame(MORE, 'xxxxx'), frame(0, 'y')]),
@@ -194,8 +198,8 @@ for (const [what, bytes, reason] of faults) {
       const owner = new Owner();
       const reader = new FrameReader(owner, MAX);
       for (const chunk of [bytes.subarray(0, cut), bytes.subarray(cut), frame(0, 'later')]) reader.read(chunk);
-      assert.equal(owner.heard.length, 1);
-      assert.match(owner.heard[0]!, new RegExp(`^fault .*${reason}`));
+      assert.equal(owner.received.length, 1);
+      assert.match(owner.received[0]!, new RegExp(`^fault .*${reason}`));
     }
   });
 }
@@ -209,7 +213,7 @@ test('accepts messages and commands exactly at the size limit', () => {
   // The size of the earlier multipart message must not count towards this one.
   reader.read(Buffer.concat([frame(MORE, Buffer.alloc(MAX)), frame(0, '')]));
   assert.deepEqual(
-    owner.heard.map((what) => what.split(' ')[0]),
+    owner.received.map((what) => what.split(' ')[0]),
     ['message', 'foreign', 'command', 'foreign'],
   );
 });
@@ -219,7 +223,7 @@ test('checks a command inside a large multipart message against its own length o
   const reader = new FrameReader(owner, 10 * MAX_COMMAND);
   reader.read(Buffer.concat([frame(MORE, Buffer.alloc(2 * MAX_COMMAND)), frame(COMMAND, 'ping'), frame(0, 'x')]));
   assert.deepEqual(
-    owner.heard.map((what) => what.split(' ')[0]),
+    owner.received.map((what) => what.split(' ')[0]),
     ['command', 'foreign'],
   );
 });
@@ -228,7 +232,7 @@ test('rejects unknown frame flags', () => {
   for (let flags = 0; flags < 256; flags++) {
     const owner = new Owner();
     new FrameReader(owner, MAX).read(frame(flags, ''));
-    const [heard] = owner.heard;
+    const [heard] = owner.received;
     if (flags > (MORE | LONG | COMMAND)) assert.equal(heard, 'fault received a frame with unknown flags');
     else assert.ok(heard === undefined || !heard.startsWith('fault'), `${flags}`);
   }
@@ -240,7 +244,7 @@ test('accepts only commands before the handshake, and rejects even the header of
     owner.ready = false;
     const reader = new FrameReader(owner, MAX);
     reader.read(Buffer.concat([frame(COMMAND, 'c'), bytes]));
-    assert.deepEqual(owner.heard, ['command 63', 'fault the peer did not complete the handshake']);
+    assert.deepEqual(owner.received, ['command 63', 'fault the peer did not complete the handshake']);
   }
 });
 

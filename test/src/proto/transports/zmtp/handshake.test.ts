@@ -35,7 +35,7 @@ test('accepts later versions, the as-server flag and arbitrary padding in a gree
   assert.equal(greetingFault(odd), undefined);
 });
 
-const stranger = 'the peer does not use the ZeroMQ protocol';
+const notZeroMq = 'the peer does not use the ZeroMQ protocol';
 const insecure = 'the peer requires a security mechanism that is not enabled here';
 const wrong = (change: (bytes: Buffer) => void) => {
   const bytes = greeting();
@@ -44,9 +44,9 @@ const wrong = (change: (bytes: Buffer) => void) => {
 };
 
 const faults: [string, Buffer, string, number][] = [
-  ['HTTP', Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n'), stranger, 1],
-  ['an early version of ZMTP', Buffer.from([0x01, 0x00]), stranger, 1],
-  ['an invalid signature end', wrong((bytes) => bytes.fill(0, 9, 10)), stranger, 10],
+  ['HTTP', Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n'), notZeroMq, 1],
+  ['an early version of ZMTP', Buffer.from([0x01, 0x00]), notZeroMq, 1],
+  ['an invalid signature end', wrong((bytes) => bytes.fill(0, 9, 10)), notZeroMq, 10],
   ['version 2', greeting('NULL', [2, 0]), 'the peer uses a ZeroMQ version older than 4', 11],
   ['version 0', greeting('NULL', [0, 0]), 'the peer uses a ZeroMQ version older than 4', 11],
   ['the mechanism CURVE', greeting('CURVE'), insecure, 32],
@@ -99,7 +99,8 @@ test('rejects any other command in place of READY, and reports the reason of an 
   }
   assert.equal(readyFault(undefined), 'the peer did not complete the handshake');
   assert.equal(readyFault(read(command('ERROR', '\x07no room'))), 'the peer rejected the connection: no room');
-  for (const silent of ['\0', '']) assert.equal(readyFault(read(command('ERROR', silent))), 'the peer rejected the connection');
+  for (const silent of ['\0', ''])
+    assert.equal(readyFault(read(command('ERROR', silent))), 'the peer rejected the connection');
 });
 
 test('readCommand requires a complete, non-empty name', () => {

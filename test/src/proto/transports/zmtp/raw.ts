@@ -52,7 +52,7 @@ export const ping = (context: string): Buffer => command('PING', `\0\0${context}
 /** A raw socket that the test controls. It records the bytes it receives. */
 export class Raw {
   private readonly chunks: Buffer[] = [];
-  heardBytes = 0;
+  receivedBytes = 0;
   closed = false;
 
   constructor(readonly socket: Socket) {
@@ -63,15 +63,15 @@ export class Raw {
     });
     socket.on('data', (chunk: Buffer) => {
       this.chunks.push(chunk);
-      this.heardBytes += chunk.length;
+      this.receivedBytes += chunk.length;
     });
   }
 
-  say(...parts: Uint8Array[]): void {
+  write(...parts: Uint8Array[]): void {
     this.socket.write(Buffer.concat(parts));
   }
 
-  get heard(): Buffer {
+  get received(): Buffer {
     const all = Buffer.concat(this.chunks);
     this.chunks.splice(0, this.chunks.length, all);
     return all;
@@ -79,7 +79,7 @@ export class Raw {
 
   /** The complete frames received after the greeting and READY. */
   get frames(): { flags: number; body: Buffer }[] {
-    const { heard } = this;
+    const { received: heard } = this;
     const found: { flags: number; body: Buffer }[] = [];
     for (let at = 64; at + 2 <= heard.length; ) {
       const flags = heard[at]!;
@@ -96,7 +96,7 @@ export class Raw {
 }
 
 /** Opens a raw connection to a listener, without a handshake. */
-export async function knock(t: TestContext, address: string, more: Partial<NetConnectOpts> = {}): Promise<Raw> {
+export async function connectRaw(t: TestContext, address: string, more: Partial<NetConnectOpts> = {}): Promise<Raw> {
   const place = address.startsWith('ipc:')
     ? { path: address.slice('ipc://'.length) }
     : { host: '127.0.0.1', port: Number(address.split(':').at(-1)) };
@@ -109,18 +109,18 @@ export async function knock(t: TestContext, address: string, more: Partial<NetCo
 
 /** Opens a raw connection and completes the handshake as a DEALER. */
 export async function dealer(t: TestContext, address: string): Promise<Raw> {
-  const raw = await knock(t, address);
-  raw.say(greeting(), ready('DEALER'));
-  await until(() => raw.heardBytes > 64, 'the listener is ready');
+  const raw = await connectRaw(t, address);
+  raw.write(greeting(), ready('DEALER'));
+  await until(() => raw.receivedBytes > 64, 'the listener is ready');
   return raw;
 }
 
 /** Starts a raw server that passes each connection and its 0-based index to `meet`. Returns the address. */
-export async function pretend(t: TestContext, meet: (raw: Raw, count: number) => void): Promise<string> {
+export async function rawServer(t: TestContext, onConnection: (raw: Raw, count: number) => void): Promise<string> {
   let count = 0;
   const server = createServer((socket) => {
     t.after(() => socket.destroy());
-    meet(new Raw(socket), count++);
+    onConnection(new Raw(socket), count++);
   });
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');

@@ -13,13 +13,13 @@ const reads = fc.array(fc.oneof(fc.integer({ min: 0, max: 1000 }), fc.constantFr
 test('later reads never overwrite earlier ones', () => {
   fc.assert(
     fc.property(reads, (parts) => {
-      const room = new ReadBuffer();
+      const readBuffer = new ReadBuffer();
       const taken = parts.map((part, index) => {
-        const place = room.next();
+        const place = readBuffer.next();
         assert.ok(place.length >= 16 * 1024 && place.length <= 512 * 1024);
         const bytes = Math.max(1, Math.floor((place.length * part) / 1000));
         place.fill(index + 1, 0, bytes);
-        return { bytes, chunk: room.take(bytes) };
+        return { bytes, chunk: readBuffer.take(bytes) };
       });
       for (const [index, { bytes, chunk }] of taken.entries()) {
         assert.equal(chunk.length, bytes);
@@ -31,16 +31,16 @@ test('later reads never overwrite earlier ones', () => {
 });
 
 test('copies small reads to exactly sized buffers, and grows the slab up to a limit for full reads', () => {
-  const room = new ReadBuffer();
+  const readBuffer = new ReadBuffer();
   for (const bytes of [1, 100, 16 * 1024]) {
-    room.next().fill(7, 0, bytes);
-    assert.equal(room.take(bytes).buffer.byteLength, bytes);
+    readBuffer.next().fill(7, 0, bytes);
+    assert.equal(readBuffer.take(bytes).buffer.byteLength, bytes);
   }
   const sizes: number[] = [];
   for (let round = 0; round < 7; round++) {
-    const place = room.next();
+    const place = readBuffer.next();
     sizes.push(place.length / 1024);
-    room.take(place.length);
+    readBuffer.take(place.length);
   }
   assert.deepEqual(sizes, [64, 128, 256, 512, 512, 512, 512]);
 });
@@ -52,16 +52,16 @@ function readAll(
   stream: Buffer,
   parts: readonly number[],
   reader: FrameReader,
-  room: ReadBuffer,
+  readBuffer: ReadBuffer,
 ): Set<ArrayBufferLike> {
   const slabs = new Set<ArrayBufferLike>();
   for (let at = 0, turn = 0; at < stream.length; turn++) {
-    const place = room.next(reader);
+    const place = readBuffer.next(reader);
     assert.ok(place.length > 0);
     slabs.add(place.buffer);
     const most = Math.max(1, Math.floor((place.length * (parts[turn % parts.length] ?? 1000)) / 1000));
     const bytes = stream.copy(place, 0, at, Math.min(stream.length, at + most));
-    assert.equal(reader.read(room.take(bytes, reader)), bytes);
+    assert.equal(reader.read(readBuffer.take(bytes, reader)), bytes);
     at += bytes;
   }
   return slabs;
@@ -102,12 +102,12 @@ test('delivers messages intact for any sequence of read sizes', () => {
 
 test('at full speed, every message is a view into a slab of the maximum size', () => {
   const owner = new Kept();
-  const room = new ReadBuffer();
+  const readBuffer = new ReadBuffer();
   const reader = new FrameReader(owner, 1_000_000);
   const bytes = (count: number) => Buffer.concat(Array.from({ length: count }, () => frame(0, Buffer.alloc(200_000))));
-  readAll(bytes(20), [1000], reader, room);
+  readAll(bytes(20), [1000], reader, readBuffer);
   owner.messages.length = 0;
-  const slabs = readAll(bytes(50), [1000, 700, 300], reader, room);
+  const slabs = readAll(bytes(50), [1000, 700, 300], reader, readBuffer);
   assert.deepEqual(new Set([...slabs].map((slab) => slab.byteLength)), new Set([512 * 1024]));
   for (const message of owner.messages) assert.ok(slabs.has(message.buffer));
 });

@@ -22,7 +22,7 @@ test('subscriptions and consumers are accepted, iterated and closed in the same 
   await system.settle();
   const client = system.client();
   const readings: Reading[] = [client.subscribe(LIVE), client.consume(QUEUE, { group: 'g' })];
-  const told = readings.map(watch);
+  const eventLog = readings.map(watch);
   const accepted = Promise.all(readings.map((reading) => reading.accepted(AbortSignal.timeout(60_000))));
   await stored(system);
   await accepted;
@@ -38,7 +38,7 @@ test('subscriptions and consumers are accepted, iterated and closed in the same 
     assert.equal((await loop.next()).done, true);
   }
   assert.deepEqual(texts, ['live', 'stored']);
-  assert.deepEqual(told, [
+  assert.deepEqual(eventLog, [
     ['state live', 'state ended'],
     ['state active', 'state ended'],
   ]);
@@ -47,11 +47,11 @@ test('subscriptions and consumers are accepted, iterated and closed in the same 
 test('accepted() of subscriptions and consumers rejects in the same way on an abort or refusal', async () => {
   const system = await startQueueSystem({}, [{ code: LIVE }]);
   const client = system.client();
-  const giveUp = new AbortController();
+  const controller = new AbortController();
   const waiting = [client.subscribe(LIVE), client.consume(QUEUE, { group: 'g' })].map((reading) =>
-    assert.rejects(reading.accepted(giveUp.signal), { code: 'ABORTED' }),
+    assert.rejects(reading.accepted(controller.signal), { code: 'ABORTED' }),
   );
-  giveUp.abort();
+  controller.abort();
   await Promise.all(waiting);
   const subscription = client.subscribe(99);
   subscription.on('error', () => {});

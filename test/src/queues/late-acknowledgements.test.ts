@@ -27,7 +27,11 @@ test('a late ack, nack or throw for a timed-out delivery does not affect the red
     await settled(system, got[1]!.ack());
     ends[1]!();
     await system.advance(10);
-    assert.deepEqual([got[2]!.text(), got[2]!.deliveries], ['b', 1], 'a buffered message that no handler started does not count as delivered');
+    assert.deepEqual(
+      [got[2]!.text(), got[2]!.deliveries],
+      ['b', 1],
+      'a buffered message that no handler started does not count as delivered',
+    );
     await settled(system, got[2]!.ack());
     assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 0);
   }

@@ -19,7 +19,7 @@ test('a consumer without a group receives all messages of a memory queue whose s
   const provider = system.provider();
   const got: QueueMessage[] = [];
   const consumer = system.client().consume(RING, {}, (message) => void got.push(message));
-  const told = events(consumer);
+  const eventLog = events(consumer);
   await stored(system);
   await settled(system, provider.publishMany(RING, bodies('a', 'b', 'c')));
   await stored(system);
@@ -32,7 +32,7 @@ test('a consumer without a group receives all messages of a memory queue whose s
   await settled(system, provider.publishMany(RING, bodies('e', 'f')));
   await stored(system);
   assert.deepEqual(texts(got), ['a', 'b', 'c', 'd', 'e', 'f']);
-  assert.ok(told.includes('gap 0 history lost'), told.join());
+  assert.ok(eventLog.includes('gap 0 history lost'), eventLog.join());
 });
 
 test('a consumer without a group receives new messages after the store was wiped', async () => {
@@ -58,7 +58,7 @@ test('a consumer without a group that has received nothing misses no message whi
   const client = system.client();
   const got: QueueMessage[] = [];
   const consumer = client.consume(QUEUE, {}, (message) => void got.push(message));
-  const told = events(consumer);
+  const eventLog = events(consumer);
   await stored(system);
   (client.connection.session!.link as MemoryLink).cut();
   await system.settle();
@@ -69,7 +69,7 @@ test('a consumer without a group that has received nothing misses no message whi
   await settled(system, provider.publish(QUEUE, 'c'));
   await stored(system);
   assert.deepEqual(
-    [told, texts(got)],
+    [eventLog, texts(got)],
     [
       ['active', 'disconnected', 'active'],
       ['a', 'b', 'c'],

@@ -20,12 +20,12 @@ testEnds('an oversized batch closes only its own connection, which then reconnec
   await until(() => good.up, 'the other link is up');
   goodLink.send(numbered(1, 100_000));
   badLink.send(numbered(2, 100_001));
-  await until(() => bad.told.length === 3, 'the offending link has reconnected');
-  assert.deepEqual(bad.told, ['up', 'down: connection lost', 'up']);
+  await until(() => bad.eventLog.length === 3, 'the offending link has reconnected');
+  assert.deepEqual(bad.eventLog, ['up', 'down: connection lost', 'up']);
   badLink.send(numbered(3));
   goodLink.send(numbered(4));
   await until(() => good.batches.length === 2 && bad.batches.length === 1, 'both links work');
-  assert.deepEqual([good.numbers, bad.numbers, good.told], [[1, 4], [3], ['up']]);
+  assert.deepEqual([good.numbers, bad.numbers, good.eventLog], [[1, 4], [3], ['up']]);
   assert.ok(!server.numbers.includes(2));
 });
 
@@ -34,7 +34,7 @@ testEnds('an outgoing link reconnects after an oversized batch from the listener
   link.send(numbered(1));
   await until(() => server.links.length === 1, 'the listener has a link for the peer');
   server.links[0]!.send(numbered(2, 1001));
-  await until(() => client.told.length === 3, 'the link has reconnected');
+  await until(() => client.eventLog.length === 3, 'the link has reconnected');
   link.send(numbered(3));
   await until(() => server.links.length === 2, 'the listener has a new link for the peer');
   server.links[1]!.send(numbered(4, 1000));
@@ -42,35 +42,42 @@ testEnds('an outgoing link reconnects after an oversized batch from the listener
   assert.deepEqual(client.numbers, [4]);
 });
 
-testEnds('sending to a disconnected peer reports it once and does not block other peers (F32)', async (t, listens, dials) => {
-  const { listening, server, listener, client: stays, link: staying } = await connected(t, listens, dials);
-  const leaves = new Record();
-  const leaving = transport(t, dials).dial(listener.address, leaves);
-  await until(() => leaves.up, 'the other link is up');
-  staying.send(numbered(1));
-  await until(() => server.links.length === 1, 'the first peer has a link');
-  leaving.send(numbered(2));
-  await until(() => server.links.length === 2, 'the second peer has a link');
-  leaving.close();
-  // The ZeroMQ library reports a disconnect without identifying the peer, whereas a Node.js socket identifies it.
-  if (listens === 'zmq') await until(() => server.suspects > 0, 'the listener has reported an unidentified disconnect');
-  else await until(() => server.told.length > 0, 'the listener has reported the link as down');
-  const before = [...server.told];
-  const [first, second] = server.links as [Link, Link];
-  for (let i = 0; i < 10; i++) {
-    second.send(numbered(i));
-    assert.deepEqual(server.told, before, 'no event fires inside send');
-    first.send(numbered(i));
-  }
-  await until(() => stays.batches.length === 10 && server.told.length > 0, 'the connected peer has received all batches');
-  assert.deepEqual(server.told, ['down: unreachable']);
-  assert.deepEqual(stays.numbers, [...Array(10).keys()]);
-  assert.equal(listening.counters.unreachable, 1);
-  second.send(numbered(1));
-  second.close();
-  assert.deepEqual(server.told, ['down: unreachable']);
-  assert.ok(listening.counters.droppedSends >= 1);
-});
+testEnds(
+  'sending to a disconnected peer reports it once and does not block other peers (F32)',
+  async (t, listens, dials) => {
+    const { listening, server, listener, client: stays, link: staying } = await connected(t, listens, dials);
+    const leaves = new Record();
+    const leaving = transport(t, dials).dial(listener.address, leaves);
+    await until(() => leaves.up, 'the other link is up');
+    staying.send(numbered(1));
+    await until(() => server.links.length === 1, 'the first peer has a link');
+    leaving.send(numbered(2));
+    await until(() => server.links.length === 2, 'the second peer has a link');
+    leaving.close();
+    // The ZeroMQ library reports a disconnect without identifying the peer, whereas a Node.js socket identifies it.
+    if (listens === 'zmq')
+      await until(() => server.suspects > 0, 'the listener has reported an unidentified disconnect');
+    else await until(() => server.eventLog.length > 0, 'the listener has reported the link as down');
+    const before = [...server.eventLog];
+    const [first, second] = server.links as [Link, Link];
+    for (let i = 0; i < 10; i++) {
+      second.send(numbered(i));
+      assert.deepEqual(server.eventLog, before, 'no event fires inside send');
+      first.send(numbered(i));
+    }
+    await until(
+      () => stays.batches.length === 10 && server.eventLog.length > 0,
+      'the connected peer has received all batches',
+    );
+    assert.deepEqual(server.eventLog, ['down: unreachable']);
+    assert.deepEqual(stays.numbers, [...Array(10).keys()]);
+    assert.equal(listening.counters.unreachable, 1);
+    second.send(numbered(1));
+    second.close();
+    assert.deepEqual(server.eventLog, ['down: unreachable']);
+    assert.ok(listening.counters.droppedSends >= 1);
+  },
+);
 
 for (const dials of ['zmtp', 'zmq'] as const) {
   test(`coalesces many simultaneous disconnects into a few onSuspect calls [zmq listens, ${dials} dials]`, async (t) => {
@@ -83,7 +90,7 @@ for (const dials of ['zmtp', 'zmq'] as const) {
     for (const link of links) link.close();
     await until(() => server.suspects > 0, 'onSuspect was called');
     assert.ok(server.suspects <= 3, `${server.suspects} reports`);
-    assert.deepEqual(server.told, []);
+    assert.deepEqual(server.eventLog, []);
   });
 
   test(`reports each disconnected peer that had sent a batch [zmtp listens, ${dials} dials]`, async (t) => {
@@ -131,6 +138,6 @@ testEnds('reconnects to a peer that restarts three times at the same address (F3
     link.send(numbered(99));
   }
   assert.deepEqual(client.numbers, [0, 1, 2, 3]);
-  assert.deepEqual(client.told, Array(4).fill(['up', 'down: connection lost']).flat());
+  assert.deepEqual(client.eventLog, Array(4).fill(['up', 'down: connection lost']).flat());
   assert.equal(dialling.counters.droppedSends, 4);
 });

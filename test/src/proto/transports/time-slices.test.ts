@@ -6,16 +6,13 @@ const spin = (ms: number) => {
   for (const from = performance.now(); performance.now() - from < ms; );
 };
 
-testEnds(
-  'ends the receive step after each expensive batch, so that timers can run',
-  async (t, ...kinds) => {
-    const { server, link } = await connected(t, ...kinds, { handle: () => spin(30) });
-    for (let count = 0; count < 20; count++) link.send(new Uint8Array(200));
-    await until(() => server.batches.length === 20, 'all batches have arrived');
-    await until(() => server.steps.length === 20, 'each batch had its own step');
-    assert.ok(server.steps.every((batches) => batches === 1));
-  },
-);
+testEnds('ends the receive step after each expensive batch, so that timers can run', async (t, ...kinds) => {
+  const { server, link } = await connected(t, ...kinds, { handle: () => spin(30) });
+  for (let count = 0; count < 20; count++) link.send(new Uint8Array(200));
+  await until(() => server.batches.length === 20, 'all batches have arrived');
+  await until(() => server.steps.length === 20, 'each batch had its own step');
+  assert.ok(server.steps.every((batches) => batches === 1));
+});
 
 testEnds('runs timers between consecutive full receive steps', async (t, ...kinds) => {
   const { server, link } = await connected(t, ...kinds, { listening: { stepBatches: 4 } });
