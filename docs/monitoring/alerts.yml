@@ -7,7 +7,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: The dispatcher at {{ $labels.instance }} does not answer.
+          summary: The dispatcher at {{ $labels.instance }} is not responding.
 
       - alert: TrunklineSourceStale
         expr: trunkline_streams{status="stale"} > 0
@@ -15,7 +15,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} streams of {{ $labels.service }} have old data: their provider is silent or gone."
+          summary: "{{ $value }} streams of {{ $labels.service }} are stale because their provider is disconnected or unresponsive."
           action: trunkline streams --columns code,params,subscribers,since,reason --where 'status == "stale"'
 
       - alert: TrunklineNoProvider
@@ -24,7 +24,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} requests for {{ $labels.service }} wait: nobody provides it."
+          summary: "{{ $value }} requests for {{ $labels.service }} are waiting because no provider is available."
           action: trunkline providers
 
       - alert: TrunklineSubscriberBehind
@@ -33,7 +33,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} subscribers have been too slow for 5 minutes."
+          summary: "{{ $value }} subscribers have been lagging for 5 minutes."
           action: trunkline sessions --where behind --sort -outboxBytes
 
       - alert: TrunklineResponsesLost
@@ -41,7 +41,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Subscribers of {{ $labels.service }} did not get {{ $value | humanize }} responses in 5 minutes."
+          summary: "Subscribers of {{ $labels.service }} lost {{ $value | humanize }} responses in the last 5 minutes."
           action: trunkline sessions --where 'lost > 0' --sort -lost
 
       - alert: TrunklineQueueStuck
@@ -52,5 +52,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The oldest message of {{ $labels.queue }} is {{ $value | humanizeDuration }} old, and messages wait."
+          summary: "The oldest message in {{ $labels.queue }} is {{ $value | humanizeDuration }} old, and a consumer group has a backlog."
           action: trunkline queues

@@ -1,4 +1,4 @@
-# Prometheus for one dispatcher on the same machine: prometheus --config.file=prometheus.yml
+# Scrapes one local dispatcher. Run with: prometheus --config.file=prometheus.yml
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -10,6 +10,6 @@ scrape_configs:
   - job_name: trunkline
     static_configs:
       - targets: ["127.0.0.1:7480"]
-    # with "tokens" in the dispatcher's configuration:
+    # If the dispatcher requires authentication, provide a token:
     # authorization:
     #   credentials_file: token
