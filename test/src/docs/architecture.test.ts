@@ -5,33 +5,32 @@ import { test } from 'node:test';
 import { rateDefaults, serviceDefaults, sessionDefaults } from '@trunkline/dispatcher';
 import { filesUnder, read, root, rows, section } from './repository.js';
 
-const document = read('docs/architecture.md');
 const namesIn = (cell: string): string[] => [...cell.matchAll(/`([^`]+)`/g)].map(([, name]) => name!);
-const listed = rows(section(document, '## Folders and files'), /^`/).flatMap(([cell]) => namesIn(cell!));
+const listed = rows(section(read('docs/architecture.md'), '## Modules'), /^`/).flatMap(([cell]) => namesIn(cell!));
 
-test('what the list of files names exists', () => {
+test('every folder in the module table exists and is listed once', () => {
   assert.deepEqual(
     listed.filter((path) => !existsSync(join(root, path))),
     [],
   );
-  assert.equal(new Set(listed).size, listed.length, 'each once');
+  assert.equal(new Set(listed).size, listed.length, 'a folder is listed twice');
 });
 
-test('every folder of the sources has its row in docs/architecture.md', () => {
+test('every source module has a row in docs/architecture.md', () => {
   const packages = ['proto', 'dispatcher', 'publisher-sdk', 'subscriber-sdk', 'cli'];
   const sources = packages.flatMap((folder) => filesUnder(`${folder}/src`, '.ts'));
-  // a folder within a room is part of the room's row; in the packages with rooms each room has its own
-  const rooms = sources.map((path) => /^(?:proto|dispatcher)\/src\/(?:[^/]+\/)?|^[^/]+\/src\//.exec(path)![0]);
+  // Only the top-level folders of proto and dispatcher are modules. Other packages have one row each.
+  const modules = sources.map((path) => /^(?:proto|dispatcher)\/src\/(?:[^/]+\/)?|^[^/]+\/src\//.exec(path)![0]);
   assert.deepEqual(
-    [...new Set(rooms)].filter((room) => !listed.includes(room)),
+    [...new Set(modules)].filter((folder) => !listed.includes(folder)),
     [],
   );
 });
 
-test('the table of rules names every rule, and files and tests that exist', () => {
+test('the rules table lists every rule and refers only to existing files and tests', () => {
   const sources = filesUnder('dispatcher/src', '.ts').concat(filesUnder('proto/src', '.ts'));
   const tests = filesUnder('test/src', '.test.ts');
-  const table = rows(section(document, '## Rules'), /^\d+ /);
+  const table = rows(section(read('docs/internals-dispatcher.md'), '## Rules'), /^\d+ /);
   assert.deepEqual(
     table.map(([rule]) => Number.parseInt(rule!, 10)),
     [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14],
@@ -52,13 +51,13 @@ test('the table of rules names every rule, and files and tests that exist', () =
   }
 });
 
-test('every option in the table of bounds exists', () => {
-  const options = rows(section(document, '## What is bounded'), /./).flatMap(([, bound]) => namesIn(bound ?? ''));
+test('every configuration key in docs/limits.md exists', () => {
+  const options = rows(read('docs/limits.md'), /./).flatMap(([, key]) => namesIn(key ?? ''));
   const session = Object.keys(sessionDefaults).map((name) => `session.${name}`);
   const service = Object.keys(serviceDefaults).map((name) => `services.${name}`);
   const limits = Object.keys(serviceDefaults.limits).map((name) => `services.limits.${name}`);
   const rates = Object.keys(rateDefaults).map((name) => `limits.${name}`);
-  const known = new Set([...session, ...service, ...limits, ...rates, 'drain', 'maxBatchBytes']);
+  const known = new Set([...session, ...service, ...limits, ...rates, 'drain']);
   assert.ok(options.length >= 10);
   assert.deepEqual(
     options.filter((name) => !known.has(name)),

@@ -5,9 +5,12 @@ import { existsSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { test } from 'node:test';
 import { checkFiles, formatChecks, readConfiguration } from '@trunkline/dispatcher';
+import { errorCodes } from '@trunkline/proto';
 import { filesUnder, read, root, rows, section } from './repository.js';
 
-test('every configuration file that is shipped loads without a problem', async () => {
+const pages = filesUnder('docs', '.md');
+
+test('every shipped configuration file is valid', async () => {
   const files = filesUnder('config', '.json').filter((path) => !path.endsWith('trunkline.schema.json'));
   assert.ok(files.length >= 3);
   assert.deepEqual(formatChecks(await checkFiles(files.map((file) => join(root, file)))), []);
@@ -16,7 +19,7 @@ test('every configuration file that is shipped loads without a problem', async (
   }
 });
 
-test('docs/command-line.md has the exit codes and every command of the command line', async () => {
+test('docs/command-line.md lists every command and exit code', async () => {
   const document = read('docs/command-line.md');
   const cli = join(root, 'cli', 'bin', 'trunkline.js');
   const help = async (...args: string[]) => {
@@ -35,14 +38,14 @@ test('docs/command-line.md has the exit codes and every command of the command l
     rows(section(document, '## Exit codes'), /^\d/).map(([code]) => code),
     codes,
   );
-  const listed = rows(document, /^[a-z]/).flatMap(([, cell]) =>
+  const listed = rows(section(document, '## Commands'), /./).flatMap(([, cell]) =>
     [...cell!.matchAll(/`([a-z]+)`/g)].map(([, name]) => name!),
   );
   const commands = [...text.matchAll(/^ {2}([a-z]+) {2,}/gm)].map(([, name]) => name!);
   assert.deepEqual(listed.sort(), commands.sort());
 });
 
-test('what the documents link to exists, and so do the headings', () => {
+test('every link in the documentation points to an existing file and heading', () => {
   const anchors = (path: string) =>
     [...read(path).matchAll(/^#+ (.+)$/gm)].map(([, heading]) =>
       heading!
@@ -50,7 +53,8 @@ test('what the documents link to exists, and so do the headings', () => {
         .replaceAll(/[^\p{L}\p{N} -]/gu, '')
         .replaceAll(' ', '-'),
     );
-  const documents = ['README.md', 'CONTRIBUTING.md', 'CHANGELOG.md', 'proto/PROTOCOL.md', ...filesUnder('docs', '.md')];
+  const readmes = ['cli', 'dispatcher', 'proto', 'publisher-sdk', 'subscriber-sdk'].map((name) => `${name}/README.md`);
+  const documents = ['README.md', 'CONTRIBUTING.md', 'CHANGELOG.md', 'proto/PROTOCOL.md', ...readmes, ...pages];
   for (const document of documents) {
     for (const [, link] of read(document).matchAll(/\]\(([^)\s]+)\)/g)) {
       if (/^https?:/.test(link!)) continue;
@@ -60,4 +64,19 @@ test('what the documents link to exists, and so do the headings', () => {
       if (anchor !== undefined) assert.ok(anchors(target).includes(anchor), `${document} links to ${link}`);
     }
   }
+});
+
+test('the README and the index of the manual link to every page', () => {
+  const [readme, index] = [read('README.md'), read('docs/README.md')];
+  for (const page of pages) {
+    assert.ok(readme.includes(`(${page})`), `README.md does not link to ${page}`);
+    if (page === 'docs/README.md') continue;
+    assert.ok(index.includes(`(${page.slice('docs/'.length)})`), `docs/README.md does not link to ${page}`);
+  }
+});
+
+test('docs/errors.md gives a cause and a remedy for every error code', () => {
+  const table = rows(read('docs/errors.md'), /^`[A-Z_]+`$/);
+  assert.deepEqual(table.map(([code]) => code!.replaceAll('`', '')).sort(), Object.keys(errorCodes).sort());
+  for (const [code, cause, remedy] of table) assert.ok(cause && remedy, `${code} lacks a cause or a remedy`);
 });

@@ -1,4 +1,4 @@
-// Does what the README says, as a new user would: every command and every program, in the order in which they stand.
+// Runs every command and program in the README in order, as a new user would.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -11,15 +11,15 @@ import { copyRepository, gitAddressOf } from '../support/repository-copy.js';
 
 type Step = { readonly command: string } | { readonly file: string; readonly program: string };
 
-/** Commands that go on, each with what it has shown when the next step can begin. All others end with 0. */
-const lasting: Readonly<Record<string, RegExp>> = {
+/** Long-running commands and the output that signals readiness. All other commands must exit with code 0. */
+const longRunning: Readonly<Record<string, RegExp>> = {
   'npm start': /dispatcher at tcp:/,
   'node provide.mjs': /^/,
   'node subscribe.mjs': /(ACME \d+\.\d\d\n){3}/,
   'npx trunkline dispatcher': /dispatcher started/,
 };
 
-/** A program stands in a block below the text that names its file; each line of a shell block is a command. */
+/** Extracts one command per line of each shell block, and each program with the file name that precedes it. */
 export function stepsOf(markdown: string): Step[] {
   const steps: Step[] = [];
   let file: string | undefined;
@@ -33,7 +33,7 @@ export function stepsOf(markdown: string): Step[] {
           .map((command) => ({ command })),
       );
     else if (language === 'js') {
-      assert.ok(file, `nothing says how the file of this program is called:\n${code}`);
+      assert.ok(file, `the README does not name the file for this program:\n${code}`);
       steps.push({ file, program: code! });
     }
     file = /`([\w-]+\.mjs)`/.exec(part)?.[1];
@@ -42,8 +42,8 @@ export function stepsOf(markdown: string): Step[] {
 }
 
 /**
- * Gives a copy of the repository what `npm ci` would: the libraries, and what was built. The packages of the repository are
- * links within the copy: a link to the original would make two types of each class, which a build of the copy refuses.
+ * Simulates `npm ci` in a copy of the repository by linking the dependencies and copying the build output. Workspace
+ * links point into the copy, because links to the original would duplicate class types and break the build.
  */
 function install(folder: string): void {
   const own = '@trunkline';
@@ -72,17 +72,17 @@ function start(context: TestContext, command: string, cwd: string): RunningComma
 }
 
 /**
- * Follows the document from a fresh copy of the repository to the project of one's own, on a port that is free.
- * `whole`: installs for real, which takes minutes; otherwise what is installed here serves.
+ * Runs the README's steps in a fresh copy of the repository, on a free port.
+ * @param realInstall Whether to run npm's installation, which takes minutes, instead of reusing local dependencies.
  */
-export async function follow(context: TestContext, markdown: string, whole: boolean): Promise<string[]> {
+export async function follow(context: TestContext, markdown: string, realInstall: boolean): Promise<string[]> {
   const clone = copyRepository(context);
   const port = String(await freePort());
   const moved = (text: string) => text.replaceAll('7400', port);
   for (const file of ['config/demo.json', ...readdirSync(join(clone, 'cli/init')).map((name) => `cli/init/${name}`)]) {
     writeFileSync(join(clone, file), moved(readFileSync(join(clone, file), 'utf8')));
   }
-  if (!whole) install(clone);
+  if (!realInstall) install(clone);
   let folder = clone;
   let running: RunningCommand[] = [];
   const done: string[] = [];
@@ -94,15 +94,15 @@ export async function follow(context: TestContext, markdown: string, whole: bool
     const { command } = step;
     done.push(command);
     if (command.startsWith('npm install git+')) {
-      // from here on it is a project of one's own; the same port serves again
+      // The remaining steps run in a new project, so the demo must release its port.
       for (const each of running) process.kill(-each.pid, 'SIGTERM');
       await Promise.all(running.map(({ exited }) => exited));
       running = [];
       folder = temporaryFolder(context);
       writeFileSync(join(folder, 'package.json'), '{}');
     }
-    const last = start(context, adapted(command, clone, whole), folder);
-    const shows = lasting[command.replace(/^npm ci && /, '')];
+    const last = start(context, adapted(command, clone, realInstall), folder);
+    const shows = longRunning[command.replace(/^npm ci && /, '')];
     if (shows === undefined) assert.equal(await last.exited, 0, `${command}\n${last.out}\n${last.err}`);
     else {
       await last.until(() => shows.test(last.out + last.err), `${command} shows ${shows}`);
@@ -112,12 +112,12 @@ export async function follow(context: TestContext, markdown: string, whole: bool
   return done;
 }
 
-/** What is run instead of a command: the tests would run this one again, and installing takes its time. */
-function adapted(command: string, clone: string, whole: boolean): string {
+/** Replaces slow installation commands, and narrows `npm test` so that the README test does not run itself. */
+function adapted(command: string, clone: string, realInstall: boolean): string {
   if (command.startsWith('npm install git+')) {
-    if (whole) return `npm install --prefer-offline ${gitAddressOf(clone)}`;
+    if (realInstall) return `npm install --prefer-offline ${gitAddressOf(clone)}`;
     return `mkdir -p node_modules/.bin && ln -s ${clone} node_modules/trunkline && ln -s ../trunkline/cli/bin/trunkline.js node_modules/.bin/trunkline`;
   }
-  const shorter = whole ? command : command.replace('npm ci && ', '');
+  const shorter = realInstall ? command : command.replace('npm ci && ', '');
   return shorter.replace(/npm test$/, 'npm test -- proto/id-map');
 }

@@ -17,41 +17,41 @@ import { filesUnder, read, rows, section } from './repository.js';
 
 const document = read('proto/PROTOCOL.md');
 
-test('every header field stands in PROTOCOL.md §3.1 with its offset and size, and no other', () => {
+test('PROTOCOL.md §3.1 lists exactly the header fields, with their offsets and sizes', () => {
   const sizes: Record<string, number> = { u8: 1, u16: 2, u32: 4, u64: 8 };
   const written = rows(section(document, '### 3.1 Header'), /^\d+$/);
   assert.deepEqual(Object.fromEntries(written.map(([offset, , field]) => [field, Number(offset)])), OFFSET);
   let end = 0;
   for (const [offset, type] of written) {
-    assert.equal(Number(offset), end, 'no hole between the fields');
+    assert.equal(Number(offset), end, 'the header fields are not contiguous');
     end += sizes[type!]!;
   }
   assert.equal(end, HEADER_BYTES);
 });
 
-test('the bytes of the example in §3.1 are what the encoder writes', () => {
+test('the example in §3.1 matches the output of the encoder', () => {
   const example = /```\n([0-9a-f ]+)\n/.exec(section(document, '### 3.1 Header'))![1]!;
   const header = { type: Type.RESPONSE, flags: Flag.FINAL, code: 1001, line: 12, sequence: 42, generation: 3 };
   assert.equal(example.replaceAll(' ', ''), toHex(encodeMessage(header, {})));
 });
 
-test('every message type stands in §4 with its number, and no other', () => {
+test('§4 lists exactly the message types, with their numbers', () => {
   const written = rows(section(document, '## 4 Message types'), /^\d+$/).map(([type, name]) => [name, Number(type)]);
   assert.deepEqual(Object.fromEntries(written), Type);
-  assert.match(document, new RegExp(`\\| ${FIRST_APPLICATION_TYPE}\\.\\.255 \\| of the application`));
+  assert.match(document, new RegExp(`\\| ${FIRST_APPLICATION_TYPE}\\.\\.255 \\| application-defined`));
   const data = Object.values(Type).filter(isData);
-  assert.deepEqual(data, [Type.RESPONSE, Type.PUBLISH], 'what §4 calls data');
+  assert.deepEqual(data, [Type.RESPONSE, Type.PUBLISH], 'the data message types differ from §4');
 });
 
-test('every flag stands in §3.2 with its value, and no other', () => {
+test('§3.2 lists exactly the flags, with their values', () => {
   const written = rows(section(document, '### 3.2 Flags'), /^\d+$/).map(([value, name]) => [name, Number(value)]);
   assert.deepEqual(Object.fromEntries(written), Flag);
 });
 
-test('every fault of a header stands in §3.4, in the order in which they are found', () => {
+test('§3.4 lists the header faults in the order in which they are checked', () => {
   const written = rows(section(document, '### 3.4 Batches'), /^`/).map(([name]) => name!.replaceAll('`', ''));
   const valid = encodeMessage({ type: Type.RESPONSE });
-  const spoil: Record<string, (bytes: Uint8Array) => void> = {
+  const corruptions: Record<string, (bytes: Uint8Array) => void> = {
     reserved: (bytes) => bytes.fill(1, OFFSET.reserved),
     meta: (bytes) => bytes.fill(1, OFFSET.meta, OFFSET.reserved),
     sequence: (bytes) => bytes.fill(255, OFFSET.sequence, OFFSET.generation),
@@ -59,36 +59,36 @@ test('every fault of a header stands in §3.4, in the order in which they are fo
     type: (bytes) => bytes.fill(0, OFFSET.type, OFFSET.type + 1),
     version: (bytes) => bytes.fill(2, OFFSET.version, OFFSET.version + 1),
   };
-  // spoiled one after the other from the last fault to the first, the newest is the one that is found
+  // Faults are added from the last checked to the first, so each new fault hides the earlier ones.
   const bytes = valid.slice();
-  const found = Object.entries(spoil).map(([, change]) => {
+  const found = Object.entries(corruptions).map(([, change]) => {
     change(bytes);
     return headerFault(bytes, 0, bytes.length, 100);
   });
-  assert.deepEqual(found, Object.keys(spoil));
+  assert.deepEqual(found, Object.keys(corruptions));
   assert.equal(headerFault(bytes, 0, bytes.length, 31), 'tooLarge');
   bytes[OFFSET.length] = 33;
   assert.equal(headerFault(bytes, 0, bytes.length, 31), 'length');
   assert.equal(headerFault(bytes, 0, 31, 31), 'short');
-  assert.deepEqual(written, ['short', 'length', 'tooLarge', ...Object.keys(spoil).reverse()]);
+  assert.deepEqual(written, ['short', 'length', 'tooLarge', ...Object.keys(corruptions).reverse()]);
 });
 
-test('every error code stands in §8 and no other, with its meaning', () => {
+test('§8 lists exactly the error codes, with their default messages', () => {
   const written = rows(section(document, '## 8 Errors'), /^`[A-Z_]+`$/);
   const names = written.map(([name]) => name!.replaceAll('`', ''));
   assert.deepEqual(names, Object.keys(errorCodes));
   for (const [name, , , meaning] of written) {
     const own = errorCodes[name!.replaceAll('`', '') as keyof typeof errorCodes];
-    assert.ok(meaning!.includes(own), `${name}: "${meaning}" does not say "${own}"`);
+    assert.ok(meaning!.includes(own), `${name}: "${meaning}" does not contain "${own}"`);
   }
 });
 
-test('every protobuf message of the schema has its place in the document, and every payload named there exists', () => {
+test('the specification mentions every protobuf message and names only existing payloads', () => {
   const schema = protobuf.loadSync(schemaPath).lookup('trunkline') as protobuf.Namespace;
   const declared = schema.nestedArray.filter((one) => one instanceof protobuf.Type).map((one) => one.name);
-  const inside = ['Value', 'Start'];
+  const nested = ['Value', 'Start'];
   for (const name of declared) {
-    if (!inside.includes(name)) assert.ok(document.includes(`\`${name}\``), `${name} is not in PROTOCOL.md`);
+    if (!nested.includes(name)) assert.ok(document.includes(`\`${name}\``), `${name} is not in PROTOCOL.md`);
   }
   const payloads = rows(section(document, '## 4 Message types'), /^\d+$/).flatMap((cells) =>
     [...(cells[4] ?? '').matchAll(/`([A-Z]\w+)`/g)].map(([, name]) => name!),
@@ -99,7 +99,7 @@ test('every protobuf message of the schema has its place in the document, and ev
   );
 });
 
-test('the requirements are numbered from 1 on, each once, and what cites a section or a requirement cites one that exists', () => {
+test('requirements are numbered consecutively, and every cited section and requirement exists', () => {
   const numbers = [...document.matchAll(/\*\*(?:[^*]*\. )?M-(\d+)\*\*/g)].map(([, number]) => Number(number));
   assert.deepEqual(
     numbers,
@@ -124,7 +124,7 @@ test('the requirements are numbered from 1 on, each once, and what cites a secti
   );
 });
 
-test('the fourteen rules are there, in order', () => {
+test('§7.1 lists the fourteen rules in order', () => {
   const rules = [...section(document, '### 7.1 The rules').matchAll(/^(\d+)\. \*\*/gm)].map(([, number]) =>
     Number(number),
   );

@@ -5,7 +5,7 @@ import { follow } from './follow-readme.js';
 import { read } from './repository.js';
 
 test(
-  'the README does what it says, from a fresh folder, with real installations',
+  'the README commands work in a fresh clone with real installations',
   requires('npm-registry', 'git', 'bash', 'coreutils'),
   async (t) => {
     const commands = await follow(t, read('README.md'), true);

@@ -2,14 +2,14 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, relative } from 'node:path';
 
-/** The folder that holds `package.json`, wherever the tests run. */
+/** Absolute path of the repository root, independent of the working directory. */
 export const root = join(dirname(createRequire(import.meta.url).resolve('@trunkline/proto')), '..', '..');
 
 export const read = (path: string): string => readFileSync(join(root, path), 'utf8');
 
 const skipped = new Set(['node_modules', 'dist', 'generated', 'coverage', '.git']);
 
-/** Files below a folder of the repository, as paths from its root with forward slashes. */
+/** Lists the files under a folder recursively, as repository-relative paths with forward slashes. */
 export function filesUnder(folder: string, ending: string): string[] {
   const found: string[] = [];
   const walk = (path: string) => {
@@ -26,7 +26,7 @@ export function filesUnder(folder: string, ending: string): string[] {
   return found.sort();
 }
 
-/** The cells of the rows of a Markdown table whose first cell matches. */
+/** Returns the cells of every Markdown table row whose first cell matches the pattern. */
 export function rows(markdown: string, first: RegExp): string[][] {
   return markdown
     .split('\n')
@@ -40,7 +40,7 @@ export function rows(markdown: string, first: RegExp): string[][] {
     .filter((cells) => first.test(cells[0]!));
 }
 
-/** The text of a section: from its heading to the next one of the same or a higher level. */
+/** Returns the text between a Markdown heading and the next heading of the same or a higher level. */
 export function section(markdown: string, heading: string): string {
   const level = /^#+/.exec(heading)![0].length;
   const start = markdown.indexOf(`\n${heading}`);
@@ -50,7 +50,7 @@ export function section(markdown: string, heading: string): string {
   return next === null ? rest : rest.slice(0, next.index);
 }
 
-/** What a file imports at run time or for its types. */
+/** Returns the module specifiers that a file imports, including type-only imports. */
 export function importsOf(path: string): string[] {
   const text = withoutComments(read(path));
   const found = text.matchAll(

@@ -8,14 +8,13 @@ import { type TestContext, test } from 'node:test';
 import { withoutWaiting } from '../support/command.js';
 import { startLocalDaemon } from '../support/local-daemon.js';
 import { until } from '../support/wait.js';
-import { read, root } from './repository.js';
+import { filesUnder, read, root } from './repository.js';
 
-const programs = read('docs/programs.md');
 const ADDRESS = 'tcp://127.0.0.1:7400';
 
-/** Type-checks the snippets as an application would have them, strictly, and compiles them; returns their folder. */
+/** Compiles the snippets in strict mode, as an application would, and returns their output folder. */
 async function compile(t: TestContext, snippets: readonly string[]): Promise<string> {
-  // inside of the repository, where its packages are found
+  // The snippets must be inside the repository to resolve the `trunkline` package.
   const parent = join(root, 'test', 'dist', 'snippets');
   await mkdir(parent, { recursive: true });
   const folder = await mkdtemp(join(parent, 'readme-'));
@@ -46,7 +45,41 @@ function run(t: TestContext, file: string): { child: ChildProcess; output: () =>
   return { child, output: () => output };
 }
 
-test('every TypeScript snippet of docs/programs.md compiles and runs against a dispatcher', async (t) => {
+const snippetsOf = (page: string) => [...read(page).matchAll(/^```ts\n([\s\S]*?)^```/gm)].map(([, code]) => code!);
+
+/** Compiles and runs the only snippet of a page, and returns its output after it exits successfully. */
+async function outputOf(t: TestContext, page: string, address = ADDRESS): Promise<string> {
+  const snippets = snippetsOf(page);
+  assert.equal(snippets.length, 1, page);
+  const folder = await compile(t, [snippets[0]!.replaceAll(ADDRESS, address)]);
+  const { child, output } = run(t, join(folder, 'snippet-0.mjs'));
+  const [exit] = await once(child, 'close');
+  assert.equal(exit, 0, output());
+  return output();
+}
+
+test('only the pages covered by this file contain runnable TypeScript snippets', () => {
+  assert.deepEqual(
+    filesUnder('docs', '.md').filter((page) => snippetsOf(page).length > 0),
+    ['docs/embedding.md', 'docs/providers.md', 'docs/queues.md', 'docs/subscribers.md'],
+  );
+});
+
+test('the embedding example starts a dispatcher, gets a response and exits', async (t) => {
+  assert.match(await outputOf(t, 'docs/embedding.md'), /\{ price: 42 \}/);
+});
+
+test('the queue example publishes and consumes a message with the configuration on its page', async (t) => {
+  const configuration = JSON.parse(/^```json\n([\s\S]*?)^```/m.exec(read('docs/queues.md'))![1]!) as object;
+  const { daemon } = await startLocalDaemon(t, {
+    ...configuration,
+    listen: ['tcp://127.0.0.1:*'],
+    log: { level: 'error' },
+  });
+  assert.equal(await outputOf(t, 'docs/queues.md', daemon.dispatcher.addresses[0]!), '{ order: 7 }\n');
+});
+
+test('the provider and subscriber examples compile and run against a dispatcher', async (t) => {
   const { services } = JSON.parse(read('config/demo.json')) as { services: { kind?: string }[] };
   const { daemon } = await startLocalDaemon(t, {
     listen: ['tcp://127.0.0.1:*'],
@@ -54,9 +87,10 @@ test('every TypeScript snippet of docs/programs.md compiles and runs against a d
     log: { level: 'error' },
   });
   const address = daemon.dispatcher.addresses[0]!;
-  const snippets = [...programs.matchAll(/^```ts\n([\s\S]*?)^```/gm)].map(([, code]) => code!);
+  const snippets = ['docs/providers.md', 'docs/subscribers.md'].flatMap(snippetsOf);
   assert.ok(snippets.length >= 3);
-  for (const snippet of snippets) assert.ok(snippet.includes(ADDRESS), 'a snippet says where it connects to');
+  for (const snippet of snippets)
+    assert.ok(snippet.includes(ADDRESS), 'a snippet does not connect to the demo address');
   const folder = await compile(
     t,
     snippets.map((snippet) => snippet.replaceAll(ADDRESS, address)),
@@ -66,7 +100,7 @@ test('every TypeScript snippet of docs/programs.md compiles and runs against a d
 
   const providers = compiled.filter(({ snippet }) => isProvider(snippet)).map(({ file }) => run(t, file));
   const ready = () => [...daemon.dispatcher.peers.values()].filter(({ provider }) => provider !== undefined).length;
-  await until(() => ready() === providers.length, 'the providers have offered');
+  await until(() => ready() === providers.length, 'all providers have offered their codes');
   for (const { file, snippet } of compiled.filter(({ snippet }) => !isProvider(snippet))) {
     const { child, output } = run(t, file);
     const [exit] = await once(child, 'close');
@@ -77,5 +111,5 @@ test('every TypeScript snippet of docs/programs.md compiles and runs against a d
     assert.equal(child.exitCode, null, output());
     assert.equal(withoutWaiting(output()), '');
   }
-  await until(() => daemon.dispatcher.registry.streamCount === 0, 'nothing is left of the snippets');
+  await until(() => daemon.dispatcher.registry.streamCount === 0, 'all streams have ended');
 });
