@@ -1,4 +1,4 @@
-// Draws what a run measured: `node bench/chart.mjs RESULT.json CHART.svg`.
+// Draws a benchmark result as an SVG bar chart: `node bench/chart.mjs RESULT.json CHART.svg`.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { amount } from './lib/report.mjs';
 
@@ -25,16 +25,19 @@ const colors = {
   jetstream: '#3a78c2',
   'jetstream-raw': '#97b9de',
 };
-/** Of what is no system but a circumstance, as in the rows of live messages beside a queue. */
+/** Color of bars that show a test condition instead of a system, such as latency with and without queue load. */
 const OTHER = '#9aa5b1';
 
-/** Rows of one kind side by side; each row's bars share one scale, as the rows differ by orders of magnitude. */
+/** Chart sections by unit. Each row has its own scale, because the rows differ by orders of magnitude. */
 const sections = [
-  { title: 'Messages a second through durable queues (longer is better)', takes: (row) => row.unit === 'messages/s' },
-  { title: 'Deliveries a second (longer is better)', takes: (row) => row.unit === 'deliveries/s' },
+  {
+    title: 'Durable queues, messages per second (longer is better)',
+    includes: (row) => row.unit === 'messages/s',
+  },
+  { title: 'Deliveries per second (longer is better)', includes: (row) => row.unit === 'deliveries/s' },
   {
     title: 'Latency, median and 99th percentile, µs (shorter is better, logarithmic)',
-    takes: (row) => row.unit === 'µs' && /^(latency|queue-live)/.test(row.name),
+    includes: (row) => row.unit === 'µs' && /^(latency|queue-live)/.test(row.name),
     logarithmic: true,
   },
 ];
@@ -44,7 +47,7 @@ export function chart({ rows, machine, date }) {
   let y = 10;
   const put = (part) => parts.push(part);
   for (const section of sections) {
-    const chosen = rows.filter(section.takes);
+    const chosen = rows.filter(section.includes);
     if (chosen.length === 0) continue;
     y += TITLE;
     put(text(0, y, section.title, 'font-weight="bold" font-size="15"'));
@@ -53,7 +56,7 @@ export function chart({ rows, machine, date }) {
   }
   y += TITLE;
   put(text(0, y, `${machine.cpu}, ${machine.cores} cores, Node ${machine.node}, ${date.slice(0, 10)}`, 'fill="#667"'));
-  return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="-10 0 ${WIDTH + 20} ${y + 14}" font-family="sans-serif" font-size="12"><title>Trunkline beside its peers: throughput and latency</title>
+  return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="-10 0 ${WIDTH + 20} ${y + 14}" font-family="sans-serif" font-size="12"><title>Trunkline and its peers: throughput and latency</title>
 <rect x="-10" width="${WIDTH + 20}" height="${y + 14}" fill="#fff"/>
 ${parts.join('\n')}
 </svg>
@@ -65,9 +68,9 @@ function drawRow(put, { title, unit, medians }, top, logarithmic) {
   put(text(0, y, title, 'font-weight="bold"'));
   y += GAP * 2;
   const entries = Object.entries(medians).filter(([, value]) => value > 0);
-  const most = Math.max(...entries.map(([, value]) => value));
+  const largest = Math.max(...entries.map(([, value]) => value));
   for (const [system, value] of entries) {
-    const share = logarithmic ? Math.log10(1 + value) / Math.log10(1 + most) : value / most;
+    const share = logarithmic ? Math.log10(1 + value) / Math.log10(1 + largest) : value / largest;
     const width = Math.max(1, share * (WIDTH - LABEL_WIDTH - VALUE_WIDTH));
     put(text(LABEL_WIDTH - 8, y + BAR - 3, system, 'text-anchor="end"'));
     put(
@@ -86,7 +89,7 @@ function text(x, y, content, attributes = '') {
 
 const [input, output] = process.argv.slice(2);
 if (input === undefined || output === undefined) {
-  console.error('node bench/chart.mjs RESULT.json CHART.svg');
+  console.error('Usage: node bench/chart.mjs RESULT.json CHART.svg');
   process.exitCode = 2;
 } else {
   writeFileSync(output, chart(JSON.parse(readFileSync(input, 'utf8'))));

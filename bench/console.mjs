@@ -1,6 +1,6 @@
-// How smoothly the console shows a dispatcher with many streams: `node bench/console.mjs`, after a build. It needs Chromium.
-// Prints how long the longest tasks of the page took while nobody does anything, while somebody scrolls, and while he sorts: by the
-// clock, and of the processor, which says what the page costs on a machine that has other work.
+// Measures how responsive the web console is with many streams: `node bench/console.mjs`. Requires a build and
+// Chromium. Prints the longest browser tasks while the page is idle, scrolled and sorted, in wall-clock time and in CPU
+// time. CPU time is the better measure on a busy machine.
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -23,7 +23,7 @@ const options = {
   seconds: { type: 'string', default: '10' },
 };
 
-/** The dispatcher, in a process of its own. */
+/** Runs the dispatcher in this child process. */
 async function dispatcher(folder) {
   const file = join(folder, 'trunkline.json');
   const services = [{ code: 1001, name: 'quotes', probeAfter: '0s', limits: { maxStreams: 2_000_000 } }];
@@ -32,7 +32,10 @@ async function dispatcher(folder) {
   process.send({ address: daemon.dispatcher.addresses[0], origin: daemon.dispatcher.httpAddress });
 }
 
-/** Everybody who subscribes and answers: streams of which so many a second get a response, or come and go. */
+/**
+ * Generates the load: opens `streams` streams, then makes `changes` changes per second, each a response or a
+ * short-lived subscription.
+ */
 async function load(address, streams, changes) {
   const provider = await connectProvider(address, { name: 'feed', log: silent });
   const upstream = [];
@@ -45,20 +48,20 @@ async function load(address, streams, changes) {
     await Promise.all(some.map((subscription) => subscription.accepted()));
   }
   process.send({ ready: true });
-  const guests = [];
+  const shortLived = [];
   setInterval(() => {
     for (let left = changes / 20; left > 0; left--) {
       if (left % 10 === 0) {
-        guests.push(subscribe(++last));
-        if (guests.length > 100) void guests.shift().unsubscribe();
+        shortLived.push(subscribe(++last));
+        if (shortLived.length > 100) void shortLived.shift().unsubscribe();
       } else upstream[Math.floor(Math.random() ** 3 * streams)].respond({ price: Math.random() });
     }
   }, 50);
 }
 
-const told = async (child) => (await once(child, 'message'))[0];
+const nextMessage = async (child) => (await once(child, 'message'))[0];
 
-/** The tasks of the page while it does something. */
+/** Traces the page while the script `act` runs, and prints the number and maximum duration of long tasks. */
 async function watch(browser, page, what, seconds, act = '') {
   const events = await browser.trace(['toplevel', '__metadata'], async () => {
     await page.run(`{ ${act}; 0 }`);
@@ -68,12 +71,12 @@ async function watch(browser, page, what, seconds, act = '') {
   const threads = events.filter(({ name, args }) => name === 'thread_name' && args.name === 'CrRendererMain');
   const ids = new Set(threads.map(({ pid, tid }) => `${pid} ${tid}`));
   const tasks = events.filter(({ name, pid, tid }) => name.endsWith('RunTask') && ids.has(`${pid} ${tid}`));
-  const told = ['dur', 'tdur'].map((kind) => {
+  const summaries = ['dur', 'tdur'].map((kind) => {
     const times = tasks.map((task) => (task[kind] ?? 0) / 1000);
     const long = times.filter((ms) => ms > LONG).length;
-    return `${long} over ${LONG} ms, the longest ${times.reduce((a, b) => Math.max(a, b), 0).toFixed(0)} ms`;
+    return `${long} tasks over ${LONG} ms, longest ${times.reduce((a, b) => Math.max(a, b), 0).toFixed(0)} ms`;
   });
-  console.log(`${what.padEnd(10)} ${told[0]}; of the processor ${told[1]}`);
+  console.log(`${what.padEnd(10)} wall clock: ${summaries[0]}; CPU: ${summaries[1]}`);
 }
 
 async function main() {
@@ -89,8 +92,8 @@ async function main() {
     return child;
   };
   try {
-    const { address, origin } = await told(start('dispatcher', folder));
-    await told(start('load', address, values.streams, values.changes));
+    const { address, origin } = await nextMessage(start('dispatcher', folder));
+    await nextMessage(start('load', address, values.streams, values.changes));
     const browser = await Browser.start({ after: (end) => void ends.unshift(end) });
     const page = await ConsolePage.open(browser, origin, '#/streams');
     await page.size(1280, 900);

@@ -1,17 +1,17 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { installOnDemand } from '../scripts/on-demand.mjs';
 import { amqpSystemNames, loadAmqpSystem } from './lib/amqp-system.mjs';
-import { flushMs, machine, packageVersion, watchStolen } from './lib/machine.mjs';
+import { flushMs, machine, packageVersion, watchStealTime } from './lib/machine.mjs';
 import { readOptions, usage } from './lib/options.mjs';
-import { Missing, runCleanly } from './lib/processes.mjs';
+import { NotInstalledError, runCleanly } from './lib/processes.mjs';
 import { loadQueueSystem, queueSystemNames } from './lib/queue-system.mjs';
-import { evaluate, rowText, summary } from './lib/report.mjs';
+import { evaluate, rowText, summary, systemsWithoutMessages } from './lib/report.mjs';
 import { loadSystem, systemNames } from './lib/system.mjs';
 
 const live = ['throughput', 'latency', 'filters', 'storm', 'idle', 'slow', 'recovery', 'access', 'watched'];
 const files = [...live, 'queues', 'amqp', 'nodes'];
-/** Share of the processor time. */
-const WORTH_TELLING = 0.002;
+/** Minimum share of CPU steal time that is mentioned in the report. */
+const MIN_REPORTED_STEAL = 0.002;
 const systemsOf = { live: systemNames, queues: queueSystemNames, amqp: amqpSystemNames, nodes: ['trunkline', 'nats'] };
 const loaders = { live: loadSystem, queues: loadQueueSystem, amqp: loadAmqpSystem, nodes: loadSystem };
 const ownClients = JSON.parse(readFileSync(new URL('package.json', import.meta.url), 'utf8')).dependencies;
@@ -27,7 +27,7 @@ function chosen(scenarios, { group, only, quick }) {
   return quick ? own.filter((scenario) => scenario.quick.length > 0) : own;
 }
 
-/** Systems that are there, with their versions; the others are reported. */
+/** Returns the installed systems with their versions, and a note for each system that is not installed. */
 async function available({ group, peers }) {
   const systems = new Map();
   const versions = {};
@@ -40,20 +40,20 @@ async function available({ group, peers }) {
       if (system.client in ownClients) installOnDemand(new URL('.', import.meta.url));
       versions[name] = { server, client: clientText(system.client) };
       systems.set(name, system);
-      if (system.promise !== undefined) notes.push(`${system.title} confirms what is ${system.promise}`);
+      if (system.guarantee !== undefined) notes.push(`${system.title}: a confirmed message is ${system.guarantee}`);
     } catch (error) {
-      if (!(error instanceof Missing)) throw error;
-      notes.push(`${system.title} is left out: ${error.message}`);
+      if (!(error instanceof NotInstalledError)) throw error;
+      notes.push(`${system.title} is skipped: ${error.message}`);
     }
   }
   return { systems, versions, notes };
 }
 
-/** A word about what disturbs, and what a flush costs. */
-function busy({ cores, load, flushMs: flush }) {
+/** Describes the conditions of the run: the disk flush time, and a warning if the machine is busy. */
+function conditionsText({ cores, load, flushMs: flush }) {
   const texts = [];
   if (flush !== undefined) texts.push(`fdatasync ${flush} ms`);
-  if (load > cores / 2) texts.push(`NOT QUIET: load ${load} before the run`);
+  if (load > cores / 2) texts.push(`BUSY MACHINE: load ${load} before the run`);
   return texts.map((text) => `, ${text}`).join('');
 }
 
@@ -62,22 +62,24 @@ function clientText(client) {
   return version === 'unknown' ? client : `${client} ${version}`;
 }
 
-/** What a scenario is given. */
-function benchFor(scenario, { options, systems, notes }) {
+/** Creates the context that is passed to a scenario's `run`. */
+function benchFor(scenario, { options, systems, failures }) {
   const { quick, rounds } = options;
   const names = quick && scenario.quick.length > 0 ? scenario.quick : scenario.systems;
   return {
     quick,
     rounds,
     systems: names.map((name) => systems.get(name)).filter((system) => system !== undefined),
-    note: (text) => notes.push(`${scenario.name}: ${text}`),
-    /** A peer that fails is reported; Trunkline that fails ends the run. */
+    /**
+     * Runs `action` for a system. A Trunkline failure aborts the run. A peer's failure is recorded, and the run
+     * continues but exits with 1.
+     */
     async attempt(system, action) {
       try {
         return await action();
       } catch (error) {
         if (system.name === 'trunkline') throw error;
-        notes.push(`${scenario.name}: ${system.title}: ${error.message}`);
+        failures.push(`${scenario.name}: ${system.title}: ${error.message}`);
         return undefined;
       }
     },
@@ -99,15 +101,15 @@ async function main() {
   }
   const wanted = chosen(scenarios, options);
   if (wanted.length === 0) {
-    console.error('no scenario has such a name; --list tells them');
+    console.error('no scenario matches --only; use --list to see the names');
     return 2;
   }
   const { systems, versions, notes } = await available(options);
   const begun = new Date();
-  const stolen = watchStolen();
+  const stolen = watchStealTime();
   const host = { ...machine(), ...(options.group === 'live' ? {} : { flushMs: flushMs() }) };
   console.log(
-    `${host.cpu}, ${host.cores} cores, ${host.memoryGiB} GiB, ${host.system}, Node ${host.node}${busy(host)}`,
+    `${host.cpu}, ${host.cores} cores, ${host.memoryGiB} GiB, ${host.system}, Node ${host.node}${conditionsText(host)}`,
   );
   console.log(
     Object.entries(versions)
@@ -116,22 +118,25 @@ async function main() {
       )
       .join(', '),
   );
-  console.log(`${options.rounds} round(s) each, in turns; "×" is Trunkline against the other in the same round\n`);
+  console.log(
+    `${options.rounds} round(s) per system, interleaved; "×" is the ratio of Trunkline to the other system in the same round\n`,
+  );
   const rows = [];
+  const failures = [];
   const seconds = {};
   for (const scenario of wanted) {
     const from = Date.now();
-    for (const row of await scenario.run(benchFor(scenario, { options, systems, notes }))) {
+    for (const row of await scenario.run(benchFor(scenario, { options, systems, failures }))) {
       const evaluated = evaluate(row);
       rows.push({ ...row, ...evaluated });
       console.log(rowText(row, evaluated));
+      for (const name of systemsWithoutMessages(row)) failures.push(`${row.name}: ${name} delivered no messages`);
     }
     seconds[scenario.name] = (Date.now() - from) / 1000;
   }
   console.log(`\n${summary(rows)}`);
   const stolenShare = stolen();
-  if (stolenShare > WORTH_TELLING)
-    notes.push(`the host kept ${(100 * stolenShare).toFixed(1)} % of the processor time for others`);
+  if (stolenShare > MIN_REPORTED_STEAL) notes.push(`CPU steal time was ${(100 * stolenShare).toFixed(1)} %`);
   if (notes.length > 0) console.log(notes.map((note) => `note: ${note}`).join('\n'));
   console.log(`${Math.round((Date.now() - begun) / 1000)} s`);
   if (options.json !== undefined) {
@@ -144,11 +149,13 @@ async function main() {
       rounds,
       seconds,
       notes,
+      failures,
       rows,
     };
     writeFileSync(options.json, `${JSON.stringify(result, undefined, 2)}\n`);
   }
-  return 0;
+  for (const failure of failures) console.error(`FAILED: ${failure}`);
+  return failures.length === 0 ? 0 : 1;
 }
 
 await runCleanly(main);

@@ -1,5 +1,5 @@
-// Messages stored a second, by the durable store and by the least that flushes at all: append and fdatasync.
-// node bench/store.mjs [--seconds N] [--directory DIR]
+// Compares the throughput of the durable store with the disk's upper limit, a plain append followed by fdatasync.
+// Usage: node bench/store.mjs [--seconds N] [--directory DIR]
 import { closeSync, fdatasyncSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,8 +14,8 @@ const parent = values.directory ?? tmpdir();
 const median = (numbers) => numbers.sort((left, right) => left - right)[numbers.length >> 1];
 const show = (number) => Math.round(number).toLocaleString('en').padStart(11);
 
-/** The store as the queue engine uses it: `flight` commits under way, everything trimmed that is 64 commits old. */
-async function store(directory, perCommit, size, flight) {
+/** Uses the store as the queue engine does: with concurrent commits, and trimming messages that are 64 commits old. */
+async function store(directory, perCommit, size, commitsInFlight) {
   const store = new SqliteStore({ directory });
   await store.open();
   const until = performance.now() + seconds * 1000;
@@ -39,7 +39,7 @@ async function store(directory, perCommit, size, flight) {
     }
   }
   const begin = performance.now();
-  await Promise.all(Array.from({ length: flight }, writer));
+  await Promise.all(Array.from({ length: commitsInFlight }, writer));
   const rate = (done / (performance.now() - begin)) * 1000;
   await store.close();
   waits.sort((left, right) => left - right);
@@ -67,7 +67,7 @@ function limit(directory, perCommit, size) {
 }
 
 console.log(`node ${process.version}, ${seconds} s each, median of ${rounds}, in ${parent}`);
-console.log('   size  a commit  in flight   messages/s  wait p50 ms  p99 ms  loop ms  of the limit');
+console.log('   size    commit  in flight   messages/s  wait p50 ms  p99 ms  loop ms  of the limit');
 for (const size of [100, 1024]) {
   for (const perCommit of [256, 2048]) {
     const limits = [];
@@ -80,19 +80,19 @@ for (const size of [100, 1024]) {
         rmSync(directory, { recursive: true });
       }
     }
-    const most = median(limits);
-    console.log(`${String(size).padStart(7)} ${String(perCommit).padStart(9)}      limit ${show(most)}`);
-    for (const flight of [1, 2]) {
-      const middle = (key) => median(results[flight].map((result) => result[key]));
+    const baseline = median(limits);
+    console.log(`${String(size).padStart(7)} ${String(perCommit).padStart(9)}      limit ${show(baseline)}`);
+    for (const commitsInFlight of [1, 2]) {
+      const medianOf = (key) => median(results[commitsInFlight].map((result) => result[key]));
       const columns = [
         String(size).padStart(7),
         String(perCommit).padStart(9),
-        String(flight).padStart(10),
-        ` ${show(middle('rate'))}`,
-        middle('p50').toFixed(2).padStart(12),
-        middle('p99').toFixed(2).padStart(7),
-        middle('loop').toFixed(3).padStart(8),
-        `${((middle('rate') / most) * 100).toFixed(0)} %`.padStart(13),
+        String(commitsInFlight).padStart(10),
+        ` ${show(medianOf('rate'))}`,
+        medianOf('p50').toFixed(2).padStart(12),
+        medianOf('p99').toFixed(2).padStart(7),
+        medianOf('loop').toFixed(3).padStart(8),
+        `${((medianOf('rate') / baseline) * 100).toFixed(0)} %`.padStart(13),
       ];
       console.log(columns.join(' '));
     }

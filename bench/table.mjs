@@ -1,17 +1,17 @@
-// The table of what a run measured, for documents: `node bench/table.mjs RESULT.json`.
+// Prints a benchmark result as a Markdown table: `node bench/table.mjs RESULT.json`.
 import { readFileSync } from 'node:fs';
 import { amount, checkText, short } from './lib/report.mjs';
 
 export function table({ rows }) {
-  const lines = ['| what | Trunkline against | measured |', '|---|---|---|'];
+  const lines = ['| Scenario | Trunkline relative to peers | Measured |', '|---|---|---|'];
   for (const row of rows) lines.push(`| ${row.title} | ${against(row)} | ${measured(row)} |`);
   return lines.join('\n');
 }
 
 function against(row) {
-  const told = new Set(row.checks.map((check) => check.against));
+  const checked = new Set(row.checks.map((check) => check.against));
   const checks = row.checks.map((check) => checkText(check, row).replace('NOT OK', '**missed**'));
-  const others = Object.entries(row.ratios).filter(([system, value]) => !told.has(system) && value != null);
+  const others = Object.entries(row.ratios).filter(([system, value]) => !checked.has(system) && value != null);
   return [...checks, ...others.map(([system, value]) => `${short(value)}× ${system}`)].join(' · ');
 }
 
@@ -22,7 +22,7 @@ function measured({ unit, medians }) {
 
 const [input] = process.argv.slice(2);
 if (input === undefined) {
-  console.error('node bench/table.mjs RESULT.json');
+  console.error('Usage: node bench/table.mjs RESULT.json');
   process.exitCode = 2;
 } else {
   console.log(table(JSON.parse(readFileSync(input, 'utf8'))));

@@ -1,5 +1,5 @@
-// Runs the tests on other versions of Node: `node test/node-versions.mjs VERSION … [-- WORD …]`, such as `22 24 26 -- stores`.
-// Each comes from the npm package `node`, into a folder of the system's temporary one, where the next run finds it.
+// Runs the tests on other Node.js versions: `node test/node-versions.mjs VERSION … [-- WORD …]`, such as `22 24 -- stores`.
+// Each version is installed from the npm package `node` into the temporary folder, and reused by later runs.
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,7 +16,7 @@ if (versions.length === 0 || versions.some((version) => !/^\d+(\.\d+){0,2}$/.tes
   process.exit(2);
 }
 
-/** The program of that version, installed if need be. */
+/** Returns the path of a Node.js version's executable, and installs the version if necessary. */
 function nodeOf(version) {
   const folder = join(tmpdir(), `trunkline-node-${version}`);
   const bin = join(folder, 'node_modules', 'node', 'bin');
@@ -34,7 +34,7 @@ const failed = [];
 for (const version of versions) {
   const program = nodeOf(version);
   console.log(`\n== ${spawnSync(program, ['--version'], { encoding: 'utf8' }).stdout.trim()}`);
-  // programs that the tests start by the name `node` are of that version, too
+  // Put the version first on the PATH, so that scripts that run `node` use it too.
   const env = { ...process.env, PATH: `${dirname(program)}${delimiter}${process.env.PATH}` };
   const { status } = spawnSync(program, [join(here, 'run.mjs'), ...words], { stdio: 'inherit', env });
   if (status !== 0) failed.push(version);

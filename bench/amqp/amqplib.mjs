@@ -1,6 +1,6 @@
-import { Flight } from '../lib/flight.mjs';
+import { PublishWindow } from '../lib/publish-window.mjs';
 
-/** The client that most programs for Node use, used as its documentation has it. */
+/** AMQP client based on amqplib, the most common Node.js library, used as its documentation recommends. */
 export class AmqplibClient {
   #connection;
 
@@ -14,12 +14,12 @@ export class AmqplibClient {
   async publish({ exchange, key, body, persistent, inFlight, count }) {
     const channel = await this.#connection.createConfirmChannel();
     const publish = (bytes, stored) => void channel.publish(exchange, key, bytes, { persistent }, stored);
-    const flight = new Flight(publish, body, inFlight, count);
-    const ended = () => flight.ended().then(() => flight.stored);
-    return { stop: () => flight.stop().then(() => flight.stored), ended };
+    const publishWindow = new PublishWindow(publish, body, inFlight, count);
+    const ended = () => publishWindow.ended().then(() => publishWindow.stored);
+    return { stop: () => publishWindow.stop().then(() => publishWindow.stored), ended };
   }
 
-  /** Every message is acknowledged by itself. */
+  /** Consumes the queues and acknowledges each message individually. */
   async consume({ queues, prefetch }, onMessages) {
     const channel = await this.#connection.createChannel();
     await channel.prefetch(prefetch);

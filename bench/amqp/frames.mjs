@@ -1,13 +1,13 @@
-/** The few bytes of AMQP 0-9-1 that a bare client needs. */
+/** The AMQP 0-9-1 protocol header. */
 export const HEADER = Buffer.from('AMQP\0\0\x09\x01', 'latin1');
 export const METHOD = 1;
 const CONTENT_HEADER = 2;
 const BODY = 3;
 const FRAME_END = 206;
-/** Bytes around a payload. */
+/** Size of the frame header and the end marker together, in bytes. */
 export const FRAME_EXTRA = 8;
 
-/** Class and method as one number. */
+/** Combines an AMQP class ID and method ID into one number. */
 export const id = (classId, methodId) => classId * 65_536 + methodId;
 export const ID = {
   startOk: id(10, 11),
@@ -57,7 +57,7 @@ function frame(type, channel, ...parts) {
 
 export const method = (channel, name, ...parts) => frame(METHOD, channel, u32(name), ...parts);
 
-/** The three frames of a message on channel 1. */
+/** Encodes the method, header and body frames of one message on channel 1. */
 export function publishFrames({ exchange, key, body, persistent }) {
   const DELIVERY_MODE = 0x1000;
   return Buffer.concat([
@@ -67,5 +67,5 @@ export function publishFrames({ exchange, key, body, persistent }) {
   ]);
 }
 
-/** A u64 that is exact as a number. */
+/** Reads an unsigned 64-bit integer that fits into a JavaScript number without loss. */
 export const readU64 = (bytes, at) => bytes.readUInt32BE(at) * 0x1_0000_0000 + bytes.readUInt32BE(at + 4);

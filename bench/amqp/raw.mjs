@@ -18,14 +18,16 @@ import {
 const PUBLISH_BYTES = 60_000;
 
 /**
- * The least client there is: frames put together once, whole reads of the socket looked through for what counts. One connection
- * declares, publishes or consumes.
+ * Minimal AMQP client that sends pre-encoded frames and scans incoming data only for confirms and deliveries. Each
+ * connection is used for one purpose: declaring, publishing or consuming.
  */
 export class RawAmqp {
   #socket;
   #rest;
   #answer = () => {};
-  /** Is given whole frames, and where they begin and end. */
+  /**
+   * Callback for incoming data. Receives a buffer and the start and end offsets of the complete frames in that buffer.
+   */
   #read = (bytes, at) => this.#answer(bytes.readUInt32BE(at + 7));
 
   static async open(url) {
@@ -55,7 +57,7 @@ export class RawAmqp {
     if (end > 0) this.#read(bytes, 0, end);
   }
 
-  /** Resolves with the id of the method that comes next. */
+  /** Sends a request and resolves with the ID of the next method that the broker sends. */
   #call(bytes) {
     return new Promise((resolve) => {
       this.#answer = resolve;
@@ -77,7 +79,10 @@ export class RawAmqp {
     await this.#call(method(1, ID.deleteExchange, u16(0), short(exchange), u8(0)));
   }
 
-  /** Keeps up to `inFlight` messages unconfirmed. Returns `stop` and `ended`, which resolve with how many were confirmed. */
+  /**
+   * Publishes with up to `inFlight` unconfirmed messages. The returned `stop` and `ended` functions resolve with the
+   * number of confirmed messages.
+   */
   async publish({ inFlight, count = Number.POSITIVE_INFINITY, ...message }) {
     await this.#call(method(1, ID.selectConfirms, u8(0)));
     const one = publishFrames(message);
@@ -112,7 +117,10 @@ export class RawAmqp {
     return { stop, ended: () => ended };
   }
 
-  /** Calls `onMessages` with how many have come. They are acknowledged several at a time, before the prefetch is used up. */
+  /**
+   * Consumes the queues and calls `onMessages` with the number of new deliveries. Acknowledges in batches, before the
+   * prefetch limit is reached.
+   */
   async consume({ queues, prefetch }, onMessages) {
     await this.#call(method(1, ID.qos, u32(0), u16(prefetch), u8(0)));
     const every = prefetch >> 3;
@@ -147,26 +155,28 @@ export class RawAmqp {
   }
 }
 
-/** Counts confirmed messages exactly, in whatever order and however many at once the broker tells them. */
+/** Counts publisher confirms exactly, including out-of-order and cumulative confirms. */
 class Confirms {
-  #told = 0;
+  #confirmedUpTo = 0;
   #ahead = new Set();
 
   get count() {
-    return this.#told + this.#ahead.size;
+    return this.#confirmedUpTo + this.#ahead.size;
   }
 
   read(bytes, from, to) {
     for (let at = from; at < to; at += bytes.readUInt32BE(at + 3) + FRAME_EXTRA) {
       const name = bytes.readUInt32BE(at + 7);
-      if (name !== ID.ack) throw new Error(`the broker says ${name >>> 16}.${name & 65_535} instead of confirming`);
+      if (name !== ID.ack)
+        throw new Error(`expected a publisher confirm, but the broker sent method ${name >>> 16}.${name & 65_535}`);
       const tag = readU64(bytes, at + 11);
       if ((bytes[at + 19] & 1) === 0) this.#ahead.add(tag);
-      else if (tag > this.#told) {
-        if (this.#ahead.size > 0) for (let each = this.#told + 1; each <= tag; each++) this.#ahead.delete(each);
-        this.#told = tag;
+      else if (tag > this.#confirmedUpTo) {
+        if (this.#ahead.size > 0)
+          for (let each = this.#confirmedUpTo + 1; each <= tag; each++) this.#ahead.delete(each);
+        this.#confirmedUpTo = tag;
       }
-      while (this.#ahead.delete(this.#told + 1)) this.#told++;
+      while (this.#ahead.delete(this.#confirmedUpTo + 1)) this.#confirmedUpTo++;
     }
   }
 }

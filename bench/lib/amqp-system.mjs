@@ -2,12 +2,15 @@ import trunkline from '../queue-systems/trunkline.mjs';
 import rabbitmq from '../systems/rabbitmq.mjs';
 import { freePort } from './processes.mjs';
 
-/** Brokers of AMQP: `version()`, and `start()` → { url, pid, stop() }. The same clients speak to each. */
+/**
+ * The AMQP brokers. Each has `version()` and `start()`, which returns `{ url, pid, stop() }`. All brokers are measured
+ * with the same clients.
+ */
 const systems = {
   trunkline: {
     name: 'trunkline',
     title: 'Trunkline',
-    client: 'a bare socket, and amqplib',
+    client: 'raw socket and amqplib',
     version: trunkline.version,
     async start() {
       const address = `127.0.0.1:${await freePort()}`;

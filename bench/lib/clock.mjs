@@ -1,4 +1,7 @@
-/** Nanoseconds of the machine's monotonic clock, which all processes share. Exact as a number for 104 days of uptime. */
+/**
+ * Returns the machine's monotonic clock, which all processes share, in nanoseconds. The value is exact for the first
+ * 104 days of uptime.
+ */
 export function now() {
   return Number(process.hrtime.bigint());
 }

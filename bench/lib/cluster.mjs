@@ -8,8 +8,9 @@ import { findProgram, freePort, scratch, startServer } from './processes.mjs';
 const JOIN_MS = 60_000;
 
 /**
- * Dispatchers as one, with a NATS server; a server as those of `systems/`, whose `url` has the addresses of all nodes.
- * @param direct they reach each other over tcp
+ * Starts a cluster of `count` dispatchers and a NATS server. The result has the same shape as a server in `systems/`,
+ * and its `url` lists the addresses of all nodes.
+ * @param direct Whether the nodes connect to each other over TCP instead of through NATS.
  */
 export async function startCluster(count, { direct }) {
   const port = await freePort();
@@ -53,7 +54,7 @@ async function joined(url, count) {
       const params = { show: 'nodes', where: 'state == "up" && share == 100 && !behind' };
       if ((await client.request(0, { params })).json().total === count) return;
     }
-    throw new Error('the nodes have not found each other');
+    throw new Error('the nodes did not form a cluster in time');
   } finally {
     await client.close();
   }

@@ -1,4 +1,5 @@
-// The bare forwarder: `node forwarder.mjs ADDRESS`. No session, no credit, no filter, no check: the upper bound.
+// The bare forwarder: `node forwarder.mjs ADDRESS`. It has no sessions, flow control, filters or validation, and so
+// shows the upper limit of ZeroMQ from Node.js.
 import { setImmediate as turn } from 'node:timers/promises';
 import { Router } from 'zeromq';
 import { HIGH_WATER, JOIN } from '../systems/limit.mjs';
@@ -9,7 +10,7 @@ const router = new Router({
   sendHighWaterMark: HIGH_WATER,
   receiveHighWaterMark: HIGH_WATER,
 });
-/** Routing ids of the subscribers by channel. */
+/** Routing IDs of the subscribers, by channel. */
 const subscribers = new Map();
 await router.bind(process.argv[2]);
 process.on('SIGTERM', () => process.exit());
@@ -27,14 +28,14 @@ for await (const [id, batch] of router) {
   for (const subscriber of subscribers.get(channel) ?? []) await forward(subscriber, batch);
 }
 
-/** Waits while the subscriber is full; nothing is lost, and TCP tells the sender. */
+/** Retries while the subscriber's queue is full. No message is lost, and TCP applies backpressure to the sender. */
 async function forward(subscriber, batch) {
   for (;;) {
     try {
       await router.send([subscriber, batch]);
       return;
     } catch (error) {
-      // EHOSTUNREACH: it left, and its system is not measured any more
+      // EHOSTUNREACH means that the subscriber disconnected because the measurement is over.
       if (error.code !== 'EAGAIN') return;
       await turn();
     }

@@ -7,7 +7,7 @@ import { findProgram, scratch } from './processes.mjs';
 import { median } from './rounds.mjs';
 
 const require = createRequire(import.meta.url);
-/** Of Linux on all common machines. */
+/** Clock ticks per second in `/proc` on all common Linux machines. */
 const TICKS_PER_SECOND = 100;
 
 export function machine() {
@@ -19,20 +19,21 @@ export function machine() {
     system: `${type()} ${release()}`,
     node: process.version,
     zeromq: packageVersion('zeromq'),
-    /** Processes that wanted to run in the minute before: what else the machine was doing. */
+    /** One-minute load average, which shows how busy the machine was before the run. */
     load: Math.round(loadavg()[0] * 10) / 10,
   };
 }
 
 /**
- * Begins to watch how much processor time the host of a virtual machine keeps for others. The result tells the share
- * since then; undefined where the system does not tell.
+ * Starts measuring steal time, the CPU time that the host of a virtual machine gives to other guests. The returned
+ * function reports the share since the start, or undefined if the operating system does not provide it.
  */
-export function watchStolen() {
+export function watchStealTime() {
   const times = () => {
     try {
       const [, ...ticks] = readFileSync('/proc/stat', 'utf8').split('\n', 1)[0].trim().split(/\s+/).map(Number);
-      // user, nice, system, idle, iowait, irq, softirq, steal; what follows is part of the first two
+      // The columns are user, nice, system, idle, iowait, irq, softirq and steal. Later columns are included in user
+      // and nice.
       return { all: ticks.slice(0, 8).reduce((sum, each) => sum + each, 0), stolen: ticks[7] };
     } catch {
       return undefined;
@@ -46,7 +47,7 @@ export function watchStolen() {
   };
 }
 
-/** What the device under the temporary folder takes to flush 26 KB that were appended to a file, ms. */
+/** Measures the median time to flush 26 kB appended to a file in the temporary folder, in milliseconds. */
 export function flushMs() {
   const file = openSync(join(scratch(), 'flush'), 'a');
   const bytes = new Uint8Array(26_000);
@@ -70,13 +71,16 @@ export function packageVersion(name) {
   return 'unknown';
 }
 
-/** The first thing that looks like a version in what a program prints. @throws Missing */
+/**
+ * Runs a program and returns the first version number in its output.
+ * @throws NotInstalledError if the program is not found.
+ */
 export function programVersion(program, args) {
   const text = execFileSync(findProgram(program), args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] });
   return /\d+\.\d+(\.\d+)?/.exec(text)?.[0] ?? 'unknown';
 }
 
-/** Resident bytes of a process; undefined where the system does not tell. */
+/** Returns the resident memory of a process in bytes, or undefined if `/proc` is unavailable. */
 export function residentBytes(pid) {
   try {
     const kilobytes = /^VmRSS:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'));
@@ -86,18 +90,18 @@ export function residentBytes(pid) {
   }
 }
 
-/** Seconds of processor time of a process so far; undefined where the system does not tell. */
+/** Returns the CPU time that a process has used in seconds, or undefined if `/proc` is unavailable. */
 export function cpuSeconds(pid) {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-    return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
+    const setups = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+    return (Number(setups[11]) + Number(setups[12])) / TICKS_PER_SECOND;
   } catch {
     return undefined;
   }
 }
 
-/** Share of one core that a process uses while `action` runs, with what that returns. */
+/** Runs `action` and returns its result together with the share of one core that the process used meanwhile. */
 export async function cpuShare(pid, action) {
   const before = cpuSeconds(pid);
   const begin = process.hrtime.bigint();

@@ -1,19 +1,25 @@
 import { parseArgs } from 'node:util';
 
-export const usage = `npm run bench -- [options]            live streams
-npm run bench -- queues [options]     durable queues
-npm run bench -- amqp [options]       clients of RabbitMQ
-npm run bench -- nodes [options]      several dispatchers as one
-  --quick          the main targets, short windows, under two minutes
-  --only A,B       scenarios whose name begins with one of these
-  --rounds N       rounds per system (default 5, quick 1); medians are reported
-  --peers A,B      of nats, redis, mosquitto, rabbitmq, limit, views (Trunkline with message.body); of queues:
-                   redis-stream, rabbitmq-quorum, rabbitmq-classic, jetstream, redis-raw, jetstream-raw; of
-                   amqp: rabbitmq; "none" for Trunkline alone
-  --json FILE      machine, versions, every round
-  --list           names of the scenarios`;
+export const usage = `Usage:
+  npm run bench -- [options]          Live streams
+  npm run bench -- queues [options]   Durable queues
+  npm run bench -- amqp [options]     AMQP clients
+  npm run bench -- nodes [options]    Clusters
 
-/** @throws Error with a text for the user */
+Options:
+  --quick       Measure only the main targets, with short windows (under two minutes)
+  --only A,B    Run the scenarios whose name starts with A or B
+  --rounds N    Rounds per system (default: 5, or 1 with --quick); the median is reported
+  --peers A,B   Systems to compare with, or "none" (default: all installed systems)
+                  live streams: nats, redis, mosquitto, rabbitmq, limit, views, trunkline-ws, nats-ws
+                  queues: redis-stream, rabbitmq-quorum, rabbitmq-classic, jetstream, redis-raw, jetstream-raw
+                  amqp: rabbitmq
+  --json FILE   Write the machine, the versions and every round to FILE
+  --list        List the scenarios
+
+A peer that is not installed is skipped. The exit code is 1 if an installed system fails.`;
+
+/** @throws Error with a message for the user if an option is invalid. */
 export function readOptions(args, systems) {
   const { values, positionals } = parseArgs({
     args,
@@ -29,12 +35,12 @@ export function readOptions(args, systems) {
     },
   });
   const rounds = Number(values.rounds ?? (values.quick ? 1 : 5));
-  if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--rounds takes an integer from 1');
+  if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--rounds must be a positive integer');
   const peers = words(values.peers)?.filter((name) => name !== 'none');
   const unknown = peers?.find((name) => !Object.values(systems).flat().includes(name));
-  if (unknown !== undefined) throw new Error(`--peers: there is no ${unknown}`);
+  if (unknown !== undefined) throw new Error(`--peers: unknown system ${unknown}`);
   const [group = 'live', ...more] = positionals;
-  if (!(group in systems) || more.length > 0) throw new Error(`there is no ${positionals.join(' ')} to measure`);
+  if (!(group in systems) || more.length > 0) throw new Error(`unknown scenario group: ${positionals.join(' ')}`);
   return { ...values, group, rounds, only: words(values.only), peers };
 }
 

@@ -7,49 +7,49 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
 const workerFile = fileURLToPath(new URL('./worker.mjs', import.meta.url));
-/** Debian puts servers where a user's PATH does not look. */
-const morePlaces = ['/usr/sbin', '/usr/local/sbin', '/usr/lib/rabbitmq/bin'];
+/** Folders where Debian installs servers, which are not on the PATH of ordinary users. */
+const serverFolders = ['/usr/sbin', '/usr/local/sbin', '/usr/lib/rabbitmq/bin'];
 const READY_MS = 60_000;
 
-const keeperFile = fileURLToPath(new URL('./keeper.mjs', import.meta.url));
+const watchdogFile = fileURLToPath(new URL('./watchdog.mjs', import.meta.url));
 
 const servers = new Set();
 const workers = new Set();
 let folder;
-let keeper;
+let watchdog;
 
-/** Temporary folder of this run, made at the first call. */
+/** Returns the temporary folder of this run, and creates the folder on the first call. */
 export function scratch() {
   if (folder === undefined) {
     folder = mkdtempSync(join(tmpdir(), 'trunkline-bench-'));
-    tellKeeper({ scratch: folder });
+    notifyWatchdog({ scratch: folder });
   }
   return folder;
 }
 
-function tellKeeper(message) {
-  if (keeper === undefined) {
-    keeper = fork(keeperFile, { detached: true, stdio: 'ignore' });
-    keeper.on('error', () => {});
-    keeper.unref();
-    keeper.channel?.unref();
+function notifyWatchdog(message) {
+  if (watchdog === undefined) {
+    watchdog = fork(watchdogFile, { detached: true, stdio: 'ignore' });
+    watchdog.on('error', () => {});
+    watchdog.unref();
+    watchdog.channel?.unref();
   }
-  if (keeper.connected) keeper.send(message, () => {});
+  if (watchdog.connected) watchdog.send(message, () => {});
 }
 
-/** A program that this machine does not have: reported, not fatal. */
-export class Missing extends Error {}
+/** A required program is not installed. The benchmark skips the system and continues. */
+export class NotInstalledError extends Error {}
 
-/** @throws Missing */
+/** @throws NotInstalledError if the program is not found. */
 export function findProgram(name) {
-  for (const place of [...(process.env.PATH ?? '').split(delimiter), ...morePlaces]) {
+  for (const place of [...(process.env.PATH ?? '').split(delimiter), ...serverFolders]) {
     const file = resolvePath(place, name);
     try {
       accessSync(file, constants.X_OK);
       return file;
     } catch {}
   }
-  throw new Missing(`${name} is not installed`);
+  throw new NotInstalledError(`${name} is not installed`);
 }
 
 export async function freePort() {
@@ -61,8 +61,8 @@ export async function freePort() {
 }
 
 /**
- * Starts a server in a process group of its own (a Ctrl-C of the terminal reaches only the bench, which then stops it)
- * and resolves when it takes connections at `port`.
+ * Starts a server and resolves when it accepts connections on `port`. The server gets its own process group, so Ctrl-C
+ * reaches only the benchmark, which then stops the server.
  */
 export async function startServer(name, program, args, { port, env = {} }) {
   const log = join(scratch(), `${name}-${port}.log`);
@@ -76,7 +76,7 @@ export async function startServer(name, program, args, { port, env = {} }) {
   const exited = new Promise((resolve) => child.once('exit', resolve));
   const server = {
     pid: child.pid,
-    /** Resolves when the whole group is gone. */
+    /** Stops the server's process group and resolves when the server has exited. */
     async stop(signal = 'SIGTERM') {
       signalGroup(child, signal);
       const late = setTimeout(() => signalGroup(child, 'SIGKILL'), 5000);
@@ -84,13 +84,13 @@ export async function startServer(name, program, args, { port, env = {} }) {
       clearTimeout(late);
       signalGroup(child, 'SIGKILL');
       servers.delete(child);
-      tellKeeper({ stopped: child.pid });
+      notifyWatchdog({ stopped: child.pid });
     },
   };
   servers.add(child);
-  if (child.pid !== undefined) tellKeeper({ started: child.pid });
+  if (child.pid !== undefined) notifyWatchdog({ started: child.pid });
   const limit = Date.now() + READY_MS;
-  while (!(await answers(port))) {
+  while (!(await acceptsConnections(port))) {
     if (failure !== undefined || child.exitCode !== null || child.signalCode !== null || Date.now() > limit) {
       await server.stop('SIGKILL');
       throw new Error(`${name} did not start: ${failure?.message ?? readFileSync(log, 'utf8').slice(-2000)}`);
@@ -105,11 +105,11 @@ function signalGroup(child, signal) {
   try {
     process.kill(-child.pid, signal);
   } catch {
-    // gone already
+    // The process group has already exited.
   }
 }
 
-function answers(port) {
+function acceptsConnections(port) {
   return new Promise((resolve) => {
     const socket = connect(port, '127.0.0.1');
     socket.once('connect', () => {
@@ -120,7 +120,10 @@ function answers(port) {
   });
 }
 
-/** A client process: its functions are the exports of `roles/ROLE.mjs`. It ends when the bench does, however that ends. */
+/**
+ * A client process whose callable functions are the exports of `roles/ROLE.mjs`. The process exits when the benchmark
+ * exits, even after a crash.
+ */
 export class Worker {
   #child;
   #calls = new Map();
@@ -138,15 +141,15 @@ export class Worker {
       if (error === undefined) call?.resolve(value);
       else call?.reject(new Error(`${role}: ${error}`));
     });
-    this.#child.on('exit', (code, signal) => this.#gone(`${role} process ended (${signal ?? code})`));
-    this.#child.on('error', (error) => this.#gone(error.message));
+    this.#child.on('exit', (code, signal) => this.#onExit(`${role} process exited (${signal ?? code})`));
+    this.#child.on('error', (error) => this.#onExit(error.message));
   }
 
   get pid() {
     return this.#child.pid;
   }
 
-  #gone(reason) {
+  #onExit(reason) {
     workers.delete(this);
     for (const { reject } of this.#calls.values()) reject(new Error(reason));
     this.#calls.clear();
@@ -154,7 +157,7 @@ export class Worker {
 
   call(name, args = {}) {
     return new Promise((resolve, reject) => {
-      if (!workers.has(this)) return reject(new Error(`${this.#role} process is gone`));
+      if (!workers.has(this)) return reject(new Error(`${this.#role} process has exited`));
       const id = ++this.#last;
       this.#calls.set(id, { resolve, reject });
       this.#child.send({ id, name, args });
@@ -175,13 +178,16 @@ export class Worker {
   }
 }
 
-/** BENCH_PROFILE=role,… writes CPU profiles of these roles to BENCH_PROFILE_DIR; `daemon` is the dispatcher. */
+/**
+ * Returns the Node.js flags that write a CPU profile to BENCH_PROFILE_DIR if BENCH_PROFILE lists the role. The
+ * dispatcher's role is `daemon`.
+ */
 export function profiling(role) {
   if (!(process.env.BENCH_PROFILE ?? '').split(',').includes(role)) return [];
   return ['--cpu-prof', `--cpu-prof-dir=${process.env.BENCH_PROFILE_DIR ?? 'profiles'}`];
 }
 
-/** Ends everything at once: for the end of the bench, whatever it was. */
+/** Kills all child processes and removes the temporary folder. Called on every exit of the benchmark. */
 export function endAll() {
   for (const worker of workers) worker.kill();
   for (const child of servers) signalGroup(child, 'SIGKILL');
@@ -191,7 +197,7 @@ export function endAll() {
   folder = undefined;
 }
 
-/** Runs `main` and cleans up behind it, also after Ctrl-C. */
+/** Runs `main`, uses its result as the exit code, and cleans up afterwards, also after Ctrl-C. */
 export async function runCleanly(main) {
   for (const [signal, code] of [
     ['SIGINT', 130],
@@ -208,6 +214,6 @@ export async function runCleanly(main) {
     process.exitCode = 1;
   }
   endAll();
-  // only where something that failed still waits for what is gone
+  // Force the exit if a failed measurement is still waiting for a process that was killed.
   setTimeout(() => process.exit(), 1000).unref();
 }

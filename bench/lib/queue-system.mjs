@@ -1,16 +1,17 @@
 /*
- * A system with durable queues is a file in queue-systems/ with one interface:
+ * Each file in queue-systems/ is the adapter for one system with durable queues. Adapters must not use `this`, because
+ * other adapters copy their methods.
  *
- *   name, title, client        client: npm package of its Node client, or what is used in its place
- *   promise                    what a confirmation says, where that is not "flushed to the device"
- *   version()                  of the server, as text; throws Missing
- *   start()                    in the bench: → { url, pid, stop() }; everything it stores is in `scratch()`
- *   connect(url)               in a client process: →
- *     create(queue, groups)      an empty durable queue that each of the groups gets all messages of
- *     remove(queue, groups)
- *     publisher(queue)           → (body, stored): `stored()` is called when the message was confirmed
- *     consume(queue, group, onMessage)  onMessage(body) for each message, which is acknowledged behind it; resolves
- *                                when it is in force
+ *   name, title, client    `client` is the npm package of the system's Node.js client, or a description of the client.
+ *   guarantee              Durability of a confirmed message, if the message is not flushed to disk.
+ *   version()              Returns the server version. Throws NotInstalledError if the server is not installed.
+ *   start()                Starts the server with its data in `scratch()` and returns { url, pid, stop() }.
+ *   connect(url)           Runs in a client process and returns a client:
+ *     create(queue, groups)  Creates an empty durable queue. Each consumer group receives all messages.
+ *     remove(queue, groups)  Deletes the queue.
+ *     publisher(queue)       Returns a function (body, stored) that publishes and calls `stored` on confirmation.
+ *     consume(queue, group, onMessage)  Starts a consumer, and resolves when the consumer is active. Each message is
+ *                                       acknowledged after `onMessage(body)` returns.
  */
 export const queueSystemNames = [
   'trunkline',
@@ -22,7 +23,7 @@ export const queueSystemNames = [
   'jetstream-raw',
 ];
 
-/** Most messages that one consumer has and has not acknowledged, where the system lets one say so. */
+/** Maximum number of unacknowledged messages per consumer, for systems that have such a setting. */
 export const WINDOW = 4096;
 
 export async function loadQueueSystem(name) {

@@ -1,7 +1,10 @@
 import rabbitmq from '../systems/rabbitmq.mjs';
 import { WINDOW } from './queue-system.mjs';
 
-/** RabbitMQ with durable queues of one type, persistent messages and confirms. A group is a queue of a fanout exchange. */
+/**
+ * Returns the adapter for one type of durable RabbitMQ queue, with persistent messages and publisher confirms. Each
+ * consumer group is a queue bound to a fanout exchange.
+ */
 export function rabbitQueue(type) {
   return {
     name: `rabbitmq-${type}`,
@@ -38,7 +41,7 @@ export function rabbitQueue(type) {
           const channel = await connection.createChannel();
           await channel.prefetch(WINDOW);
           let last;
-          // one acknowledgement for everything that came in one turn
+          // Send one cumulative acknowledgement per event-loop iteration.
           const ack = () => {
             channel.ack(last, true);
             last = undefined;

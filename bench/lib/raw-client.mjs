@@ -3,8 +3,8 @@ import { connect } from 'node:net';
 const SLAB_BYTES = 65_536;
 
 /**
- * The least client there is: a socket, one `write` for everything that is sent in a turn, answers counted by `count`,
- * which is given what came and returns how many messages it confirms, and keeps what is incomplete to itself.
+ * Minimal socket client that makes one `write` per event-loop iteration. The `count` callback receives incoming bytes
+ * and returns the number of messages that they confirm.
  */
 export class RawClient {
   #socket;
@@ -29,7 +29,7 @@ export class RawClient {
     this.#socket.write(text);
   }
 
-  /** Sends a frame with a body and takes note of who waits for its confirmation. */
+  /** Queues a frame for sending, and calls `stored` when the server confirms the frame. */
   send(head, body, tail, stored) {
     const length = head.length + body.length + tail.length;
     if (this.#at + length > this.#slab.length) {
@@ -63,7 +63,7 @@ export class RawClient {
   }
 }
 
-/** Answers of which each has one `byte`, and nothing else has it. */
+/** Returns a function that counts replies by a marker byte, which must occur exactly once per reply. */
 export function counting(byte) {
   return (bytes) => {
     let count = 0;

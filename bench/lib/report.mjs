@@ -1,6 +1,6 @@
 import { median } from './rounds.mjs';
 
-/** What a row says: medians, ratios of the same rounds, and whether they are what they should be. */
+/** Computes the medians and ratios of a result row and checks them against the row's targets. */
 export function evaluate(row) {
   const medians = {};
   for (const [system, rounds] of Object.entries(row.results))
@@ -14,7 +14,10 @@ export function evaluate(row) {
   return { medians, ratios, checks };
 }
 
-/** Median of Trunkline against the other in the same round, which cancels what disturbs both. */
+/**
+ * Returns the median ratio of Trunkline to another system. Comparing within each round cancels noise that affects both
+ * systems.
+ */
 function ratio({ results, value }, other) {
   const own = results.trunkline ?? [];
   const theirs = results[other] ?? [];
@@ -22,16 +25,25 @@ function ratio({ results, value }, other) {
   return median(pairs.filter(Number.isFinite));
 }
 
+/** Returns the systems of a throughput or latency row that were measured but delivered no message in any round. */
+export function systemsWithoutMessages({ results }) {
+  const isEmpty = ({ rate, delivered }) => rate === 0 || delivered === 0;
+  return Object.keys(results).filter((system) => {
+    const rounds = results[system].filter(Boolean);
+    return rounds.length > 0 && rounds.every(isEmpty);
+  });
+}
+
 function meets(actual, { atLeast = Number.NEGATIVE_INFINITY, atMost = Number.POSITIVE_INFINITY }) {
   return actual >= atLeast && actual <= atMost;
 }
 
-/** The lines of one row, ratios first. */
+/** Formats a result row as two lines: the ratios, then the absolute values. */
 export function rowText(row, { medians, ratios, checks }) {
-  const told = new Set(checks.map(({ against }) => against));
+  const checked = new Set(checks.map(({ against }) => against));
   const parts = checks.map((check) => checkText(check, row));
   for (const [system, value] of Object.entries(ratios)) {
-    if (!told.has(system) && value !== undefined) parts.push(`${short(value)}× ${system}`);
+    if (!checked.has(system) && value !== undefined) parts.push(`${short(value)}× ${system}`);
   }
   const values = Object.entries(medians).map(([system, value]) => `${system} ${amount(value, row.unit)}`);
   return `${row.title.padEnd(44)} ${parts.join('   ')}\n    ${row.unit}: ${values.join(' · ')}`;

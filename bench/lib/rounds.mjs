@@ -1,35 +1,35 @@
 import { setTimeout as pause } from 'node:timers/promises';
 
 /**
- * Opens a field for each system of the bench, measures them in turns for all rounds, and closes them. A system that
- * fails is reported and left out. Returns what each measured, by system and round.
+ * Opens a setup for each system, measures the systems alternately for all rounds, and closes the setups. A system that
+ * fails is recorded as a failure and skipped. Returns the results by system and round.
  */
 export async function interleave(bench, open, { measure }) {
-  const fields = [];
+  const setups = [];
   const results = {};
   try {
     const opened = bench.systems.map((system) => bench.attempt(system, () => open(system)));
-    for (const [index, field] of (await Promise.all(opened)).entries()) {
-      if (field === undefined) continue;
+    for (const [index, setup] of (await Promise.all(opened)).entries()) {
+      if (setup === undefined) continue;
       const system = bench.systems[index];
-      fields.push({ system, field });
+      setups.push({ system, setup });
       results[system.name] = [];
     }
     for (let round = 0; round < bench.rounds; round++) {
-      for (const { system, field } of turned(fields, round)) {
-        const result = await bench.attempt(system, () => measure(field, round));
+      for (const { system, setup } of rotated(setups, round)) {
+        const result = await bench.attempt(system, () => measure(setup, round));
         if (result !== undefined) results[system.name].push(result);
         await pause(50);
       }
     }
     return results;
   } finally {
-    await Promise.all(fields.map(({ field }) => field.close()));
+    await Promise.all(setups.map(({ setup }) => setup.close()));
   }
 }
 
-/** Every round begins with another one, so that nobody always runs behind the same neighbour. */
-export function turned(list, round) {
+/** Rotates the order of the systems, so that every round starts with a different system. */
+export function rotated(list, round) {
   const from = list.length === 0 ? 0 : round % list.length;
   return [...list.slice(from), ...list.slice(0, from)];
 }

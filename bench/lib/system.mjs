@@ -1,18 +1,20 @@
 /*
- * A system is a file in systems/ with one interface:
+ * Each file in systems/ is the adapter for one system with live streams. Adapters must not use `this`, because callers
+ * destructure them and other adapters copy their methods.
  *
- *   name, title, client        client: npm package of its Node client
- *   version()                  of the server, as text; throws Missing
- *   start()                    in the bench: → { url, pid, stop() }
- *   connect(url)               in a client process: →
- *     open(channel)              sender of one channel: →
- *       ready()                    resolves when what is sent reaches those who receive
- *       flood(body, stopped())     sends as fast as the system's own back-pressure lets it
- *       send(body), flush()        for paced sending, flush after each tick; send is false when it was not taken
- *       drained()                  resolves when it would be taken
- *     receive(channel, onMessage)  onMessage(bytes, at): the body begins there; resolves when it is in force
- *     subscribe(first, count, wave)  idle subscriptions to so many channels, `wave` at a time; resolves when they are
- *                                  in force
+ *   name, title, client    `client` is the npm package of the system's Node.js client.
+ *   version()              Returns the server version. Throws NotInstalledError if the server is not installed.
+ *   start()                Starts the server and returns { url, pid, stop() }.
+ *   connect(url)           Runs in a client process and returns a client:
+ *     open(channel)          Returns a sender for the channel:
+ *       ready()                Resolves when sent messages reach the receivers.
+ *       flood(body, stopped)   Sends as fast as backpressure allows until `stopped()` returns true.
+ *       send(body), flush()    Paced sending with a flush after each tick. `send` returns false if the buffer is full.
+ *       drained()              Resolves when `send` accepts messages again.
+ *     receive(channel, onMessage)         Subscribes, and resolves when the subscription is active.
+ *                                         `onMessage(bytes, at)` receives a buffer and the offset of the body.
+ *     subscribe(first, count, batchSize)  Creates `count` idle subscriptions in batches, and resolves when all are
+ *                                         active. Only the idle and storm scenarios use this method.
  */
 const files = ['trunkline', 'views', 'limit', 'nats', 'redis', 'mosquitto', 'rabbitmq', 'trunkline-ws', 'nats-ws'];
 

@@ -1,5 +1,5 @@
-// A thread that says when a tick is due, for each plan { begin, end, tickNs } that it is given. A timer of the event loop
-// would be late by up to a millisecond, and waiting on the main thread would hold up its input and output.
+// Worker thread that posts a message at every tick of a plan `{ begin, end, tickNs }`. An event-loop timer would be up
+// to a millisecond late, and waiting on the main thread would block I/O.
 import { parentPort } from 'node:worker_threads';
 import { now } from './clock.mjs';
 

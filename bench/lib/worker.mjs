@@ -1,4 +1,4 @@
-// The entry of every client process: runs what the bench asks of one role, and ends with the bench.
+// Entry point of every client process. Calls the functions of one role on request, and exits with the benchmark.
 import { collectGarbageEarly } from '@trunkline/subscriber';
 
 collectGarbageEarly();

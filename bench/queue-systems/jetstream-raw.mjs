@@ -3,19 +3,19 @@ import jetstream from './jetstream.mjs';
 
 let inboxes = 0;
 
-/** NATS JetStream without what nats.js costs. Publishes only. */
+/** NATS JetStream with a raw socket publisher, which excludes the overhead of the nats.js client. */
 export default {
   ...jetstream,
   name: 'jetstream-raw',
-  title: 'NATS JetStream, bare socket',
-  client: 'bare socket',
+  title: 'NATS JetStream, raw socket',
+  client: 'raw socket',
 
   async connect(url) {
     return {
       ...(await jetstream.connect(url)),
       async publisher(queue) {
         const inbox = `_INBOX.raw.${process.pid}.${++inboxes}`;
-        // the answer to a publish is a message to the inbox with one object in JSON
+        // JetStream confirms each publish with one JSON object sent to the inbox.
         const count = counting('}'.charCodeAt(0));
         let greeted = false;
         const client = await RawClient.open(url, (bytes) => {

@@ -8,7 +8,7 @@ export default {
   name: 'jetstream',
   title: 'NATS JetStream, file',
   client: '@nats-io/jetstream',
-  promise: 'handed to the system, not flushed: a kill loses nothing, a power cut loses what was confirmed last',
+  guarantee: 'written but not flushed: it survives a server crash, but a power failure loses the latest messages',
   version: nats.version,
 
   async start() {

@@ -1,18 +1,18 @@
 import { counting, RawClient } from '../lib/raw-client.mjs';
 import redis from './redis-stream.mjs';
 
-/** Redis Streams without what ioredis costs. Publishes only. */
+/** Redis Streams with a raw socket publisher, which excludes the overhead of the ioredis client. */
 export default {
   ...redis,
   name: 'redis-raw',
-  title: 'Redis Streams, bare socket',
-  client: 'bare socket',
+  title: 'Redis Streams, raw socket',
+  client: 'raw socket',
 
   async connect(url) {
     return {
       ...(await redis.connect(url)),
       async publisher(queue) {
-        // the answer to XADD is one bulk string
+        // Redis replies to each XADD with one bulk string.
         const client = await RawClient.open(url, counting('$'.charCodeAt(0)));
         const key = `queue.${queue}`;
         const tail = Buffer.from('\r\n');

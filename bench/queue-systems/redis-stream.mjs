@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { programVersion } from '../lib/machine.mjs';
 import { findProgram, freePort, scratch, startServer } from '../lib/processes.mjs';
 
-/** Read at a time. */
+/** Maximum number of entries per XREADGROUP call. */
 const COUNT = 1000;
 
 export default {
@@ -22,7 +22,7 @@ export default {
       save: '',
       appendonly: 'yes',
       appendfsync: 'always',
-      // its file may grow: rewriting it during a window would only disturb
+      // Never rewrite the append-only file, because a rewrite would disturb the measurement.
       'auto-aof-rewrite-percentage': 0,
     };
     const args = Object.entries(options).flatMap(([name, value]) => [`--${name}`, String(value)]);
@@ -56,8 +56,8 @@ function key(queue) {
 }
 
 /**
- * What is published in one turn of the event loop is one pipeline with callbacks: by processor time a third less than
- * what the client makes of it itself with `enableAutoPipelining`.
+ * Returns a publish function that sends one pipeline per event-loop iteration. This uses a third less CPU time than the
+ * `enableAutoPipelining` option of ioredis.
  */
 function pipelined(redis, to) {
   let pipeline;
@@ -78,7 +78,7 @@ function pipelined(redis, to) {
   };
 }
 
-/** The next read does not wait for the acknowledgement of what was read before, but for the one before that. */
+/** Reads and acknowledges a Redis stream. One XACK stays in flight while the next batch is read. */
 async function read(reader, redis, from, group, onMessage) {
   let before = Promise.resolve();
   for (;;) {

@@ -4,7 +4,7 @@ import { freePort, profiling, scratch, startServer } from '../lib/processes.mjs'
 import { WINDOW } from '../lib/queue-system.mjs';
 import live, { program } from '../systems/trunkline.mjs';
 
-/** Declared at run time from here on. */
+/** First service code of the queues that the benchmark declares at run time. */
 const FIRST_QUEUE = 5000;
 
 export default {
@@ -13,7 +13,7 @@ export default {
   client: '@trunkline/publisher',
   version: live.version,
 
-  /** @param more of the configuration */
+  /** @param more Additional fields for the dispatcher configuration. */
   async start(more = {}) {
     const port = await freePort();
     const directory = mkdtempSync(join(scratch(), 'trunkline-'));

@@ -3,11 +3,11 @@ import { RawAmqp } from '../amqp/raw.mjs';
 import { now } from '../lib/clock.mjs';
 
 const clients = { raw: RawAmqp, amqplib: AmqplibClient };
-/** Connections that are opened at a time. */
-const WAVE = 50;
+/** Number of connections that are opened concurrently. */
+const BATCH_SIZE = 50;
 
 let publisher;
-let flight;
+let publishWindow;
 let consumer;
 let acknowledge;
 let messages = 0;
@@ -24,27 +24,27 @@ async function control(url, action) {
 export const declare = ({ url, ...names }) => control(url, (client) => client.declare(names));
 export const remove = ({ url, ...names }) => control(url, (client) => client.remove(names));
 
-/** Begins to publish over a connection of its own, and returns when that was. */
+/** Starts publishing on a new connection and returns the start time. */
 export async function start({ kind, url, size, ...terms }) {
   publisher = await clients[kind].open(url);
   const begin = now();
-  flight = await publisher.publish({ ...terms, body: Buffer.alloc(size, 1) });
+  publishWindow = await publisher.publish({ ...terms, body: Buffer.alloc(size, 1) });
   return begin;
 }
 
-/** Resolves with the number of messages that were published once all are confirmed. */
+/** Stops publishing, waits for all confirms, and returns the number of published messages. */
 export async function stop() {
-  const count = await flight.stop();
+  const count = await publishWindow.stop();
   publisher.close();
   return count;
 }
 
 export async function ended() {
-  await flight.ended();
+  await publishWindow.ended();
   return stop();
 }
 
-/** Reads queues from now on, over a connection of its own. */
+/** Starts consuming the queues on a new connection. */
 export async function consume({ kind, url, ...terms }) {
   messages = 0;
   wanted = Number.POSITIVE_INFINITY;
@@ -55,10 +55,13 @@ export async function consume({ kind, url, ...terms }) {
   });
 }
 
-/** Resolves with the time when `count` messages had come. */
+/** Waits until `count` messages have arrived and returns the arrival time of the last message. */
 export function until({ count }) {
   return new Promise((resolve, reject) => {
-    const late = setTimeout(() => reject(new Error(`${messages} of ${count} messages came`)), 300_000);
+    const late = setTimeout(
+      () => reject(new Error(`timed out after receiving ${messages} of ${count} messages`)),
+      300_000,
+    );
     reached = () => {
       const at = now();
       wanted = Number.POSITIVE_INFINITY;
@@ -72,10 +75,10 @@ export function until({ count }) {
   });
 }
 
-/** Opens so many connections with a channel each, which then say nothing. */
-export async function crowd({ url, count }) {
+/** Opens idle connections, each with one channel, until there are `count` connections. */
+export async function openIdleConnections({ url, count }) {
   while (idle.length < count) {
-    const wave = Array.from({ length: Math.min(WAVE, count - idle.length) }, () => RawAmqp.open(url));
-    idle.push(...(await Promise.all(wave)));
+    const batch = Array.from({ length: Math.min(BATCH_SIZE, count - idle.length) }, () => RawAmqp.open(url));
+    idle.push(...(await Promise.all(batch)));
   }
 }

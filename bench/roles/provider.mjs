@@ -1,20 +1,25 @@
-// A provider that counts what it is asked for, for requests by the hundred thousand.
+// A provider for scenarios with hundreds of thousands of subscriptions. It counts the requests that it receives.
 import { setImmediate as turn } from 'node:timers/promises';
 import { connect } from '@trunkline/publisher';
 
 let provider;
 let asked = 0;
-/** Where it offers at several nodes: what runs, and how often something was asked for while it ran. */
+/**
+ * IDs of the active upstream subscriptions, used to detect duplicates when the provider is connected to several nodes.
+ */
 const running = new Set();
 let doubled = 0;
-/** The newest request. */
+/** The most recent upstream subscription. */
 let newest;
-/** All of them, where they are kept. */
+/** All upstream subscriptions, if `provide` was called with `keeps`. */
 const subscriptions = [];
 let stopping = false;
 let flooding = Promise.resolve();
 
-/** `answers`: every request is answered with one response at once. `keeps`: for `change`. */
+/**
+ * Provides the service codes. With `answers`, each request gets one immediate response. With `keeps`, the subscriptions
+ * are saved for `change`.
+ */
 export async function provide({ url, codes, answers = false, keeps = false }) {
   const everywhere = Array.isArray(url);
   provider = await connect(url, everywhere ? { everywhere, onWaiting() {} } : {});
@@ -36,7 +41,7 @@ function run(id) {
   return () => running.delete(id);
 }
 
-/** From now on `rate` responses a second, each to another one of the requests. */
+/** Starts sending `rate` responses per second, round-robin over the saved subscriptions. */
 export function change({ rate }) {
   const body = new Uint8Array(100);
   let next = 0;
@@ -49,12 +54,14 @@ export function counts() {
   return { asked, doubled };
 }
 
-/** Different responses, however many keys they have: the provider has as much to do with one key as with all. */
+/**
+ * Number of prepared responses. The number is fixed so that the provider's cost does not depend on the number of keys.
+ */
 const RESPONSES = 10_000;
 
 /**
- * Responses whose key goes round `k0` … `k<keys - 1>` and whose attribute `n` is the same number, as fast as they are
- * taken, until `stop`.
+ * Sends responses at full speed until `stop` is called. The key cycles from `k0` to `k<keys - 1>`, and the attribute
+ * `n` holds the same number.
  */
 export function floodKeys({ keys, size }) {
   stopping = false;

@@ -11,7 +11,7 @@ export async function open({ system, url }) {
   client = await (await loadQueueSystem(system)).connect(url);
 }
 
-/** Reads one queue as one group, from now on. Returns when that was. */
+/** Starts consuming a queue in a consumer group and returns the start time. */
 export async function consume({ queue, group }) {
   const begin = now();
   await client.consume(queue, group, onMessage);
@@ -23,10 +23,13 @@ function onMessage(body) {
   if (++messages === wanted) reached();
 }
 
-/** Resolves with the time when `count` messages had come. */
+/** Waits until `count` messages have arrived and returns the arrival time of the last message. */
 export function until({ count }) {
   return new Promise((resolve, reject) => {
-    const late = setTimeout(() => reject(new Error(`${messages} of ${count} messages came`)), 300_000);
+    const late = setTimeout(
+      () => reject(new Error(`timed out after receiving ${messages} of ${count} messages`)),
+      300_000,
+    );
     reached = () => {
       clearTimeout(late);
       resolve({ at: now(), count: messages, sum });

@@ -3,12 +3,12 @@ import { build, encodeIntoCompressedBase64 } from 'hdr-histogram-js';
 import { now } from '../lib/clock.mjs';
 import { loadSystem } from '../lib/system.mjs';
 
-/** Latencies are kept in units of this many nanoseconds. */
+/** Unit of the latency histogram, in nanoseconds. */
 export const UNIT_NS = 100;
-const LONGEST = (600 * 1e9) / UNIT_NS;
+const MAX_LATENCY = (600 * 1e9) / UNIT_NS;
 const POLL_MS = 20;
 const QUIET_POLLS = 50;
-const LONGEST_WAIT_NS = 15e9;
+const MAX_WAIT_NS = 15e9;
 
 let messages = 0;
 let stamped = 0;
@@ -39,13 +39,13 @@ function readStamp(bytes, at) {
 const scratch = new Uint8Array(8);
 const double = new Float64Array(scratch.buffer);
 
-/** Little-endian as all machines that ZeroMQ is built for here. */
+/** Reads a 64-bit float. Assumes a little-endian machine, like all platforms with a prebuilt zeromq package. */
 function doubleAt(bytes, at) {
   for (let index = 0; index < 8; index++) scratch[index] = bytes[at + index];
   return double[0];
 }
 
-/** Messages a second over a window of `ms`, by this process's own clock, and its share of one core. */
+/** Measures the messages received per second for `ms`, and the share of one core that this process uses. */
 export async function measure({ ms }) {
   const before = messages;
   const cpu = process.cpuUsage();
@@ -62,13 +62,13 @@ export function count() {
 
 export function resetLatency() {
   stamped = 0;
-  histogram = build({ bitBucketSize: 64, highestTrackableValue: LONGEST, numberOfSignificantValueDigits: 3 });
+  histogram = build({ bitBucketSize: 64, highestTrackableValue: MAX_LATENCY, numberOfSignificantValueDigits: 3 });
 }
 
-/** The histogram, once `expected` messages came, or none at all for a while. */
+/** Returns the latency histogram once `expected` messages have arrived or messages have stopped arriving. */
 export async function latency({ expected }) {
   let before = -1;
-  const limit = now() + LONGEST_WAIT_NS;
+  const limit = now() + MAX_WAIT_NS;
   for (let quiet = 0; stamped < expected && quiet < QUIET_POLLS && now() < limit; ) {
     quiet = messages === before ? quiet + 1 : 0;
     before = messages;

@@ -5,8 +5,8 @@ import { now } from '../lib/clock.mjs';
 import { loadSystem } from '../lib/system.mjs';
 
 const TICK_NS = 1_000_000;
-/** A sender may fall this far behind its plan before it gives up sending the rest, ms. */
-const BEHIND_MS = 5000;
+/** Maximum time to wait for unsent messages after a latency window, in milliseconds. */
+const MAX_LAG_MS = 5000;
 
 const senders = [];
 let stopping = false;
@@ -26,7 +26,7 @@ export async function ready() {
   for (const sender of senders) await sender.ready();
 }
 
-/** Sends as fast as it goes until `stop`. */
+/** Sends at full speed until `stop` is called. */
 export function flood({ size }) {
   stopping = false;
   const body = Buffer.alloc(size, 1);
@@ -41,14 +41,14 @@ export function flood({ size }) {
 
 export async function stop() {
   stopping = true;
-  // one that waits for a receiver that never comes back must not hold up the others
+  // The timeout prevents a sender that is blocked by a dead receiver from stalling the benchmark.
   await Promise.race([Promise.all(floods), pause(5000)]);
 }
 
 /**
- * Open loop: `rate` messages a second in ticks of 1 ms, whatever becomes of them, stamped with the time they were meant
- * to be sent at; 0 during the warm-up. What the system does not take yet waits here, with its stamp.
- * Returns how many were stamped and how late the ticks were.
+ * Sends `rate` messages per second in ticks of 1 ms, regardless of delivery (open loop). Each message carries its
+ * scheduled send time, or 0 during the warm-up. Messages that the system cannot accept yet are queued with their
+ * original timestamp. Returns the number of timestamped messages and the lateness of the ticks.
  */
 export async function paced({ rate, size, warmMs, ms }) {
   const [sender] = senders;
@@ -61,7 +61,10 @@ export async function paced({ rate, size, warmMs, ms }) {
   return { sent: plan.sent, lateP50: plan.lateness(0.5), lateP99: plan.lateness(0.99) };
 }
 
-/** Once for all windows: a thread takes a tenth of a second of processor time to start, which the first messages would feel. */
+/**
+ * Starts the ticker thread once for all windows. Starting a thread costs 0.1 s of CPU time, which would delay the first
+ * messages.
+ */
 async function startTicker() {
   const thread = new Worker(new URL('../lib/ticker.mjs', import.meta.url));
   await once(thread, 'online');
@@ -99,7 +102,7 @@ class Plan {
       ticker.postMessage({ begin, end, tickNs: TICK_NS });
     });
     ticker.removeAllListeners('message');
-    for (let waited = 0; this.#backlog.length > 0 && waited < BEHIND_MS; waited += 10) await pause(10);
+    for (let waited = 0; this.#backlog.length > 0 && waited < MAX_LAG_MS; waited += 10) await pause(10);
   }
 
   #tick(time, counts) {
@@ -129,7 +132,7 @@ class Plan {
     this.#draining = false;
   }
 
-  /** Microseconds between the planned and the real time of a tick. */
+  /** Returns a percentile of the delay between the scheduled and the actual time of a tick, in microseconds. */
   lateness(share) {
     this.#late.sort((left, right) => left - right);
     return Math.round((this.#late[Math.floor(this.#late.length * share)] ?? 0) / 1000);

@@ -1,47 +1,48 @@
-// A subscriber with many subscriptions.
+// A subscriber for scenarios with many subscriptions.
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
 import { connect } from '@trunkline/subscriber';
 import { now } from '../lib/clock.mjs';
 import { loadSystem } from '../lib/system.mjs';
 
-/** Subscriptions between two turns of the event loop. */
-const AT_ONCE = 1000;
+const SUBSCRIPTIONS_PER_ITERATION = 1000;
 
 const clients = [];
 let messages = 0;
-/** Subscriptions that have had a message since the last `expectFlow`. */
+/** IDs of the subscriptions that have received a message since the last call to `expectMessages`. */
 let flowing = new Set();
 let expected = 0;
-let everFlowing = () => {};
+let onAllReceived = () => {};
 
 export async function open({ url, connections = 1 }) {
   for (let left = connections; left > 0; left--) clients.push(await connect(url));
 }
 
-/** Idle subscriptions of any system. Returns how long they took, ms. */
-export async function subscribeIdle({ system, url, first, count, wave }) {
+/** Creates idle subscriptions with the adapter of any system. Returns the elapsed time in milliseconds. */
+export async function subscribeIdle({ system, url, first, count, batchSize }) {
   const client = await (await loadSystem(system)).connect(url);
-  return timed(() => client.subscribe(first, count, wave));
+  return timed(() => client.subscribe(first, count, batchSize));
 }
 
 /**
- * `count` subscriptions of each connection: with params of their own, or all with the same ones. Resolves when each of
- * them was accepted, and returns how long that took, ms.
+ * Creates `count` subscriptions per connection, with either distinct or identical params. Returns the time until all
+ * subscriptions were accepted, in milliseconds.
  */
 export function storm({ code, count, distinct, first = 0 }) {
   return timed(async () => {
     for (const client of clients) {
       for (let id = 0; id < count; id++) {
         client.subscribe(code, { params: { id: distinct ? first + id : 0 } }, () => {});
-        if (id % AT_ONCE === 0) await turn();
+        if (id % SUBSCRIPTIONS_PER_ITERATION === 0) await turn();
       }
     }
     await Promise.all(clients.map((client) => client.answered()));
   });
 }
 
-/** Subscriptions of one code that flow when their own response comes; ids from `first`. */
-export async function subscribeFlowing({ code, first, count }) {
+/**
+ * Creates `count` subscriptions, with IDs starting at `first`, and tracks which subscriptions have received a message.
+ */
+export async function subscribeTracked({ code, first, count }) {
   const [client] = clients;
   for (let id = first; id < first + count; id++) client.subscribe(code, { params: { id } }, () => flow(id));
   await client.answered();
@@ -50,24 +51,27 @@ export async function subscribeFlowing({ code, first, count }) {
 function flow(id) {
   messages++;
   flowing.add(id);
-  if (flowing.size === expected) everFlowing(now());
+  if (flowing.size === expected) onAllReceived(now());
 }
 
-/** From now on: when have so many subscriptions had a message? Answered by `flowed`. */
-let allFlowed;
-export function expectFlow({ count }) {
+/**
+ * Resets the tracking. `allReceived` then resolves with the time at which `count` subscriptions have received a
+ * message.
+ */
+let received;
+export function expectMessages({ count }) {
   expected = count;
   flowing = new Set();
-  allFlowed = new Promise((resolve) => {
-    everFlowing = resolve;
+  received = new Promise((resolve) => {
+    onAllReceived = resolve;
   });
 }
 
-export function flowed() {
-  return allFlowed;
+export function allReceived() {
+  return received;
 }
 
-/** One subscription for each filter, all of the same stream. */
+/** Creates one subscription per filter, all on the same stream. */
 export async function subscribeFilters({ code, filters }) {
   const [client] = clients;
   const onMessage = () => {
@@ -77,7 +81,7 @@ export async function subscribeFilters({ code, filters }) {
   await client.answered();
 }
 
-/** Messages a second over a window of `ms`, by this process's own clock. */
+/** Measures the messages received per second for `ms`. */
 export async function measure({ ms }) {
   const before = messages;
   const begin = now();
@@ -85,7 +89,7 @@ export async function measure({ ms }) {
   return (messages - before) / ((now() - begin) / 1e9);
 }
 
-/** What the dispatcher says of itself. */
+/** Requests an admin view from the dispatcher. */
 export async function show({ view }) {
   const answer = await clients[0].request(0, { params: { show: view } });
   return answer.json();
@@ -94,26 +98,26 @@ export async function show({ view }) {
 let watching = [];
 let answers = 0;
 
-/** Each question by another connection, again and again every second. */
-export async function watch({ questions }) {
+/** Subscribes to admin queries that refresh every second, spread over the connections. */
+export async function watch({ queries }) {
   answers = 0;
-  watching = questions.map((question, index) =>
-    clients[index % clients.length].subscribe(0, { params: { ...question, every: '1s' } }, () => {
+  watching = queries.map((query, index) =>
+    clients[index % clients.length].subscribe(0, { params: { ...query, every: '1s' } }, () => {
       answers++;
     }),
   );
   await Promise.all(watching.map((view) => view.accepted()));
 }
 
-/** Returns how many answers came. */
+/** Ends the admin subscriptions and returns the number of results received. */
 export async function unwatch() {
   await Promise.all(watching.map((view) => view.unsubscribe()));
-  // answered behind the lists that are still being made, which must not count for the next measurement
+  // This query completes after all list queries that are still running, which must not affect the next measurement.
   for await (const _ of clients[0].subscribe(0, { params: { show: 'streams', where: 'code == 0' } })) break;
   return answers;
 }
 
-/** Overflow `dropOldest` and a handler that takes its time: falls behind for good. */
+/** Subscribes with overflow `dropOldest` and a handler that is too slow to ever catch up. */
 export async function subscribeSlowly({ code, ms }) {
   const [client] = clients;
   await client.subscribe(code, { overflow: 'dropOldest' }, () => pause(ms)).accepted();

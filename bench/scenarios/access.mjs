@@ -1,37 +1,37 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { Cast } from '../lib/cast.mjs';
-import { Field, sum } from '../lib/field.mjs';
 import { cpuShare } from '../lib/machine.mjs';
-import { turned } from '../lib/rounds.mjs';
+import { ProcessGroup } from '../lib/process-group.mjs';
+import { rotated } from '../lib/rounds.mjs';
+import { StreamSetup, sum } from '../lib/stream-setup.mjs';
 import trunkline, { STORM } from '../systems/trunkline.mjs';
 
-/** A role that allows what the bench does, among many other codes, so that each request is looked up. */
+/** Service codes that the benchmark's role may use. The many extra codes force a real lookup for each request. */
 const codes = ['1-1999', ...Array.from({ length: 50 }, (_, index) => 3000 + 2 * index)];
 const roles = { roles: { bench: { subscribe: codes, provide: codes, admin: ['view'] } }, anonymous: 'bench' };
 const settings = { without: undefined, trunkline: roles };
 
-/** Requests of one storm. */
+/** Number of requests per measurement. */
 const COUNT = 20_000;
-/** Windows of a round with each setting. */
+/** Number of measurement windows per round and setting. */
 const WINDOWS = 4;
-/** A reload is applied, and whoever provides is back, ms. */
+/** Time for a reload to take effect and for the provider to reconnect, in milliseconds. */
 const SETTLED = 700;
 
 /**
- * Processor time of the dispatcher for each message, with and without access. What V8 makes of a program differs from process to
- * process by more than access costs, so it is one process that has both in turns, by a reload.
+ * Measures the dispatcher's CPU time per message with and without access control. V8's optimizations vary more between
+ * processes than access control costs, so a single process alternates between both settings by reloading.
  */
 async function compare({ rounds }, measure) {
   const results = { trunkline: [], without: [] };
-  const cast = await Cast.open('trunkline');
+  const processes = await ProcessGroup.open('trunkline');
   try {
-    const window = await measure(cast);
-    // the first round is warm-up
+    const window = await measure(processes);
+    // Round 0 is the warm-up.
     for (let round = 0; round <= rounds; round++) {
       const measured = { trunkline: [], without: [] };
       for (let turn = 0; turn < WINDOWS; turn++) {
-        for (const setting of turned(Object.keys(settings), turn)) {
-          cast.server.configure(settings[setting]);
+        for (const setting of rotated(Object.keys(settings), turn)) {
+          processes.server.configure(settings[setting]);
           await pause(SETTLED);
           measured[setting].push(await window());
         }
@@ -43,30 +43,30 @@ async function compare({ rounds }, measure) {
     }
     return results;
   } finally {
-    await cast.close();
+    await processes.close();
   }
 }
 
-/** Deliveries of one provider that sends as fast as it can. */
-async function deliveries(cast) {
-  const { url, pid } = cast.server;
+/** Measures deliveries from one provider that sends at full speed. */
+async function deliveries(processes) {
+  const { url, pid } = processes.server;
   const server = { url, pid, stop: async () => {} };
   const shape = { senders: 1, receivers: 1, size: 100 };
-  const field = await Field.open({ ...trunkline, start: async () => server }, shape);
-  cast.adopt(field);
+  const setup = await StreamSetup.open({ ...trunkline, start: async () => server }, shape);
+  processes.adopt(setup);
   return async () => {
-    const { rate, serverCpu } = await field.throughput({ warmMs: 200, ms: 1000 });
+    const { rate, serverCpu } = await setup.throughput({ warmMs: 200, ms: 1000 });
     return { us: serverCpu * 1e6, count: rate };
   };
 }
 
-/** Distinct requests of a client that has none yet. */
-async function requests(cast) {
-  await cast.provider({ codes: [STORM] });
+/** Measures distinct subscription requests from a new client. */
+async function requests(processes) {
+  await processes.provider({ codes: [STORM] });
   return async () => {
-    const subscriber = await cast.subscriber({});
+    const subscriber = await processes.subscriber({});
     const storm = () => subscriber.call('storm', { code: STORM, count: COUNT, distinct: true });
-    const { value: ms, cpu } = await cpuShare(cast.server.pid, storm);
+    const { value: ms, cpu } = await cpuShare(processes.server.pid, storm);
     await subscriber.stop();
     return { us: cpu * ms * 1000, count: COUNT };
   };
@@ -79,7 +79,7 @@ const scenario = ({ name, title, what, measure }) => ({
   quick: [],
   async run(bench) {
     const results = await compare(bench, measure);
-    const unit = `µs of the dispatcher for ${what}`;
+    const unit = `µs of dispatcher CPU per ${what}`;
     return [
       { name, title, unit, value: 'cpuUs', better: 'less', results, targets: [{ against: 'without', atMost: 1.03 }] },
     ];
@@ -87,11 +87,11 @@ const scenario = ({ name, title, what, measure }) => ({
 });
 
 export default [
-  scenario({ name: 'access-pair', title: '1 → 1, 100 B, with access', what: 'a delivery', measure: deliveries }),
+  scenario({ name: 'access-pair', title: '1 → 1, 100 B, with access control', what: 'delivery', measure: deliveries }),
   scenario({
     name: 'access-requests',
-    title: '20,000 distinct requests, with access',
-    what: 'a request',
+    title: '20,000 distinct requests, with access control',
+    what: 'request',
     measure: requests,
   }),
 ];

@@ -1,4 +1,4 @@
-import { AmqpField } from '../lib/amqp-field.mjs';
+import { AmqpSetup } from '../lib/amqp-setup.mjs';
 import { interleave } from '../lib/rounds.mjs';
 
 const systems = ['trunkline', 'rabbitmq'];
@@ -9,13 +9,25 @@ const CONNECTIONS = 2000;
 const against = (atLeast) => [{ against: 'rabbitmq', atLeast }];
 
 const shapes = [
-  { name: 'amqp-raw', title: 'end to end, bare client', kind: 'raw', durable: false, targets: against(8) },
-  { name: 'amqp-raw-durable', title: 'the same, durable', kind: 'raw', durable: true, targets: against(8) },
+  { name: 'amqp-raw', title: 'end to end, raw client', kind: 'raw', durable: false, targets: against(8) },
+  {
+    name: 'amqp-raw-durable',
+    title: 'end to end, raw client, durable',
+    kind: 'raw',
+    durable: true,
+    targets: against(8),
+  },
   { name: 'amqp-lib', title: 'end to end, amqplib', kind: 'amqplib', durable: false, targets: against(2.5) },
-  { name: 'amqp-lib-durable', title: 'the same, durable', kind: 'amqplib', durable: true, targets: against(3) },
+  {
+    name: 'amqp-lib-durable',
+    title: 'end to end, amqplib, durable',
+    kind: 'amqplib',
+    durable: true,
+    targets: against(3),
+  },
   {
     name: 'amqp-fan-out',
-    title: 'fan-out to 10 durable queues, bare client',
+    title: 'fan-out to 10 durable queues, raw client',
     kind: 'raw',
     durable: true,
     queues: 10,
@@ -31,13 +43,13 @@ const flow = {
   quick: systems,
   async run(bench) {
     const [warmMs, ms] = bench.quick ? [800, 1500] : [2000, 4000];
-    const results = await interleave(bench, (system) => AmqpField.open(system), {
-      async measure(field, round) {
+    const results = await interleave(bench, (system) => AmqpSetup.open(system), {
+      async measure(setup, round) {
         const byRow = {};
         for (const { name, ...shape } of shapes) {
-          // new processes compile while they run
-          if (round === 0) await field.endToEnd({ ...shape, size: SIZE, ms: warmMs });
-          byRow[name] = await field.endToEnd({ ...shape, size: SIZE, ms });
+          // Warm up, because new processes are slow until the JIT compiler has run.
+          if (round === 0) await setup.endToEnd({ ...shape, size: SIZE, ms: warmMs });
+          byRow[name] = await setup.endToEnd({ ...shape, size: SIZE, ms });
         }
         return byRow;
       },
@@ -50,42 +62,42 @@ const flow = {
   },
 };
 
-const backlog = (durable) => (field) => field.backlog({ count: MESSAGES, durable, size: SIZE });
+const backlog = (durable) => (setup) => setup.backlog({ count: MESSAGES, durable, size: SIZE });
 const queued = `${MESSAGES.toLocaleString('en')} messages queued`;
-const kept = [
+const memoryCases = [
   { name: 'amqp-backlog', title: `${queued} in memory`, unit: 'MB', atMost: 150, measure: backlog(false) },
   { name: 'amqp-backlog-disk', title: `${queued} on disk`, unit: 'MB', atMost: 50, measure: backlog(true) },
   {
     name: 'amqp-connections',
-    title: `${CONNECTIONS.toLocaleString('en')} connections with a channel, each`,
+    title: `memory per connection, ${CONNECTIONS.toLocaleString('en')} connections`,
     unit: 'kB',
     atMost: 20,
-    measure: (field) => field.crowd({ count: CONNECTIONS }),
+    measure: (setup) => setup.openIdleConnections({ count: CONNECTIONS }),
   },
 ];
 
 /**
- * What brokers keep, each in a new process, as one that has had as much before keeps some of it. With `--quick` Trunkline's alone:
- * RabbitMQ takes half a minute for as many messages.
+ * Measures broker memory. Each case uses a new process, because a broker retains memory from earlier load. `--quick`
+ * measures only Trunkline, because RabbitMQ needs half a minute to accept the messages.
  */
 const memory = {
   name: 'amqp-memory',
-  title: kept.map(({ title }) => title).join('; '),
+  title: memoryCases.map(({ title }) => title).join('; '),
   group: 'amqp',
   systems,
   quick: ['trunkline'],
   async run(bench) {
-    const results = kept.map(() => Object.fromEntries(bench.systems.map(({ name }) => [name, []])));
+    const results = memoryCases.map(() => Object.fromEntries(bench.systems.map(({ name }) => [name, []])));
     for (const system of bench.systems) {
-      // memory does not scatter: two rounds tell as much as five
+      // Memory usage varies little, so two rounds are enough.
       for (let round = 0; round < Math.min(2, bench.rounds); round++) {
-        const measured = kept.map(({ measure }) => bench.attempt(system, () => AmqpField.with(system, measure)));
+        const measured = memoryCases.map(({ measure }) => bench.attempt(system, () => AmqpSetup.with(system, measure)));
         for (const [index, size] of (await Promise.all(measured)).entries()) {
           if (size !== undefined) results[index][system.name].push({ size });
         }
       }
     }
-    return kept.map(({ name, title, unit, atMost }, index) => {
+    return memoryCases.map(({ name, title, unit, atMost }, index) => {
       return { name, title, unit, value: 'size', better: 'less', results: results[index], targets: [{ atMost }] };
     });
   },

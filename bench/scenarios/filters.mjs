@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { Cast } from '../lib/cast.mjs';
+import { ProcessGroup } from '../lib/process-group.mjs';
 
 const CODE = 1;
 const COUNT = 10_000;
@@ -9,7 +9,7 @@ const byKey = (n) => `key == "k${n}"`;
 const byRange = (n) => `attrs.n >= ${n} && attrs.n < ${n + 1}`;
 const each = (filter) => Array.from({ length: COUNT }, (_, n) => filter(n));
 
-/** Every response goes to one subscription, with `half` to two; in `one` it is always the same one. */
+/** Filter sets to compare. Each response matches one subscription, or two in the case `half`. */
 const cases = {
   one: { keys: 1, filters: [byKey(0)] },
   keys: { keys: COUNT, filters: each(byKey) },
@@ -18,9 +18,9 @@ const cases = {
 };
 
 async function measureCase({ keys, filters }, { warmMs, ms }) {
-  return Cast.with('trunkline', async (cast) => {
-    const provider = await cast.provider({ codes: [CODE] });
-    const subscriber = await cast.subscriber();
+  return ProcessGroup.with('trunkline', async (processes) => {
+    const provider = await processes.provider({ codes: [CODE] });
+    const subscriber = await processes.subscriber();
     await subscriber.call('subscribeFilters', { code: CODE, filters });
     await provider.call('floodKeys', { keys, size: SIZE });
     await pause(warmMs);
@@ -30,7 +30,10 @@ async function measureCase({ keys, filters }, { warmMs, ms }) {
   });
 }
 
-/** One stream, one subscriber with 10,000 subscriptions that differ in their filters, against one with one filter. */
+/**
+ * Compares a subscriber that has 10,000 differently filtered subscriptions on one stream with a subscriber that has one
+ * filter.
+ */
 const scenario = {
   name: 'filters',
   title: '10,000 filters on one stream',
@@ -59,15 +62,15 @@ const scenario = {
       targets,
     });
     const rows = [
-      row('ratio', '10,000 key filters against 1, per delivery', 'ratio', '×', [{ atMost: 2 }]),
-      row('one', '1 filter, per delivery', 'oneUs', 'µs'),
-      row('keys', '10,000 filters key == "…", per delivery', 'keysUs', 'µs'),
+      row('ratio', '10,000 key filters vs. 1, time per delivery', 'ratio', '×', [{ atMost: 2 }]),
+      row('one', '1 filter, time per delivery', 'oneUs', 'µs'),
+      row('keys', '10,000 key filters, time per delivery', 'keysUs', 'µs'),
     ];
     if (bench.quick) return rows;
     return [
       ...rows,
-      row('half', '5,000 by key, 5,000 ranges, per delivery', 'halfUs', 'µs'),
-      row('ranges', '10,000 ranges, no index possible, per delivery', 'rangesUs', 'µs'),
+      row('half', '5,000 key and 5,000 range filters, time per delivery', 'halfUs', 'µs'),
+      row('ranges', '10,000 range filters (not indexed), time per delivery', 'rangesUs', 'µs'),
     ];
   },
 };

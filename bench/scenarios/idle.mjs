@@ -1,30 +1,36 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { Cast } from '../lib/cast.mjs';
 import { cpuShare, residentBytes } from '../lib/machine.mjs';
+import { ProcessGroup } from '../lib/process-group.mjs';
 import { IDLE } from '../systems/trunkline.mjs';
 
 const COUNT = 1_000_000;
 const QUICK_COUNT = 100_000;
 const PROCESSES = 4;
-/** Subscriptions of a client that wait for their answers at one time. */
-const WAVE = 1000;
-/** V8 collects a heap that has just grown once more by itself, some 30 s later, and then never again. */
+/** Maximum number of unanswered subscription requests per client. */
+const BATCH_SIZE = 1000;
+/** Wait before measuring idle CPU usage. V8 runs one more garbage collection about 30 s after the heap has grown. */
 const SETTLE_MS = 45_000;
-/** A share of one core that is as good as none. */
+/** Share of one core that still counts as idle. */
 const NO_CPU = 0.01;
 
-/** Distinct subscriptions from four clients in four processes. */
+/** Measures the server's memory and idle CPU usage for distinct subscriptions from four client processes. */
 async function measure(systemName, { count, settleMs, idleMs }) {
-  return Cast.with(systemName, async (cast) => {
-    const { url, server } = cast;
-    if (systemName === 'trunkline') await cast.provider({ codes: [IDLE] });
-    const workers = Array.from({ length: PROCESSES }, () => cast.worker('subscriber'));
+  return ProcessGroup.with(systemName, async (processes) => {
+    const { url, server } = processes;
+    if (systemName === 'trunkline') await processes.provider({ codes: [IDLE] });
+    const workers = Array.from({ length: PROCESSES }, () => processes.worker('subscriber'));
     const before = residentBytes(server.pid);
     const begin = process.hrtime.bigint();
     const share = count / PROCESSES;
     await Promise.all(
       workers.map((worker, index) =>
-        worker.call('subscribeIdle', { system: systemName, url, first: index * share, count: share, wave: WAVE }),
+        worker.call('subscribeIdle', {
+          system: systemName,
+          url,
+          first: index * share,
+          count: share,
+          batchSize: BATCH_SIZE,
+        }),
       ),
     );
     const seconds = Number(process.hrtime.bigint() - begin) / 1e9;
@@ -41,11 +47,11 @@ const scenario = {
   systems: ['trunkline', 'nats', 'redis'],
   quick: ['trunkline', 'nats'],
   async run(bench) {
-    // memory for each is nearly what it is with a tenth of them
+    // The quick run uses a tenth of the subscriptions, which gives nearly the same memory per subscription.
     const count = bench.quick ? QUICK_COUNT : COUNT;
     const times = bench.quick ? { settleMs: 500, idleMs: 1000 } : { settleMs: SETTLE_MS, idleMs: 10_000 };
     const results = {};
-    // the memory of clients and servers is large and does not scatter: two rounds tell as much as five
+    // This scenario needs much memory and varies little, so two rounds are enough.
     for (let round = 0; round < Math.min(2, bench.rounds); round++) {
       for (const system of bench.systems) {
         const result = await bench.attempt(system, () => measure(system.name, { count, ...times }));
@@ -63,8 +69,8 @@ const scenario = {
       targets,
     });
     return [
-      row('bytes', 'resident each', 'bytes', [{ against: 'nats', atMost: 1 }]),
-      row('cpu', 'idle share of a core', 'cores', [{ atMost: NO_CPU }]),
+      row('bytes', 'memory per subscription', 'bytes', [{ against: 'nats', atMost: 1 }]),
+      row('cpu', 'CPU usage', 'cores', [{ atMost: NO_CPU }]),
       row('seconds', 'time to subscribe', 's', []),
     ];
   },

@@ -1,25 +1,28 @@
-import { Field } from '../lib/field.mjs';
 import { interleave } from '../lib/rounds.mjs';
+import { StreamSetup } from '../lib/stream-setup.mjs';
 
 const SIZE = 100;
 /**
- * Before its first measurement every system runs this long at each rate, ms: V8 compiles the clients (and our daemon)
- * beside them, anew where another rate makes larger batches, and a p99 is nearly twice as high until it is done. In a
- * quick run only the closest: the others are far behind anyway.
+ * Warm-up time per system and rate, in milliseconds. V8 recompiles the clients and the dispatcher when a new rate
+ * changes the batch size, and p99 latency is nearly twice as high until that is done. A quick run warms up only the
+ * fastest systems.
  */
 const WARM = { ms: 2000, quickMs: 1000 };
 const RATES = [1000, 20_000, 100_000];
 /**
- * A round has several short windows of each system, in turns: where the host takes the processors away for some
- * milliseconds, which is most of what is late, it hits one window of somebody and not the median of all.
+ * Each round interleaves several short windows per system. Most outliers come from the host pausing the virtual machine
+ * for milliseconds, and such a pause then affects one window instead of the median.
  */
 const WINDOWS = { count: 5, warmMs: 200, ms: 800 };
 const QUICK_WINDOWS = { count: 5, warmMs: 50, ms: 200 };
 
-/** Measured in each window. The others, which may take long to catch up, once a round, in a quick run at the highest rate only. */
+/**
+ * The fastest systems, which are measured in every window. Slower systems may need long to catch up, so they are
+ * measured once per round, and in a quick run only at the highest rate.
+ */
 const closest = ['trunkline', 'limit', 'nats'];
 
-/** What the row of one percentile at one rate has to be. */
+/** Returns the latency targets at a message rate, as a function of the percentile. */
 function targetsAt(rate) {
   if (rate < 100_000)
     return () => [
@@ -30,7 +33,7 @@ function targetsAt(rate) {
   return (percentile) => (percentile === 'p99' ? below : []);
 }
 
-/** Time from when a message was meant to be sent until its handler is called, at fixed rates. */
+/** Measures the time from a message's scheduled send time to the call of its handler, at fixed rates. */
 function latency({ name, title, receivers, quick }) {
   return {
     name,
@@ -42,18 +45,18 @@ function latency({ name, title, receivers, quick }) {
       const { count, ...times } = quick ? QUICK_WINDOWS : WINDOWS;
       const shape = { senders: 1, receivers, size: SIZE, stamps: true };
       const windows = { ...bench, rounds: bench.rounds * count };
-      const results = await interleave(windows, (system) => Field.open(system, shape), {
-        async measure(field, window) {
-          const isClose = closest.includes(field.system.name);
+      const results = await interleave(windows, (system) => StreamSetup.open(system, shape), {
+        async measure(setup, window) {
+          const isClose = closest.includes(setup.system.name);
           if (window === 0 && (isClose || !quick)) {
-            // more than the others can take would only pile up
+            // Skip the highest rate for the slower systems, where it would only build a backlog.
             const rates = RATES.filter((rate) => isClose || rate < 100_000);
-            for (const rate of rates) await field.latency({ rate, warmMs: 0, ms: quick ? WARM.quickMs : WARM.ms });
+            for (const rate of rates) await setup.latency({ rate, warmMs: 0, ms: quick ? WARM.quickMs : WARM.ms });
           }
           const byRate = {};
           if (!isClose && window % count > 0) return byRate;
           for (const rate of RATES) {
-            if (isClose || !quick || rate === RATES.at(-1)) byRate[rate] = await field.latency({ rate, ...times });
+            if (isClose || !quick || rate === RATES.at(-1)) byRate[rate] = await setup.latency({ rate, ...times });
           }
           return byRate;
         },
@@ -75,7 +78,7 @@ function rows({ name, title, rate, results, quick }) {
     value,
     better: 'less',
     results: picked,
-    // a quick run does without the slowest peers in the larger scenario
+    // A quick run omits the targets of peers that it did not measure.
     targets: targets(value).filter(({ against }) => !quick || against in results),
   }));
 }

@@ -1,14 +1,14 @@
-import { Cast } from '../lib/cast.mjs';
 import { now } from '../lib/clock.mjs';
 import { startCluster } from '../lib/cluster.mjs';
-import { Field } from '../lib/field.mjs';
+import { ProcessGroup } from '../lib/process-group.mjs';
 import { interleave } from '../lib/rounds.mjs';
+import { StreamSetup } from '../lib/stream-setup.mjs';
 import trunkline, { STORM } from '../systems/trunkline.mjs';
 
 const SHAPE = { senders: 1, receivers: 1, size: 100 };
 
-/** The provider is at one node and the subscriber at another one, or both are at a dispatcher that is alone. */
-const ways = [
+/** Topologies to compare: the provider and the subscriber on different nodes, or both on a standalone dispatcher. */
+const topologies = [
   { name: 'trunkline', start: () => startCluster(2, { direct: true }) },
   { name: 'one node', start: () => trunkline.start() },
   { name: 'by NATS', start: () => startCluster(2, { direct: false }) },
@@ -16,12 +16,12 @@ const ways = [
 
 const across = {
   name: 'nodes-across',
-  title: 'from one node to another, 1 → 1, 100 B',
+  title: 'across two nodes, 1 → 1, 100 B',
   async run(bench) {
     const window = bench.quick ? { warmMs: 500, ms: 1000 } : { warmMs: 1500, ms: 4000 };
-    const open = ({ start }) => Field.open({ ...trunkline, start }, SHAPE);
-    const results = await interleave({ ...bench, systems: ways }, open, {
-      measure: (field) => field.throughput(window),
+    const open = ({ start }) => StreamSetup.open({ ...trunkline, start }, SHAPE);
+    const results = await interleave({ ...bench, systems: topologies }, open, {
+      measure: (setup) => setup.throughput(window),
     });
     const { name, title } = across;
     return [
@@ -36,7 +36,7 @@ const across = {
       },
       {
         name: `${name}-cpu`,
-        title: '   processor time of all processes for each',
+        title: '   CPU time of all processes per delivery',
         unit: 'µs',
         value: 'cpuUs',
         better: 'less',
@@ -47,33 +47,33 @@ const across = {
   },
 };
 
-/** Kills one of three nodes: how long until each stream that it owned has a message again, at another one? */
+/** Kills one of three nodes and measures the time until every stream that the node owned delivers a message again. */
 async function kill(count) {
   const cluster = await startCluster(3, { direct: true });
-  const cast = new Cast(trunkline, cluster);
+  const processes = new ProcessGroup(trunkline, cluster);
   try {
     const [first, victim] = cluster.nodes;
-    const provider = await cast.provider({ url: cluster.url.split(' '), codes: [STORM], answers: true });
-    const subscriber = await cast.subscriber({ url: first.url });
+    const provider = await processes.provider({ url: cluster.url.split(' '), codes: [STORM], answers: true });
+    const subscriber = await processes.subscriber({ url: first.url });
     await cluster.settled();
-    await subscriber.call('subscribeFlowing', { code: STORM, first: 0, count });
+    await subscriber.call('subscribeTracked', { code: STORM, first: 0, count });
     await cluster.settled();
     const { items } = await subscriber.call('show', { view: 'nodes' });
     const moved = items.find(({ address }) => address === victim.url).upstreams;
-    await subscriber.call('expectFlow', { count: moved });
+    await subscriber.call('expectMessages', { count: moved });
     const begin = now();
     await victim.stop('SIGKILL');
-    const ms = ((await subscriber.call('flowed')) - begin) / 1e6;
+    const ms = ((await subscriber.call('allReceived')) - begin) / 1e6;
     return { ms, moved, doubled: (await provider.call('counts')).doubled };
   } finally {
-    await cast.close();
+    await processes.close();
   }
 }
 
-/** @param count streams of the node that is killed; the cluster has three times as many */
-function takeOver(count, targets) {
+/** @param count Number of streams that the killed node owns. The cluster has three times as many. */
+function failover(count, targets) {
   const name = `nodes-kill-${count}`;
-  const title = `${count.toLocaleString('en')} streams of a killed owner flow again`;
+  const title = `failover of ${count.toLocaleString('en')} streams after a node is killed`;
   return {
     name,
     title,
@@ -85,7 +85,7 @@ function takeOver(count, targets) {
         { name, title, unit: 'ms', value: 'ms', better: 'less', results, targets },
         {
           name: `${name}-doubled`,
-          title: '   asked twice at a time, in all rounds',
+          title: '   duplicate upstream subscriptions, all rounds',
           unit: 'requests',
           value: 'doubled',
           better: 'less',
@@ -101,6 +101,6 @@ const common = { group: 'nodes', systems: ['trunkline'], quick: ['trunkline'] };
 
 export default [
   { ...common, ...across },
-  { ...common, ...takeOver(30_000, [{ atMost: 3000 }]) },
-  { ...common, ...takeOver(100_000, []), quick: [] },
+  { ...common, ...failover(30_000, [{ atMost: 3000 }]) },
+  { ...common, ...failover(100_000, []), quick: [] },
 ];

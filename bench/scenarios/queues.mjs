@@ -1,6 +1,6 @@
-import { Field } from '../lib/field.mjs';
-import { QueueField } from '../lib/queue-field.mjs';
+import { QueueSetup } from '../lib/queue-setup.mjs';
 import { interleave } from '../lib/rounds.mjs';
+import { StreamSetup } from '../lib/stream-setup.mjs';
 import live from '../systems/trunkline.mjs';
 
 const consumed = ['trunkline', 'redis-stream', 'rabbitmq-quorum', 'rabbitmq-classic', 'jetstream'];
@@ -8,7 +8,7 @@ const all = [...consumed, 'redis-raw', 'jetstream-raw'];
 
 const against = (system, atLeast) => ({ against: system, atLeast });
 
-/** Measurements of one kind in one field: each shape is a row. */
+/** Creates a scenario that runs one kind of measurement for each shape. Each shape becomes one result row. */
 function scenario({ name, systems, shapes, measure }) {
   return {
     name,
@@ -17,10 +17,10 @@ function scenario({ name, systems, shapes, measure }) {
     systems,
     quick: systems,
     async run(bench) {
-      const results = await interleave(bench, (system) => QueueField.open(system), {
-        async measure(field) {
+      const results = await interleave(bench, (system) => QueueSetup.open(system), {
+        async measure(setup) {
           const byRow = {};
-          for (const shape of shapes) byRow[shape.name] = await measure(field, shape, bench.quick);
+          for (const shape of shapes) byRow[shape.name] = await measure(setup, shape, bench.quick);
           return byRow;
         },
       });
@@ -62,8 +62,8 @@ const publish = scenario({
     },
     { name: 'queue-publish-256-1k', title: 'durable publish, 256 in flight, 1 KiB', inFlight: 256, size: 1024 },
   ],
-  measure: (field, { inFlight, size }, quick) =>
-    field.publish({ inFlight, size, warmMs: quick ? 500 : 1000, ms: quick ? 1000 : 3000 }),
+  measure: (setup, { inFlight, size }, quick) =>
+    setup.publish({ inFlight, size, warmMs: quick ? 500 : 1000, ms: quick ? 1000 : 3000 }),
 });
 
 const groups = scenario({
@@ -87,37 +87,37 @@ const groups = scenario({
     { name: 'queue-group-3', title: 'publish → consume → ack, 3 groups, 100 B', groups: 3, size: 100 },
     { name: 'queue-group-3-1k', title: 'publish → consume → ack, 3 groups, 1 KiB', groups: 3, size: 1024 },
   ],
-  measure: (field, shape, quick) =>
-    field.groups({ groups: shape.groups, size: shape.size, inFlight: 2048, ms: quick ? 1000 : 3000 }),
+  measure: (setup, shape, quick) =>
+    setup.groups({ groups: shape.groups, size: shape.size, inFlight: 2048, ms: quick ? 1000 : 3000 }),
 });
 
 const drain = scenario({
   name: 'queue-drain',
   systems: consumed,
-  shapes: [{ name: 'queue-drain', title: 'backlog drained, 1 group, 100 B', size: 100 }],
-  measure: (field, { size }, quick) => field.drain({ count: quick ? 100_000 : 1_000_000, size, inFlight: 2048 }),
+  shapes: [{ name: 'queue-drain', title: 'draining a backlog, 1 group, 100 B', size: 100 }],
+  measure: (setup, { size }, quick) => setup.drain({ count: quick ? 100_000 : 1_000_000, size, inFlight: 2048 }),
 });
 
 const WAITING = 1_000_000;
 
-/** What waits for its time costs room and no time. */
+/** Checks that delayed messages use storage but do not reduce throughput. */
 const waiting = {
   name: 'queue-waiting',
-  title: 'publish → consume → ack beside a million delayed messages',
+  title: 'publish → consume → ack with a million delayed messages',
   group: 'queues',
   systems: ['trunkline'],
   quick: ['trunkline'],
   async run(bench) {
     const [system] = bench.systems;
     if (system === undefined) return [];
-    const field = await QueueField.open(system);
+    const setup = await QueueSetup.open(system);
     try {
       const shape = { count: WAITING, size: 100, inFlight: 2048, rounds: bench.rounds, ms: bench.quick ? 1000 : 3000 };
-      const rounds = await field.waiting(shape);
+      const rounds = await setup.waiting(shape);
       return [
         {
           name: 'queue-waiting',
-          title: `publish → consume → ack, 1 group, ${WAITING.toLocaleString('en')} messages wait`,
+          title: `publish → consume → ack, 1 group, ${WAITING.toLocaleString('en')} delayed messages`,
           unit: 'messages/s',
           value: 'rate',
           better: 'more',
@@ -126,7 +126,7 @@ const waiting = {
         },
       ];
     } finally {
-      await field.close();
+      await setup.close();
     }
   },
 };
@@ -134,12 +134,12 @@ const waiting = {
 const LIVE_RATE = 20_000;
 
 /**
- * Live fan-out with the queue idle, with a queue of the same dispatcher at full speed, and with one of another
- * dispatcher: the last is what the machine does to it, whoever it is that uses the processors.
+ * Measures live fan-out latency with an idle queue, with a saturated queue on the same dispatcher, and with a saturated
+ * queue on another dispatcher. The last case isolates the effect of CPU contention.
  */
 const beside = {
   name: 'queue-live',
-  title: 'live 1 → 8 beside a durable queue at full speed',
+  title: 'live 1 → 8 with a durable queue at full speed',
   group: 'queues',
   systems: ['trunkline'],
   quick: ['trunkline'],
@@ -147,17 +147,17 @@ const beside = {
     const [system] = bench.systems;
     if (system === undefined) return [];
     const results = { trunkline: [], without: [], elsewhere: [] };
-    const fields = [];
+    const setups = [];
     try {
-      for (let count = 0; count < 2; count++) fields.push(await QueueField.open(system));
-      const [own, other] = fields;
+      for (let count = 0; count < 2; count++) setups.push(await QueueSetup.open(system));
+      const [own, other] = setups;
       const { url, pid } = own;
       const server = { url, pid, stop: async () => {} };
       const shape = { senders: 1, receivers: 8, size: 100, stamps: true };
-      const field = await Field.open({ ...live, start: async () => server }, shape);
-      fields.push(field);
+      const setup = await StreamSetup.open({ ...live, start: async () => server }, shape);
+      setups.push(setup);
       const times = bench.quick ? { warmMs: 200, ms: 1500 } : { warmMs: 500, ms: 5000 };
-      const measure = () => field.latency({ rate: LIVE_RATE, ...times });
+      const measure = () => setup.latency({ rate: LIVE_RATE, ...times });
       const load = { size: 100, inFlight: 2048 };
       await measure();
       for (let round = 0; round < bench.rounds; round++) {
@@ -166,11 +166,11 @@ const beside = {
         results.elsewhere.push(await other.busy(load, measure));
       }
     } finally {
-      for (const field of fields.reverse()) await field.close();
+      for (const setup of setups.reverse()) await setup.close();
     }
     return ['p50', 'p99'].map((value) => ({
       name: `queue-live-${value}`,
-      title: `live 1 → 8, ${LIVE_RATE.toLocaleString('en')} msg/s beside a queue, ${value}`,
+      title: `live 1 → 8, ${LIVE_RATE.toLocaleString('en')} msg/s under queue load, ${value}`,
       unit: 'µs',
       value,
       better: 'less',

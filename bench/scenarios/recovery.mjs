@@ -1,29 +1,29 @@
-import { Cast } from '../lib/cast.mjs';
 import { now } from '../lib/clock.mjs';
+import { ProcessGroup } from '../lib/process-group.mjs';
 import { STORM } from '../systems/trunkline.mjs';
 
 const COUNT = 10_000;
 const PROCESSES = 4;
 
-/** Kills the dispatcher and starts it again at its address: how long until every subscription has a message again? */
+/** Kills and restarts the dispatcher, and measures the time until every subscription receives a message again. */
 async function measure() {
-  return Cast.with('trunkline', async (cast) => {
-    await cast.provider({ codes: [STORM], answers: true });
+  return ProcessGroup.with('trunkline', async (processes) => {
+    await processes.provider({ codes: [STORM], answers: true });
     const share = COUNT / PROCESSES;
-    const workers = await Promise.all(Array.from({ length: PROCESSES }, () => cast.subscriber()));
+    const workers = await Promise.all(Array.from({ length: PROCESSES }, () => processes.subscriber()));
     await Promise.all(
       workers.map((worker, index) =>
-        worker.call('subscribeFlowing', { code: STORM, first: index * share, count: share }),
+        worker.call('subscribeTracked', { code: STORM, first: index * share, count: share }),
       ),
     );
-    await cast.server.stop('SIGKILL');
-    await Promise.all(workers.map((worker) => worker.call('expectFlow', { count: share })));
+    await processes.server.stop('SIGKILL');
+    await Promise.all(workers.map((worker) => worker.call('expectMessages', { count: share })));
     const begin = now();
-    const started = cast.system.start({ port: cast.server.port }).then((server) => {
-      cast.server = server;
+    const started = processes.system.start({ port: processes.server.port }).then((server) => {
+      processes.server = server;
       return now();
     });
-    const ends = await Promise.all(workers.map((worker) => worker.call('flowed')));
+    const ends = await Promise.all(workers.map((worker) => worker.call('allReceived')));
     const listening = await started;
     return { ms: (Math.max(...ends) - begin) / 1e6, startMs: (listening - begin) / 1e6 };
   });
@@ -31,7 +31,7 @@ async function measure() {
 
 const scenario = {
   name: 'recovery',
-  title: '10,000 subscriptions flow again after a kill of the dispatcher',
+  title: 'recovery of 10,000 subscriptions after the dispatcher is killed',
   systems: ['trunkline'],
   quick: [],
   async run(bench) {
@@ -47,8 +47,8 @@ const scenario = {
       targets: [],
     });
     return [
-      row('ms', '10,000 subscriptions again, from the new start'),
-      row('startMs', '   of which until the dispatcher listens'),
+      row('ms', 'recovery of 10,000 subscriptions after a restart'),
+      row('startMs', '   of which dispatcher startup'),
     ];
   },
 };

@@ -1,45 +1,45 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { Cast } from '../lib/cast.mjs';
-import { sum } from '../lib/field.mjs';
 import { residentBytes } from '../lib/machine.mjs';
-import { turned } from '../lib/rounds.mjs';
+import { ProcessGroup } from '../lib/process-group.mjs';
+import { rotated } from '../lib/rounds.mjs';
+import { sum } from '../lib/stream-setup.mjs';
 
 const CHANNEL = 1;
 const SIZE = 100;
 const FAST = 7;
 const SLOW_MS = 100;
-/** Defaults of the configuration, of one session: `session.outbox` and the credit of its peer. */
+/** Default size of a session's outbox (`session.outbox`), in bytes. */
 const OUTBOX = 4 * 1024 * 1024;
 /**
- * What the slow one may cost the daemon, MiB: the outbox and the credit of one session, 4 each, and what the garbage
- * collector makes of that; it scatters by some ten.
+ * Maximum extra dispatcher memory for the slow subscriber, in MiB: 4 for the outbox, 4 for the session's credit, and
+ * the rest for garbage collection, which varies by tens of MiB.
  */
 const MEMORY_MIB = 64;
 const SAMPLE_MS = 50;
-/** Short windows of both in a round, in turns: one would tell more of the machine than of the dispatcher. */
+/** Number of interleaved windows per round. A single window would mostly measure machine noise. */
 const WINDOWS = { full: 7, quick: 5 };
-/** Both run this long before: a rate is three times as high once V8 has compiled what eleven processes do. */
+/** Warm-up time for both variants. Throughput triples once V8 has compiled the code of all eleven processes. */
 const WARM_MS = 2500;
 
-/** Who is compared: the slow one is all that `beside` has more than `alone`. */
-const casts = { alone: { slow: false }, beside: { slow: true } };
+/** The two variants, which differ only in the presence of the slow subscriber. */
+const variants = { alone: { slow: false }, beside: { slow: true } };
 
-/** A dispatcher with fast subscribers, and maybe one that never keeps up. */
+/** Starts a dispatcher with fast subscribers and, optionally, one subscriber that never keeps up. */
 async function open({ slow }) {
-  const cast = await Cast.open('trunkline');
+  const processes = await ProcessGroup.open('trunkline');
   try {
-    const args = { system: 'trunkline', url: cast.url, channels: [CHANNEL], stamps: false };
-    const sender = cast.worker('sender');
-    const fast = Array.from({ length: FAST }, () => cast.worker('receiver'));
+    const args = { system: 'trunkline', url: processes.url, channels: [CHANNEL], stamps: false };
+    const sender = processes.worker('sender');
+    const fast = Array.from({ length: FAST }, () => processes.worker('receiver'));
     await Promise.all([sender, ...fast].map((worker) => worker.call('open', args)));
     if (slow) {
-      const other = await cast.subscriber();
+      const other = await processes.subscriber();
       await other.call('subscribeSlowly', { code: CHANNEL, ms: SLOW_MS });
     }
     await sender.call('ready');
-    return { cast, sender, fast, observer: await cast.subscriber() };
+    return { processes, sender, fast, observer: await processes.subscriber() };
   } catch (error) {
-    await cast.close();
+    await processes.close();
     throw error;
   }
 }
@@ -50,10 +50,10 @@ async function warm({ sender }) {
   await sender.call('stop');
 }
 
-async function measure({ cast, sender, fast, observer }, { warmMs, ms }) {
+async function measure({ processes, sender, fast, observer }, { warmMs, ms }) {
   await sender.call('flood', { size: SIZE });
   await pause(warmMs);
-  const watch = watching(cast.server.pid);
+  const watch = watching(processes.server.pid);
   const windows = await Promise.all(fast.map((worker) => worker.call('measure', { ms })));
   const { items } = await observer.call('show', { view: 'sessions' });
   const resident = watch.stop();
@@ -65,18 +65,18 @@ async function measure({ cast, sender, fast, observer }, { warmMs, ms }) {
   };
 }
 
-/** The most resident bytes of a process while it is watched. */
+/** Samples the resident memory of a process. `stop` returns the peak in bytes. */
 function watching(pid) {
-  let most = 0;
-  const look = () => {
-    most = Math.max(most, residentBytes(pid) ?? 0);
+  let peak = 0;
+  const sample = () => {
+    peak = Math.max(peak, residentBytes(pid) ?? 0);
   };
-  const timer = setInterval(look, SAMPLE_MS).unref();
+  const timer = setInterval(sample, SAMPLE_MS).unref();
   return {
     stop() {
       clearInterval(timer);
-      look();
-      return most;
+      sample();
+      return peak;
     },
   };
 }
@@ -92,10 +92,10 @@ function compare({ alone, beside }) {
   };
 }
 
-/** One subscriber that never keeps up, beside seven fast ones; against those alone. */
+/** Measures the effect of one slow subscriber on seven fast subscribers. */
 const scenario = {
   name: 'slow',
-  title: 'a slow subscriber beside 7 fast ones',
+  title: 'one slow subscriber among 7 fast subscribers',
   systems: ['trunkline'],
   quick: ['trunkline'],
   async run(bench) {
@@ -103,15 +103,15 @@ const scenario = {
     const windows = bench.rounds * (bench.quick ? WINDOWS.quick : WINDOWS.full);
     const rounds = [];
     const opened = await Promise.all(
-      Object.entries(casts).map(async ([name, who]) => ({ name, field: await open(who) })),
+      Object.entries(variants).map(async ([name, variant]) => ({ name, setup: await open(variant) })),
     );
-    for (const { field } of opened) await warm(field);
+    for (const { setup } of opened) await warm(setup);
     for (let round = 0; round < windows; round++) {
       const rates = {};
-      for (const { name, field } of turned(opened, round)) rates[name] = await measure(field, times);
+      for (const { name, setup } of rotated(opened, round)) rates[name] = await measure(setup, times);
       rounds.push(compare(rates));
     }
-    await Promise.all(opened.map(({ field }) => field.cast.close()));
+    await Promise.all(opened.map(({ setup }) => setup.processes.close()));
     const row = (value, title, unit, targets) => ({
       name: `slow-${value}`,
       title,
@@ -122,10 +122,10 @@ const scenario = {
       targets,
     });
     return [
-      row('ratio', 'rate of 7 fast ones beside a slow one, of 7 alone', '×', [{ atLeast: 0.95 }]),
-      row('outboxMiB', 'outbox of the slow one', 'MiB', [{ atMost: OUTBOX / 2 ** 20 }]),
-      row('moreMiB', 'daemon, most resident, more than without the slow one', 'MiB', [{ atMost: MEMORY_MIB }]),
-      row('residentMiB', 'daemon, most resident', 'MiB', []),
+      row('ratio', 'rate of 7 fast subscribers, with vs. without a slow one', '×', [{ atLeast: 0.95 }]),
+      row('outboxMiB', 'outbox of the slow subscriber', 'MiB', [{ atMost: OUTBOX / 2 ** 20 }]),
+      row('moreMiB', 'extra dispatcher memory for the slow subscriber', 'MiB', [{ atMost: MEMORY_MIB }]),
+      row('residentMiB', 'peak dispatcher memory', 'MiB', []),
     ];
   },
 };

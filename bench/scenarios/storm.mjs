@@ -1,17 +1,17 @@
-import { Cast } from '../lib/cast.mjs';
+import { ProcessGroup } from '../lib/process-group.mjs';
 import { STORM } from '../systems/trunkline.mjs';
 
 const COUNT = 100_000;
 const CONNECTIONS = 100;
 
 /**
- * From the first call until all are accepted, ms, in new processes, and for distinct ones the same `again` with as many
- * others; and what the dispatcher and the provider saw of it.
+ * Measures the time until a burst of subscriptions is accepted in new processes, in milliseconds. For distinct params,
+ * `again` is the time for a second burst. Also returns the numbers of upstream requests and resends.
  */
 async function trunklineStorm({ distinct }) {
-  return Cast.with('trunkline', async (cast) => {
-    const provider = await cast.provider({ codes: [STORM] });
-    const subscriber = await cast.subscriber({ connections: distinct ? 1 : CONNECTIONS });
+  return ProcessGroup.with('trunkline', async (processes) => {
+    const provider = await processes.provider({ codes: [STORM] });
+    const subscriber = await processes.subscriber({ connections: distinct ? 1 : CONNECTIONS });
     const count = distinct ? COUNT : COUNT / CONNECTIONS;
     const ms = await subscriber.call('storm', { code: STORM, count, distinct });
     const again = distinct ? await subscriber.call('storm', { code: STORM, count, distinct, first: COUNT }) : undefined;
@@ -22,9 +22,9 @@ async function trunklineStorm({ distinct }) {
 }
 
 function natsStorm() {
-  return Cast.with('nats', async (cast) => {
-    const worker = cast.worker('subscriber');
-    const args = { system: 'nats', url: cast.url, count: COUNT, wave: COUNT };
+  return ProcessGroup.with('nats', async (processes) => {
+    const worker = processes.worker('subscriber');
+    const args = { system: 'nats', url: processes.url, count: COUNT, batchSize: COUNT };
     const ms = await worker.call('subscribeIdle', { ...args, first: 0 });
     return { ms, again: await worker.call('subscribeIdle', { ...args, first: COUNT }) };
   });
@@ -45,12 +45,12 @@ const distinct = {
       const other = await bench.attempt(nats, natsStorm);
       if (other !== undefined) results.nats.push(other);
     }
-    const title = '100,000 distinct requests of one client';
+    const title = '100,000 distinct requests from one client';
     const own = { trunkline: results.trunkline };
     return [
       row('storm-distinct', `${title}, new processes`, 'ms', 'ms', results, [{ against: 'nats', atMost: 1 }]),
-      row('storm-again', `${title}, and as many more`, 'again', 'ms', results, [{ against: 'nats', atMost: 1 }]),
-      row('storm-distinct-resends', `${title}: sent again`, 'resends', 'requests', own, [{ atMost: 0 }]),
+      row('storm-again', `${title}, second burst`, 'again', 'ms', results, [{ against: 'nats', atMost: 1 }]),
+      row('storm-distinct-resends', `${title}: resends`, 'resends', 'requests', own, [{ atMost: 0 }]),
       row('storm-distinct-upstream', `${title}: upstream`, 'asked', 'requests', own, [
         { atLeast: 2 * COUNT, atMost: 2 * COUNT },
       ]),

@@ -1,28 +1,31 @@
-import { Field } from '../lib/field.mjs';
 import { interleave } from '../lib/rounds.mjs';
+import { StreamSetup } from '../lib/stream-setup.mjs';
 
 const WINDOW = { warmMs: 1500, ms: 4000 };
-/** A quick run has short ones, in turns: where the host takes the processors away it hits one of them. Warm once. */
+/**
+ * A quick run warms up once and then interleaves short windows, so that a pause of the virtual machine affects only one
+ * window.
+ */
 const QUICK = { count: 3, warmMs: 150, ms: 300, firstMs: 500 };
 
 const peers = ['limit', 'nats', 'redis', 'mosquitto', 'rabbitmq'];
 
-/** Deliveries a second with senders that send as fast as they can. */
+/** Creates a scenario that measures deliveries per second with senders at full speed. */
 export function throughput({ name, title, targets = [], quick = [], more = [], systems = peers, ...shape }) {
   return {
     name,
     title,
     systems: ['trunkline', ...more, ...systems],
-    /** Systems in a quick run; empty: not part of it. */
+    /** Systems to measure in a quick run. An empty list excludes the scenario from quick runs. */
     quick,
     async run(bench) {
       const { quick } = bench;
       const windows = quick ? { ...bench, rounds: bench.rounds * QUICK.count } : bench;
-      const results = await interleave(windows, (system) => Field.open(system, shape), {
-        async measure(field, window) {
-          if (!quick) return field.throughput(WINDOW);
-          if (window === 0) await field.throughput({ warmMs: 0, ms: QUICK.firstMs });
-          return field.throughput(QUICK);
+      const results = await interleave(windows, (system) => StreamSetup.open(system, shape), {
+        async measure(setup, window) {
+          if (!quick) return setup.throughput(WINDOW);
+          if (window === 0) await setup.throughput({ warmMs: 0, ms: QUICK.firstMs });
+          return setup.throughput(QUICK);
         },
       });
       return [
@@ -36,7 +39,10 @@ const all = ['trunkline', 'limit', 'nats'];
 const withoutLimit = ['trunkline', 'nats'];
 const against = (system, atLeast) => ({ against: system, atLeast });
 
-/** Receivers come by WebSocket: `trunkline` of the row does, too. */
+/**
+ * Creates a throughput scenario whose receivers use WebSocket. The row reports `trunkline-ws` under the name
+ * `trunkline`.
+ */
 function webSocket({ name, title, atLeast, ...shape }) {
   const scenario = throughput({ name, title, targets: [against('nats-ws', atLeast)], ...shape });
   return {

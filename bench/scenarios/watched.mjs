@@ -1,26 +1,26 @@
-import { Cast } from '../lib/cast.mjs';
-import { Field } from '../lib/field.mjs';
-import { turned } from '../lib/rounds.mjs';
+import { ProcessGroup } from '../lib/process-group.mjs';
+import { rotated } from '../lib/rounds.mjs';
+import { StreamSetup } from '../lib/stream-setup.mjs';
 import live, { IDLE } from '../systems/trunkline.mjs';
 
 const STREAMS = 100_000;
-/** Live messages a second beside them. */
+/** Rate of the live messages whose latency is measured, per second. */
 const RATE = 20_000;
-const PEOPLE = 20;
-/** Responses a second, each of another one of the streams. */
+const VIEWERS = 20;
+/** Responses per second, each on a different background stream. */
 const CHANGES = 1000;
 
-/** Every watcher asks something else about the same streams. */
+/** Sort orders for the admin queries. Every viewer runs a different query on the same streams. */
 const sorts = ['-messagesOut', 'messagesIn', '-subscribers', 'params', '-params', '-since', 'status', '-line', 'lanes'];
 const filters = ['status == "stale"', 'subscribers > 1', 'messagesIn > 10 && code == 1001', 'params.contains("77")'];
-const questions = [
+const queries = [
   ...sorts.map((sort) => ({ sort })),
   ...sorts.slice(0, 3).map((sort) => ({ sort, rates: true })),
   ...filters.map((where) => ({ where })),
   ...['"id":5', '99', 'live', 'nothing'].map((find) => ({ find })),
-].map((question) => ({ show: 'streams', limit: 50, ...question }));
+].map((query) => ({ show: 'streams', limit: 50, ...query }));
 
-/** What one page of the console watches while it shows the list of streams. */
+/** The queries of one console page that shows the list of streams. */
 const page = [
   { show: 'overview' },
   { show: 'services', sort: '-messagesOut', limit: 50, rates: true },
@@ -28,19 +28,19 @@ const page = [
 ];
 
 const rows = [
-  { name: 'watched-lists', title: `${PEOPLE} people with different lists of 100,000 streams`, who: 'lists' },
-  { name: 'watched-equal', title: `${PEOPLE} people with the same list of 100,000 streams`, who: 'equal' },
-  { name: 'watched-page', title: 'a page of the console, 1,000 changes a second', who: 'page' },
+  { name: 'watched-lists', title: `${VIEWERS} viewers with different lists of 100,000 streams`, variant: 'lists' },
+  { name: 'watched-equal', title: `${VIEWERS} viewers with the same list of 100,000 streams`, variant: 'equal' },
+  { name: 'watched-page', title: 'one console page, 1,000 changes per second', variant: 'page' },
 ];
 
-export const asked = {
+export const queriesByVariant = {
   without: [],
-  lists: questions.slice(0, PEOPLE),
-  equal: Array.from({ length: PEOPLE }, () => questions[0]),
+  lists: queries.slice(0, VIEWERS),
+  equal: Array.from({ length: VIEWERS }, () => queries[0]),
   page,
 };
 
-/** Latency of live messages while people watch the dispatcher, and while nobody does. */
+/** Compares the latency of live messages with and without viewers of the admin views. */
 const scenario = {
   name: 'watched',
   title: rows.map(({ title }) => title).join('; '),
@@ -48,40 +48,40 @@ const scenario = {
   quick: [],
   async run(bench) {
     const times = bench.quick ? { warmMs: 100, ms: 1000 } : { warmMs: 500, ms: 3000 };
-    const results = Object.fromEntries(Object.keys(asked).map((who) => [who, []]));
-    const cast = await Cast.open('trunkline');
+    const results = Object.fromEntries(Object.keys(queriesByVariant).map((variant) => [variant, []]));
+    const processes = await ProcessGroup.open('trunkline');
     try {
-      const provider = await cast.provider({ codes: [IDLE], keeps: true });
-      const subscriber = await cast.subscriber({});
+      const provider = await processes.provider({ codes: [IDLE], keeps: true });
+      const subscriber = await processes.subscriber({});
       await subscriber.call('storm', { code: IDLE, count: STREAMS, distinct: true });
       await provider.call('change', { rate: CHANGES });
-      const people = await cast.subscriber({ connections: PEOPLE });
-      const { url, pid } = cast.server;
+      const viewers = await processes.subscriber({ connections: VIEWERS });
+      const { url, pid } = processes.server;
       const shape = { senders: 1, receivers: 1, size: 100, stamps: true };
-      const field = await Field.open({ ...live, start: async () => ({ url, pid, stop: async () => {} }) }, shape);
-      cast.adopt(field);
-      const measure = async (who) => {
-        await people.call('watch', { questions: asked[who] });
-        const latency = await field.latency({ rate: RATE, ...times });
-        return { ...latency, answers: await people.call('unwatch') };
+      const setup = await StreamSetup.open({ ...live, start: async () => ({ url, pid, stop: async () => {} }) }, shape);
+      processes.adopt(setup);
+      const measure = async (variant) => {
+        await viewers.call('watch', { queries: queriesByVariant[variant] });
+        const latency = await setup.latency({ rate: RATE, ...times });
+        return { ...latency, answers: await viewers.call('unwatch') };
       };
-      // the first round is warm-up
+      // Round 0 is the warm-up.
       for (let round = 0; round <= bench.rounds; round++) {
-        for (const who of turned(Object.keys(asked), round)) {
-          const result = await measure(who);
-          if (round > 0) results[who].push(result);
+        for (const variant of rotated(Object.keys(queriesByVariant), round)) {
+          const result = await measure(variant);
+          if (round > 0) results[variant].push(result);
         }
       }
     } finally {
-      await cast.close();
+      await processes.close();
     }
-    return rows.map(({ who, name, title }) => ({
+    return rows.map(({ variant, name, title }) => ({
       name,
       title: `live p99: ${title}`,
       unit: 'µs',
       value: 'p99',
       better: 'less',
-      results: { trunkline: results[who], without: results.without },
+      results: { trunkline: results[variant], without: results.without },
       targets: [{ against: 'without', atMost: 1.2 }],
     }));
   },

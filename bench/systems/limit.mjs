@@ -6,12 +6,12 @@ const program = fileURLToPath(new URL('../lib/forwarder.mjs', import.meta.url));
 
 export const HEADER_BYTES = 32;
 export const BATCH_BYTES = 32 * 1024;
-/** Batches that may wait at each place: together about what a Trunkline session may have under way. */
+/** Maximum number of queued batches per socket. The total is close to the credit of a Trunkline session. */
 export const HIGH_WATER = 100;
-/** The first byte of a client's first batch. */
+/** Message type with which a receiver subscribes to a channel. */
 export const JOIN = 1;
 
-/** What ZeroMQ can do on this machine from Node: batches in, headers walked, batches out, and nothing else. */
+/** The upper limit of ZeroMQ from Node.js: a forwarder that only scans the message headers of each batch. */
 export default {
   name: 'limit',
   title: 'bare forwarder',
@@ -43,7 +43,7 @@ export default {
 
 async function receive(socket, channel, onMessage) {
   await socket.send(joinMessage(channel));
-  // the forwarder says that it knows of this subscriber
+  // The forwarder's reply confirms the subscription.
   await socket.receive();
   void receiveAll(socket, onMessage);
 }
@@ -93,7 +93,7 @@ class Sender {
   send(body) {
     if (!this.#fits(body)) this.flush();
     const length = HEADER_BYTES + body.length;
-    // a batch given to ZeroMQ is never written again
+    // Allocate a new buffer, because ZeroMQ may still be reading the previous batch.
     if (this.#used === 0) this.#batch = Buffer.allocUnsafeSlow(Math.max(BATCH_BYTES, length));
     const at = this.#used;
     this.#batch.fill(0, at, at + HEADER_BYTES);
@@ -108,7 +108,7 @@ class Sender {
     if (this.#used === 0) return;
     const batch = this.#batch.subarray(0, this.#used);
     this.#used = 0;
-    // one send at a time: a second one would throw
+    // Chain the sends, because a zeromq socket throws on a concurrent send.
     this.#sent = this.#sent.then(() => this.#socket.send(batch));
   }
 

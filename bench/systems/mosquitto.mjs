@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { findProgram, freePort, scratch, startServer } from '../lib/processes.mjs';
 
-/** Published and not yet written to the connection. */
+/** Maximum number of published bytes that have not been written to the connection yet. */
 const WINDOW_BYTES = 128 * 1024;
 const WINDOW_MESSAGES = 500;
 
@@ -14,7 +14,7 @@ export default {
   client: 'mqtt',
 
   version() {
-    // -h prints the version and ends with 1 or 3
+    // `mosquitto -h` prints the version and exits with 1 or 3.
     const program = findProgram('mosquitto');
     try {
       return versionIn(execFileSync(program, ['-h'], { encoding: 'utf8' }));
@@ -31,7 +31,7 @@ export default {
       'allow_anonymous true',
       'persistence false',
       'set_tcp_nodelay true',
-      // a subscriber that falls behind for a moment loses nothing
+      // Remove the queue limits, so that a subscriber that briefly falls behind loses no messages.
       'max_queued_messages 0',
       'max_queued_bytes 0',
       'log_type error',

@@ -1,6 +1,6 @@
-import nats from './nats.mjs';
+import nats, { clientFor } from './nats.mjs';
 
-/** NATS whose receivers come by its WebSocket listener; senders come by tcp. */
+/** NATS with receivers that connect by WebSocket and senders that connect by TCP. */
 export default {
   ...nats,
   name: 'nats-ws',
@@ -10,11 +10,11 @@ export default {
   async connect(url) {
     const [tcp, ws] = url.split(' ');
     const { wsconnect } = await import('@nats-io/transport-node');
-    // its client wants the WebSocket of a browser, which Node.js has from version 22 on
+    // The NATS client needs a global WebSocket, which Node.js has only from version 22.
     const { WebSocket } = await import('ws');
     globalThis.WebSocket = WebSocket;
     const sending = await nats.connect(tcp);
-    const receiving = nats.over(await wsconnect({ servers: ws, maxReconnectAttempts: -1 }));
+    const receiving = clientFor(await wsconnect({ servers: ws, maxReconnectAttempts: -1 }));
     return { open: sending.open, receive: receiving.receive };
   },
 };

@@ -4,7 +4,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { programVersion } from '../lib/machine.mjs';
 import { findProgram, freePort, scratch, startServer } from '../lib/processes.mjs';
 
-/** Published between two flushes, of which two are under way. */
+/** Bytes published between two flushes. Two flushes are in flight at a time. */
 const CHUNK_BYTES = 128 * 1024;
 
 export default {
@@ -14,13 +14,13 @@ export default {
 
   version: () => programVersion('nats-server', ['--version']),
 
-  /** @param webSocket also listens there: `url` has both addresses then */
+  /** @param webSocket Whether to listen for WebSocket connections too. The returned `url` then has both addresses. */
   async start({ webSocket = false } = {}) {
     const port = await freePort();
     const webPort = webSocket ? await freePort() : 0;
     const file = join(scratch(), `nats-${port}.conf`);
     const web = webSocket ? `websocket { listen: "127.0.0.1:${webPort}", no_tls: true }\n` : '';
-    // max_pending: a subscriber that falls behind for a moment is not cut off
+    // The high max_pending keeps NATS from disconnecting a subscriber that briefly falls behind.
     writeFileSync(file, `listen: "127.0.0.1:${port}"\nmax_pending: 1GB\n${web}`);
     const server = await startServer('nats', findProgram('nats-server'), ['-c', file], { port });
     const url = `127.0.0.1:${port}`;
@@ -29,28 +29,29 @@ export default {
 
   async connect(url) {
     const { connect } = await import('@nats-io/transport-node');
-    return this.over(await connect({ servers: url, maxReconnectAttempts: -1 }));
-  },
-
-  over(connection) {
-    return {
-      open: async (channel) => new Sender(connection, `bench.${channel}`),
-      async receive(channel, onMessage) {
-        // callbacks: the documentation's way to the highest rate
-        connection.subscribe(`bench.${channel}`, { callback: (_error, message) => onMessage(message.data, 0) });
-        await connection.flush();
-      },
-      async subscribe(first, count, wave) {
-        for (let id = first; id < first + count; id++) {
-          connection.subscribe(`idle.${id}`, { callback: () => {} });
-          if ((id + 1 - first) % wave === 0) await connection.flush();
-          else if (id % 1000 === 0) await turn();
-        }
-        await connection.flush();
-      },
-    };
+    return clientFor(await connect({ servers: url, maxReconnectAttempts: -1 }));
   },
 };
+
+/** Returns the benchmark client for an open NATS connection. */
+export function clientFor(connection) {
+  return {
+    open: async (channel) => new Sender(connection, `bench.${channel}`),
+    async receive(channel, onMessage) {
+      // The NATS documentation recommends callbacks for the highest throughput.
+      connection.subscribe(`bench.${channel}`, { callback: (_error, message) => onMessage(message.data, 0) });
+      await connection.flush();
+    },
+    async subscribe(first, count, batchSize) {
+      for (let id = first; id < first + count; id++) {
+        connection.subscribe(`idle.${id}`, { callback: () => {} });
+        if ((id + 1 - first) % batchSize === 0) await connection.flush();
+        else if (id % 1000 === 0) await turn();
+      }
+      await connection.flush();
+    },
+  };
+}
 
 class Sender {
   #connection;
@@ -81,7 +82,7 @@ class Sender {
     return true;
   }
 
-  /** The client writes what was published by itself, once the running code returns. */
+  /** Does nothing, because the NATS client writes buffered messages automatically in a microtask. */
   flush() {}
 
   async drained() {}

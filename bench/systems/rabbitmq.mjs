@@ -20,7 +20,7 @@ export default {
 
   async start() {
     const [port, epmdPort, distributionPort] = [await freePort(), await freePort(), await freePort()];
-    // in the foreground and of our own, so that none stays behind
+    // Run a private epmd in the foreground, so that no Erlang daemon outlives the benchmark.
     const epmdArgs = ['-port', String(epmdPort), '-address', '127.0.0.1'];
     const epmd = await startServer('epmd', findProgram('epmd'), epmdArgs, { port: epmdPort });
     const dir = mkdtempSync(join(scratch(), 'rabbitmq-'));
@@ -30,7 +30,7 @@ export default {
     writeFileSync(join(dir, 'env.conf'), '');
     const env = {
       HOME: dir,
-      // with it the script replaces itself by the Erlang machine
+      // This variable makes the start script exec the Erlang VM instead of forking.
       RUNNING_UNDER_SYSTEMD: 'yes',
       ERL_EPMD_PORT: String(epmdPort),
       ERL_EPMD_ADDRESS: '127.0.0.1',
@@ -85,13 +85,13 @@ class Sender {
 
   async flood(body, stopped) {
     while (!stopped()) {
-      let room = true;
-      for (let left = CHUNK; left > 0 && room; left--) room = this.#channel.publish(EXCHANGE, this.#key, body);
-      await (room ? turn() : new Promise((resolve) => this.#channel.once('drain', resolve)));
+      let writable = true;
+      for (let left = CHUNK; left > 0 && writable; left--) writable = this.#channel.publish(EXCHANGE, this.#key, body);
+      await (writable ? turn() : new Promise((resolve) => this.#channel.once('drain', resolve)));
     }
   }
 
-  /** Taken in any case: the client keeps what the connection does not take yet. */
+  /** Always returns true, because amqplib buffers messages without a limit. */
   send(body) {
     this.#channel.publish(EXCHANGE, this.#key, body);
     return true;

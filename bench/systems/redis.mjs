@@ -1,7 +1,7 @@
 import { programVersion } from '../lib/machine.mjs';
 import { findProgram, freePort, scratch, startServer } from '../lib/processes.mjs';
 
-/** Published in one pipeline, of which two are under way. */
+/** Bytes published per pipeline. Two pipelines are in flight at a time. */
 const CHUNK_BYTES = 64 * 1024;
 
 export default {
@@ -19,7 +19,7 @@ export default {
       dir: scratch(),
       save: '',
       appendonly: 'no',
-      // a subscriber that falls behind for a moment is not cut off
+      // Remove the buffer limit, so that Redis does not disconnect a subscriber that briefly falls behind.
       'client-output-buffer-limit': 'pubsub 0 0 0',
     };
     const args = Object.entries(options).flatMap(([name, value]) => [`--${name}`, ...words(name, value)]);
@@ -36,10 +36,10 @@ export default {
         redis.on('messageBuffer', (_channel, message) => onMessage(message, 0));
         await redis.subscribe(`bench.${channel}`);
       },
-      async subscribe(first, count, wave) {
+      async subscribe(first, count, batchSize) {
         const redis = new Redis(url);
-        for (let id = first; id < first + count; id += wave) {
-          const length = Math.min(wave, first + count - id);
+        for (let id = first; id < first + count; id += batchSize) {
+          const length = Math.min(batchSize, first + count - id);
           await redis.subscribe(...Array.from({ length }, (_, index) => `idle.${id + index}`));
         }
       },

@@ -1,6 +1,6 @@
 import trunkline from './trunkline.mjs';
 
-/** Trunkline whose receivers come by WebSocket; senders come by tcp. */
+/** Trunkline with receivers that connect by WebSocket and senders that connect by TCP. */
 export default {
   ...trunkline,
   name: 'trunkline-ws',

@@ -7,18 +7,18 @@ import { freePort, profiling, scratch, startServer } from '../lib/processes.mjs'
 export const program = fileURLToPath(new URL('../../cli/bin/trunkline.js', import.meta.url));
 const manifest = new URL('../../dispatcher/package.json', import.meta.url);
 
-/** Sent between two looks at the event loop. */
+/** Maximum number of bytes sent per event-loop iteration. */
 const CHUNK_BYTES = 256 * 1024;
 
-/** Channels are service codes up to here. */
+/** Highest service code that is used as a benchmark channel. */
 const LAST_CHANNEL = 999;
-/** Distinct requests by the hundred thousand. */
+/** Service code for scenarios with hundreds of thousands of distinct subscriptions. */
 export const STORM = 1000;
-/** The same without probes of silent streams. */
+/** Service code for many distinct subscriptions, with probing of idle streams disabled. */
 export const IDLE = 1001;
 
 const services = [
-  // lossless, so that what is delivered is what was sent; a subscriber may ask for dropOldest
+  // Overflow `block` is lossless, so every sent message is delivered. A subscriber may request `dropOldest` instead.
   { code: `1-${LAST_CHANNEL}`, overflow: ['block', 'dropOldest'] },
   { code: STORM, limits: { maxStreams: 2_000_000 } },
   { code: IDLE, limits: { maxStreams: 2_000_000 }, probeAfter: '0s' },
@@ -32,10 +32,10 @@ export default {
   version: () => JSON.parse(readFileSync(manifest, 'utf8')).version,
 
   /**
-   * @param port to start again where an earlier one was
-   * @param webSocket also listens there: `url` has both addresses then
-   * @param cluster that section of the configuration
-   * @returns also `configure`, which changes `access` of the configuration
+   * Starts a dispatcher. The result also has a `configure` function that reloads the `access` section.
+   * @param port Port to listen on, for restarting at the same address.
+   * @param webSocket Whether to listen for WebSocket connections too. The returned `url` then has both addresses.
+   * @param cluster The `cluster` section of the configuration.
    */
   async start({ port, webSocket = false, cluster } = {}) {
     const at = port ?? (await freePort());
@@ -54,13 +54,16 @@ export default {
     return { ...server, url: listen.join(' '), port: at, configure };
   },
 
-  /** Of two addresses in `url` the first is for senders. @param views handlers are given `message.body` instead of where it lies */
+  /**
+   * Returns a client. If `url` has several addresses, senders use the first and receivers use the last.
+   * @param views Whether handlers read `message.body` instead of the receive buffer and an offset.
+   */
   async connect(url, { views = false } = {}) {
     const link = new Link(url, views);
     return {
       open: (channel) => link.open(channel),
       receive: (channel, onMessage) => link.receive(channel, onMessage),
-      subscribe: (first, count, wave) => link.subscribe(IDLE, first, count, wave),
+      subscribe: (first, count, batchSize) => link.subscribe(IDLE, first, count, batchSize),
     };
   },
 };
@@ -92,15 +95,15 @@ class Link {
 
   async receive(channel, onMessage) {
     const client = await this.client();
-    // in place: the documentation's way to the highest rate
+    // The SDK documentation recommends reading the body in place for the highest throughput.
     const inPlace = (message) => onMessage(message.batch, message.bodyStart);
     await client.subscribe(channel, {}, this.#views ? ({ body }) => onMessage(body, 0) : inPlace).accepted();
   }
 
-  async subscribe(code, first, count, wave) {
+  async subscribe(code, first, count, batchSize) {
     const client = await this.client();
-    for (let begin = first; begin < first + count; begin += wave) {
-      for (let id = begin; id < Math.min(begin + wave, first + count); id++) {
+    for (let begin = first; begin < first + count; begin += batchSize) {
+      for (let id = begin; id < Math.min(begin + batchSize, first + count); id++) {
         client.subscribe(code, { params: { id } }, () => {});
       }
       await client.answered();
@@ -142,7 +145,7 @@ class Sender {
     return this.#subscription.respond(body);
   }
 
-  /** The SDK sends what is written by itself as soon as the running code returns. */
+  /** Does nothing, because the SDK flushes buffered messages automatically. */
   flush() {}
 
   drained() {

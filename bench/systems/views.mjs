@@ -1,6 +1,8 @@
 import trunkline from './trunkline.mjs';
 
-/** Trunkline with handlers that make a view of each body, as most applications will. */
+/**
+ * Trunkline with handlers that read `message.body`, as most applications do. Each access creates a view of the buffer.
+ */
 export default {
   ...trunkline,
   name: 'views',

@@ -1,25 +1,27 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { temporaryFolder } from '../support/cli-daemon.js';
 
 const main = fileURLToPath(new URL('../../../bench/main.mjs', import.meta.url));
 
 interface Result {
   machine: { node: string; cores: number };
   versions: Record<string, { server: string }>;
+  failures: string[];
   rows: { name: string; medians: Record<string, number>; results: Record<string, object[]> }[];
 }
 
-/** A run whose temporary files are all below a folder of the test. */
-function start(t: TestContext, args: readonly string[]) {
+/** Starts the benchmark with its temporary files in a folder that belongs to the test. */
+function start(t: TestContext, args: readonly string[], path = process.env.PATH) {
   const folder = mkdtempSync(join(tmpdir(), 'trunkline-test-'));
   const temporary = join(folder, 'tmp');
   mkdirSync(temporary);
-  const env = { ...process.env, TMPDIR: temporary };
+  const env = { ...process.env, TMPDIR: temporary, PATH: path };
   const child = spawn(process.execPath, [main, ...args], { env, cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
   child.stdout.on('data', (data) => {
@@ -37,7 +39,7 @@ function start(t: TestContext, args: readonly string[]) {
   return { child, folder, temporary, exited, output: () => output };
 }
 
-test('bench: one tiny scenario against the bare forwarder, with a complete report and nothing left', async (t) => {
+test('runs a short scenario, writes a complete report and removes its temporary files', async (t) => {
   const args = ['--quick', '--only', 'pair-100', '--peers', 'limit', '--json', 'result.json'];
   const run = start(t, args);
   assert.equal(await run.exited, 0, run.output());
@@ -47,38 +49,68 @@ test('bench: one tiny scenario against the bare forwarder, with a complete repor
   const [row] = result.rows;
   assert.equal(row?.name, 'pair-100');
   for (const system of ['trunkline', 'limit']) {
-    // one round, in three windows
+    // A quick run has one round of three windows.
     assert.equal(row.results[system]?.length, 3);
-    assert.ok(row.medians[system]! > 0, `${system} delivered something`);
+    assert.ok(row.medians[system]! > 0, `${system} delivered messages`);
   }
   assert.match(run.output(), /× limit/);
   assert.deepEqual(readdirSync(run.temporary), []);
 });
 
-test('bench: an interrupt ends it and all that it started', async (t) => {
+test('SIGINT stops the benchmark and all its child processes', async (t) => {
   const run = start(t, ['--only', 'pair-16', '--peers', 'limit']);
-  // its folder appears with the first server
+  // The benchmark creates its temporary folder when it starts the first server.
   await new Promise<void>((resolve, reject) => {
-    const look = setInterval(() => {
+    const poll = setInterval(() => {
       if (readdirSync(run.temporary).length > 0) finish(resolve);
     }, 5);
     const finish = (then: () => void) => {
-      clearInterval(look);
+      clearInterval(poll);
       then();
     };
     run.child.once('close', () => finish(() => reject(new Error(run.output()))));
   });
   run.child.kill('SIGINT');
-  // the pipes close only when no process holds them any more
+  // The output pipes close only after every child process has exited.
   assert.equal(await run.exited, 130, run.output());
   assert.deepEqual(readdirSync(run.temporary), []);
 });
 
-test('bench: wrong options are told', async (t) => {
+test('exits with 1 if an installed peer fails, and still reports the other systems', async (t) => {
+  const programs = temporaryFolder(t);
+  const server = `#!${process.execPath}\nconsole.log('v2.0.0');\nprocess.exit(process.argv[2] === '--version' ? 0 : 1);\n`;
+  writeFileSync(join(programs, 'nats-server'), server, { mode: 0o755 });
+  const run = start(t, ['--quick', '--only', 'pair-16k', '--peers', 'nats', '--json', 'result.json'], programs);
+  assert.equal(await run.exited, 1, run.output());
+  assert.match(run.output(), /^FAILED: pair-16k: NATS: nats did not start/m);
+  const result = JSON.parse(readFileSync(join(run.folder, 'result.json'), 'utf8')) as Result;
+  assert.equal(result.failures.length, 1);
+  assert.ok(result.rows[0]!.medians.trunkline! > 0);
+});
+
+test('skips a peer that is not installed and exits with 0', async (t) => {
+  const run = start(t, ['--quick', '--only', 'pair-16k', '--peers', 'redis'], temporaryFolder(t));
+  assert.equal(await run.exited, 0, run.output());
+  assert.match(run.output(), /^note: Redis pub\/sub is skipped: redis-server is not installed$/m);
+});
+
+test('treats a system that delivers no message in any round as failed', async () => {
+  const report = new URL('lib/report.mjs', pathToFileURL(main)).href;
+  const { systemsWithoutMessages } = (await import(report)) as { systemsWithoutMessages(row: object): string[] };
+  const results = {
+    stalledOnce: [{ rate: 0 }, { rate: 5 }],
+    noThroughput: [{ rate: 0 }, { rate: 0 }],
+    noLatency: [undefined, { delivered: 0 }],
+    notMeasured: [undefined],
+  };
+  assert.deepEqual(systemsWithoutMessages({ results }), ['noThroughput', 'noLatency']);
+});
+
+test('rejects invalid options with exit code 2', async (t) => {
   for (const [args, text] of [
-    [['--rounds', '0'], /--rounds takes an integer from 1/],
-    [['--peers', 'kafka'], /there is no kafka/],
-    [['--only', 'nothing'], /no scenario has such a name/],
+    [['--rounds', '0'], /--rounds must be a positive integer/],
+    [['--peers', 'kafka'], /unknown system kafka/],
+    [['--only', 'nothing'], /no scenario matches/],
     [['--fast'], /--fast/],
   ] as const) {
     const run = start(t, args);

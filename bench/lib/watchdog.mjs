@@ -1,4 +1,4 @@
-// Outlives a bench that is killed: then it ends the servers, which would go on for ever, and removes their files.
+// Watchdog process that stops the servers and removes their files if the benchmark is killed.
 import { rmSync } from 'node:fs';
 
 const groups = new Set();
@@ -14,7 +14,7 @@ process.on('disconnect', () => {
     try {
       process.kill(-pid, 'SIGKILL');
     } catch {
-      // gone already
+      // The process group has already exited.
     }
   }
   if (folder !== undefined) rmSync(folder, { recursive: true, force: true, maxRetries: 5 });

@@ -1,8 +1,8 @@
 import { Worker } from './processes.mjs';
 import { loadSystem } from './system.mjs';
 
-/** A dispatcher with the client processes that a scenario asks for, all stopped by `close`. */
-export class Cast {
+/** A server and the client processes that a scenario starts for it. `close` stops all of these processes. */
+export class ProcessGroup {
   #workers = [];
   #adopted = [];
 
@@ -13,15 +13,15 @@ export class Cast {
 
   static async open(systemName) {
     const system = await loadSystem(systemName);
-    return new Cast(system, await system.start());
+    return new ProcessGroup(system, await system.start());
   }
 
   static async with(systemName, action) {
-    const cast = await Cast.open(systemName);
+    const processes = await ProcessGroup.open(systemName);
     try {
-      return await action(cast);
+      return await action(processes);
     } finally {
-      await cast.close();
+      await processes.close();
     }
   }
 
@@ -41,9 +41,9 @@ export class Cast {
     return worker;
   }
 
-  /** Somebody else's processes that end with the others. */
-  adopt(field) {
-    this.#adopted.push(field);
+  /** Registers a setup to be closed together with this process group. */
+  adopt(setup) {
+    this.#adopted.push(setup);
   }
 
   worker(role) {
@@ -53,7 +53,7 @@ export class Cast {
   }
 
   async close() {
-    await Promise.all(this.#adopted.map((field) => field.close()));
+    await Promise.all(this.#adopted.map((setup) => setup.close()));
     await Promise.all(this.#workers.map((worker) => worker.stop()));
     await this.server.stop();
   }

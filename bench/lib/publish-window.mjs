@@ -1,12 +1,12 @@
-/** Keeps so many messages unconfirmed until `stop`, or until `count` are published. */
-export class Flight {
+/** Keeps `inFlight` messages unconfirmed until `stop` is called or `count` messages are published. */
+export class PublishWindow {
   stored = 0;
   published = 0;
   #left;
   #ended;
   #end;
 
-  /** @param publish takes a body, and what is to be called when it is confirmed */
+  /** @param publish Function that takes a message body and a callback for its confirmation. */
   constructor(publish, body, inFlight, count = Number.POSITIVE_INFINITY) {
     this.#left = count;
     this.#ended = new Promise((resolve) => {
@@ -25,7 +25,7 @@ export class Flight {
     for (let free = Math.min(inFlight, count); free > 0; free--) next();
   }
 
-  /** Resolves when everything that was published is stored. */
+  /** Resolves when all published messages are confirmed. */
   ended() {
     return this.#ended;
   }

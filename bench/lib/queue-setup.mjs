@@ -4,8 +4,8 @@ import { Worker } from './processes.mjs';
 
 let queues = 0;
 
-/** One system with durable queues under measurement: its server and a publishing client, alive for a whole scenario. */
-export class QueueField {
+/** The server and the publishing process of one durable queue system. Both run for a whole scenario. */
+export class QueueSetup {
   #server;
   #publisher;
   #consumers = new Set();
@@ -15,13 +15,13 @@ export class QueueField {
   }
 
   static async open(system) {
-    const field = new QueueField(system);
+    const setup = new QueueSetup(system);
     try {
-      field.#server = await system.start();
-      field.#publisher = await field.#worker('queue-publisher');
-      return field;
+      setup.#server = await system.start();
+      setup.#publisher = await setup.#worker('queue-publisher');
+      return setup;
     } catch (error) {
-      await field.close();
+      await setup.close();
       throw error;
     }
   }
@@ -41,7 +41,7 @@ export class QueueField {
     return worker;
   }
 
-  /** A new queue for `action`, which gets its number. */
+  /** Creates a queue, calls `action` with the queue's number, and deletes the queue. */
   async #queue(groups, action) {
     const queue = ++queues;
     await this.#publisher.call('create', { queue, groups });
@@ -60,26 +60,26 @@ export class QueueField {
     return { ...result, serverCpu: cpuSeconds(this.#server.pid) - before };
   }
 
-  /** Messages stored a second. */
+  /** Measures confirmed messages per second. */
   publish(shape) {
     return this.#queue([], (queue) => this.#cpu(() => this.#publisher.call('measure', { queue, ...shape })));
   }
 
   /**
-   * Published for `ms`, and at the same time consumed and acknowledged by each group. The time ends when the slowest
-   * group has everything.
+   * Publishes for `ms` while every consumer group consumes and acknowledges. The measurement ends when the slowest
+   * group has received all messages.
    */
   groups({ groups, size, inFlight, ms }) {
     const names = Array.from({ length: groups }, (_, index) => `group${index}`);
     return this.#queue(names, async (queue) => {
       const consumers = await Promise.all(names.map(() => this.#worker('queue-consumer')));
       await Promise.all(consumers.map((worker, index) => worker.call('consume', { queue, group: names[index] })));
-      return this.#through(queue, consumers, { size, inFlight, ms });
+      return this.#measureEndToEnd(queue, consumers, { size, inFlight, ms });
     });
   }
 
-  /** `before`: so many messages have come to each consumer already. */
-  #through(queue, consumers, { size, inFlight, ms }, before = 0) {
+  /** @param before Number of messages that each consumer has already received. */
+  #measureEndToEnd(queue, consumers, { size, inFlight, ms }, before = 0) {
     return this.#cpu(async () => {
       const begin = await this.#publisher.call('start', { queue, size, inFlight });
       await pause(ms);
@@ -91,8 +91,8 @@ export class QueueField {
   }
 
   /**
-   * As `groups` with one group, for which `count` messages wait that are due in a day; and in turns with that, with an empty
-   * queue. Returns both of each round.
+   * Measures end-to-end throughput with one consumer group, alternating between a queue that holds `count` messages
+   * delayed by a day and an empty queue. Returns both results for each round.
    */
   waiting({ count, size, inFlight, ms, rounds }) {
     const group = 'group0';
@@ -101,13 +101,13 @@ export class QueueField {
       await this.#publisher.call('ended');
       const consumer = await this.#worker('queue-consumer');
       await consumer.call('consume', { queue, group });
-      // what is published behind them comes once the group has passed over them all
+      // This extra message arrives only after the group has skipped all the delayed messages.
       await this.#publisher.call('start', { queue, size, inFlight, count: 1 });
       await consumer.call('until', { count: 1 });
       const results = [];
       for (let before = 1; results.length < rounds; ) {
-        const empty = await this.#beside(() => this.groups({ groups: 1, size, inFlight, ms }));
-        const full = await this.#through(queue, [consumer], { size, inFlight, ms }, before);
+        const empty = await this.#withSeparateConsumers(() => this.groups({ groups: 1, size, inFlight, ms }));
+        const full = await this.#measureEndToEnd(queue, [consumer], { size, inFlight, ms }, before);
         before += full.count;
         results.push({ empty, full });
       }
@@ -115,8 +115,8 @@ export class QueueField {
     });
   }
 
-  /** Measures another queue; the consumers that are there stay. */
-  async #beside(measure) {
+  /** Runs a measurement on another queue without stopping the existing consumers. */
+  async #withSeparateConsumers(measure) {
     const before = this.#consumers;
     this.#consumers = new Set();
     try {
@@ -126,7 +126,7 @@ export class QueueField {
     }
   }
 
-  /** `count` messages that one consumer finds, read and acknowledged; messages a second. */
+  /** Measures how many messages per second one consumer reads and acknowledges from a backlog of `count` messages. */
   drain({ count, size, inFlight }) {
     const group = 'group0';
     return this.#queue([group], async (queue) => {
@@ -141,7 +141,7 @@ export class QueueField {
     });
   }
 
-  /** Runs `action` while a queue is published into and read at full speed; with how fast that was. */
+  /** Runs `action` while a queue is published to and consumed at full speed. Adds the queue's rate to the result. */
   async busy({ size, inFlight }, action) {
     const group = 'group0';
     return this.#queue([group], async (queue) => {

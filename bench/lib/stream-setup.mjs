@@ -3,17 +3,17 @@ import { decodeFromCompressedBase64 } from 'hdr-histogram-js';
 import { cpuSeconds, cpuShare } from './machine.mjs';
 import { Worker } from './processes.mjs';
 
-/** Most processes that the connections of one side are spread over. */
+/** Maximum number of processes that hold the sending connections. */
 const SENDER_PROCESSES = 4;
 const RECEIVER_PROCESSES = 8;
-/** Of `roles/receiver.mjs`. */
+/** Unit of the latency histograms in `roles/receiver.mjs`, in microseconds. */
 const UNIT_US = 0.1;
 
 /**
- * One system under measurement: its server, senders and receivers, alive for a whole scenario so that rounds of several
- * systems can take turns. Sender i has channel i; receivers are dealt out over the channels.
+ * The server, senders and receivers of one system. They run for a whole scenario, so that the rounds of several systems
+ * can alternate. Sender i uses channel i, and the receivers are distributed evenly over the channels.
  */
-export class Field {
+export class StreamSetup {
   #server;
   #senders = [];
   #receivers = [];
@@ -24,23 +24,26 @@ export class Field {
     this.#shape = shape;
   }
 
-  /** @param shape senders, receivers, size (bytes of a body), stamps (whether bodies carry a time) */
+  /**
+   * @param shape Numbers of `senders` and `receivers`, body `size` in bytes, and whether bodies carry timestamps
+   * (`stamps`).
+   */
   static async open(system, shape) {
-    const field = new Field(system, shape);
+    const setup = new StreamSetup(system, shape);
     try {
-      await field.#open();
-      return field;
+      await setup.#open();
+      return setup;
     } catch (error) {
-      await field.close();
+      await setup.close();
       throw error;
     }
   }
 
   async #open() {
     const { senders, receivers, stamps = false } = this.#shape;
-    const sending = deal(senders, SENDER_PROCESSES, senders);
-    const receiving = deal(receivers, RECEIVER_PROCESSES, senders);
-    // the processes start while the server does
+    const sending = distribute(senders, SENDER_PROCESSES, senders);
+    const receiving = distribute(receivers, RECEIVER_PROCESSES, senders);
+    // Start the client processes in parallel with the server.
     this.#senders = sending.map(() => new Worker('sender'));
     this.#receivers = receiving.map(() => new Worker('receiver'));
     this.#server = await this.system.start();
@@ -50,7 +53,7 @@ export class Field {
     await Promise.all(this.#senders.map((worker) => worker.call('ready')));
   }
 
-  /** Deliveries a second of all receivers together, the server's share of a core, and the receivers' shares. */
+  /** Measures the total deliveries per second and the CPU usage of the server and the receivers. */
   async throughput({ warmMs, ms }) {
     const { size } = this.#shape;
     for (const worker of this.#senders) await worker.call('flood', { size });
@@ -71,13 +74,13 @@ export class Field {
     };
   }
 
-  /** Of all its processes so far. */
+  /** Returns the total CPU time of the server and all client processes, in seconds. */
   #cpuSeconds() {
     const { pid, pids = [pid] } = this.#server;
     return sum([...pids, ...[...this.#senders, ...this.#receivers].map((worker) => worker.pid)].map(cpuSeconds));
   }
 
-  /** Resolves when nothing is delivered any more: what one round left must not burden the next. */
+  /** Waits until deliveries stop, so that the backlog of one round does not slow down the next round. */
   async quiet() {
     for (let before = -1, round = 0; round < 200; round++) {
       const total = await this.delivered();
@@ -87,12 +90,12 @@ export class Field {
     }
   }
 
-  /** What all receivers had so far. */
+  /** Returns the total number of messages that the receivers have received. */
   async delivered() {
     return sum(await Promise.all(this.#receivers.map((worker) => worker.call('count'))));
   }
 
-  /** Latencies in microseconds at `rate` messages a second. */
+  /** Measures latency percentiles, in microseconds, at `rate` messages per second. */
   async latency({ rate, warmMs, ms }) {
     const { size } = this.#shape;
     await Promise.all(this.#receivers.map((worker) => worker.call('resetLatency')));
@@ -102,7 +105,7 @@ export class Field {
     const expected = plan.sent;
     const ends = await Promise.all(
       this.#receivers.map((worker, index) => {
-        const connections = deal(this.#shape.receivers, RECEIVER_PROCESSES, 1)[index].length;
+        const connections = distribute(this.#shape.receivers, RECEIVER_PROCESSES, 1)[index].length;
         return worker.call('latency', { expected: expected * connections });
       }),
     );
@@ -131,8 +134,8 @@ function openAll(workers, shares, args) {
   return Promise.all(workers.map((worker, index) => worker.call('open', { ...args, channels: shares[index] })));
 }
 
-/** `connections` over at most `processes`; connection i has channel 1 + i modulo `channels`. */
-function deal(connections, processes, channels) {
+/** Distributes connections over at most `processes` processes. Connection i uses channel `1 + i % channels`. */
+function distribute(connections, processes, channels) {
   const shares = Array.from({ length: Math.min(connections, processes) }, () => []);
   for (let index = 0; index < connections; index++) {
     shares[index % shares.length].push(1 + (index % channels));

@@ -2,33 +2,34 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { cpuSeconds, residentBytes } from './machine.mjs';
 import { Worker } from './processes.mjs';
 
-/** Unconfirmed messages of a publisher, and unacknowledged ones of a consumer. */
+/** Maximum number of unconfirmed messages per publisher. */
 const IN_FLIGHT = 2000;
+/** Maximum number of unacknowledged messages per consumer. */
 const PREFETCH = 500;
-/** A dispatcher collects its garbage after 10 s of rest. */
+/** Wait before measuring memory. An idle dispatcher runs the garbage collector after 10 s. */
 const SETTLE_MS = 15_000;
 const MB = 1e6;
 
 let last = 0;
 
-/** A broker with a process that publishes and one that consumes. */
-export class AmqpField {
+/** An AMQP broker with one publishing process and one consuming process. */
+export class AmqpSetup {
   #server;
   #workers;
 
   static async open(system) {
-    const field = new AmqpField();
-    field.#server = await system.start();
-    field.#workers = [new Worker('amqp-client'), new Worker('amqp-client')];
-    return field;
+    const setup = new AmqpSetup();
+    setup.#server = await system.start();
+    setup.#workers = [new Worker('amqp-client'), new Worker('amqp-client')];
+    return setup;
   }
 
   static async with(system, action) {
-    const field = await AmqpField.open(system);
+    const setup = await AmqpSetup.open(system);
     try {
-      return await action(field);
+      return await action(setup);
     } finally {
-      await field.close();
+      await setup.close();
     }
   }
 
@@ -36,7 +37,7 @@ export class AmqpField {
     return this.#server.url;
   }
 
-  /** New queues behind a fanout exchange for `action`. */
+  /** Declares queues bound to a new fanout exchange, runs `action`, and deletes the queues and the exchange. */
   async #queues(count, durable, action) {
     const [publisher] = this.#workers;
     const exchange = `bench.${++last}`;
@@ -50,7 +51,10 @@ export class AmqpField {
     }
   }
 
-  /** Published for `ms`, confirmed, consumed from each queue and acknowledged: deliveries a second until the last has come. */
+  /**
+   * Publishes with confirms for `ms` while every queue is consumed. The rate is deliveries per second, measured until
+   * the last delivery.
+   */
   endToEnd({ kind, durable, queues: count = 1, size, ms }) {
     const url = this.#url;
     const [publisher, consumer] = this.#workers;
@@ -67,7 +71,7 @@ export class AmqpField {
     });
   }
 
-  /** By how much the memory of the broker grows with so many messages that nobody reads, MB. */
+  /** Measures the growth of the broker's resident memory for a backlog of `count` messages, in MB. */
   backlog({ count, durable, size }) {
     return this.#queues(1, durable, async ({ queues: [key] }) => {
       const [publisher] = this.#workers;
@@ -80,13 +84,13 @@ export class AmqpField {
     });
   }
 
-  /** By how much the memory of the broker grows with each connection that has a channel and says nothing, kB. */
-  async crowd({ count }) {
+  /** Measures the growth of the broker's resident memory per idle connection with one channel, in kB. */
+  async openIdleConnections({ count }) {
     const [publisher] = this.#workers;
-    // what the first ones need is not theirs
-    await publisher.call('crowd', { url: this.#url, count: count / 10 });
+    // Open some connections before the baseline, so that one-time allocations are not counted.
+    await publisher.call('openIdleConnections', { url: this.#url, count: count / 10 });
     const before = residentBytes(this.#server.pid);
-    await publisher.call('crowd', { url: this.#url, count: count + count / 10 });
+    await publisher.call('openIdleConnections', { url: this.#url, count: count + count / 10 });
     await pause(SETTLE_MS);
     return (residentBytes(this.#server.pid) - before) / 1000 / count;
   }

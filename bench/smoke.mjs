@@ -1,0 +1,94 @@
+// Checks that the adapter of one system works: `node bench/smoke.mjs live|queues|amqp SYSTEM`. The adapter runs for a
+// moment in the same client processes that the scenarios use. `--list` prints all groups and systems.
+import { AmqpSetup } from './lib/amqp-setup.mjs';
+import { amqpSystemNames, loadAmqpSystem } from './lib/amqp-system.mjs';
+import { ProcessGroup } from './lib/process-group.mjs';
+import { runCleanly } from './lib/processes.mjs';
+import { QueueSetup } from './lib/queue-setup.mjs';
+import { loadQueueSystem, queueSystemNames } from './lib/queue-system.mjs';
+import { StreamSetup } from './lib/stream-setup.mjs';
+import { loadSystem, systemNames } from './lib/system.mjs';
+import idle from './scenarios/idle.mjs';
+import { IDLE } from './systems/trunkline.mjs';
+
+const SIZE = 100;
+const WINDOW_MS = 200;
+/** Windows to try before giving up. A busy machine can deliver nothing in one short window. */
+const ATTEMPTS = 25;
+
+async function expectMessages(operation, count) {
+  for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+    if ((await count()) > 0) {
+      console.log(`ok: ${operation}`);
+      return;
+    }
+  }
+  throw new Error(`${operation}: no message arrived in ${ATTEMPTS} windows of ${WINDOW_MS} ms`);
+}
+
+async function withSetup(opening, action) {
+  const setup = await opening;
+  try {
+    await action(setup);
+  } finally {
+    await setup.close();
+  }
+}
+
+async function checkStreams(system) {
+  const shape = { senders: 1, receivers: 1, size: SIZE };
+  const window = { warmMs: 0, ms: WINDOW_MS };
+  await withSetup(StreamSetup.open(system, shape), (setup) =>
+    expectMessages('throughput', async () => (await setup.throughput(window)).rate),
+  );
+  await withSetup(StreamSetup.open(system, { ...shape, stamps: true }), (setup) =>
+    expectMessages('latency', async () => (await setup.latency({ rate: 1000, ...window })).delivered),
+  );
+  if (!idle.some((scenario) => scenario.systems.includes(system.name))) return;
+  await ProcessGroup.with(system.name, async (processes) => {
+    if (system.name === 'trunkline') await processes.provider({ codes: [IDLE] });
+    const args = { system: system.name, url: processes.url, first: 0, count: 10, batchSize: 5 };
+    await processes.worker('subscriber').call('subscribeIdle', args);
+    console.log('ok: idle subscriptions');
+  });
+}
+
+function checkQueues(system) {
+  const shape = { size: SIZE, inFlight: 16, warmMs: 0, ms: WINDOW_MS };
+  return withSetup(QueueSetup.open(system), async (setup) => {
+    await expectMessages('publish', async () => (await setup.publish(shape)).count);
+    await expectMessages('consume', async () => (await setup.groups({ groups: 2, ...shape })).count);
+  });
+}
+
+function checkAmqp(system) {
+  return AmqpSetup.with(system, async (setup) => {
+    for (const kind of ['raw', 'amqplib']) {
+      const shape = { kind, durable: true, size: SIZE, ms: WINDOW_MS };
+      await expectMessages(`${kind} client`, async () => (await setup.endToEnd(shape)).count);
+    }
+  });
+}
+
+const groups = new Map([
+  ['live', { names: systemNames, load: loadSystem, check: checkStreams }],
+  ['queues', { names: queueSystemNames, load: loadQueueSystem, check: checkQueues }],
+  ['amqp', { names: amqpSystemNames, load: loadAmqpSystem, check: checkAmqp }],
+]);
+
+await runCleanly(async () => {
+  const [groupName, name] = process.argv.slice(2);
+  if (groupName === '--list') {
+    for (const [each, { names }] of groups) for (const system of names) console.log(`${each} ${system}`);
+    return 0;
+  }
+  const group = groups.get(groupName);
+  if (!group?.names.includes(name)) {
+    console.error('Usage: node bench/smoke.mjs live|queues|amqp SYSTEM (--list prints the systems)');
+    return 2;
+  }
+  const system = await group.load(name);
+  console.log(`${system.title} ${system.version()}`);
+  await group.check(system);
+  return 0;
+});
