@@ -49,9 +49,9 @@ export default {
         const { queues } = await subscriber();
         await queues.declare(FIRST_QUEUE + queue, { storage: 'disk', maxBytes: '2047MiB' });
         for (const group of groups) {
-          const consumption = (await subscriber()).consume(FIRST_QUEUE + queue, { group }, () => {});
-          await consumption.accepted;
-          await consumption.close();
+          const consumer = (await subscriber()).consume(FIRST_QUEUE + queue, { group }, () => {});
+          await consumer.accepted;
+          await consumer.close();
         }
       },
       remove: async (queue) => (await subscriber()).queues.delete(FIRST_QUEUE + queue),
@@ -63,8 +63,8 @@ export default {
       },
       async consume(queue, group, onMessage) {
         const handler = (message) => onMessage(message.body);
-        const consumption = (await subscriber()).consume(FIRST_QUEUE + queue, { group, window: WINDOW }, handler);
-        await consumption.accepted;
+        const consumer = (await subscriber()).consume(FIRST_QUEUE + queue, { group, window: WINDOW }, handler);
+        await consumer.accepted;
       },
     };
   },

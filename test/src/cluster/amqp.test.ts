@@ -1,4 +1,4 @@
-// Clients of RabbitMQ at any node have the one broker of the cluster.
+// AMQP clients reach the cluster's single broker through any node.
 
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
@@ -8,10 +8,10 @@ import { LIMIT, ProcessCluster } from '../support/process-cluster.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
-test('AMQP clients at nodes that are not the home', requires('nats-server'), async (t) => {
+test('AMQP clients connected to nodes other than the home node', requires('nats-server'), async (t) => {
   const more = { amqp: { address: '127.0.0.1:0' }, http: '127.0.0.1:0', dataDirectory: 'data' };
-  await using world = await ProcessCluster.start({ cluster: { home: 'a' }, more });
-  const logged = (node: string, message: string) => world.node(node).logs(message)[0]!;
+  await using system = await ProcessCluster.start({ cluster: { home: 'a' }, more });
+  const logged = (node: string, message: string) => system.node(node).logs(message)[0]!;
   const connect = async (node: string) => {
     const connection = await amqplib.connect((logged(node, 'AMQP port open').amqp as string[])[0]!);
     connection.on('error', () => {});
@@ -26,49 +26,49 @@ test('AMQP clients at nodes that are not the home', requires('nats-server'), asy
   await b.channel.assertQueue('jobs');
   await b.channel.bindQueue('jobs', 'amq.topic', 'job.*');
 
-  await t.test('messages go from one node to another, whole and in order', async () => {
+  await t.test('messages pass between nodes intact and in order', async () => {
     const sent = Array.from({ length: 2000 }, (_, index) => randomBytes(index === 1000 ? 12_000_000 : 1000));
     const got: Buffer[] = [];
     const { consumerTag } = await c.channel.consume('jobs', (message) => got.push(message!.content), { noAck: true });
     for (const body of sent) b.channel.publish('amq.topic', 'job.new', body);
     await b.channel.waitForConfirms();
-    await until(() => got.length === sent.length, 'all have come', LIMIT);
+    await until(() => got.length === sent.length, 'all messages have arrived', LIMIT);
     assert.ok(Buffer.concat(got).equals(Buffer.concat(sent)));
     await c.channel.cancel(consumerTag);
   });
 
-  await t.test('operators and tools see the broker at every node', async () => {
-    assert.equal((await world.node('b').list('connections')).length, 2);
+  await t.test("every node serves the broker's admin views and management API", async () => {
+    assert.equal((await system.node('b').list('connections')).length, 2);
     assert.equal(((await (await tool('connections/')).json()) as object[]).length, 2);
     assert.equal(((await (await tool('queues/%2F/jobs')).json()) as { name: string }).name, 'jobs');
   });
 
-  await t.test('a client that leaves takes its exclusive queue with it, and leaves no session behind', async () => {
+  await t.test('closing a connection deletes its exclusive queue and its tunnel session', async () => {
     const { connection, channel } = await connect('b');
     await channel.assertQueue('own', { exclusive: true });
     await connection.close();
-    const tunnels = async () => (await world.node('a').sessions()).filter(({ name }) => name.includes('AMQP')).length;
-    await until(async () => (await tunnels()) === 2, 'its session has ended');
+    const tunnels = async () => (await system.node('a').sessions()).filter(({ name }) => name.includes('AMQP')).length;
+    await until(async () => (await tunnels()) === 2, 'the tunnel session has ended');
     assert.equal((await tool('queues/%2F/own')).status, 404);
   });
 
-  await t.test('a node that stops says so, and what its client held comes again', async () => {
+  await t.test('a stopping node closes its connections with 320 and unacknowledged messages are requeued', async () => {
     b.channel.sendToQueue('jobs', Buffer.from('kept'), { persistent: true });
     await b.channel.waitForConfirms();
     assert.ok(await b.channel.get('jobs'));
-    world.node('b').dispatcher.signal('SIGTERM');
+    system.node('b').dispatcher.signal('SIGTERM');
     assert.match(String(await b.closed), /320 \(CONNECTION-FORCED\)/);
-    assert.deepEqual(await world.node('b').dispatcher.ended(), { code: 0, signal: null });
-    await until(async () => (await c.channel.checkQueue('jobs')).messageCount === 1, 'it is back in the queue');
+    assert.deepEqual(await system.node('b').dispatcher.ended(), { code: 0, signal: null });
+    await until(async () => (await c.channel.checkQueue('jobs')).messageCount === 1, 'the message is requeued');
   });
 
-  await t.test('without the home nobody gets in; what was confirmed is there when it is back', async () => {
-    await world.node('a').dispatcher.kill();
+  await t.test('connections fail while the home node is down and confirmed messages survive its restart', async () => {
+    await system.node('a').dispatcher.kill();
     await c.closed;
     await assert.rejects(connect('c'));
     assert.equal((await tool('overview')).status, 503);
-    await world.node('a').startDispatcher();
-    await world.settled(['a', 'c']);
+    await system.node('a').startDispatcher();
+    await system.settled(['a', 'c']);
     const { connection, channel } = await connect('c');
     const message = await channel.get('jobs');
     assert.equal(message && String(message.content), 'kept');

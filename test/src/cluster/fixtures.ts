@@ -21,11 +21,14 @@ export const leaseOf = (node: string, more: Partial<Lease> = {}): Lease => ({
   ...more,
 });
 
-/** A node's view of the leases, and everything that it was told: `a@5`, `-a@6` for one that was removed, and the words below. */
+/**
+ * A lease store client that records its events: `a@5` for a lease at a revision, `-a@6` for a removal, `complete` and
+ * `reset`.
+ */
 export class TestMember implements MemberEvents, AsyncDisposable {
   readonly connection: NatsConnection;
   readonly members: NatsLeaseStore;
-  readonly told: string[] = [];
+  readonly events: string[] = [];
   readonly leases = new Map<string, { readonly revision: number; readonly lease: Lease }>();
   readonly absent = new Set<string>();
   complete = 0;
@@ -43,20 +46,20 @@ export class TestMember implements MemberEvents, AsyncDisposable {
   }
 
   onLease(node: string, revision: number, lease: Lease | undefined): void {
-    this.told.push(`${lease === undefined ? '-' : ''}${node}@${revision}`);
+    this.events.push(`${lease === undefined ? '-' : ''}${node}@${revision}`);
     if (lease === undefined) this.leases.delete(node);
     else this.leases.set(node, { revision, lease });
   }
 
   onComplete(): void {
     this.complete++;
-    this.told.push('complete');
+    this.events.push('complete');
   }
 
   onReset(): void {
     this.resets++;
     this.leases.clear();
-    this.told.push('reset');
+    this.events.push('reset');
   }
 
   onDisconnected(): void {
@@ -71,7 +74,7 @@ export class TestMember implements MemberEvents, AsyncDisposable {
     this.absent.add(node);
   }
 
-  /** Writes its own lease over the one that it knows. */
+  /** Writes this node's lease, conditional on the last revision that the node has seen. */
   write(more: Partial<Lease> = {}): Promise<number> {
     return this.members.write(leaseOf(this.node, more), this.leases.get(this.node)?.revision ?? 0);
   }

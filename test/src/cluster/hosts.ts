@@ -8,7 +8,9 @@ import { SERVER_PATH } from '../support/requirements.js';
 const run = (args: readonly string[], input = '') =>
   execFileSync('ip', args, { input, env: { ...process.env, PATH: SERVER_PATH }, stdio: 'pipe' });
 
-/** Machines on one switch, each a network namespace. Nothing connects them with the network of this machine. */
+/**
+ * Virtual hosts on one bridge, each in its own network namespace. The hosts are isolated from this machine's network.
+ */
 export class Hosts implements Disposable {
   readonly folder = mkdtempSync(join(tmpdir(), 'trunkline-hosts-'));
   private readonly made: string[] = [];
@@ -49,12 +51,12 @@ export class Hosts implements Disposable {
     run(['netns', 'exec', this.space(name), 'nft', rules]);
   }
 
-  /** Of the range that is kept for documents (RFC 5737). */
+  /** Returns the address of a host, from the range reserved for documentation (RFC 5737). */
   ip(name: string): string {
     return `192.0.2.${this.names.indexOf(name) + 1}`;
   }
 
-  /** A file that runs the program at a host. */
+  /** Creates a wrapper script that runs a program on a host, and returns the script's path. */
   program(name: string, program: string): string {
     const file = join(this.folder, name);
     writeFileSync(
@@ -65,7 +67,7 @@ export class Hosts implements Disposable {
     return file;
   }
 
-  /** The JSON that a host gets at each address. */
+  /** Fetches JSON from each URL, as seen from the given host. */
   async read<T>(name: string, urls: readonly string[]): Promise<T[]> {
     const script = `Promise.all(process.argv.slice(1).map(async (url) => (await fetch(url)).json()))
       .then((all) => console.log(JSON.stringify(all)))`;
@@ -73,7 +75,7 @@ export class Hosts implements Disposable {
     return JSON.parse((await promisify(execFile)('ip', args, { env: { PATH: SERVER_PATH } })).stdout);
   }
 
-  /** What the first ones send does not arrive at the others, and nobody is told. */
+  /** Silently drops all packets from the hosts in `from` to the hosts in `to`. */
   drop(from: readonly string[], to: readonly string[]): void {
     for (const name of to)
       this.nft(name, `add rule ip cuts input ip saddr { ${from.map((one) => this.ip(one))} } drop`);

@@ -3,7 +3,7 @@ import { requires } from '../support/requirements.js';
 import { killNodesUnderLoad } from './kills.js';
 
 test(
-  '50 kills of nodes under load: nothing confirmed is lost, nothing acknowledged comes again',
+  'no confirmed message is lost and no acknowledged message is redelivered in 50 node kills under load',
   requires('nats-server'),
   async (t) => {
     t.diagnostic(await killNodesUnderLoad({ rounds: 50, delayed: 10_000, due: [30_000, 90_000] }, true));

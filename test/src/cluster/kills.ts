@@ -3,19 +3,23 @@ import { ProcessCluster } from '../support/process-cluster.js';
 
 const NODES = ['a', 'b', 'c'];
 
-/** Publishers and consumers at three nodes, which are killed in turns; the first one has the queue. Returns the figures. */
+/**
+ * Kills three nodes in rotation while publishers and consumers use all of them. Node a is the queue's home. Returns a
+ * summary.
+ */
 export async function killNodesUnderLoad(kills: Kills, direct: boolean): Promise<string> {
-  await using world = await ProcessCluster.start({ direct, cluster: { home: 'a' }, more: KILLED_QUEUES });
+  await using system = await ProcessCluster.start({ direct, cluster: { home: 'a' }, more: KILLED_QUEUES });
   let [clients, killed] = [0, 0];
-  // every second one stays with its node, so that each node has clients after any number of kills
-  const addresses = () => world.addresses(NODES[clients % NODES.length]!).slice(0, clients++ % 2 === 0 ? 1 : undefined);
+  // Every second client knows only one address, so that each node still has clients after any number of kills.
+  const addresses = () =>
+    system.addresses(NODES[clients % NODES.length]!).slice(0, clients++ % 2 === 0 ? 1 : undefined);
   const quiet = { onWaiting() {} };
   const cluster = {
-    client: () => world.node('a').client(quiet, addresses()),
-    publisher: () => world.node('a').publisher(quiet, addresses()),
+    client: () => system.node('a').client(quiet, addresses()),
+    publisher: () => system.node('a').publisher(quiet, addresses()),
     restartDispatcher: async () => {
-      await world.node(NODES[killed++ % NODES.length]!).restartDispatcher();
-      await world.settled();
+      await system.node(NODES[killed++ % NODES.length]!).restartDispatcher();
+      await system.settled();
     },
   };
   return await killIn(cluster, kills);

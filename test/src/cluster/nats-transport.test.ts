@@ -1,4 +1,4 @@
-// Links between nodes over NATS: batches as they were sent, and a link that breaks when something does not arrive.
+// Links between nodes over NATS deliver batches unchanged, and go down when a batch is lost.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -9,12 +9,12 @@ import { NatsServer } from '../support/nats-server.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
-/** One node, with everything that its links told. */
+/** A node's NATS transport that records the events of its links. */
 class Node implements LinkEvents, AsyncDisposable {
   readonly connection: NatsConnection;
   readonly transport: NatsTransport;
   readonly batches: { readonly link: Link; readonly batch: Uint8Array }[] = [];
-  readonly told: string[] = [];
+  readonly events: string[] = [];
   steps = 0;
 
   constructor({ url }: NatsServer, name: string) {
@@ -27,11 +27,11 @@ class Node implements LinkEvents, AsyncDisposable {
   }
 
   onUp(): void {
-    this.told.push('up');
+    this.events.push('up');
   }
 
   onDown(_link: Link, reason: string): void {
-    this.told.push(`down: ${reason}`);
+    this.events.push(`down: ${reason}`);
   }
 
   onStepEnd(): void {
@@ -44,16 +44,19 @@ class Node implements LinkEvents, AsyncDisposable {
   }
 }
 
-/** Two nodes with a link from the first to the second. */
+/** Opens a link from node `a` to node `b`. */
 async function linked(server: NatsServer, a: Node, b: Node): Promise<Link> {
-  await until(() => a.connection.client !== undefined && b.connection.client !== undefined, `${server.url} has both`);
+  await until(
+    () => a.connection.client !== undefined && b.connection.client !== undefined,
+    `both nodes are connected to ${server.url}`,
+  );
   await b.transport.listen('nats:b', b);
   const link = a.transport.dial('nats:b', a);
-  await until(() => a.told.length === 1, 'the link is up');
+  await until(() => a.events.length === 1, 'the link is up');
   return link;
 }
 
-test('batches go both ways with their borders, long ones in parts', requires('nats-server'), async () => {
+test('preserves batch boundaries in both directions and fragments large batches', requires('nats-server'), async () => {
   await using server = await NatsServer.start('max_payload: 64KB');
   await using a = new Node(server, 'a');
   await using b = new Node(server, 'b');
@@ -61,7 +64,7 @@ test('batches go both ways with their borders, long ones in parts', requires('na
   const sizes = [1, 65_536, 65_537, 0, 1_000_000, 3];
   const sent = sizes.map((size, index) => new Uint8Array(size).fill(index + 1));
   for (const batch of sent) link.send(batch);
-  await until(() => b.batches.length === sizes.length, 'all batches are there');
+  await until(() => b.batches.length === sizes.length, 'all batches have arrived');
   assert.deepEqual(
     b.batches.map(({ batch }) => batch),
     sent,
@@ -70,17 +73,17 @@ test('batches go both ways with their borders, long ones in parts', requires('na
   const [first] = b.batches;
   assert.ok(b.batches.every(({ link: accepted }) => accepted === first!.link));
   for (const batch of sent) first!.link.send(batch);
-  await until(() => a.batches.length === sizes.length, 'and the other way');
+  await until(() => a.batches.length === sizes.length, 'all replies have arrived');
   assert.deepEqual(
     a.batches.map(({ batch }) => batch),
     sent,
   );
   assert.ok(a.steps > 0 && b.steps > 0);
-  assert.deepEqual([a.told, b.told], [['up'], []]);
+  assert.deepEqual([a.events, b.events], [['up'], []]);
 });
 
 test(
-  'the other node is gone: its link breaks with the next batch, and is up again with the node',
+  'a link goes down on the first batch after the other node exits and recovers when the node returns',
   requires('nats-server'),
   async () => {
     await using server = await NatsServer.start();
@@ -90,15 +93,15 @@ test(
       await using b = new Node(server, 'b');
       link = await linked(server, a, b);
       link.send(new Uint8Array(1));
-      await until(() => b.batches.length === 1, 'it arrives');
+      await until(() => b.batches.length === 1, 'the batch arrives');
     }
-    // the server may read a batch before it has seen the other connection end
+    // Send repeatedly, because the server may process a batch before it notices the closed connection.
     await until(() => {
       link.send(new Uint8Array(2));
-      return a.told.length >= 2;
+      return a.events.length >= 2;
     }, 'the link breaks');
     await a.connection.client!.flush();
-    assert.equal(a.told[1], 'down: no responders');
+    assert.equal(a.events[1], 'down: no responders');
     await using b = new Node(server, 'b');
     await b.transport.listen('nats:b', b);
     await until(() => {
@@ -109,22 +112,25 @@ test(
   },
 );
 
-test('the server is killed and comes back: both ends break and go on', requires('nats-server'), async () => {
+test('both ends of a link go down and recover when the NATS server restarts', requires('nats-server'), async () => {
   await using server = await NatsServer.start();
   await using a = new Node(server, 'a');
   await using b = new Node(server, 'b');
   const link = await linked(server, a, b);
   link.send(new Uint8Array(1));
-  await until(() => b.batches.length === 1, 'it arrives');
+  await until(() => b.batches.length === 1, 'the batch arrives');
   await server.kill();
-  await until(() => a.connection.client === undefined && b.connection.client === undefined, 'both notice');
-  assert.deepEqual([a.told, b.told], [['up'], []], 'a change to another server breaks nothing');
+  await until(
+    () => a.connection.client === undefined && b.connection.client === undefined,
+    'both nodes detect the disconnect',
+  );
+  assert.deepEqual([a.events, b.events], [['up'], []], 'losing the server does not break an idle link');
   link.send(new Uint8Array(2));
   b.batches[0]!.link.send(new Uint8Array(2));
-  await until(() => a.told.length + b.told.length === 3, 'both links break');
-  assert.deepEqual([a.told[1], b.told[0]], ['down: no connection to NATS', 'down: no connection to NATS']);
+  await until(() => a.events.length + b.events.length === 3, 'both links break');
+  assert.deepEqual([a.events[1], b.events[0]], ['down: no connection to NATS', 'down: no connection to NATS']);
   await server.start();
-  await until(() => a.told.length === 3, 'the link is up again');
+  await until(() => a.events.length === 3, 'the link is up again');
   await until(() => {
     link.send(new Uint8Array(3));
     return b.batches.length > 1;
@@ -132,25 +138,25 @@ test('the server is killed and comes back: both ends break and go on', requires(
   assert.notEqual(b.batches[1]!.link, b.batches[0]!.link);
 });
 
-test('a closed link says and gets nothing more', requires('nats-server'), async () => {
+test('a closed link neither sends nor receives', requires('nats-server'), async () => {
   await using server = await NatsServer.start();
   await using a = new Node(server, 'a');
   await using b = new Node(server, 'b');
   const link = await linked(server, a, b);
   link.send(new Uint8Array(1));
-  await until(() => b.batches.length === 1, 'it arrives');
+  await until(() => b.batches.length === 1, 'the batch arrives');
   link.close();
   link.send(new Uint8Array(2));
   b.batches[0]!.link.send(new Uint8Array(1));
   const other = a.transport.dial('nats:b', a);
-  await until(() => a.told.length === 2, 'another link is up');
+  await until(() => a.events.length === 2, 'another link is up');
   other.send(new Uint8Array(3));
-  await until(() => b.batches.length === 2, 'its batch arrives');
+  await until(() => b.batches.length === 2, 'the batch of the new link arrives');
   assert.equal(b.batches[1]!.batch.length, 3);
   assert.equal(a.batches.length, 0);
 });
 
-test('an address names a node', async () => {
+test('validates that a NATS address names a node', requires('nats-server'), async () => {
   await using server = await NatsServer.start();
   await using a = new Node(server, 'a');
   assert.throws(() => a.transport.dial('nats:b.c', a), { code: 'ADDRESS_INVALID' });

@@ -1,4 +1,4 @@
-// The long forms of nodes.test.ts: all nodes one after the other, and several NATS servers.
+// Long variants of nodes.test.ts: rolling restarts, and a cluster of NATS servers.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -10,58 +10,50 @@ import { watch } from '../support/watch.js';
 
 const REQUESTS = 300;
 
-test(
-  'all nodes are restarted one after the other, three times, under subscribers that know all of them',
-  requires('nats-server'),
-  async () => {
-    await using world = await ProcessCluster.start();
-    const addresses = ['a', 'b', 'c'].map((name) => world.node(name).address);
-    const client = await world.node('a').client({}, addresses);
-    const seen = Array.from({ length: REQUESTS }, (_, id) => watch(client.subscribe(1, { params: { id } })));
-    await flowing(seen, 'all flow');
-    for (let round = 0; round < 3; round++) {
-      for (const name of ['a', 'b', 'c']) {
-        const node = world.node(name);
-        node.dispatcher.signal('SIGTERM');
-        assert.deepEqual(await node.dispatcher.ended(), { code: 0, signal: null });
-        await world.settled(['a', 'b', 'c'].filter((other) => other !== name));
-        await node.startDispatcher();
-        await world.settled();
-        await flowing(seen, `all flow after the restart of ${name}`);
-        await world.asked(REQUESTS);
-      }
+test('subscriptions survive three rolling restarts of all nodes', requires('nats-server'), async () => {
+  await using system = await ProcessCluster.start();
+  const addresses = ['a', 'b', 'c'].map((name) => system.node(name).address);
+  const client = await system.node('a').client({}, addresses);
+  const seen = Array.from({ length: REQUESTS }, (_, id) => watch(client.subscribe(1, { params: { id } })));
+  await flowing(seen, 'all streams deliver');
+  for (let round = 0; round < 3; round++) {
+    for (const name of ['a', 'b', 'c']) {
+      const node = system.node(name);
+      node.dispatcher.signal('SIGTERM');
+      assert.deepEqual(await node.dispatcher.ended(), { code: 0, signal: null });
+      await system.settled(['a', 'b', 'c'].filter((other) => other !== name));
+      await node.startDispatcher();
+      await system.settled();
+      await flowing(seen, `all streams deliver after the restart of ${name}`);
+      await system.asked(REQUESTS);
     }
-    for (const { ends, errors, disorder } of seen) assert.deepEqual([ends, errors, disorder], [[], [], 0]);
-  },
-);
+  }
+  for (const { ends, errors, disorder } of seen) assert.deepEqual([ends, errors, disorder], [[], [], 0]);
+});
 
-test(
-  'one of three NATS servers is killed: its nodes go to another one, and nothing is asked for again',
-  requires('nats-server'),
-  async () => {
-    const ports = [await freePort(), await freePort(), await freePort()];
-    const routes = ports.map((port) => `nats://127.0.0.1:${port}`).join(', ');
-    const servers = await Promise.all(
-      ports.map((port, index) =>
-        NatsServer.start(
-          `server_name: s${index}\ncluster { name: test, listen: "127.0.0.1:${port}", routes: [${routes}] }`,
-        ),
+test('nodes fail over to another NATS server without resubscribing upstream', requires('nats-server'), async () => {
+  const ports = [await freePort(), await freePort(), await freePort()];
+  const routes = ports.map((port) => `nats://127.0.0.1:${port}`).join(', ');
+  const servers = await Promise.all(
+    ports.map((port, index) =>
+      NatsServer.start(
+        `server_name: s${index}\ncluster { name: test, listen: "127.0.0.1:${port}", routes: [${routes}] }`,
       ),
-    );
-    try {
-      const nats = servers.map(({ url }) => url);
-      await using world = await ProcessCluster.start({ cluster: { nats }, nats: servers[2]! });
-      const seen = await world.subscribe('a', REQUESTS);
-      const before = await world.asked(REQUESTS);
-      for (const index of [0, 1]) {
-        await servers[index]!.kill();
-        await flowing(seen, 'all flow without it');
-        await servers[index]!.start();
-        await world.settled();
-      }
-      assert.equal(await world.asked(REQUESTS), before);
-    } finally {
-      await Promise.all(servers.map((server) => server[Symbol.asyncDispose]()));
+    ),
+  );
+  try {
+    const nats = servers.map(({ url }) => url);
+    await using system = await ProcessCluster.start({ cluster: { nats }, nats: servers[2]! });
+    const seen = await system.subscribe('a', REQUESTS);
+    const before = await system.asked(REQUESTS);
+    for (const index of [0, 1]) {
+      await servers[index]!.kill();
+      await flowing(seen, 'all streams deliver without the killed server');
+      await servers[index]!.start();
+      await system.settled();
     }
-  },
-);
+    assert.equal(await system.asked(REQUESTS), before);
+  } finally {
+    await Promise.all(servers.map((server) => server[Symbol.asyncDispose]()));
+  }
+});

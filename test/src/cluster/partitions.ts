@@ -1,4 +1,4 @@
-// Three nodes, three NATS servers and a provider, each a machine of its own, and the network between them is cut.
+// Network partitions between three nodes, three NATS servers and a provider, each in its own network namespace.
 
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -16,10 +16,10 @@ const SERVERS = ['n1', 'n2', 'n3'];
 const REQUESTS = 30;
 const LIMIT = 90_000;
 
-/** The nodes as each of them sees them. */
+/** The `nodes` view of each node, by viewing node and then by viewed node. */
 type Views = Readonly<Record<string, Readonly<Record<string, (NodeRow & { share: number }) | undefined>>>>;
 
-/** Servers that keep something together, as one of them sees them. Its leader knows how far the others are. */
+/** One server's view of a JetStream Raft group. Only the leader reports the state of the replicas. */
 interface ServerGroup {
   readonly leader?: string;
   readonly replicas?: readonly { readonly current: boolean }[];
@@ -30,8 +30,11 @@ interface JetStreamState {
   readonly account_details?: readonly { readonly stream_detail?: readonly { readonly cluster?: ServerGroup }[] }[];
 }
 
-/** @param views of each server */
-function isInStep(views: readonly (ServerGroup | undefined)[]): boolean {
+/**
+ * Checks that all servers agree on the leader and that every replica is current.
+ * @param views Each server's view of the Raft group.
+ */
+function isInSync(views: readonly (ServerGroup | undefined)[]): boolean {
   const leader = views[0]?.leader ?? '';
   const current = views[SERVERS.indexOf(leader)]?.replicas?.filter(({ current }) => current);
   return views.every((view) => view?.leader === leader) && current?.length === SERVERS.length - 1;
@@ -39,64 +42,69 @@ function isInStep(views: readonly (ServerGroup | undefined)[]): boolean {
 
 interface Partition {
   readonly name: string;
-  /** The two sides. `server` is the NATS server that node a is connected to. */
+  /** Returns the hosts on the two sides of the partition. `server` is the NATS server that node a is connected to. */
   sides(server: string): readonly [readonly string[], readonly string[]];
-  /** Only what the first side sends is lost. */
+  /** If set, only packets from the first side are dropped. */
   readonly oneWay?: true;
-  /** Whether the nodes have found their way with it. `hasMoved`: a is connected to another server. */
-  noticed(views: Views, hasMoved: boolean): boolean;
-  /** Nodes whose subscribers are served meanwhile. The others are served or told. */
+  /**
+   * Checks whether the nodes have adapted to the partition. `hasMoved` is true if node a has switched to another NATS
+   * server.
+   */
+  isDetected(views: Views, hasMoved: boolean): boolean;
+  /** Nodes whose subscribers must keep receiving messages. Subscriptions on other nodes may be stale instead. */
   readonly served: readonly string[];
 }
 
-const but = (server: string) => SERVERS.filter((other) => other !== server);
-const isGivenUp = ({ a, b, c }: Views) =>
+const allExcept = (server: string) => SERVERS.filter((other) => other !== server);
+const isEvicted = ({ a, b, c }: Views) =>
   a!.a!.state !== 'up' && [b, c].every((view) => (view!.a?.state ?? 'lost') === 'lost');
-const isWhole = (views: Views) =>
+const isComplete = (views: Views) =>
   NODES.every((at) =>
     NODES.map((node) => views[at]![node]).every((row) => row?.state === 'up' && row.share === 100 && !row.behind),
   );
 
 export const partitions: readonly Partition[] = [
   {
-    name: 'two nodes from each other',
+    name: 'two nodes cannot reach each other',
     sides: () => [['a'], ['b']],
-    noticed: ({ a, b }) => a!.b?.address === 'nats:b' && b!.a?.address === 'nats:a',
+    isDetected: ({ a, b }) => a!.b?.address === 'nats:b' && b!.a?.address === 'nats:a',
     served: NODES,
   },
-  { name: 'a node from NATS', sides: () => [['a'], SERVERS], noticed: isGivenUp, served: ['b', 'c'] },
+  { name: 'a node cannot reach NATS', sides: () => [['a'], SERVERS], isDetected: isEvicted, served: ['b', 'c'] },
   {
-    name: 'a node from the provider',
+    name: 'a node cannot reach the provider',
     sides: () => [['a'], ['source']],
-    noticed: ({ a }) => a!.b!.upstreams + a!.c!.upstreams === REQUESTS,
+    isDetected: ({ a }) => a!.b!.upstreams + a!.c!.upstreams === REQUESTS,
     served: NODES,
   },
   {
-    name: 'a node hears nothing from NATS, and is heard',
+    name: 'a node can send to NATS but receives nothing',
     sides: () => [SERVERS, ['a']],
     oneWay: true,
-    noticed: isGivenUp,
+    isDetected: isEvicted,
     served: ['b', 'c'],
   },
   {
-    name: 'a NATS server from the others',
-    sides: (server) => [[server], but(server)],
-    noticed: (views, hasMoved) => hasMoved && isWhole(views),
+    name: 'a NATS server cannot reach the other servers',
+    sides: (server) => [[server], allExcept(server)],
+    isDetected: (views, hasMoved) => hasMoved && isComplete(views),
     served: NODES,
   },
   {
-    name: 'a node with its NATS server from all but the provider',
+    name: 'a node and its NATS server can reach only the provider',
     sides: (server) => [
       ['a', server],
-      ['b', 'c', ...but(server)],
+      ['b', 'c', ...allExcept(server)],
     ],
-    noticed: isGivenUp,
+    isDetected: isEvicted,
     served: ['b', 'c'],
   },
 ];
 
-/** With `alone: "stop"` no request is ever asked twice. */
-class PartedCluster implements AsyncDisposable {
+/**
+ * A cluster that can be partitioned. It uses `alone: "stop"`, so a stream must never have two upstream subscriptions.
+ */
+class PartitionedCluster implements AsyncDisposable {
   private readonly hosts = new Hosts([...NODES, ...SERVERS, 'source']);
   private readonly provider = new ProviderProcess({ execPath: this.hosts.program('source', process.execPath) });
   private readonly servers: NatsServer[] = [];
@@ -117,36 +125,36 @@ class PartedCluster implements AsyncDisposable {
     await provider.call('provide', 1, { every: 100 });
     await Promise.all(NODES.map((node) => this.add(node, bind)));
     await this.healed();
-    for (const [node, world] of this.nodes) this.witnesses.set(node, new Witness(await world.client(), REQUESTS));
+    for (const [node, system] of this.nodes) this.witnesses.set(node, new Witness(await system.client(), REQUESTS));
     await this.served(NODES);
   }
 
   private async add(node: string, source: string): Promise<void> {
     const address = `tcp://${this.hosts.ip(node)}:7400`;
     const cluster = { name: 'test', node, nats: this.servers.map(({ url }) => url), address, alone: 'stop' as const };
-    // no cut is to end because the patience with a silent peer is over
+    // The long patience keeps session timeouts from resolving a partition.
     const session = { heartbeat: '500ms', patience: '1h' };
-    // a file reaches into every namespace
+    // The test connects through a Unix socket, which works across network namespaces.
     const listen = [`ipc://${join(this.hosts.folder, `${node}.socket`)}`, address];
-    const world = await ProcessSystem.start(
+    const system = await ProcessSystem.start(
       { listen, cluster, session, services: [{ code: 1, providers: [source], keep: 'last' }] },
       { running: false },
     );
-    this.nodes.set(node, world);
-    await world.startDispatcher({ execPath: this.hosts.program(node, process.execPath) });
+    this.nodes.set(node, system);
+    await system.startDispatcher({ execPath: this.hosts.program(node, process.execPath) });
   }
 
   private async until(condition: (views: Views) => boolean, what: string): Promise<void> {
     const views: Record<string, Views[string]> = {};
-    const look = async () => {
-      for (const [name, world] of this.nodes) {
+    const poll = async () => {
+      for (const [name, system] of this.nodes) {
         views[name] = Object.fromEntries(
-          (await world.list<NodeRow & { share: number }>('nodes')).map((row) => [row.node, row]),
+          (await system.list<NodeRow & { share: number }>('nodes')).map((row) => [row.node, row]),
         );
       }
       return condition(views);
     };
-    await until(look, what, LIMIT).catch((error: Error) => {
+    await until(poll, what, LIMIT).catch((error: Error) => {
       const logs = [...this.nodes].map(([name, { dispatcher }]) => `${name}:\n${dispatcher.stderr.slice(-2500)}`);
       throw new Error([error.message, JSON.stringify(views), ...logs].join('\n'));
     });
@@ -154,30 +162,33 @@ class PartedCluster implements AsyncDisposable {
 
   private healed(): Promise<void> {
     const rows = (views: Views) => Object.values(views).flatMap((view) => Object.values(view));
-    const isWell = (row: NodeRow | undefined) =>
+    const isHealthy = (row: NodeRow | undefined) =>
       !row!.address.startsWith('nats:') && (this.witnesses.size === 0 || row!.upstreams > 0);
     return this.until(
-      (views) => isWhole(views) && rows(views).every(isWell),
-      'each node has its part, and direct links',
+      (views) => isComplete(views) && rows(views).every(isHealthy),
+      'each node owns streams and has direct links',
     );
   }
 
-  /** Nodes are well with two servers. Until the third one has caught up, the next cut would leave no majority. */
+  /**
+   * Waits until all NATS servers have caught up. The nodes recover with only two servers, but the next partition would
+   * then leave no majority.
+   */
   private serversHealed(): Promise<void> {
     const urls = SERVERS.map((name) => `http://${this.hosts.ip(name)}:8222/jsz?accounts=true&streams=true`);
-    const look = async () => {
+    const poll = async () => {
       const states = await this.hosts.read<JetStreamState>('source', urls);
       const leases = states.map((state) => state.account_details?.[0]?.stream_detail?.[0]?.cluster);
-      return isInStep(states.map((state) => state.meta_cluster)) && isInStep(leases);
+      return isInSync(states.map((state) => state.meta_cluster)) && isInSync(leases);
     };
-    return until(look, 'the NATS servers are in step', LIMIT);
+    return until(poll, 'the NATS servers are in sync', LIMIT);
   }
 
   private async served(nodes: readonly string[]): Promise<void> {
-    for (const node of nodes) await this.witnesses.get(node)!.flows(`all flow at ${node}`);
+    for (const node of nodes) await this.witnesses.get(node)!.flows(`all streams deliver on ${node}`);
     await until(
       async () => (await this.provider.counts()).active === REQUESTS,
-      'one subscription for each request',
+      'each stream has one upstream subscription',
       LIMIT,
     );
     assert.deepEqual((await this.provider.report()).doubled, []);
@@ -189,7 +200,7 @@ class PartedCluster implements AsyncDisposable {
     return SERVERS.find((name) => server === `${this.hosts.ip(name)}:4222`)!;
   }
 
-  async part(t: TestContext, { sides, oneWay, noticed, served }: Partition): Promise<void> {
+  async part(t: TestContext, { sides, oneWay, isDetected, served }: Partition): Promise<void> {
     const { hosts, server } = this;
     const [one, other] = sides(server);
     const step = async (name: string, wait: () => Promise<void>, nodes: readonly string[]) => {
@@ -198,19 +209,20 @@ class PartedCluster implements AsyncDisposable {
       await this.served(nodes);
       const again = (await this.provider.counts()).startedCount - before;
       t.diagnostic(
-        `${name}: ${nodes} served after ${((performance.now() - began) / 1000).toFixed(1)} s; ${REQUESTS} requests were asked anew ${again} times, none twice at a time`,
+        `${name}: ${nodes} served after ${((performance.now() - began) / 1000).toFixed(1)} s; ${again} resubscriptions for ${REQUESTS} streams, no duplicates`,
       );
-      for (const [node, witness] of this.witnesses) t.diagnostic(`  told at ${node}: ${witness.report()}`);
+      for (const [node, witness] of this.witnesses) t.diagnostic(`  events on ${node}: ${witness.report()}`);
     };
     hosts.drop(one, other);
     if (oneWay !== true) hosts.drop(other, one);
     try {
       await step(
         'cut',
-        () => this.until((views) => noticed(views, this.server !== server), 'the cut is noticed'),
+        () =>
+          this.until((views) => isDetected(views, this.server !== server), 'the nodes have adapted to the partition'),
         served,
       );
-      for (const witness of this.witnesses.values()) await witness.flows('what does not flow is stale', true);
+      for (const witness of this.witnesses.values()) await witness.flows('every stream delivers or is stale', true);
     } finally {
       hosts.heal();
     }
@@ -228,10 +240,10 @@ class PartedCluster implements AsyncDisposable {
 
 export function testPartitions(chosen: readonly Partition[]): void {
   test(
-    'the network is cut and healed: no request is asked twice, and nothing is missing without a word',
+    'a network partition causes no duplicate upstream subscription and no unreported loss',
     requires('network-namespaces', 'nats-server'),
     async (t) => {
-      await using cluster = new PartedCluster();
+      await using cluster = new PartitionedCluster();
       await cluster.start();
       for (const partition of chosen) await t.test(partition.name, (inner) => cluster.part(inner, partition));
     },

@@ -1,10 +1,10 @@
-// A queue is at one node, and used at all of them.
+// A queue is stored on its home node and can be used through any node.
 
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import type { QueueMessage } from '@trunkline/subscriber';
-import { nameNoFeatures } from '../released/no-features.js';
+import { announceNoFeatures } from '../released/no-features.js';
 import { FaultyProxy } from '../support/faulty-proxy.js';
 import { flowing, LIMIT, ProcessCluster, staleOf } from '../support/process-cluster.js';
 import { requires } from '../support/requirements.js';
@@ -15,7 +15,7 @@ const numbers = (count: number, first = 1) => Array.from({ length: count }, (_, 
 const bodies = (count: number, first = 1) => numbers(count, first).map((body) => ({ body }));
 const queue = (code: number, more: object = {}) => ({ code, kind: 'queue' as const, ...more });
 
-test('queues of other nodes keep their promises', requires('nats-server'), async (t) => {
+test('queues keep their guarantees when used through other nodes', requires('nats-server'), async (t) => {
   const services = [
     queue(41),
     queue(42, { home: 'b' }),
@@ -35,15 +35,15 @@ test('queues of other nodes keep their promises', requires('nats-server'), async
     tokens: [{ name: 'some', role: 'some', sha256: createHash('sha256').update('some').digest('hex') }],
     anonymous: 'all',
   } as never;
-  await using world = await ProcessCluster.start({
+  await using system = await ProcessCluster.start({
     cluster: { home: 'a' },
     more: { services, dataDirectory: 'data', access },
   });
-  const [a, b, c] = [world.node('a'), world.node('b'), world.node('c')];
+  const [a, b, c] = [system.node('a'), system.node('b'), system.node('c')];
   const [publisher, client] = [await c.publisher(), await c.client()];
   const depthOf = async (code: number) => (await client.queues.list()).find((row) => row.code === code)!.messages;
 
-  await t.test('members of a group at three nodes share the messages', async () => {
+  await t.test('consumers of one group on three nodes share the messages', async () => {
     const got: number[][] = [[], [], []];
     for (const [index, node] of [a, b, c].entries()) {
       await (await node.client())
@@ -51,7 +51,7 @@ test('queues of other nodes keep their promises', requires('nats-server'), async
         .accepted();
     }
     assert.deepEqual(await publisher.publishMany(41, bodies(300)), numbers(300));
-    await until(async () => (await depthOf(41)) === 0, 'all are acknowledged');
+    await until(async () => (await depthOf(41)) === 0, 'all messages are acknowledged');
     assert.deepEqual(
       got.flat().sort((x, y) => x - y),
       numbers(300),
@@ -59,7 +59,7 @@ test('queues of other nodes keep their promises', requires('nats-server'), async
     assert.ok(got.every(({ length }) => length > 0));
   });
 
-  await t.test('operators reach each home from every node, and declare queues there', async () => {
+  await t.test('admin operations and declarations reach the home node from every node', async () => {
     await publisher.publish(42, 'x');
     assert.equal((await client.queues.peek(42))[0]!.text, 'x');
     assert.equal(await client.queues.purge(42), 1);
@@ -74,7 +74,7 @@ test('queues of other nodes keep their promises', requires('nats-server'), async
     assert.deepEqual([homes[41], homes[42], homes[60]], ['a', 'b', 'a']);
   });
 
-  await t.test('what the home refuses is refused', async () => {
+  await t.test('errors from the home node reach the client', async () => {
     await assert.rejects(publisher.publish(99, 'x'), { code: 'UNKNOWN_SERVICE' });
     await assert.rejects(client.consume(99, {}, () => {}).accepted(), { code: 'UNKNOWN_SERVICE' });
     await assert.rejects(client.consume(50, {}, () => {}).accepted(), /is a live service/);
@@ -82,19 +82,19 @@ test('queues of other nodes keep their promises', requires('nats-server'), async
     await assert.rejects(client.consume(41, { filter: 'tag ==' }, () => {}).accepted(), { code: 'FILTER_INVALID' });
   });
 
-  await t.test('of what a lost worker held only the message counts that it had begun with', async () => {
-    await using cable = await FaultyProxy.start(c.address);
+  await t.test('only the message in progress counts as delivered when a consumer is lost', async () => {
+    await using proxy = await FaultyProxy.start(c.address);
     await publisher.publishMany(43, bodies(20));
-    const stuck = (await c.client({ onWaiting() {} }, cable.address)).consume(
+    const stuck = (await c.client({ onWaiting() {} }, proxy.address)).consume(
       43,
       { group: 'g' },
       () => new Promise(() => {}),
     );
-    await until(() => stuck.buffered === 19, 'it holds all of them');
-    cable.sever(true);
+    await until(() => stuck.buffered === 19, 'the consumer has buffered all messages');
+    proxy.sever(true);
     const got: number[] = [];
     client.consume(43, { group: 'g' }, ({ sequence }) => got.push(sequence));
-    await until(async () => (await depthOf(43)) === 0, 'the others are done');
+    await until(async () => (await depthOf(43)) === 0, 'the other messages are acknowledged');
     assert.deepEqual([got, await depthOf(44)], [numbers(19, 2), 1]);
   });
 
@@ -102,24 +102,27 @@ test('queues of other nodes keep their promises', requires('nats-server'), async
     const got: QueueMessage[] = [];
     await publisher.publish(45, 'x');
     await using _ = client.consume(45, { group: 'g', ack: 'manual' }, (message) => void got.push(message));
-    await until(() => got.length >= 2, 'it comes again');
+    await until(() => got.length >= 2, 'the message is redelivered');
     await assert.rejects(got[0]!.ack(), { code: 'NOT_HELD' });
     assert.deepEqual([got[1]!.deliveries, await depthOf(45)], [2, 1]);
   });
 
-  await t.test('a stuck handler holds up nothing else, with messages that are larger than the window', async () => {
-    const large = numbers(40).map((n) => ({ body: new Uint8Array(n === 7 ? 3_000_000 : 100_000) }));
-    await Promise.all([publisher.publishMany(46, large), publisher.publishMany(47, large)]);
-    const small = await c.client({ limits: { receiveWindow: 256 * 1024 } });
-    small.on('slow', () => {});
-    const stuck = small.consume(46, { group: 'g' }, () => new Promise(() => {}));
-    await until(() => stuck.buffered > 0, 'messages wait for it');
-    small.consume(47, { group: 'g', ack: 'manual' }, (message) => message.ack());
-    await until(async () => (await depthOf(47)) === 0, 'the other queue is read', LIMIT);
-    assert.ok(stuck.buffered < 39);
-  });
+  await t.test(
+    'a stuck handler does not block other consumers, even with messages larger than the window',
+    async () => {
+      const large = numbers(40).map((n) => ({ body: new Uint8Array(n === 7 ? 3_000_000 : 100_000) }));
+      await Promise.all([publisher.publishMany(46, large), publisher.publishMany(47, large)]);
+      const small = await c.client({ limits: { receiveWindow: 256 * 1024 } });
+      small.on('slow', () => {});
+      const stuck = small.consume(46, { group: 'g' }, () => new Promise(() => {}));
+      await until(() => stuck.buffered > 0, 'the stuck consumer has buffered messages');
+      small.consume(47, { group: 'g', ack: 'manual' }, (message) => message.ack());
+      await until(async () => (await depthOf(47)) === 0, 'the other queue is read', LIMIT);
+      assert.ok(stuck.buffered < 39);
+    },
+  );
 
-  await t.test('roles hold, with their filters', async () => {
+  await t.test('roles and their filters apply to remote queues', async () => {
     await publisher.publishMany(48, [
       { body: 1, tag: 'secret' },
       { body: 2, tag: 'open' },
@@ -140,12 +143,12 @@ const twoNodes = (more: object = {}) =>
   });
 
 test(
-  'while the home is away its clients are told and wait, and their live streams notice nothing',
+  'clients are notified and wait while the home node is down, and their live streams continue',
   requires('nats-server'),
   async () => {
-    await using world = await twoNodes();
-    const told: string[] = [];
-    const [publisher, client] = [await world.node('b').publisher(), await world.node('b').client()];
+    await using system = await twoNodes();
+    const events: string[] = [];
+    const [publisher, client] = [await system.node('b').publisher(), await system.node('b').client()];
     publisher.provide(2, (subscription) => {
       const timer = setInterval(() => subscription.respond(1), 10);
       return () => clearInterval(timer);
@@ -153,71 +156,82 @@ test(
     const live = watch(client.subscribe(2));
     const got = new Set<number>();
     const consumer = client.consume(41, { group: 'g' }, (message) => got.add(Number(message.key)));
-    consumer.on('waiting', ({ message }) => told.push(message));
-    publisher.on('waiting', ({ message }) => told.push(message));
+    consumer.on('waiting', ({ message }) => events.push(message));
+    publisher.on('waiting', ({ message }) => events.push(message));
     await publisher.publish(41, '', { key: '1' });
-    await flowing([live], 'the stream flows');
-    await world.node('a').dispatcher.kill();
-    // more than the window of the session
+    await flowing([live], 'the stream delivers');
+    await system.node('a').dispatcher.kill();
+    // The messages together exceed the session's window.
     const messages = numbers(999, 2).map((n) => ({ body: new Uint8Array(10_000), key: String(n) }));
     const stored = publisher.publishMany(41, messages, { timeoutMs: LIMIT });
-    await until(() => told.length === 2, 'both are told');
-    assert.deepEqual([...new Set(told)], ['the node a, which has the queue 41, is away']);
-    await flowing([live], 'the stream goes on');
-    await world.node('a').startDispatcher();
+    await until(() => events.length === 2, 'the publisher and the consumer are notified');
+    assert.deepEqual([...new Set(events)], ['the node a, which has the queue 41, is away']);
+    await flowing([live], 'the stream continues');
+    await system.node('a').startDispatcher();
     assert.deepEqual(await stored, numbers(999, 2));
-    await until(() => got.size === 1000, 'all have come', LIMIT);
+    await until(() => got.size === 1000, 'all messages have arrived', LIMIT);
     assert.deepEqual([[...got], live.accepted, staleOf([live])], [numbers(1000), 1, 0]);
   },
 );
 
-test('clients that know no features go on after the loss of the home, too', requires('nats-server'), async (t) => {
-  nameNoFeatures(t);
-  await using world = await twoNodes();
-  const [publisher, client] = [await world.node('b').publisher(), await world.node('b').client()];
-  const got = new Set<unknown>();
-  await client.consume(41, { group: 'g' }, (message) => got.add(message.json())).accepted();
-  await publisher.publish(41, 1);
-  await world.node('a').dispatcher.kill();
-  const stored = publisher.publishMany(41, bodies(99, 2), { timeoutMs: LIMIT });
-  await world.node('a').startDispatcher();
-  assert.deepEqual(await stored, numbers(99, 2));
-  await until(() => got.size === 100, 'all have come', LIMIT);
-});
+test(
+  'clients without protocol features also recover after the home node restarts',
+  requires('nats-server'),
+  async (t) => {
+    announceNoFeatures(t);
+    await using system = await twoNodes();
+    const [publisher, client] = [await system.node('b').publisher(), await system.node('b').client()];
+    const got = new Set<unknown>();
+    await client.consume(41, { group: 'g' }, (message) => got.add(message.json())).accepted();
+    await publisher.publish(41, 1);
+    await system.node('a').dispatcher.kill();
+    const stored = publisher.publishMany(41, bodies(99, 2), { timeoutMs: LIMIT });
+    await system.node('a').startDispatcher();
+    assert.deepEqual(await stored, numbers(99, 2));
+    await until(() => got.size === 100, 'all messages have arrived', LIMIT);
+  },
+);
 
 test(
-  'a node that stops lets its consumers finish what they have from another one',
+  'a stopping node lets its consumers acknowledge messages from a remote queue',
   requires('nats-server'),
   async () => {
-    await using world = await twoNodes({ drain: '60s' });
-    const b = world.node('b');
+    await using system = await twoNodes({ drain: '60s' });
+    const b = system.node('b');
     await (await b.publisher()).publishMany(41, bodies(2));
     const got: QueueMessage[] = [];
     (await b.client()).consume(41, { group: 'g', ack: 'manual', window: 1 }, (message) => void got.push(message));
-    await until(() => got.length === 1, 'it has one');
+    await until(() => got.length === 1, 'the consumer has received a message');
     b.dispatcher.signal('SIGTERM');
     const isRefused = () =>
       b.client({ timeoutMs: 500 }).then(
         () => false,
         ({ message }) => /stopping/.test(message),
       );
-    await until(isRefused, 'the node takes nobody new');
+    await until(isRefused, 'the node rejects new clients');
     await got[0]!.ack();
     assert.deepEqual([await b.dispatcher.ended(), got.length], [{ code: 0, signal: null }, 1]);
   },
 );
 
-test('a live service is recorded once, whichever nodes own it and subscribe', requires('nats-server'), async () => {
-  const services = [queue(41), { code: 2, record: { queue: 41, params: ['kept'] } }];
-  await using world = await ProcessCluster.start({ cluster: { home: 'a' }, more: { services, dataDirectory: 'data' } });
-  const provider = await world.node('b').provider({ 2: {} });
-  await (await world.node('c').client()).subscribe(2, { params: 'asked' }, () => {}).accepted();
-  await until(async () => (await provider.counts()).active === 2, 'both are asked for');
-  assert.equal(await provider.call('respond', 2, 50), 100);
-  const got: string[] = [];
-  (await world.node('c').client()).consume(41, { group: 'g' }, (message) =>
-    got.push(`${message.attrs.originParams} ${message.text()}`),
-  );
-  await until(() => new Set(got).size === 100, 'all are recorded');
-  assert.equal((await world.node('a').list<{ last: number }>('queues'))[0]!.last, 100);
-});
+test(
+  'a live service is recorded exactly once, whichever nodes own or subscribe to the stream',
+  requires('nats-server'),
+  async () => {
+    const services = [queue(41), { code: 2, record: { queue: 41, params: ['kept'] } }];
+    await using system = await ProcessCluster.start({
+      cluster: { home: 'a' },
+      more: { services, dataDirectory: 'data' },
+    });
+    const provider = await system.node('b').provider({ 2: {} });
+    await (await system.node('c').client()).subscribe(2, { params: 'asked' }, () => {}).accepted();
+    await until(async () => (await provider.counts()).active === 2, 'the provider has both subscriptions');
+    assert.equal(await provider.call('respond', 2, 50), 100);
+    const got: string[] = [];
+    (await system.node('c').client()).consume(41, { group: 'g' }, (message) =>
+      got.push(`${message.attrs.originParams} ${message.text()}`),
+    );
+    await until(() => new Set(got).size === 100, 'all responses are recorded');
+    assert.equal((await system.node('a').list<{ last: number }>('queues'))[0]!.last, 100);
+  },
+);

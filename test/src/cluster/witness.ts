@@ -1,11 +1,13 @@
 import type { Client, Subscription } from '@trunkline/subscriber';
 import { until } from '../support/wait.js';
 
-/** Subscribes to some requests. Notes what it is told, and what is missing without a word or comes out of order. */
+/**
+ * Subscribes to several streams, counts status and gap events, and records unreported losses and out-of-order messages.
+ */
 export class Witness {
   readonly faults: string[] = [];
   messages = 0;
-  private told = new Map<string, number>();
+  private events = new Map<string, number>();
   private readonly subscriptions: Subscription[];
   private readonly counts: number[] = [];
 
@@ -15,18 +17,19 @@ export class Witness {
 
   private subscribe(client: Client, id: number): Subscription {
     let last = 0;
-    let isTold = true;
-    // where the stream was when it was last accepted: what is kept may be of an owner before
+    let wasNotified = true;
+    // Sequence number at the latest acceptance. Retained responses may be older, because they can come from a previous
+    // owner node.
     let joined = 0;
     const note = (what: string) => {
-      isTold = true;
-      this.told.set(what, (this.told.get(what) ?? 0) + 1);
+      wasNotified = true;
+      this.events.set(what, (this.events.get(what) ?? 0) + 1);
     };
     const subscription = client.subscribe(1, { params: { id } }, ({ sequence }) => {
       const follows = sequence === last + 1 || sequence === joined + 1;
-      if (sequence <= last || (!follows && !isTold)) this.faults.push(`${id}: ${sequence} after ${last}`);
+      if (sequence <= last || (!follows && !wasNotified)) this.faults.push(`${id}: ${sequence} after ${last}`);
       last = sequence;
-      isTold = false;
+      wasNotified = false;
       this.messages++;
       this.counts[id] = (this.counts[id] ?? 0) + 1;
     });
@@ -39,7 +42,7 @@ export class Witness {
     return subscription;
   }
 
-  /** Waits until all are live, and each has got more than what was kept for it. */
+  /** Waits until every subscription is live and has received new messages, not only retained ones. */
   async flows(what: string, mayBeStale = false): Promise<void> {
     const before = [...this.counts];
     const flows = ({ state }: Subscription, id: number) =>
@@ -47,10 +50,10 @@ export class Witness {
     await until(() => this.subscriptions.every(flows), what, 90_000);
   }
 
-  /** What it was told since the last call. */
+  /** Returns a summary of the status and gap events since the last call. */
   report(): string {
-    const { told } = this;
-    this.told = new Map();
-    return [...told].map(([what, count]) => `${count} ${what}`).join(', ') || 'nothing';
+    const { events } = this;
+    this.events = new Map();
+    return [...events].map(([what, count]) => `${count} ${what}`).join(', ') || 'nothing';
   }
 }

@@ -2,5 +2,5 @@ import { test } from 'node:test';
 import { fuzzAmqp } from './amqp.js';
 import { seededRandom } from './random.js';
 
-test('changed conversations of AMQP clients are no fault of the broker, and disturb nobody', () =>
+test('mutated AMQP conversations cause no internal error and do not affect other clients', () =>
   fuzzAmqp(seededRandom(1), 1500));

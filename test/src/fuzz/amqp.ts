@@ -1,4 +1,4 @@
-// Conversations of AMQP clients, changed at random, against a broker in memory.
+// Fuzzes an in-memory broker with randomly mutated AMQP client conversations.
 import assert from 'node:assert/strict';
 import type { Socket } from 'node:net';
 import { silentLog } from '@trunkline/proto';
@@ -18,8 +18,8 @@ const args: FieldTable = new Map([
   ['nested', { type: 'F', value: new Map([['list', { type: 'A', value: [{ type: 't', value: true }] }]]) }],
 ]);
 
-/** The server's end of a connection whose client only speaks. */
-class DeafSocket {
+/** A fake server-side socket that feeds in client bytes and records the reply codes of the broker's close methods. */
+class FakeSocket {
   readonly writableLength = 0;
   readonly codes: number[] = [];
   private readonly frames = new FrameReader();
@@ -31,14 +31,14 @@ class DeafSocket {
     return this;
   }
 
-  say(bytes: Uint8Array): void {
+  send(bytes: Uint8Array): void {
     if (!this.closed) this.listeners.get('data')!(bytes);
   }
 
   write(bytes: Uint8Array): boolean {
     for (const { type, payload } of this.frames.read(bytes)) {
-      const said = type === 1 ? decodeMethod(payload) : undefined;
-      if (said?.name === 'connection.close' || said?.name === 'channel.close') this.codes.push(said.args.replyCode);
+      const sent = type === 1 ? decodeMethod(payload) : undefined;
+      if (sent?.name === 'connection.close' || sent?.name === 'channel.close') this.codes.push(sent.args.replyCode);
     }
     return true;
   }
@@ -67,8 +67,8 @@ function handshake(): Uint8Array[] {
   ];
 }
 
-/** Something that a client may say on a channel. */
-function anything(random: () => number, channel: number): Uint8Array {
+/** Returns a random method, publish or raw frame for a channel. */
+function randomFrame(random: () => number, channel: number): Uint8Array {
   const queue = pick(random, ['', 'q', 'r', 'amq.rabbitmq.reply-to']);
   const exchange = pick(random, ['', 'x', 'amq.topic', 'amq.headers']);
   const deliveryTag = below(random, 6);
@@ -100,53 +100,54 @@ function anything(random: () => number, channel: number): Uint8Array {
 }
 
 /**
- * Whatever a client says ends in an answer or in an error that names it: nothing is a fault of the broker, nothing is left of the
- * client, and others are served as before.
+ * Checks that no client input causes an internal broker error, leaves a connection behind, or affects other clients.
  */
 export async function fuzzAmqp(random: () => number, rounds: number): Promise<void> {
-  const world = await MemoryAmqpBroker.start();
+  const harness = await MemoryAmqpBroker.start();
   const faults: unknown[] = [];
   const guest = { name: 'guest', expires: undefined, rightsIn: () => () => true, review: () => true };
   const settings: AmqpSettings = {
-    broker: world.broker,
-    context: { ...world.queues.world.context(), onFault: (error: unknown) => void faults.push(error) },
+    broker: harness.broker,
+    context: { ...harness.queues.world.context(), onFault: (error: unknown) => void faults.push(error) },
     log: silentLog,
     version: '0',
     maxMessage: 100_000,
     date: () => 0,
     logIn: async () => guest,
   };
-  const other = world.connect();
+  const other = harness.connect();
   await other.queue('other');
   for (let round = 0; round < rounds; round++) {
-    const socket = new DeafSocket();
+    const socket = new FakeSocket();
     let isOver = false;
     new AmqpConnection(socket as unknown as Socket, 'fuzz', settings, '', () => {
       isOver = true;
     });
     const greetings = handshake();
-    // mostly it comes in, or nothing behind the door would be reached
+    // Mutate the handshake only rarely, so that most rounds reach the code after login.
     const changed = random() < 0.1 ? below(random, greetings.length) : -1;
     for (const [index, greeting] of greetings.entries()) {
-      socket.say(index === changed ? mutate(random, greeting) : greeting);
-      await world.queues.world.settle();
+      socket.send(index === changed ? mutate(random, greeting) : greeting);
+      await harness.queues.world.settle();
     }
-    const said = Buffer.concat([
+    const sent = Buffer.concat([
       method(1, 'channel.open', {}),
-      ...Array.from({ length: 3 + below(random, 12) }, () => anything(random, random() < 0.9 ? 1 : below(random, 3))),
+      ...Array.from({ length: 3 + below(random, 12) }, () =>
+        randomFrame(random, random() < 0.9 ? 1 : below(random, 3)),
+      ),
     ]);
-    const bytes = random() < 0.5 ? said : mutate(random, said);
+    const bytes = random() < 0.5 ? sent : mutate(random, sent);
     const cut = below(random, bytes.length);
-    socket.say(bytes.slice(0, cut));
-    await world.queues.world.settle();
-    socket.say(bytes.slice(cut));
-    await world.settle();
+    socket.send(bytes.slice(0, cut));
+    await harness.queues.world.settle();
+    socket.send(bytes.slice(cut));
+    await harness.settle();
     socket.destroy();
-    await world.settle();
-    assert.deepEqual(faults, [], 'a fault of the broker');
+    await harness.settle();
+    assert.deepEqual(faults, [], 'the broker had an internal error');
     assert.ok(!socket.codes.includes(INTERNAL_ERROR));
-    assert.ok(isOver, 'the connection is over');
-    assert.equal(world.broker.connections.size, 1, 'nothing is left of it');
+    assert.ok(isOver, 'the connection is closed');
+    assert.equal(harness.broker.connections.size, 1, 'the connection is removed from the broker');
   }
   await other.fill('other', 'still here');
   assert.equal(await other.drain('other'), 'still here');

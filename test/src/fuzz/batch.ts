@@ -6,8 +6,8 @@ import { below, guarded, mutate, randomBytes } from './random.js';
 const MAX = 1048576;
 
 /**
- * `checkBatch` throws nothing but `BatchError`, and passes only batches that consist of whole messages; `hasGoodHeaders`
- * says the same of them.
+ * Checks that `checkBatch` throws only `BatchError` and accepts only batches of complete messages, and that
+ * `hasGoodHeaders` agrees.
  */
 export function fuzzBatch(random: () => number, rounds: number): void {
   for (let round = 0; round < rounds; round++) {
@@ -27,7 +27,7 @@ export function fuzzBatch(random: () => number, rounds: number): void {
   }
 }
 
-/** The same question, asked message by message. */
+/** Reference implementation that validates a batch one message at a time. */
 function firstFault(batch: Uint8Array): string | undefined {
   let rest = batch;
   do {

@@ -49,8 +49,8 @@ const pieces = [
 const encoder = new TextEncoder();
 
 /**
- * Changes bytes of a valid file and parses what comes out: only a ConfigurationError may be thrown, and what is
- * accepted is JSON, with comments perhaps, and makes a forwarding table. `random` is uniform in [0, 1).
+ * Parses mutations of a valid configuration file. The parser may throw only a ConfigurationError. An accepted file must
+ * be valid JSON with comments and must produce a forwarding table. `random` is uniform in [0, 1).
  */
 export function fuzzConfiguration(random: () => number, rounds: number): void {
   for (let round = 0; round < rounds; round++) {
@@ -83,17 +83,17 @@ function mutate(bytes: Uint8Array, random: () => number): Uint8Array<ArrayBuffer
   const length = Math.floor(random() * 20);
   const piece = encoder.encode(pieces[Math.floor(random() * pieces.length)] ?? '');
   switch (Math.floor(random() * 6)) {
-    case 0: // another byte
+    case 0: // Replace a byte.
       return splice(bytes, at, 1, Uint8Array.of(Math.floor(random() * 256)));
-    case 1: // some bytes gone
+    case 1: // Delete some bytes.
       return splice(bytes, at, length, new Uint8Array());
-    case 2: // a piece of syntax in between
+    case 2: // Insert a syntax fragment.
       return splice(bytes, at, 0, piece);
-    case 3: // a piece of syntax instead
+    case 3: // Overwrite with a syntax fragment.
       return splice(bytes, at, piece.length, piece);
-    case 4: // some bytes twice
+    case 4: // Duplicate some bytes.
       return splice(bytes, at, 0, bytes.subarray(at, at + length * 4));
-    default: // cut off
+    default: // Truncate the file or delete two bytes.
       return splice(bytes, at, random() < 0.2 ? bytes.length : 2, new Uint8Array());
   }
 }

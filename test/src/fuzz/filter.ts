@@ -67,7 +67,7 @@ const fragments = [
 
 type Random = () => number;
 
-/** A random source that a seed repeats (xorshift). */
+/** Returns a seeded random number generator (xorshift). */
 export function seededRandom(seed: number): Random {
   let state = (seed ^ 0x9e3779b9) | 1;
   return () => {
@@ -136,7 +136,7 @@ function condition(random: Random, depth: number): string {
   }
 }
 
-/** A filter that mostly compiles. */
+/** Returns a random filter expression, which is usually valid. */
 export function randomFilter(random: Random): string {
   return random() < 0.05 ? pick(random, ['', ' ']) : condition(random, 3);
 }
@@ -155,7 +155,10 @@ export function randomInput(random: Random): FilterInput {
   return { tag: pick(random, words), key: pick(random, words), attrs, body };
 }
 
-/** Filters of every kind of brokenness: each compiles or is refused with a position, and none ever throws on a message. */
+/**
+ * Checks that a mutated filter either compiles or is rejected with a position, and that evaluating a filter never
+ * throws.
+ */
 export function fuzzFilter(random: Random, rounds: number): void {
   const compiler = new FilterCompiler();
   const index = new FilterIndex<string>();

@@ -15,7 +15,7 @@ import { below, embed, guarded, mutate, pick, randomBytes } from './random.js';
 
 const TYPES = Object.values(Type);
 
-/** One message with random fields. */
+/** Returns one protocol message with random header fields. */
 export function randomMessage(random: () => number): Uint8Array {
   const metaLength = below(random, 20);
   const bytes = randomBytes(random, HEADER_BYTES + metaLength + below(random, 20));
@@ -32,14 +32,14 @@ export function randomMessage(random: () => number): Uint8Array {
   return bytes;
 }
 
-/** `headerFault` never throws nor reads past the end, and what it lets pass lies inside the batch. */
+/** Checks that `headerFault` never throws or reads past the end, and that an accepted message lies inside the batch. */
 export function fuzzHeader(random: () => number, rounds: number): void {
   for (let round = 0; round < rounds; round++) {
     const bytes = random() < 0.3 ? randomBytes(random, below(random, 80)) : mutate(random, randomMessage(random));
     const maxMessage = pick(random, [32, 40, 64, 1048576]);
     const fault = headerFault(guarded(bytes), 0, bytes.length, maxMessage);
     const { buffer, at, end } = embed(bytes, below(random, 10));
-    assert.equal(headerFault(buffer, at, end, maxMessage), fault, 'what lies around a message does not matter');
+    assert.equal(headerFault(buffer, at, end, maxMessage), fault, 'the surrounding bytes do not affect the result');
     if (fault !== undefined) continue;
     const length = readU32(bytes, 0);
     assert.ok(length >= HEADER_BYTES && length <= bytes.length && length <= maxMessage);

@@ -1,8 +1,8 @@
 import { test } from 'node:test';
-import { fuzzDoors } from './listeners.js';
+import { fuzzListeners } from './listeners.js';
 import { seededRandom } from './random.js';
 import { fuzzToken } from './token.js';
 
-test('2000 more seeds of HTTP requests and WebSocket frames', (t) => fuzzDoors(t, 2000, 1000));
+test('survives 2,000 more seeds of mutated HTTP requests and WebSocket frames', (t) => fuzzListeners(t, 2000, 1000));
 
-test('50,000 more tokens', () => fuzzToken(seededRandom(2), 50_000));
+test('rejects 50,000 more forged tokens', () => fuzzToken(seededRandom(2), 50_000));

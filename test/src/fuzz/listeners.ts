@@ -1,5 +1,4 @@
-// What comes to the ports that browsers reach: HTTP requests and WebSocket frames, changed at random. A dispatcher of this
-// process listens on loopback.
+// Fuzzes the HTTP port of an in-process dispatcher on loopback with mutated HTTP requests and WebSocket frames.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
@@ -11,10 +10,10 @@ import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { randomMessage } from './header.js';
 import { below, mutate, pick, randomBytes, seededRandom } from './random.js';
 
-/** Connections at a time. */
-const CROWD = 16;
+/** Number of concurrent connections. */
+const CONNECTIONS = 16;
 
-class Doors {
+class FuzzTarget {
   readonly port: number;
 
   private constructor(
@@ -24,7 +23,7 @@ class Doors {
     this.port = Number(new URL(local.dispatcher.httpAddress!).port);
   }
 
-  static async open(t: TestContext): Promise<Doors> {
+  static async open(t: TestContext): Promise<FuzzTarget> {
     const local = await InProcessDaemon.start(t, [{ code: 1 }, { code: 2, kind: 'queue', storage: 'memory' }], {
       http: '127.0.0.1:0',
     });
@@ -32,10 +31,10 @@ class Doors {
     const client = await connectSubscriber(local.address, quiet);
     t.after(() => Promise.all([client.close(), publisher.close()]));
     publisher.provide(1, ({ params }) => params);
-    return new Doors(local, client);
+    return new FuzzTarget(local, client);
   }
 
-  /** Others are served as before, and nothing was a fault of the dispatcher. */
+  /** Checks that the dispatcher still serves other clients and has had no internal error. */
   async check(seed: number): Promise<void> {
     const answer = await this.client.request(1, { params: seed, timeoutMs: 30_000 });
     assert.equal(answer.json(), seed);
@@ -47,23 +46,23 @@ class Doors {
     assert.deepEqual(errors, [], `seed ${seed}`);
   }
 
-  /** Requests of live services that were handled. */
+  /** Number of live service requests that the dispatcher has handled. */
   get requests(): number {
     return this.local.dispatcher.core.counters.requests;
   }
 
-  /** Connections that say something; what they hear comes with them. */
-  async crowd(say: (index: number) => Uint8Array): Promise<{ readonly socket: Socket; heard: string }[]> {
+  /** Opens concurrent connections that each send some bytes, and records the start of each response. */
+  async connectMany(send: (index: number) => Uint8Array): Promise<{ readonly socket: Socket; response: string }[]> {
     return Promise.all(
-      Array.from({ length: CROWD }, async (_, index) => {
+      Array.from({ length: CONNECTIONS }, async (_, index) => {
         const socket = connect(this.port, '127.0.0.1');
-        const one = { socket, heard: '' };
+        const one = { socket, response: '' };
         socket.on('error', () => {});
         socket.on('data', (data) => {
-          if (one.heard.length < 1000) one.heard += data.toString('latin1');
+          if (one.response.length < 1000) one.response += data.toString('latin1');
         });
         await once(socket, 'connect');
-        socket.write(say(index));
+        socket.write(send(index));
         return one;
       }),
     );
@@ -97,14 +96,14 @@ const upgrade = (port: number): string =>
     '\r\n',
   ].join('\r\n');
 
-/** A frame of RFC 6455 as clients send it, with a mask of zeros, which changes nothing. */
+/** Encodes a client WebSocket frame (RFC 6455). The mask is all zeros, so the payload is unchanged. */
 function frame(opcode: number, body: Uint8Array): Buffer {
   const { length } = body;
   const size = length < 126 ? [0x80 | length] : [0x80 | 126, length >> 8, length & 255];
   return Buffer.concat([Buffer.of(opcode, ...size, 0, 0, 0, 0), body]);
 }
 
-/** What a session begins with, and then messages of all kinds. */
+/** Returns a valid HELLO followed by random and partly mutated messages. */
 function batches(random: () => number): Uint8Array[] {
   const names = { nonce: randomBytes(random, 8), instance: randomBytes(random, 8), name: 'fuzz' };
   const hello = payload.hello.encode({ ...names, heartbeatMs: 1000, maxMessage: 65_536, credit: 100_000 });
@@ -123,7 +122,7 @@ function batches(random: () => number): Uint8Array[] {
   ];
 }
 
-/** Frames as they should be, in pieces, of every kind, and with bytes changed. */
+/** Returns WebSocket frames that may be fragmented, have random opcodes or contain mutated bytes. */
 function frames(random: () => number): Uint8Array {
   const parts = batches(random).flatMap((batch) => {
     if (random() < 0.8) return [frame(0x82, batch)];
@@ -135,24 +134,24 @@ function frames(random: () => number): Uint8Array {
   return random() < 0.5 ? mutate(random, whole) : whole;
 }
 
-/** So many seeds from `from` on; a failure names its seed. */
-export async function fuzzDoors(t: TestContext, count: number, from = 1): Promise<void> {
-  const doors = await Doors.open(t);
+/** Runs `count` seeds starting at `from`. A failure message names the seed. */
+export async function fuzzListeners(t: TestContext, count: number, from = 1): Promise<void> {
+  const target = await FuzzTarget.open(t);
   for (let seed = from; seed < from + count; seed++) {
     const random = seededRandom(seed);
-    const asked = await doors.crowd(() => mutate(random, Buffer.from(pick(random, requests(doors.port)))));
-    await doors.check(seed);
-    for (const { socket, heard } of asked) {
+    const requested = await target.connectMany(() => mutate(random, Buffer.from(pick(random, requests(target.port)))));
+    await target.check(seed);
+    for (const { socket, response } of requested) {
       socket.destroy();
-      assert.match(heard, /^($|HTTP\/1\.1 (?!500))/, `seed ${seed}`);
+      assert.match(response, /^($|HTTP\/1\.1 (?!500))/, `seed ${seed}`);
     }
-    const paged = await doors.crowd(() => Buffer.concat([Buffer.from(upgrade(doors.port)), frames(random)]));
-    await doors.check(seed);
-    for (const { socket, heard } of paged) {
+    const upgraded = await target.connectMany(() => Buffer.concat([Buffer.from(upgrade(target.port)), frames(random)]));
+    await target.check(seed);
+    for (const { socket, response } of upgraded) {
       socket.destroy();
-      assert.match(heard, /^($|HTTP\/1\.1 101 )/, `seed ${seed}`);
+      assert.match(response, /^($|HTTP\/1\.1 101 )/, `seed ${seed}`);
     }
   }
-  // one for each seed is that of `check`
-  assert.ok(doors.requests > 3 * count, `${doors.requests} requests got as far as that`);
+  // `check` makes one request per seed, so the other requests came from fuzzed sessions.
+  assert.ok(target.requests > 3 * count, `only ${target.requests} requests reached the dispatcher core`);
 }

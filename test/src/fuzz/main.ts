@@ -1,4 +1,5 @@
-// `npm run fuzz -- [--seconds N] [--seed S]`: runs every fuzzer in turns; a failure prints the seed that replays it.
+// `npm run fuzz -- [--seconds N] [--seed S]` runs all fuzzers in rotation. A failure prints the seed that reproduces
+// it.
 import { parseArgs } from 'node:util';
 import { fuzzAmqp } from './amqp.js';
 import { fuzzBatch } from './batch.js';
@@ -16,7 +17,7 @@ const fuzzers: Record<string, (random: () => number, rounds: number) => Promise<
   token: fuzzToken,
   amqp: fuzzAmqp,
 };
-/** Rounds of one fuzzer before the next has its turn. */
+/** Number of rounds that one fuzzer runs per seed. */
 const ROUNDS = 200;
 
 function options(): { seconds: number; seed: number } | undefined {
@@ -26,13 +27,13 @@ function options(): { seconds: number; seed: number } | undefined {
     const seed = Number(values.seed ?? Math.floor(Math.random() * 2 ** 32));
     return seconds > 0 && Number.isInteger(seed) && seed >= 0 && seed < 2 ** 32 ? { seconds, seed } : undefined;
   } catch {
-    return undefined; // an option that does not exist
+    return undefined; // Unknown option.
   }
 }
 
 const given = options();
 if (given === undefined) {
-  console.error('usage: npm run fuzz -- [--seconds N] [--seed S], with N > 0 and S an integer of 32 bits');
+  console.error('usage: npm run fuzz -- [--seconds N] [--seed S], where N > 0 and S is an unsigned 32-bit integer');
   process.exit(2);
 }
 

@@ -43,7 +43,7 @@ function randomMeta(random: () => number): Uint8Array {
   return encodeMeta({ tag: randomText(random), key: randomText(random), contentType: randomText(random), attrs });
 }
 
-/** Some fields of every codec, as the wire has them: numbers and texts under low field numbers. */
+/** Encodes random values for common fields with a randomly chosen payload codec. */
 function randomPayload(random: () => number): Uint8Array {
   const kind = pick(random, codecs);
   const bytes = randomBytes(random, below(random, 8));
@@ -66,7 +66,10 @@ function onlyCode(code: string, run: () => unknown): unknown {
   }
 }
 
-/** Meta, control payloads and params: bad bytes give the coded error of their kind; good ones survive a round trip. */
+/**
+ * Checks the decoders for metadata, control payloads and params. Invalid input must throw the decoder's error code, and
+ * valid input must survive a round trip.
+ */
 export function fuzzPayload(random: () => number, rounds: number): void {
   for (let round = 0; round < rounds; round++) {
     const meta = mutate(random, randomMeta(random));

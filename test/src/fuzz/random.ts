@@ -1,4 +1,4 @@
-/** Numbers in [0, 1) that depend on the seed alone (mulberry32). */
+/** Returns a deterministic generator of numbers in [0, 1) for a seed (mulberry32). */
 export function seededRandom(seed: number): () => number {
   let state = seed >>> 0;
   return () => {
@@ -19,10 +19,10 @@ export function randomBytes(random: () => number, length: number): Uint8Array {
   return Uint8Array.from({ length }, () => below(random, 256));
 }
 
-/** What breaks decoders: the edges of lengths and counts. */
+/** Boundary values for lengths and counts, which are most likely to break a decoder. */
 const EDGES = [0, 1, 7, 8, 31, 32, 33, 127, 128, 254, 255];
 
-/** A copy with some bytes changed, cut out or put in. */
+/** Returns a copy with some bytes replaced, deleted or inserted. */
 export function mutate(random: () => number, bytes: Uint8Array): Uint8Array {
   const changed = [...bytes];
   for (let count = 1 + below(random, 4); count > 0; count--) {
@@ -37,14 +37,14 @@ export function mutate(random: () => number, bytes: Uint8Array): Uint8Array {
   return Uint8Array.from(changed);
 }
 
-/** The bytes inside a larger buffer whose surroundings would be noticed when read. */
+/** Places the bytes inside a larger buffer filled with 0xff, so that an out-of-bounds read changes the result. */
 export function embed(bytes: Uint8Array, before: number): { buffer: Uint8Array; at: number; end: number } {
   const buffer = new Uint8Array(before + bytes.length + 64).fill(0xff);
   buffer.set(bytes, before);
   return { buffer, at: before, end: before + bytes.length };
 }
 
-/** A view that throws when any byte at or behind its end is read. */
+/** Returns a view of the bytes that throws on a read past the end. */
 export function guarded(bytes: Uint8Array): Uint8Array {
   return new Proxy(bytes, {
     get(target, name) {

@@ -9,7 +9,7 @@ import { assertWorks, Installation, pack } from './installation.js';
 import { assertCompiles, settings } from './types.js';
 
 test(
-  'the repository installs from its git address, and strict programs compile with TypeScript 5.9 and 7',
+  'installs from a git URL, and strict programs compile with TypeScript 5.9 and 7',
   requires('npm-registry', 'git'),
   async (t) => {
     const installation = await Installation.of(
@@ -26,35 +26,39 @@ test(
   },
 );
 
-test('an installation from git fails where the build does', requires('npm-registry', 'git'), async (t) => {
+test('an installation from git fails if the build fails', requires('npm-registry', 'git'), async (t) => {
   const folder = copyRepository(t);
   appendFileSync(join(folder, 'proto', 'src', 'index.ts'), "export const wrong: number = 'text';\n");
   await assert.rejects(Installation.of(t, gitAddressOf(folder)), /error TS2322/);
 });
 
-test('each package works from its own tarball, as its README says', requires('npm-registry', 'git'), async (t) => {
-  const folder = copyRepository(t);
-  const { workspaces } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as { workspaces: string[] };
-  const tarballs: string[] = [];
-  for (const workspace of workspaces) {
-    cpSync(join(repository, workspace, 'dist'), join(folder, workspace, 'dist'), { recursive: true });
-  }
-  for (const workspace of workspaces) tarballs.push(await pack(t, folder, '--workspace', workspace));
-  const installation = await Installation.of(t, '--ignore-scripts', ...tarballs);
-  const address = await installation.startDispatcher([{ code: '1001-2001', name: 'all' }]);
-  const programOf = (workspace: string) =>
-    /^```js\n([\s\S]*?)^```/m
-      .exec(readFileSync(join(folder, workspace, 'README.md'), 'utf8'))![1]!
-      .replace('tcp://127.0.0.1:7400', address);
+test(
+  'each workspace package installs from its own tarball and runs its README example',
+  requires('npm-registry', 'git'),
+  async (t) => {
+    const folder = copyRepository(t);
+    const { workspaces } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as { workspaces: string[] };
+    const tarballs: string[] = [];
+    for (const workspace of workspaces) {
+      cpSync(join(repository, workspace, 'dist'), join(folder, workspace, 'dist'), { recursive: true });
+    }
+    for (const workspace of workspaces) tarballs.push(await pack(t, folder, '--workspace', workspace));
+    const installation = await Installation.of(t, '--ignore-scripts', ...tarballs);
+    const address = await installation.startDispatcher([{ code: '1001-2001', name: 'all' }]);
+    const programOf = (workspace: string) =>
+      /^```js\n([\s\S]*?)^```/m
+        .exec(readFileSync(join(folder, workspace, 'README.md'), 'utf8'))![1]!
+        .replace('tcp://127.0.0.1:7400', address);
 
-  installation.start('publisher.mjs', programOf('publisher-sdk'));
-  assert.match(await installation.run('subscriber.mjs', programOf('subscriber-sdk')), /ACME[\s\S]*answer: 42/);
-  assert.match(await installation.run('proto.mjs', programOf('proto')), /depth: 5/);
-  const daemon = installation.start('dispatcher.mjs', programOf('dispatcher'));
-  await daemon.until(() => daemon.out.includes('tcp://127.0.0.1:'), 'the embedded dispatcher listens');
-  const schema = join(installation.folder, 'node_modules/@trunkline/dispatcher/dist/trunkline.schema.json');
-  assert.equal(
-    readFileSync(schema, 'utf8'),
-    readFileSync(join(repository, 'config/schema/trunkline.schema.json'), 'utf8'),
-  );
-});
+    installation.start('publisher.mjs', programOf('publisher-sdk'));
+    assert.match(await installation.run('subscriber.mjs', programOf('subscriber-sdk')), /ACME[\s\S]*answer: 42/);
+    assert.match(await installation.run('proto.mjs', programOf('proto')), /depth: 5/);
+    const daemon = installation.start('dispatcher.mjs', programOf('dispatcher'));
+    await daemon.until(() => daemon.out.includes('tcp://127.0.0.1:'), 'the embedded dispatcher listens');
+    const schema = join(installation.folder, 'node_modules/@trunkline/dispatcher/dist/trunkline.schema.json');
+    assert.equal(
+      readFileSync(schema, 'utf8'),
+      readFileSync(join(repository, 'config/schema/trunkline.schema.json'), 'utf8'),
+    );
+  },
+);

@@ -6,35 +6,31 @@ import { requires } from '../support/requirements.js';
 import { assertWorks, exported, Installation, packBuilt, run } from './installation.js';
 import { assertCompiles } from './types.js';
 
-test(
-  'the tarball installs into an empty folder, without any script, and all that it promises works there',
-  requires('npm-registry'),
-  async (t) => {
-    const installation = await Installation.of(t, '--ignore-scripts', await packBuilt(t));
+test('the tarball installs into an empty folder without running scripts', requires('npm-registry'), async (t) => {
+  const installation = await Installation.of(t, '--ignore-scripts', await packBuilt(t));
 
-    await t.test('command line, providers and subscribers, as ES modules and as CommonJS', () =>
-      assertWorks(installation),
-    );
+  await t.test('the command line works with providers and subscribers written as ES modules and as CommonJS', () =>
+    assertWorks(installation),
+  );
 
-    await t.test('every module loads both ways, and is the same one', async () => {
-      const program = `const load = async (name) => {
+  await t.test('require and import return the same module for every entry point', async () => {
+    const program = `const load = async (name) => {
       if (require(name) !== (await import(name))) throw new Error(name);
       console.log(name);
     };
     ${JSON.stringify(exported())}.reduce((before, name) => before.then(() => load(name)), Promise.resolve());`;
-      assert.equal(await installation.run('load.cjs', program), `${exported().join('\n')}\n`);
-    });
+    assert.equal(await installation.run('load.cjs', program), `${exported().join('\n')}\n`);
+  });
 
-    await t.test('npx passes output and exit code on', async () => {
-      await assert.rejects(run(t, installation.folder, 'npx', '--no', 'trunkline', 'nothing'), {
-        actual: 2,
-        message: /unknown command nothing/,
-      });
+  await t.test('npx forwards the output and the exit code', async () => {
+    await assert.rejects(run(t, installation.folder, 'npx', '--no', 'trunkline', 'nothing'), {
+      actual: 2,
+      message: /unknown command nothing/,
     });
+  });
 
-    await t.test('a strict TypeScript program compiles without other types', () => {
-      const typescript = createRequire(import.meta.url).resolve('typescript/package.json');
-      return assertCompiles(t, installation, join(dirname(typescript), 'bin', 'tsc'));
-    });
-  },
-);
+  await t.test('a strict TypeScript program compiles without additional type packages', () => {
+    const typescript = createRequire(import.meta.url).resolve('typescript/package.json');
+    return assertCompiles(t, installation, join(dirname(typescript), 'bin', 'tsc'));
+  });
+});

@@ -6,7 +6,7 @@ import type { TestContext } from 'node:test';
 import { logOf, temporaryFolder } from '../support/cli-daemon.js';
 import { RunningCommand, repository, runScript } from '../support/command.js';
 
-/** Runs a program to its end; fails unless it exits with 0. Returns its standard output. */
+/** Runs a program, asserts that it exits with 0, and returns its standard output. */
 export async function run(context: TestContext, folder: string, program: string, ...args: string[]): Promise<string> {
   const running = new RunningCommand(spawn(program, args, { cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] }));
   context.after(() => running.child.kill('SIGKILL'));
@@ -14,14 +14,14 @@ export async function run(context: TestContext, folder: string, program: string,
   return running.out;
 }
 
-/** What a user has who installed into an empty folder. */
+/** A user's project folder with the package installed. */
 export class Installation {
   private constructor(
     private readonly context: TestContext,
     readonly folder: string,
   ) {}
 
-  /** `what` is what follows `npm install`. */
+  /** Runs `npm install` with the given arguments in an empty folder. */
   static async of(context: TestContext, ...what: string[]): Promise<Installation> {
     const folder = temporaryFolder(context);
     writeFileSync(join(folder, 'package.json'), '{}');
@@ -35,19 +35,19 @@ export class Installation {
     return file;
   }
 
-  /** Starts a program of the user's. */
+  /** Writes a script into the project folder and starts the script. */
   start(name: string, text: string, ...args: string[]): RunningCommand {
     return runScript(this.context, [this.write(name, text), ...args], { cwd: this.folder });
   }
 
-  /** Runs a program of the user's to its end; returns what it wrote. */
+  /** Writes and runs a script, asserts that it exits with 0, and returns its standard output. */
   async run(name: string, text: string, ...args: string[]): Promise<string> {
     const running = this.start(name, text, ...args);
     assert.equal(await running.exited, 0, `${name}\n${running.out}\n${running.err}`);
     return running.out;
   }
 
-  /** Runs the installed `trunkline dispatcher`; returns its address. */
+  /** Starts the installed `trunkline dispatcher` and returns its address. */
   async startDispatcher(services: readonly object[]): Promise<string> {
     const file = this.write('trunkline.json', JSON.stringify({ listen: ['tcp://127.0.0.1:0'], services }));
     const args = ['dispatcher', '--config', file];
@@ -61,9 +61,9 @@ export class Installation {
   }
 }
 
-/** Makes the tarball of the one package from what is built. */
+/** Packs the combined `trunkline` package from the current build. */
 export async function packBuilt(context: TestContext): Promise<string> {
-  // A bare `tsc -b` leaves names where the package needs paths.
+  // A plain `tsc -b` emits `@trunkline/*` imports, but the combined package needs relative paths.
   await run(context, repository, process.execPath, 'scripts/imports.mjs', 'paths');
   return pack(context, repository, '--ignore-scripts');
 }
@@ -74,7 +74,7 @@ export async function pack(context: TestContext, root: string, ...options: strin
   return join(folder, output.trim().split('\n').at(-1)!);
 }
 
-/** Modules that `package.json` of the one package exports, as a program imports them. */
+/** Returns the import specifiers of all entry points of the combined `trunkline` package. */
 export function exported(): string[] {
   const { exports } = JSON.parse(readFileSync(join(repository, 'package.json'), 'utf8')) as { exports: object };
   return Object.keys(exports)
@@ -90,7 +90,7 @@ const subscriber = `connect(process.argv[2]).then(async (client) => {
   await client.close();
 });`;
 
-/** A dispatcher, providers and subscribers, as ES modules and as CommonJS, work together. */
+/** Checks that the installed dispatcher works with providers and subscribers written as ES modules and as CommonJS. */
 export async function assertWorks(installation: Installation): Promise<void> {
   const address = await installation.startDispatcher([{ code: '2001-2002', name: 'doubles' }]);
   installation.start('provider.mjs', `import { connect } from 'trunkline/publisher';\n${provider}`, address, '2001');

@@ -16,7 +16,7 @@ const manifest = (folder: string): Manifest => JSON.parse(read(`${folder}/packag
 const whole = manifest('.');
 const parts = whole.workspaces.map((folder) => ({ folder, ...manifest(folder) }));
 
-test('the one package exports what its packages export, and needs what they need', () => {
+test('the combined package has the same exports and dependencies as the workspace packages', () => {
   const exports = parts.flatMap(({ folder, name, exports = {} }) =>
     Object.entries(exports).map(([path, target]) => {
       const inWhole = (file: string) => file.replace('.', `./${folder}`);
@@ -34,7 +34,7 @@ test('the one package exports what its packages export, and needs what they need
   }
 });
 
-test('all packages have one version and one license', () => {
+test('all packages have the same version and license', () => {
   const versions = new Map(parts.map(({ name, version }) => [name, version]));
   for (const { folder, version, dependencies } of parts) {
     assert.equal(version, whole.version, folder);
@@ -44,7 +44,7 @@ test('all packages have one version and one license', () => {
   }
 });
 
-test('the packages hold what users need, and neither tests nor sources nor leftovers', requires('npm'), async (t) => {
+test('the tarballs contain the required files and no tests, sources or build artifacts', requires('npm'), async (t) => {
   const output = await run(
     t,
     root,

@@ -1,7 +1,7 @@
 import type { TestContext } from 'node:test';
 import { exported, type Installation, run } from './installation.js';
 
-/** Programs that use single transports themselves have `@types/node`. */
+/** Entry points for individual transports, whose declarations require `@types/node`. */
 const needsNode = /\/(ws|zmq|zmtp)$/;
 
 const program = `import { connect as provide, type Subscription } from 'trunkline/publisher';
@@ -39,14 +39,16 @@ export async function main(address: string): Promise<void> {
 }
 `;
 
-/** Settings of programs without `@types/node`; the first has no DOM either. */
+/** Compiler settings of projects without `@types/node`. The first setting also omits the DOM library. */
 export const settings: readonly object[] = [
   { module: 'nodenext', lib: ['es2022'] },
   { module: 'nodenext' },
   { module: 'esnext', moduleResolution: 'bundler' },
 ];
 
-/** Compiles a program with the compiler, given as its `tsc`; every declaration that it reaches is checked. */
+/**
+ * Compiles a sample program with the given `tsc`, which also checks every declaration file that the program imports.
+ */
 export async function assertCompiles(
   context: TestContext,
   installation: Installation,

@@ -1,4 +1,4 @@
-// F39: a second dispatcher at the same address says so and goes; the first one notices nothing.
+// A second dispatcher at an address in use exits with a clear error and does not affect the first (F39).
 import assert from 'node:assert/strict';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -8,43 +8,43 @@ import { test } from 'node:test';
 import { flows, freePort, ProcessSystem } from '../support/process-system.js';
 import { watch } from '../support/watch.js';
 
-test('a second dispatcher on the same ipc path goes with a clear word, the first goes on (F39)', async () => {
+test('a second dispatcher on the same IPC path exits with an error and the first keeps running (F39)', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'trunkline-ipc-'));
   const path = join(folder, 'd.sock');
   try {
-    await using world = await ProcessSystem.start({ listen: [`ipc://${path}`], services: [{ code: 1 }] });
-    await world.provider({ 1: { every: 5 } });
-    const seen = watch((await world.client()).subscribe(1));
+    await using system = await ProcessSystem.start({ listen: [`ipc://${path}`], services: [{ code: 1 }] });
+    await system.provider({ 1: { every: 5 } });
+    const seen = watch((await system.client()).subscribe(1));
     await flows(seen);
-    const second = world.spawnDispatcher();
+    const second = system.spawnDispatcher();
     assert.equal((await second.ended()).code, 1);
     assert.match(second.stderr, /cannot listen at "ipc:.*d\.sock"/);
     await flows(seen);
-    const late = watch((await world.client()).subscribe(1, { params: 'late' }));
+    const late = watch((await system.client()).subscribe(1, { params: 'late' }));
     await flows(late);
     assert.deepEqual([seen.holes, seen.statuses], [0, ['live: ']]);
-    // what a killed one left behind is no obstacle
-    await world.dispatcher.kill();
+    // A socket file left by a killed dispatcher does not prevent a restart.
+    await system.dispatcher.kill();
     assert.ok(existsSync(path));
-    await world.startDispatcher();
+    await system.startDispatcher();
     await flows(seen);
     await flows(late);
-    world.dispatcher.signal('SIGTERM');
-    assert.equal((await world.dispatcher.ended()).code, 0);
-    assert.ok(!existsSync(path), 'the path is free after a stop');
+    system.dispatcher.signal('SIGTERM');
+    assert.equal((await system.dispatcher.ended()).code, 0);
+    assert.ok(!existsSync(path), 'a graceful shutdown removes the socket file');
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
 });
 
-test('a TCP port in use: exit 1, with the address', async () => {
+test('exits with 1 and names the address when the TCP port is in use', async () => {
   const port = await freePort();
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve));
   const address = `tcp://127.0.0.1:${port}`;
   try {
-    await using world = await ProcessSystem.start({ listen: [address], services: [{ code: 1 }] }, { running: false });
-    const daemon = world.spawnDispatcher();
+    await using system = await ProcessSystem.start({ listen: [address], services: [{ code: 1 }] }, { running: false });
+    const daemon = system.spawnDispatcher();
     assert.equal((await daemon.ended()).code, 1);
     assert.match(daemon.stderr, new RegExp(`cannot listen at "${address}"`));
   } finally {
@@ -52,7 +52,7 @@ test('a TCP port in use: exit 1, with the address', async () => {
   }
 });
 
-test('one of two addresses in use: nothing listens at the other', async () => {
+test('releases the other addresses when one listen address is in use', async () => {
   await using first = await ProcessSystem.start({ services: [{ code: 1 }] });
   const free = `tcp://127.0.0.1:${await freePort()}`;
   await using second = await ProcessSystem.start({ listen: [free, first.address], services: [] }, { running: false });

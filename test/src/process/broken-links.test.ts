@@ -1,4 +1,4 @@
-// Connections that break in mid-sentence, or go dead without a word, while both ends live (F34).
+// Connections that are reset or silently stop passing data while both processes keep running (F34).
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FaultyProxy } from '../support/faulty-proxy.js';
@@ -8,36 +8,39 @@ import { watch } from '../support/watch.js';
 
 const CUTS = 10;
 
-test('a subscriber whose connection is cut again and again misses nothing that the ring holds', async () => {
-  await using world = await ProcessSystem.start({ services: [{ code: 1, keep: { ring: 100_000 }, linger: '1m' }] });
-  const provider = await world.provider({ 1: { every: 1 } });
-  await using cable = await FaultyProxy.start(world.address);
-  const client = await world.client({}, cable.address);
+test('a subscriber recovers every retained message after repeated connection resets', async () => {
+  await using system = await ProcessSystem.start({ services: [{ code: 1, keep: { ring: 100_000 }, linger: '1m' }] });
+  const provider = await system.provider({ 1: { every: 1 } });
+  await using proxy = await FaultyProxy.start(system.address);
+  const client = await system.client({}, proxy.address);
   const subscription = client.subscribe(1);
   const seen = watch(subscription);
   await flows(seen);
   for (let cut = 1; cut <= CUTS; cut++) {
-    cable.cut();
-    await until(() => seen.accepted === cut + 1, 'it is back');
+    proxy.cut();
+    await until(() => seen.accepted === cut + 1, 'the subscription is accepted again');
     await flows(seen);
   }
   assert.deepEqual([seen.holes, seen.disorder, seen.gaps, seen.missed], [0, 0, 0, 0]);
   assert.equal(seen.count, seen.sequence - seen.first + 1);
   assert.equal(seen.statuses.filter((status) => status.startsWith('disconnected')).length, CUTS);
   assert.deepEqual((await provider.report()).started, { '1:null': 1 });
-  assert.equal((await world.sessions()).length, 2);
+  assert.equal((await system.sessions()).length, 2);
 });
 
-test('a provider whose connection is cut again and again has each subscription once', async () => {
-  await using world = await ProcessSystem.start({ services: [{ code: 1 }] });
-  await using cable = await FaultyProxy.start(world.address);
-  const provider = await world.provider({ 1: { every: 2 } }, { connect: cable.address });
-  const client = await world.client();
+test('a provider serves each subscription exactly once after repeated connection resets', async () => {
+  await using system = await ProcessSystem.start({ services: [{ code: 1 }] });
+  await using proxy = await FaultyProxy.start(system.address);
+  const provider = await system.provider({ 1: { every: 2 } }, { connect: proxy.address });
+  const client = await system.client();
   const seen = [watch(client.subscribe(1, { params: 1 })), watch(client.subscribe(1, { params: 2 }))];
   await Promise.all(seen.map((each) => flows(each)));
   for (let cut = 1; cut <= CUTS; cut++) {
-    cable.cut();
-    await until(() => seen.every(({ statuses }) => statuses.length === 2 * cut + 1), 'stale, and live again');
+    proxy.cut();
+    await until(
+      () => seen.every(({ statuses }) => statuses.length === 2 * cut + 1),
+      'the subscriptions have gone stale and live again',
+    );
     await Promise.all(seen.map((each) => flows(each)));
   }
   const { active, started, stopped } = await provider.report();
@@ -52,45 +55,45 @@ test('a provider whose connection is cut again and again has each subscription o
   for (const { disorder, accepted, ends } of seen) assert.deepEqual([disorder, accepted, ends], [0, 1, []]);
 });
 
-test('a subscriber whose connection goes dead without a word is back over a new one, and the old one leaves nothing', async () => {
-  await using world = await ProcessSystem.start({
+test('a subscriber replaces a silently dead connection and the old session is cleaned up', async () => {
+  await using system = await ProcessSystem.start({
     session: { heartbeat: '200ms', patience: '1s' },
     services: [{ code: 1, keep: { ring: 100_000 }, linger: '1m' }],
   });
-  const provider = await world.provider({ 1: { every: 2 } }, { limits: { heartbeat: 200 } });
-  await using cable = await FaultyProxy.start(world.address);
-  const client = await world.client({ limits: { heartbeat: 200 }, attemptMs: 300 }, cable.address);
+  const provider = await system.provider({ 1: { every: 2 } }, { limits: { heartbeat: 200 } });
+  await using proxy = await FaultyProxy.start(system.address);
+  const client = await system.client({ limits: { heartbeat: 200 }, attemptMs: 300 }, proxy.address);
   const seen = watch(client.subscribe(1));
   await flows(seen);
-  cable.freeze();
-  await until(() => client.state === 'disconnected', 'the client knows');
+  proxy.freeze();
+  await until(() => client.state === 'disconnected', 'the client detects the disconnect');
   assert.equal(seen.state, 'disconnected');
-  await world.logged('session closed');
-  cable.thaw();
-  await until(() => seen.accepted === 2, 'it is back');
+  await system.logged('session closed');
+  proxy.thaw();
+  await until(() => seen.accepted === 2, 'the subscription is accepted again');
   await flows(seen);
   assert.deepEqual([seen.holes, seen.disorder, seen.gaps], [0, 0, 0]);
-  const [stream] = await world.streams();
+  const [stream] = await system.streams();
   assert.equal(stream!.subscribers, 1);
-  await until(async () => (await world.sessions()).length === 2, 'one session each');
+  await until(async () => (await system.sessions()).length === 2, 'each peer has one session');
   assert.deepEqual((await provider.report()).started, { '1:null': 1 });
 });
 
-test('a provider whose connection goes dead without a word is stale, and live when it is back', async () => {
-  await using world = await ProcessSystem.start({
+test('a stream is stale while its provider connection is silently dead and live after the reconnect', async () => {
+  await using system = await ProcessSystem.start({
     session: { heartbeat: '200ms' },
     services: [{ code: 1, probeAfter: '1m' }],
   });
-  await using cable = await FaultyProxy.start(world.address);
-  const provider = await world.provider({ 1: { every: 5 } }, { connect: cable.address, limits: { heartbeat: 200 } });
-  const seen = watch((await world.client()).subscribe(1));
+  await using proxy = await FaultyProxy.start(system.address);
+  const provider = await system.provider({ 1: { every: 5 } }, { connect: proxy.address, limits: { heartbeat: 200 } });
+  const seen = watch((await system.client()).subscribe(1));
   await flows(seen);
-  cable.freeze();
-  await until(() => seen.state === 'stale', 'it is stale');
-  await until(async () => (await provider.report()).state === 'disconnected', 'the provider knows');
+  proxy.freeze();
+  await until(() => seen.state === 'stale', 'the stream is stale');
+  await until(async () => (await provider.report()).state === 'disconnected', 'the provider detects the disconnect');
   assert.deepEqual((await provider.report()).active, []);
-  cable.thaw();
-  await until(() => seen.statuses.at(-1) === 'live: new generation', 'it is live');
+  proxy.thaw();
+  await until(() => seen.statuses.at(-1) === 'live: new generation', 'the stream is live');
   await flows(seen);
   assert.deepEqual([seen.disorder, seen.accepted], [0, 1]);
   assert.deepEqual((await provider.report()).active, ['1:null']);

@@ -1,4 +1,4 @@
-// F26, F28, F37: what the SDKs leave behind in a process.
+// The SDKs leave no open handles and no unhandled rejections in a process (F26, F28, F37).
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -21,45 +21,48 @@ function run(script: string, args: string[]): { child: ChildProcess; output: () 
   return { child, output: () => output };
 }
 
-/** It ends by itself, with code 0. */
-async function endsByItself(script: string, args: string[]): Promise<string> {
+/** Runs a script, asserts that it exits on its own with code 0, and returns its output. */
+async function assertExitsCleanly(script: string, args: string[]): Promise<string> {
   const { child, output } = run(script, args);
-  await until(() => child.exitCode !== null || child.signalCode !== null, `it ends: ${args}`);
+  await until(() => child.exitCode !== null || child.signalCode !== null, `the process exits: ${args}`);
   assert.deepEqual([child.exitCode, child.signalCode], [0, null], `${args}: ${output()}`);
   return output();
 }
 
-test('nothing keeps a process alive whose client for a dead address is closed (F28)', async () => {
+test('a process exits after closing a client that never connected (F28)', async () => {
   const dead = `tcp://127.0.0.1:${await freePort()}`;
-  const ways = ['at once', 'after a while', 'a provider after a while', 'a bound provider'].map(
-    (way) => `close ${way}`,
+  const cases = ['at once', 'after a while', 'a provider after a while', 'a bound provider'].map(
+    (name) => `close ${name}`,
   );
   const outputs = await Promise.all(
-    [...ways, 'give up connecting'].map((way) => endsByItself('client-process.js', [way, dead])),
+    [...cases, 'give up connecting'].map((name) => assertExitsCleanly('client-process.js', [name, dead])),
   );
   assert.deepEqual(new Set(outputs), new Set(['done\n']));
 });
 
-test('nor one whose client had success, or whose worker was terminated with a client in it (F28, F37)', async () => {
-  await using world = await ProcessSystem.start({ services: [{ code: '1-3' }] });
-  const provider = await world.provider({ 1: { every: 20 } });
-  assert.equal(await endsByItself('client-process.js', ['close after success', world.address]), 'done\n');
-  assert.equal(await endsByItself('client-process.js', ['a worker that is terminated', world.address]), 'done\n');
-  // the dispatcher dropped what the worker had
-  await world.empty();
-  await until(async () => (await world.sessions()).length === 1, 'only the provider is left');
+test('a process exits after closing a connected client or terminating a worker that has one (F28, F37)', async () => {
+  await using system = await ProcessSystem.start({ services: [{ code: '1-3' }] });
+  const provider = await system.provider({ 1: { every: 20 } });
+  assert.equal(await assertExitsCleanly('client-process.js', ['close after success', system.address]), 'done\n');
+  assert.equal(
+    await assertExitsCleanly('client-process.js', ['a worker that is terminated', system.address]),
+    'done\n',
+  );
+  // The dispatcher has removed the subscriptions of the worker thread.
+  await system.empty();
+  await until(async () => (await system.sessions()).length === 1, 'only the provider is left');
   assert.equal((await provider.counts()).active, 0);
 });
 
-test('no promise is left rejected when the dispatcher is cut, whatever the client is doing (F26)', async () => {
+test('no promise rejection goes unhandled when the dispatcher is killed during any client call (F26)', async () => {
   const rounds = 3;
-  await using world = await ProcessSystem.start({ services: [{ code: '1-2' }] });
-  await world.provider({ 1: { every: 10 }, 2: { final: 1 } });
-  const { child, output } = run('cut-process.js', [world.address, String(rounds)]);
+  await using system = await ProcessSystem.start({ services: [{ code: '1-2' }] });
+  await system.provider({ 1: { every: 10 }, 2: { final: 1 } });
+  const { child, output } = run('cut-process.js', [system.address, String(rounds)]);
   for (let round = 1; round <= rounds; round++) {
-    await until(() => output().includes(`connected ${round}\n`) || child.exitCode !== null, 'it is connected');
+    await until(() => output().includes(`connected ${round}\n`) || child.exitCode !== null, 'the client is connected');
     assert.equal(child.exitCode, null, output());
-    await world.restartDispatcher();
+    await system.restartDispatcher();
   }
   if (child.exitCode === null) await once(child, 'close');
   assert.equal(child.exitCode, 0, output());

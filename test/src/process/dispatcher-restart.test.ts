@@ -1,4 +1,4 @@
-// The dispatcher is killed and comes back at the same address: everything goes on by itself (rule 11).
+// Clients recover automatically when the dispatcher is killed and restarted at the same address (rule 11).
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { flows, ProcessSystem } from '../support/process-system.js';
@@ -8,23 +8,23 @@ import { type Seen, watch } from '../support/watch.js';
 const ROUNDS = 5;
 const AGAIN = 3;
 
-test('subscriptions come back, none twice, and meanwhile nobody believes to be subscribed (F5)', async () => {
-  await using world = await ProcessSystem.start({ services: [{ code: '1-3' }] });
-  const provider = await world.provider({ 1: { every: 10 }, 2: { every: 10 }, 3: { every: 10 } });
-  const client = await world.client();
+test('subscriptions report the disconnect and are restored exactly once after a restart (F5)', async () => {
+  await using system = await ProcessSystem.start({ services: [{ code: '1-3' }] });
+  const provider = await system.provider({ 1: { every: 10 }, 2: { every: 10 }, 3: { every: 10 } });
+  const client = await system.client();
   const subscriptions = [1, 2, 3].map((code) => client.subscribe(code));
   const seen = subscriptions.map((subscription) => watch(subscription));
   const states: string[] = [];
   client.on('state', (state) => void states.push(state));
   await Promise.all(seen.map((each) => flows(each)));
   for (let round = 1; round <= ROUNDS; round++) {
-    await world.dispatcher.kill();
-    await until(() => client.state === 'disconnected', 'the client knows');
+    await system.dispatcher.kill();
+    await until(() => client.state === 'disconnected', 'the client detects the disconnect');
     assert.deepEqual(
       subscriptions.map(({ state }) => state),
       ['disconnected', 'disconnected', 'disconnected'],
     );
-    await world.startDispatcher();
+    await system.startDispatcher();
     await Promise.all(seen.map((each) => flows(each)));
     assert.deepEqual(
       subscriptions.map(({ state }) => state),
@@ -33,7 +33,7 @@ test('subscriptions come back, none twice, and meanwhile nobody believes to be s
     const { active, started } = await provider.report();
     assert.deepEqual(active, ['1:null', '2:null', '3:null']);
     assert.deepEqual(Object.values(started), [round + 1, round + 1, round + 1]);
-    assert.equal((await world.streams()).length, 3);
+    assert.equal((await system.streams()).length, 3);
   }
   assert.deepEqual(states, Array.from({ length: ROUNDS }, () => ['disconnected', 'connected']).flat());
   for (const { accepted, disorder, ends, errors } of seen) {
@@ -41,10 +41,10 @@ test('subscriptions come back, none twice, and meanwhile nobody believes to be s
   }
 });
 
-test('an application that subscribes in each connected event gets every message once for each handle (F6)', async () => {
-  await using world = await ProcessSystem.start({ services: [{ code: 1 }] });
-  const provider = await world.provider({ 1: { every: 10 } });
-  const client = await world.client();
+test('subscribing in every connected event delivers each message once per subscription (F6)', async () => {
+  await using system = await ProcessSystem.start({ services: [{ code: 1 }] });
+  const provider = await system.provider({ 1: { every: 10 } });
+  const client = await system.client();
   const handles: { unsubscribe(): Promise<void>; seen: Seen }[] = [];
   const subscribe = () => {
     const subscription = client.subscribe(1);
@@ -56,38 +56,38 @@ test('an application that subscribes in each connected event gets every message 
     if (state === 'connected') subscribe();
   });
   for (let round = 1; round <= AGAIN; round++) {
-    await world.restartDispatcher();
-    await until(() => handles.length === round + 1, 'the client is back');
+    await system.restartDispatcher();
+    await until(() => handles.length === round + 1, 'the client has reconnected');
     await Promise.all(handles.map(({ seen }) => flows(seen)));
   }
   assert.deepEqual(
     handles.map(({ seen }) => seen.disorder),
     Array.from({ length: AGAIN + 1 }, () => 0),
   );
-  const [stream, ...others] = await world.streams();
-  // one session has one place in a lane, however many handles share it
+  const [stream, ...others] = await system.streams();
+  // A session counts as one subscriber of a lane, however many SDK subscriptions share the lane.
   assert.deepEqual([others.length, stream!.subscribers], [0, 1]);
   for (const { unsubscribe } of handles.slice(1)) await unsubscribe();
-  await flows(handles[0]!.seen, 'the last handle goes on');
+  await flows(handles[0]!.seen, 'the remaining subscription receives messages');
   await handles[0]!.unsubscribe();
-  await world.empty();
-  await until(async () => (await provider.report()).active.length === 0, 'the provider is told to stop');
+  await system.empty();
+  await until(async () => (await provider.report()).active.length === 0, 'the upstream subscription has ended');
   const { started, stopped } = await provider.report();
   assert.deepEqual([started, stopped], [{ '1:null': AGAIN + 1 }, { '1:null': AGAIN + 1 }]);
 });
 
-test('a request that was refused is not asked again after a restart (F15)', async () => {
-  await using world = await ProcessSystem.start({ services: [{ code: 1 }] });
-  await world.provider({ 1: { every: 10 } });
-  const client = await world.client();
+test('a refused subscription is not retried after a restart (F15)', async () => {
+  await using system = await ProcessSystem.start({ services: [{ code: 1 }] });
+  await system.provider({ 1: { every: 10 } });
+  const client = await system.client();
   const refused = client.subscribe(99);
   const unknown = watch(refused);
   const seen = watch(client.subscribe(1));
-  await until(() => unknown.ends.length === 1, 'it is refused');
-  await world.restartDispatcher();
+  await until(() => unknown.ends.length === 1, 'the subscription is refused');
+  await system.restartDispatcher();
   await flows(seen);
   assert.deepEqual([unknown.errors, unknown.ends], [['UNKNOWN_SERVICE'], ['UNKNOWN_SERVICE']]);
-  const { counters } = await world.status();
+  const { counters } = await system.status();
   assert.deepEqual([counters.requests, counters.refusals], [1, 0]);
   await refused.unsubscribe();
 });

@@ -2,8 +2,8 @@ import { test } from 'node:test';
 import { assertExits } from '../support/exiting-script.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
 
-// What the SDKs alone do is in their own tests; here are the ends of a client that has much under way.
-test('a client for a dead address that is closed at once or later, with calls under way (F28)', async () => {
+// A process exits after closing a client that still has calls in flight. The SDK tests cover the simpler cases.
+test('a process exits after closing a disconnected client with calls in flight (F28)', async () => {
   for (const ms of [0, 50]) {
     await assertExits(
       `const client = new Client(openConnection(['tcp://127.0.0.1:1', 'tcp://127.0.0.1:2'], { attemptMs: 10 }));
@@ -18,7 +18,7 @@ test('a client for a dead address that is closed at once or later, with calls un
   }
 });
 
-test('both roles on one connection, closed after success, and a dispatcher that is gone by then (F28)', async (t) => {
+test('a process exits after closing a client and a provider that share a connection (F28)', async (t) => {
   const local = await InProcessDaemon.start(t, [{ code: 100, linger: '1h' }]);
   await assertExits(
     `const client = await connect(address);

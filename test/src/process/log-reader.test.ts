@@ -11,10 +11,10 @@ import { repository } from '../support/command.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
-/** More sessions than a pipe has room for their lines. */
+/** Number of sessions whose log lines overflow a pipe buffer. */
 const SESSIONS = 500;
 
-/** A dispatcher whose log goes to the descriptor `log`. */
+/** Starts a dispatcher that writes its log to the file descriptor `log`. */
 async function dispatcherWithLog(t: TestContext, folder: string, log: number) {
   const probe = createServer().listen(0, '127.0.0.1');
   await new Promise((resolve) => probe.once('listening', resolve));
@@ -32,7 +32,7 @@ async function dispatcherWithLog(t: TestContext, folder: string, log: number) {
   return { address, child, exited };
 }
 
-test('a reader of the log that is stopped stops no stream and no stop', requires('coreutils'), async (t) => {
+test('a stalled log reader blocks neither streams nor shutdown', requires('coreutils'), async (t) => {
   const folder = temporaryFolder(t);
   const pipe = join(folder, 'log');
   execFileSync('mkfifo', [pipe]);
@@ -54,13 +54,13 @@ test('a reader of the log that is stopped stops no stream and no stop', requires
   client.subscribe(1001, {}, () => void ticks++);
   for (let session = 0; session < SESSIONS; session++) await (await connect(address, { timeoutMs: 20_000 })).close();
   const before = ticks;
-  await until(() => ticks > before + 10, 'the stream goes on');
+  await until(() => ticks > before + 10, 'the stream continues');
 
   child.kill('SIGTERM');
   assert.equal(await exited, 0);
 });
 
-test('a log device without room ends nothing', requires('linux'), async (t) => {
+test('the dispatcher keeps running when the log disk is full', requires('linux'), async (t) => {
   const log = openSync('/dev/full', 'w');
   const { address, child, exited } = await dispatcherWithLog(t, temporaryFolder(t), log);
   closeSync(log);

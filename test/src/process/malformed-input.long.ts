@@ -1,7 +1,7 @@
 import { test } from 'node:test';
 import { requires } from '../support/requirements.js';
-import { connectAndClose, wrongMessages } from './fixtures/malformed-input-scenarios.js';
+import { connectAndClose, invalidMessages } from './fixtures/malformed-input-scenarios.js';
 
-test('1000 connections that close at once (F46)', () => connectAndClose(1000));
+test('survives 1,000 connections that close immediately (F46)', () => connectAndClose(1000));
 
-test('thousands of ZeroMQ messages that are none of ours (F45)', requires('linux'), () => wrongMessages(2000));
+test('survives thousands of invalid ZeroMQ messages (F45)', requires('linux'), () => invalidMessages(2000));

@@ -1,15 +1,13 @@
-// F45, F46: whatever comes to the port, the dispatcher lives and running streams see nothing of it.
+// Malformed input on the dispatcher's port neither crashes the dispatcher nor affects running streams (F45, F46).
 
 import { test } from 'node:test';
 import { requires } from '../support/requirements.js';
-import { connectAndClose, rawBytes, wrongInSession, wrongMessages } from './fixtures/malformed-input-scenarios.js';
+import { connectAndClose, invalidInSession, invalidMessages, rawBytes } from './fixtures/malformed-input-scenarios.js';
 
-test('bytes of other protocols (F46)', rawBytes);
+test('survives data from other protocols (F46)', rawBytes);
 
-test('200 connections that close at once (F46)', () => connectAndClose(200));
+test('survives 200 connections that close immediately (F46)', () => connectAndClose(200));
 
-test('ZeroMQ messages that are none of ours, also with lengths that lie (F45)', requires('linux'), () =>
-  wrongMessages(50),
-);
+test('survives invalid ZeroMQ messages, including false lengths (F45)', requires('linux'), () => invalidMessages(50));
 
-test('the same from peers that have a session', () => wrongInSession(20));
+test('survives invalid messages from peers that have a session', () => invalidInSession(20));

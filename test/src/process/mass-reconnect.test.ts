@@ -1,4 +1,5 @@
 import { test } from 'node:test';
-import { crowd } from './fixtures/mass-reconnect.js';
+import { reconnectAfterKill } from './fixtures/mass-reconnect.js';
 
-test('50 subscribers with 5 subscriptions each find back to a dispatcher that was killed (F30)', () => crowd(50));
+test('50 subscribers with 5 subscriptions each reconnect after the dispatcher is killed (F30)', () =>
+  reconnectAfterKill(50));

@@ -2,6 +2,7 @@ import { test } from 'node:test';
 import { requires } from '../support/requirements.js';
 import { cycles, flood } from './fixtures/memory.js';
 
-test('a provider that never waits while the dispatcher stands still for 60 s (F38)', () => flood(60_000, false));
+test('a flooding provider uses bounded memory while the dispatcher is paused for 60 s (F38)', () =>
+  flood(60_000, false));
 
-test('100,000 subscriptions come and go, and no table remembers them (F13)', requires('linux'), () => cycles(100_000));
+test('100,000 short-lived subscriptions leak no memory (F13)', requires('linux'), () => cycles(100_000));

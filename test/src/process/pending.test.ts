@@ -1,39 +1,39 @@
-// F3: everybody who waits for one request gets its answer.
+// All subscribers that wait for the same pending request receive its outcome (F3).
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { flows, ProcessSystem } from '../support/process-system.js';
 import { until } from '../support/wait.js';
 import { watch } from '../support/watch.js';
 
-test('those who ask while the provider thinks are all accepted by its one answer (F3)', async () => {
-  await using world = await ProcessSystem.start({ services: [{ code: 1 }] });
-  const provider = await world.provider({ 1: { answerAfter: 300, every: 20 } });
-  const [one, two] = [await world.client(), await world.client()];
+test('one provider response accepts all subscribers that joined a pending request (F3)', async () => {
+  await using system = await ProcessSystem.start({ services: [{ code: 1 }] });
+  const provider = await system.provider({ 1: { answerAfter: 300, every: 20 } });
+  const [one, two] = [await system.client(), await system.client()];
   const first = watch(one.subscribe(1));
-  await until(async () => (await provider.counts()).startedCount === 1, 'the provider was asked');
+  await until(async () => (await provider.counts()).startedCount === 1, 'the provider has received the request');
   const second = watch(two.subscribe(1));
-  await until(async () => (await world.streams())[0]!.subscribers === 2, 'both wait');
+  await until(async () => (await system.streams())[0]!.subscribers === 2, 'both subscribers are waiting');
   assert.deepEqual([first.accepted, second.accepted], [0, 0]);
   await Promise.all([flows(first), flows(second)]);
   assert.deepEqual([first.accepted, second.accepted], [1, 1]);
   assert.deepEqual((await provider.report()).started, { '1:null': 1 });
 });
 
-test('those who ask while the provider thinks are all refused, and nothing is left (F3)', async () => {
-  await using world = await ProcessSystem.start({ services: [{ code: 1 }] });
-  const provider = await world.provider({ 1: { answerAfter: 300, refuse: 'REFUSED' } });
-  const [one, two] = [await world.client(), await world.client()];
+test('one refusal ends all subscribers of a pending request and leaves no state (F3)', async () => {
+  await using system = await ProcessSystem.start({ services: [{ code: 1 }] });
+  const provider = await system.provider({ 1: { answerAfter: 300, refuse: 'REFUSED' } });
+  const [one, two] = [await system.client(), await system.client()];
   const first = watch(one.subscribe(1));
-  await until(async () => (await provider.counts()).startedCount === 1, 'the provider was asked');
+  await until(async () => (await provider.counts()).startedCount === 1, 'the provider has received the request');
   const second = watch(two.subscribe(1));
-  await until(() => first.ends.length + second.ends.length === 2, 'both are told');
+  await until(() => first.ends.length + second.ends.length === 2, 'both subscriptions are refused');
   for (const { errors, ends, accepted } of [first, second]) {
     assert.deepEqual([errors, ends, accepted], [['REFUSED'], ['REFUSED'], 0]);
   }
-  await world.empty();
+  await system.empty();
   assert.deepEqual([one.counts.subscriptions, two.counts.subscriptions], [0, 0]);
   const third = watch(two.subscribe(1));
-  await until(() => third.ends.length === 1, 'the third is told');
+  await until(() => third.ends.length === 1, 'the third subscription is refused');
   assert.equal((await provider.counts()).startedCount, 2);
-  await world.empty();
+  await system.empty();
 });

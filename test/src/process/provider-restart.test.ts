@@ -1,17 +1,17 @@
-// F1: a provider that comes back with an empty memory has what it had before, once, and nobody had to ask for it.
+// The dispatcher automatically resubscribes, once per stream, to a provider that restarts without state (F1).
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { restartDynamic, restartStatic } from './fixtures/provider-restarts.js';
 
-test('a provider that dials in is killed and starts with an empty memory (F1)', () => restartDynamic(3, '300ms'));
+test('restores subscriptions when a dynamic provider is killed and restarted (F1)', () => restartDynamic(3, '300ms'));
 
-test('no probe is needed for that: the new process is noticed by itself (rule 6)', () => restartDynamic(2, '10m'));
+test('detects a restarted provider without a probe (rule 6)', () => restartDynamic(2, '10m'));
 
-test('the same at a static address', () => restartStatic(3));
+test('restores subscriptions when a static provider is killed and restarted', () => restartStatic(3));
 
-test('the same at an ipc path, where each one leaves its file behind', async () => {
+test('restores subscriptions when a provider restarts on an IPC path with a leftover socket file', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'trunkline-ipc-'));
   try {
     await restartStatic(2, `ipc://${join(folder, 'p.sock')}`);

@@ -1,4 +1,4 @@
-// F89, F90, F92: SIGHUP applies the file whole or not at all, and disturbs only what changed.
+// SIGHUP applies the configuration file atomically and affects only the services that changed (F89, F90, F92).
 import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
@@ -9,14 +9,14 @@ import { type Seen, watch } from '../support/watch.js';
 const ten = Array.from({ length: 10 }, (_, index) => ({ code: index + 1, name: `service ${index + 1}` }));
 
 async function running() {
-  const world = await ProcessSystem.start({ services: ten });
-  const provider = await world.provider({ 1: { every: 5 }, 2: { every: 5 } });
-  const client = await world.client();
+  const system = await ProcessSystem.start({ services: ten });
+  const provider = await system.provider({ 1: { every: 5 }, 2: { every: 5 } });
+  const client = await system.client();
   const states: string[] = [];
   client.on('state', (state) => void states.push(state));
   const seen = [watch(client.subscribe(1)), watch(client.subscribe(2))];
   await Promise.all(seen.map((each) => flows(each)));
-  return { world, provider, client, seen, states };
+  return { system, provider, client, seen, states };
 }
 
 async function undisturbed(provider: ProviderProcess, seen: readonly Seen[], states: readonly string[]) {
@@ -29,76 +29,76 @@ async function undisturbed(provider: ProviderProcess, seen: readonly Seen[], sta
   assert.deepEqual([started, stopped], [{ '1:null': 1, '2:null': 1 }, {}]);
 }
 
-test('a file that did not change, or only in its layout, is no change (F90, F92)', async () => {
-  const { world, provider, seen, states } = await running();
-  await using _world = world;
-  world.dispatcher.signal('SIGHUP');
-  await world.logged('reload: no change', 1);
-  const { services, ...rest } = world.configuration;
+test('reloading an unchanged or merely reformatted file changes nothing (F90, F92)', async () => {
+  const { system, provider, seen, states } = await running();
+  await using _system = system;
+  system.dispatcher.signal('SIGHUP');
+  await system.logged('reload: no change', 1);
+  const { services, ...rest } = system.configuration;
   const reordered = services.map((service) => Object.fromEntries(Object.entries(service).reverse()));
   writeFileSync(
-    world.file,
+    system.file,
     `\uFEFF${JSON.stringify({ services: reordered, ...rest }, undefined, 4).replaceAll('\n', '\r\n')}`,
   );
-  world.dispatcher.signal('SIGHUP');
-  await world.logged('reload: no change', 2);
+  system.dispatcher.signal('SIGHUP');
+  await system.logged('reload: no change', 2);
   await undisturbed(provider, seen, states);
 });
 
-const bad: Record<string, { break(file: string, world: ProcessSystem): void; says: RegExp }> = {
+const bad: Record<string, { break(file: string, system: ProcessSystem): void; says: RegExp }> = {
   'a missing file': { break: (file) => rmSync(file), says: /no such file/ },
-  'bad JSON': { break: (file) => writeFileSync(file, '{ "listen": [,'), says: /JSON|expected|value/i },
-  'a wrong entry 7 of 10': {
-    break: (_file, world) => {
+  'invalid JSON': { break: (file) => writeFileSync(file, '{ "listen": [,'), says: /JSON|expected|value/i },
+  'an invalid entry among valid ones': {
+    break: (_file, system) => {
       const services = ten.map((service, index) => (index === 6 ? { ...service, resendAfter: 'soon' } : service));
-      world.write({ ...world.configuration, services });
+      system.write({ ...system.configuration, services });
     },
     says: /services\[6\]\.resendAfter/,
   },
-  'the same code twice': {
-    break: (_file, world) => world.write({ ...world.configuration, services: [...ten, { code: 3 }] }),
+  'a duplicate code': {
+    break: (_file, system) => system.write({ ...system.configuration, services: [...ten, { code: 3 }] }),
     says: /services\[10\]/,
   },
 };
 
-test('a reload that fails leaves the old table whole and says why; a start with the same file says the same (F89)', async () => {
-  const { world, provider, seen, states } = await running();
-  await using _world = world;
-  const good = world.configuration;
+test('a failed reload keeps the old configuration and reports the same error as a start (F89)', async () => {
+  const { system, provider, seen, states } = await running();
+  await using _system = system;
+  const good = system.configuration;
   let refusals = 0;
   for (const [what, { break: spoil, says }] of Object.entries(bad)) {
-    spoil(world.file, world);
-    world.dispatcher.signal('SIGHUP');
-    await world.logged('reload: refused, the old table stays', ++refusals);
-    const said = JSON.stringify(world.logs('reload: refused, the old table stays').at(-1));
+    spoil(system.file, system);
+    system.dispatcher.signal('SIGHUP');
+    await system.logged('reload: refused, the old table stays', ++refusals);
+    const said = JSON.stringify(system.logs('reload: refused, the old table stays').at(-1));
     assert.match(said, says, what);
-    const second = world.spawnDispatcher();
+    const second = system.spawnDispatcher();
     assert.equal((await second.ended()).code, 1, what);
     assert.match(second.stderr, says, what);
-    world.write(good);
+    system.write(good);
   }
   await undisturbed(provider, seen, states);
-  world.dispatcher.signal('SIGHUP');
-  await world.logged('reload: no change');
-  assert.equal((await world.streams()).length, 2);
+  system.dispatcher.signal('SIGHUP');
+  await system.logged('reload: no change');
+  assert.equal((await system.streams()).length, 2);
 });
 
-test('a service that is taken out ends, one that is added works, the others see nothing (F18)', async () => {
-  const { world, client, seen } = await running();
-  await using _world = world;
-  world.write({ ...world.configuration, services: [...ten.slice(1), { code: 77 }] });
-  world.dispatcher.signal('SIGHUP');
-  await world.logged('reload: applied');
-  await until(() => seen[0]!.ends.length === 1, 'its subscriber is told');
+test('a reload ends a removed service and adds a new one without affecting the others (F18)', async () => {
+  const { system, client, seen } = await running();
+  await using _system = system;
+  system.write({ ...system.configuration, services: [...ten.slice(1), { code: 77 }] });
+  system.dispatcher.signal('SIGHUP');
+  await system.logged('reload: applied');
+  await until(() => seen[0]!.ends.length === 1, 'the subscription to the removed service has ended');
   assert.deepEqual(seen[0]!.ends, ['SERVICE_REMOVED']);
   await flows(seen[1]!);
   assert.deepEqual([seen[1]!.statuses, seen[1]!.holes, seen[1]!.accepted], [['live: '], 0, 1]);
   await assert.rejects(client.request(1), { code: 'UNKNOWN_SERVICE' });
-  await world.provider({ 77: { final: 'there' } });
+  await system.provider({ 77: { final: 'there' } });
   assert.deepEqual((await client.request(77)).json(), { final: 'there' });
 });
 
-test('a changed address moves the streams of its service and no other (F90)', async () => {
+test('a changed provider address moves only the streams of that service (F90)', async () => {
   const [one, two, other] = [await freePort(), await freePort(), await freePort()].map(
     (port) => `tcp://127.0.0.1:${port}`,
   );
@@ -106,19 +106,19 @@ test('a changed address moves the streams of its service and no other (F90)', as
     { code: 1, providers: [address] },
     { code: 2, providers: [other!] },
   ];
-  await using world = await ProcessSystem.start({ services: services(one!) });
+  await using system = await ProcessSystem.start({ services: services(one!) });
   const [first, second, third] = [
-    await world.provider({ 1: { every: 5 } }, { bind: one! }),
-    await world.provider({ 1: { every: 5 } }, { bind: two! }),
-    await world.provider({ 2: { every: 5 } }, { bind: other! }),
+    await system.provider({ 1: { every: 5 } }, { bind: one! }),
+    await system.provider({ 1: { every: 5 } }, { bind: two! }),
+    await system.provider({ 2: { every: 5 } }, { bind: other! }),
   ];
-  const client = await world.client();
+  const client = await system.client();
   const [moved, kept] = [watch(client.subscribe(1)), watch(client.subscribe(2))];
   await Promise.all([flows(moved), flows(kept)]);
-  world.write({ ...world.configuration, services: services(two!) });
-  world.dispatcher.signal('SIGHUP');
-  await until(async () => (await second.counts()).active === 1, 'the new one is asked');
-  await until(async () => (await first.counts()).active === 0, 'the old one is told to stop');
+  system.write({ ...system.configuration, services: services(two!) });
+  system.dispatcher.signal('SIGHUP');
+  await until(async () => (await second.counts()).active === 1, 'the new provider has the subscription');
+  await until(async () => (await first.counts()).active === 0, 'the subscription at the old provider has ended');
   await Promise.all([flows(moved), flows(kept)]);
   assert.deepEqual([moved.accepted, moved.ends, moved.statuses.at(-1)], [1, [], 'live: new generation']);
   assert.deepEqual([kept.statuses, kept.holes, kept.disorder], [['live: '], 0, 0]);

@@ -5,12 +5,12 @@ import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { startLocalDaemon } from '../support/local-daemon.js';
 
-/** Bytes of a message, and how many of them pass the link at a time, with a pause behind each, ms. */
+/** Message size in bytes. The link forwards `PIECE` bytes at a time and then pauses for `PAUSE` milliseconds. */
 const BYTES = 1_000_000;
 const PIECE = 16_384;
 const PAUSE = 20;
 
-/** Passes on what it reads in small pieces, so that a long message takes longer than three heartbeats. */
+/** Forwards data in small pieces, so that a large message takes longer than three heartbeats. */
 async function trickle(from: Socket, to: Socket): Promise<void> {
   try {
     for await (const chunk of from as AsyncIterable<Buffer>) {
@@ -20,7 +20,7 @@ async function trickle(from: Socket, to: Socket): Promise<void> {
       }
     }
   } catch {
-    // the connection was closed
+    // The connection was closed.
   }
   to.destroy();
 }
@@ -44,7 +44,7 @@ async function slowLink(t: TestContext, address: string): Promise<string> {
   return `tcp://127.0.0.1:${(server.address() as { port: number }).port}`;
 }
 
-test('a message that is on its way for longer than three heartbeats arrives, in both directions', async (t) => {
+test('a message whose transfer takes longer than three heartbeats arrives in both directions', async (t) => {
   const session = { heartbeat: '100ms', patience: '0s' };
   const { daemon } = await startLocalDaemon(t, { listen: ['tcp://127.0.0.1:0'], session, services: [{ code: 1001 }] });
   const address = await slowLink(t, daemon.dispatcher.addresses[0]!);

@@ -1,9 +1,9 @@
 import { test } from 'node:test';
 import { requires } from '../support/requirements.js';
-import { memoryBesideSlow, slowBesideFast } from './fixtures/slow-consumer.js';
+import { memoryWithSlowSubscriber, slowAmongFast } from './fixtures/slow-consumer.js';
 
-test('a slow subscriber costs the fast ones nothing, over 50,000 messages', () => slowBesideFast(50_000));
+test('a slow subscriber does not affect fast subscribers over 50,000 messages', () => slowAmongFast(50_000));
 
-test('what a slow subscriber does not take costs no more than the bound, over 600 MB', requires('linux'), () =>
-  memoryBesideSlow(600_000, 48 * 2 ** 20),
+test('the backlog of a slow subscriber uses bounded memory over 600 MB of traffic', requires('linux'), () =>
+  memoryWithSlowSubscriber(600_000, 48 * 2 ** 20),
 );

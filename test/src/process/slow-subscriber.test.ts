@@ -1,9 +1,9 @@
 import { test } from 'node:test';
 import { requires } from '../support/requirements.js';
-import { memoryBesideSlow, slowBesideFast } from './fixtures/slow-consumer.js';
+import { memoryWithSlowSubscriber, slowAmongFast } from './fixtures/slow-consumer.js';
 
-test('a slow subscriber costs the fast ones nothing, and is told exactly what it missed', () => slowBesideFast(5000));
+test('a slow subscriber does not affect fast subscribers and receives exact gap counts', () => slowAmongFast(5000));
 
-test('what a slow subscriber does not take costs the dispatcher no more than the bound', requires('linux'), () =>
-  memoryBesideSlow(60_000, 48 * 2 ** 20),
+test('the backlog of a slow subscriber uses bounded dispatcher memory', requires('linux'), () =>
+  memoryWithSlowSubscriber(60_000, 48 * 2 ** 20),
 );

@@ -1,34 +1,38 @@
-// A bound provider with more than one dispatcher, one after the other or at a time, and subscribers that know two.
+// A static provider serves several dispatchers, consecutively or concurrently, and subscribers fail over between
+// dispatchers.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { flows, freePort, ProcessSystem } from '../support/process-system.js';
 import { until } from '../support/wait.js';
 import { watch } from '../support/watch.js';
 
-test('a dispatcher that was killed and restarted dials its static provider again, which serves nothing twice', async () => {
+test('a restarted dispatcher reconnects to its static provider without duplicate subscriptions', async () => {
   const bind = `tcp://127.0.0.1:${await freePort()}`;
-  // neither end can wait for a heartbeat to see that the other one is gone
-  await using world = await ProcessSystem.start({
+  // The long heartbeat ensures that neither side detects the restart by a timeout.
+  await using system = await ProcessSystem.start({
     session: { heartbeat: '10m' },
     services: [{ code: 1, providers: [bind] }],
   });
   const limits = { heartbeat: 600_000 };
-  const provider = await world.provider({ 1: { every: 10 } }, { bind, limits });
-  const client = await world.client({ limits });
+  const provider = await system.provider({ 1: { every: 10 } }, { bind, limits });
+  const client = await system.client({ limits });
   const seen = watch(client.subscribe(1));
   await flows(seen);
   for (let round = 1; round <= 3; round++) {
-    await world.restartDispatcher();
-    await until(() => seen.accepted === round + 1, 'the subscriber is back');
+    await system.restartDispatcher();
+    await until(() => seen.accepted === round + 1, 'the subscription is accepted again');
     await flows(seen);
-    await until(async () => (await provider.counts()).active === 1, 'what the killed one had asked for has ended');
+    await until(
+      async () => (await provider.counts()).active === 1,
+      'the subscription of the killed dispatcher has ended',
+    );
     const { started, stopped } = await provider.report();
     assert.deepEqual([started, stopped], [{ '1:null': round + 1 }, { '1:null': round }]);
   }
   assert.deepEqual([seen.disorder, seen.ends], [0, []]);
 });
 
-test('two dispatchers share a bound provider; the end of one is nothing to the subscribers of the other', async () => {
+test('killing one of two dispatchers that share a static provider does not affect the other', async () => {
   const bind = `tcp://127.0.0.1:${await freePort()}`;
   const services = [{ code: 1, providers: [bind] }];
   await using one = await ProcessSystem.start({ services });
@@ -38,15 +42,21 @@ test('two dispatchers share a bound provider; the end of one is nothing to the s
   await Promise.all([flows(first), flows(second)]);
   assert.deepEqual((await provider.report()).active, ['1:null', '1:null']);
   await one.dispatcher.kill();
-  await until(async () => (await provider.counts()).active === 1, 'the one of the killed dispatcher has ended');
+  await until(
+    async () => (await provider.counts()).active === 1,
+    'the subscription of the killed dispatcher has ended',
+  );
   await flows(second);
   assert.deepEqual([second.statuses, second.holes, second.disorder], [['live: '], 0, 0]);
   two.dispatcher.signal('SIGTERM');
   await two.dispatcher.ended();
-  await until(async () => (await provider.counts()).active === 0, 'and so has the other one');
+  await until(
+    async () => (await provider.counts()).active === 0,
+    'the subscription of the stopped dispatcher has ended',
+  );
 });
 
-test('a subscriber that knows two dispatchers goes to the one that is there', async () => {
+test('a subscriber with two addresses fails over to the running dispatcher', async () => {
   const bind = `tcp://127.0.0.1:${await freePort()}`;
   const services = [{ code: 1, providers: [bind] }];
   await using one = await ProcessSystem.start({ services });
@@ -57,12 +67,12 @@ test('a subscriber that knows two dispatchers goes to the one that is there', as
   await flows(seen);
   assert.equal((await one.streams()).length, 1);
   await one.dispatcher.kill();
-  await until(() => seen.accepted === 2, 'it is with the other one');
+  await until(() => seen.accepted === 2, 'the client has moved to the second dispatcher');
   await flows(seen);
   assert.equal((await two.streams()).length, 1);
   await one.startDispatcher();
   await two.dispatcher.kill();
-  await until(() => seen.accepted === 3, 'and back');
+  await until(() => seen.accepted === 3, 'the client has moved back to the first dispatcher');
   await flows(seen);
   assert.deepEqual([seen.disorder, seen.ends, seen.errors], [0, [], []]);
 });

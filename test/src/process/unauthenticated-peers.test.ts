@@ -21,8 +21,13 @@ const UPGRADE = [
   '',
 ].join('\r\n');
 
-/** Connections that begin with this and say nothing more. What they are answered they read, or leave. */
-async function strangers(t: TestContext, port: number, begin: string | Uint8Array, reads = true): Promise<Socket[]> {
+/** Opens 20 connections that send `begin` and then stay idle. With `reads` false, they do not read replies either. */
+async function idleConnections(
+  t: TestContext,
+  port: number,
+  begin: string | Uint8Array,
+  reads = true,
+): Promise<Socket[]> {
   return Promise.all(
     Array.from({ length: 20 }, async () => {
       const socket = connect(port, '127.0.0.1');
@@ -35,8 +40,8 @@ async function strangers(t: TestContext, port: number, begin: string | Uint8Arra
   );
 }
 
-/** Subscribes like any program, and never reads what it gets. */
-async function deafSubscriber(t: TestContext, address: string) {
+/** Opens a valid session and subscribes, but never reads from the socket. */
+async function nonReadingSubscriber(t: TestContext, address: string) {
   const raw = await dealer(t, address);
   const limits = { heartbeatMs: 100, maxMessage: 65_536, credit: 10_000_000 };
   const names = { nonce: Uint8Array.of(1), instance: Uint8Array.of(2), name: 'deaf' };
@@ -46,7 +51,7 @@ async function deafSubscriber(t: TestContext, address: string) {
   return raw;
 }
 
-test('F46: silent and slow strangers at every port are closed after their time, and a running stream notices nothing', async (t) => {
+test('closes idle and slow unauthenticated connections on every port without affecting streams (F46)', async (t) => {
   const local = await InProcessDaemon.start(t, [{ code: 1 }], {
     listen: ['tcp://127.0.0.1:0', 'ws://127.0.0.1:0'],
     http: '127.0.0.1:0',
@@ -74,27 +79,31 @@ test('F46: silent and slow strangers at every port are closed after their time, 
   const post =
     'POST /api/do HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\nContent-Length: 20\r\n\r\n{';
   const all = await Promise.all([
-    strangers(t, tcp!, ''),
-    strangers(t, tcp!, greeting().subarray(0, 20)),
-    strangers(t, tcp!, greeting(), false),
-    strangers(t, ws!, ''),
-    strangers(t, ws!, 'GET /trunkline HTTP/1.1\r\nHo'),
-    strangers(t, ws!, UPGRADE),
-    strangers(t, http, ''),
-    strangers(t, http, 'GET /api/status HTTP/1.1\r\nHost:'),
-    strangers(t, http, post.replace('127.0.0.1', `127.0.0.1:${http}`)),
-    strangers(t, http, UPGRADE.replace('127.0.0.1', `127.0.0.1:${http}`)),
+    idleConnections(t, tcp!, ''),
+    idleConnections(t, tcp!, greeting().subarray(0, 20)),
+    idleConnections(t, tcp!, greeting(), false),
+    idleConnections(t, ws!, ''),
+    idleConnections(t, ws!, 'GET /trunkline HTTP/1.1\r\nHo'),
+    idleConnections(t, ws!, UPGRADE),
+    idleConnections(t, http, ''),
+    idleConnections(t, http, 'GET /api/status HTTP/1.1\r\nHost:'),
+    idleConnections(t, http, post.replace('127.0.0.1', `127.0.0.1:${http}`)),
+    idleConnections(t, http, UPGRADE.replace('127.0.0.1', `127.0.0.1:${http}`)),
   ]);
-  const deaf = await deafSubscriber(t, local.address);
+  const nonReading = await nonReadingSubscriber(t, local.address);
   const silent = await dealer(t, local.address);
-  await until(() => local.dispatcher.peers.size === 3, 'the deaf one is in');
+  await until(() => local.dispatcher.peers.size === 3, 'the non-reading subscriber has a session');
   const before = got.length;
-  // one that does not read learns of its end when it does
+  // A paused socket sees the close only once it reads.
   for (const socket of all[2]!) socket.once('readable', () => socket.resume());
-  await until(() => silent.closed && all.flat().every((socket) => socket.closed), 'the strangers are gone', 20_000);
-  await until(() => local.dispatcher.peers.size === 2, 'the deaf one is given up', 20_000);
-  deaf.socket.destroy();
-  await until(() => got.length > before + 100, 'the stream goes on');
+  await until(
+    () => silent.closed && all.flat().every((socket) => socket.closed),
+    'the unauthenticated connections are closed',
+    20_000,
+  );
+  await until(() => local.dispatcher.peers.size === 2, 'the session of the non-reading subscriber times out', 20_000);
+  nonReading.socket.destroy();
+  await until(() => got.length > before + 100, 'the stream continues');
   assert.deepEqual(disturbed, []);
   assert.deepEqual(
     got,

@@ -11,7 +11,7 @@ import { until } from '../support/wait.js';
 
 const listen = ['tcp://127.0.0.1:0', 'ws://127.0.0.1:0'];
 
-test('programs at tcp and ws share one upstream subscription, and the command line dials both', async (t) => {
+test('TCP, WebSocket and command-line clients share one upstream subscription', async (t) => {
   const local = await InProcessDaemon.start(t, [{ code: 1001, keep: 'last' }], { listen });
   const [tcp, ws] = local.dispatcher.addresses as [string, string];
   assert.match(ws, /^ws:\/\/127\.0\.0\.1:\d+\/trunkline$/);
@@ -28,7 +28,7 @@ test('programs at tcp and ws share one upstream subscription, and the command li
     t.after(() => client.close());
     client.subscribe(1001, {}, (message) => void got.push(message.json()));
   }
-  await until(() => got.length === 3, 'all have it');
+  await until(() => got.length === 3, 'all clients have received the response');
   assert.deepEqual(got, Array(3).fill({ price: 7 }));
   const command = trunkline(t, ['sub', '1001', '--dispatcher', ws, '--count', '1']);
   assert.equal(await command.exited, 0);
@@ -36,7 +36,7 @@ test('programs at tcp and ws share one upstream subscription, and the command li
   assert.equal(starts, 1);
 });
 
-test('a session over ws that breaks comes back, and goes on where it was', async (t) => {
+test('a WebSocket client reconnects and resumes without loss', async (t) => {
   const local = await InProcessDaemon.start(t, [{ code: 1001, keep: { ring: 100 }, linger: '10s' }], { listen });
   const ws = local.dispatcher.addresses[1]!;
   const provider = await connectProvider(local.address, quiet);
@@ -52,24 +52,24 @@ test('a session over ws that breaks comes back, and goes on where it was', async
   subscription.on('gap', (gap) => gaps.push(gap));
   await subscription.accepted();
   respond(1);
-  await until(() => got.length === 1, 'the first is here');
+  await until(() => got.length === 1, 'the first response arrives');
   const states: string[] = [];
   client.on('state', (state) => states.push(state));
-  // the dispatcher gives the session up: the client hears of it by the end of its connection
+  // The dispatcher drops the session, and the client sees its connection close.
   const [session] = [...local.dispatcher.host.all()].filter(({ link }) => link.label.startsWith('ws:'));
   session!.lost('given up');
   respond(2);
-  await until(() => got.length === 2, 'the second is here');
+  await until(() => got.length === 2, 'the second response arrives');
   respond(3);
-  await until(() => got.length === 3, 'the third is here');
+  await until(() => got.length === 3, 'the third response arrives');
   assert.deepEqual([got, gaps], [[1, 2, 3], []]);
   assert.deepEqual(states, ['disconnected', 'connected']);
 });
 
-test('what a proxy passes on is nobody local: it gets in only where somebody asks who it is', async (t) => {
+test('a proxied WebSocket connection is accepted only when authentication is configured', async (t) => {
   const http = '127.0.0.1:0';
   const local = await InProcessDaemon.start(t, [], { listen, http });
-  const doors = () => [local.dispatcher.addresses[1]!, `${local.dispatcher.httpAddress}/trunkline`];
+  const listeners = () => [local.dispatcher.addresses[1]!, `${local.dispatcher.httpAddress}/trunkline`];
   const opens = async (address: string, headers: Record<string, string> = { 'x-forwarded-for': '203.0.113.7' }) => {
     const socket = new WebSocket(address, 'trunkline.1', { headers });
     const [outcome] = await Promise.race([once(socket, 'open').then(() => ['open']), once(socket, 'error')]);
@@ -77,18 +77,18 @@ test('what a proxy passes on is nobody local: it gets in only where somebody ask
     socket.terminate();
     return String(outcome);
   };
-  for (const door of doors()) {
-    assert.match(await opens(door), /403/);
-    assert.match(await opens(door, { origin: 'http://evil.example' }), /403/);
-    assert.match(await opens(`${door}/other`), /40[34]/);
-    assert.equal(await opens(door, { origin: new URL(door).origin.replace('ws:', 'http:') }), 'open');
+  for (const listener of listeners()) {
+    assert.match(await opens(listener), /403/);
+    assert.match(await opens(listener, { origin: 'http://evil.example' }), /403/);
+    assert.match(await opens(`${listener}/other`), /40[34]/);
+    assert.equal(await opens(listener, { origin: new URL(listener).origin.replace('ws:', 'http:') }), 'open');
   }
   local.write({ listen, http, services: [], tokens: ['secret'] });
   await local.daemon.reloadOrThrow();
-  for (const door of doors()) assert.equal(await opens(door), 'open');
+  for (const listener of listeners()) assert.equal(await opens(listener), 'open');
 });
 
-test('whoever uses no WebSocket does not load its library', async (t) => {
+test('the SDKs load the WebSocket modules only for WebSocket addresses', async (t) => {
   const local = await InProcessDaemon.start(t, [{ code: 1001 }]);
   const script = `
     import { connect } from '@trunkline/subscriber';

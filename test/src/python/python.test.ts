@@ -56,7 +56,7 @@ const configuration = {
   log: { level: 'error' },
 };
 
-/** Offers `code`; each subscription responds as fast as it may, bodies given by number. */
+/** Provides `code` with a response every 5 ms. `body` returns the body for a response number. */
 async function provide(t: TestContext, address: string, code: number, body: (number: number) => unknown) {
   const provider: Provider = await connect(address);
   t.after(() => provider.close());
@@ -73,13 +73,13 @@ async function provide(t: TestContext, address: string, code: number, body: (num
   return { provider, params };
 }
 
-test('the golden fixtures hold in Python', requires('pyzmq', 'protoc'), async (t) => {
+test('the Python client passes the golden wire fixtures', requires('pyzmq', 'protoc'), async (t) => {
   const run = python(t, 'fixtures.py');
   await succeed(run, 'fixtures');
   assert.match(run.lines.join('\n'), /^1\d\d fixtures, 0 failed$/);
 });
 
-test('a subscriber in Python gets ten responses and leaves nothing behind', requires('pyzmq', 'protoc'), async (t) => {
+test('a Python subscriber receives ten responses and unsubscribes cleanly', requires('pyzmq', 'protoc'), async (t) => {
   const { daemon } = await startLocalDaemon(t, configuration);
   const address = daemon.dispatcher.addresses[0]!;
   const { provider, params } = await provide(t, address, 1001, (number) => ({ number }));
@@ -99,13 +99,13 @@ test('a subscriber in Python gets ten responses and leaves nothing behind', requ
     Array.from({ length: 10 }, (_, index) => `${index + 1}\tACME\t{"number":${index + 1}}`),
   );
   assert.deepEqual(params, [{ a: 9007199254740993n, b: 1 }]);
-  await until(() => provider.subscriptions === 0, 'the provider was told to stop');
+  await until(() => provider.subscriptions === 0, 'the upstream subscription has ended');
   await until(() => daemon.dispatcher.peers.size === 1, 'only the provider has a session');
   assert.equal(daemon.dispatcher.registry.streamCount, 0);
 });
 
 test(
-  'a filter of the Python subscriber is used, and one that does not compile is refused with its code',
+  'the filter of a Python subscriber is applied, and an invalid filter is refused with FILTER_INVALID',
   requires('pyzmq', 'protoc'),
   async (t) => {
     const { daemon } = await startLocalDaemon(t, configuration);
@@ -124,7 +124,7 @@ test(
   },
 );
 
-test('credit from Python keeps more than a window flowing', requires('pyzmq', 'protoc'), async (t) => {
+test('a Python subscriber grants credit for more than one window of data', requires('pyzmq', 'protoc'), async (t) => {
   const { daemon } = await startLocalDaemon(t, configuration);
   const address = daemon.dispatcher.addresses[0]!;
   const text = 'x'.repeat(1024 * 1024);
@@ -138,21 +138,17 @@ test('credit from Python keeps more than a window flowing', requires('pyzmq', 'p
   assert.equal(daemon.dispatcher.core.counters.gaps, 0);
 });
 
-test(
-  'a subscriber in Python comes back by itself after the dispatcher was restarted',
-  requires('pyzmq', 'protoc'),
-  async (t) => {
-    const { daemon, file } = await startLocalDaemon(t, configuration);
-    const address = daemon.dispatcher.addresses[0]!;
-    await writeFile(file, JSON.stringify({ ...configuration, listen: [address] }));
-    await provide(t, address, 1001, (number) => ({ number }));
-    const run = python(t, 'subscriber.py', '--address', address, '--code', '1001', '--count', '100');
-    await until(() => run.lines.length >= 3, 'the first responses');
-    await daemon.stop();
-    const second = await Daemon.start({ file, log: pino({ enabled: false }) });
-    t.after(() => second.stop());
-    await succeed(run, 'subscriber');
-    assert.equal(run.lines.length, 100);
-    assert.match(run.errors.join('\n'), /session lost: SHUTTING_DOWN\n(.*\n)*gap: history lost/);
-  },
-);
+test('a Python subscriber reconnects after a dispatcher restart', requires('pyzmq', 'protoc'), async (t) => {
+  const { daemon, file } = await startLocalDaemon(t, configuration);
+  const address = daemon.dispatcher.addresses[0]!;
+  await writeFile(file, JSON.stringify({ ...configuration, listen: [address] }));
+  await provide(t, address, 1001, (number) => ({ number }));
+  const run = python(t, 'subscriber.py', '--address', address, '--code', '1001', '--count', '100');
+  await until(() => run.lines.length >= 3, 'the first responses arrive');
+  await daemon.stop();
+  const second = await Daemon.start({ file, log: pino({ enabled: false }) });
+  t.after(() => second.stop());
+  await succeed(run, 'subscriber');
+  assert.equal(run.lines.length, 100);
+  assert.match(run.errors.join('\n'), /session lost: SHUTTING_DOWN\n(.*\n)*gap: history lost/);
+});

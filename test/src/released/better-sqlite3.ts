@@ -1,5 +1,5 @@
-// What the released dispatcher keeps its queues with, over the SQLite that today's takes: as much of the library as a
-// store without faults needs.
+// A stand-in for better-sqlite3, which the released dispatcher uses, built on the current SQLite library. Implements
+// only the calls that a store makes when no error occurs.
 import { type Bound, openFile, type Statement } from '../../../dispatcher/dist/stores/sqlite/library.js';
 
 type Row = Record<string, unknown>;

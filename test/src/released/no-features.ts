@@ -1,8 +1,8 @@
 import type { TestContext } from 'node:test';
 import { payload } from '@trunkline/proto';
 
-/** Until the end of the test no greeting of this process names a feature. */
-export function nameNoFeatures(t: TestContext): void {
+/** Removes all protocol features from this process's HELLO and WELCOME messages until the test ends. */
+export function announceNoFeatures(t: TestContext): void {
   const { hello, welcome } = payload;
   for (const greeting of [hello, welcome] as payload.Codec<{ features: string[] }>[]) {
     const { encode } = greeting;

@@ -1,5 +1,5 @@
-// Everything of today, and of the first released version: its packages are built from the repository's own history, so that
-// nothing of them stands in the tree.
+// Loads the current packages and those of the first release. The release is built from the git history, so no copy of
+// its code is in the tree.
 import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,7 +11,7 @@ import { RELEASED } from '../support/requirements.js';
 
 const run = promisify(execFile);
 
-/** Folder of each package, and its name. */
+/** Package names by folder. */
 const packages = {
   proto: 'proto',
   dispatcher: 'dispatcher',
@@ -19,7 +19,7 @@ const packages = {
   'subscriber-sdk': 'subscriber',
 } as const;
 
-/** One version of everything. What is used here has had the same types ever since. */
+/** The API of one version. These types have not changed since the first release. */
 export interface Version {
   readonly Daemon: typeof import('@trunkline/dispatcher').Daemon;
   readonly ZmtpTransport: typeof import('@trunkline/proto/zmtp').ZmtpTransport;
@@ -38,9 +38,9 @@ async function load(root: string): Promise<Version> {
   return { Daemon, ZmtpTransport, publish: publisher.connect, subscribe: subscriber.connect };
 }
 
-export const today = await load(repository);
+export const current = await load(repository);
 
-/** The libraries that are installed here, but none of today's packages. */
+/** Links the installed third-party libraries, but not the current Trunkline packages, into a `node_modules` folder. */
 function linkLibraries(modules: string): void {
   const installed = join(repository, 'node_modules');
   mkdirSync(join(modules, '@trunkline'), { recursive: true });
@@ -58,7 +58,7 @@ function linkLibraries(modules: string): void {
   writeFileSync(join(sqlite, 'index.js'), `export * from '${file}';\nexport { default } from '${file}';\n`);
 }
 
-/** Compiles without looking at types, which takes a second. */
+/** Compiles the released packages without type checking, which takes only a second. */
 async function compile(root: string): Promise<void> {
   const node = (script: string, ...args: string[]) =>
     run(process.execPath, [join(root, 'node_modules', script), ...args], { cwd: root });
@@ -72,7 +72,7 @@ async function compile(root: string): Promise<void> {
   ]);
 }
 
-/** Builds the released version in a folder that goes away with this process. */
+/** Builds the released version in a temporary folder that is removed when this process exits. */
 export async function buildReleased(): Promise<Version> {
   const root = mkdtempSync(join(tmpdir(), 'trunkline-'));
   process.once('exit', () => rmSync(root, { recursive: true, force: true }));

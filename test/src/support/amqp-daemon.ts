@@ -5,10 +5,10 @@ import type { TestContext } from 'node:test';
 import { root } from '../docs/repository.js';
 import { type DaemonProcess, logOf, startDaemon } from './cli-daemon.js';
 
-/** A dispatcher as a process of its own that clients of AMQP can use. */
+/** A dispatcher process with an AMQP listener. */
 export interface AmqpDaemon {
   readonly daemon: DaemonProcess;
-  /** `amqp://127.0.0.1:PORT`; another one after a restart. */
+  /** The AMQP URL, `amqp://127.0.0.1:PORT`. The port changes after a restart. */
   readonly url: string;
 }
 
@@ -26,13 +26,13 @@ export async function startAmqp(context: TestContext, more: object = {}): Promis
 
 export interface ClientRun {
   readonly child: ChildProcess;
-  /** What it has printed so far, errors included. */
+  /** Standard output and standard error so far. */
   readonly output: string;
-  /** Exit code. */
+  /** Resolves with the exit code. */
   readonly done: Promise<number | null>;
 }
 
-/** Starts a program of this folder or of the system; it does not outlive the test. */
+/** Starts a client program in the `amqp-clients` folder. The program is killed when the test ends. */
 export function startClient(
   context: TestContext,
   command: string,
@@ -48,11 +48,11 @@ export function startClient(
       run.output += text;
     });
   }
-  // one that reads nothing may be over before
+  // The program may exit without reading its input.
   child.stdin.on('error', () => {});
   child.stdin.end(options.input ?? '');
   return run;
 }
 
-/** Programs in other languages stand beside the source of this file. */
+/** Folder of the AMQP client scripts in Python and Ruby. */
 const folder = join(root, 'test', 'src', 'amqp-clients');

@@ -21,7 +21,7 @@ export function method<Name extends MethodName>(channel: number, name: Name, arg
   return frame(1, channel, encodeMethod(name, args));
 }
 
-/** Frames of a message; the body in pieces of `size`. */
+/** Encodes the frames of one published message, with body frames of at most `size` bytes. */
 export function publish(channel: number, routingKey: string, body: string, size = 4000, exchange = ''): Buffer {
   const bytes = Buffer.from(body);
   const frames = [
@@ -32,7 +32,7 @@ export function publish(channel: number, routingKey: string, body: string, size 
   return Buffer.concat(frames);
 }
 
-/** Cuts what comes into frames, and keeps what is no whole one yet. */
+/** Splits a byte stream into AMQP frames and buffers an incomplete frame. */
 export class FrameReader {
   rest = Buffer.alloc(0);
 

@@ -7,7 +7,7 @@ import type { AmqpDefinition } from '../../../dispatcher/dist/table/configuratio
 import { MemoryBroker } from '../dispatcher/amqp/memory-broker.js';
 import { RawClient } from '../dispatcher/amqp/raw-client.js';
 
-/** Listens for AMQP on a free port, with a broker in memory behind it. Only guest may come in. */
+/** An AMQP listener on a free port, backed by a fake in-memory broker. Password logins succeed only for `guest`. */
 export class AmqpTestServer {
   private constructor(
     readonly broker: MemoryBroker,

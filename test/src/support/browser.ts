@@ -7,7 +7,10 @@ import type { TestContext } from 'node:test';
 import { WebSocket } from 'ws';
 import { until } from './wait.js';
 
-/** Without them it looks for hosts of its maker, and without a sandbox of its own it runs as root only. */
+/**
+ * Chromium flags. They disable background connections to Google, and disable the sandbox for root, where Chromium would
+ * otherwise not start.
+ */
 const FLAGS = [
   '--headless',
   '--disable-gpu',
@@ -22,7 +25,7 @@ const FLAGS = [
 
 interface Reply {
   readonly id?: number;
-  /** What the browser tells by itself has a name instead. */
+  /** Event name. A DevTools event has a `method` instead of an `id`. */
   readonly method?: string;
   readonly params?: Record<string, unknown>;
   readonly sessionId?: string;
@@ -30,7 +33,7 @@ interface Reply {
   readonly error?: { readonly message: string };
 }
 
-/** Chromium, driven by its DevTools protocol. */
+/** A headless Chromium controlled through the DevTools protocol. */
 export class Browser {
   private readonly calls = new Map<number, { resolve(reply: Record<string, unknown>): void; reject(e: Error): void }>();
   private readonly listeners = new Map<string, (params: Record<string, unknown>) => void>();
@@ -46,11 +49,11 @@ export class Browser {
       else call?.resolve(result);
     });
     socket.on('close', () => {
-      for (const { reject } of this.calls.values()) reject(new Error('the browser has ended'));
+      for (const { reject } of this.calls.values()) reject(new Error('the browser has exited'));
     });
   }
 
-  /** It ends with the test. */
+  /** Starts Chromium, which is killed when the test ends. */
   static async start(t: Pick<TestContext, 'after'>): Promise<Browser> {
     const folder = await mkdtemp(join(tmpdir(), 'trunkline-browser-'));
     const process = spawn('chromium', [...FLAGS, `--user-data-dir=${folder}`, 'about:blank'], {
@@ -62,14 +65,14 @@ export class Browser {
       await ended;
       await rm(folder, { recursive: true, force: true, maxRetries: 10 });
     });
-    let said = '';
+    let stderr = '';
     const address = await new Promise<string>((resolve, reject) => {
       process.stderr.on('data', (text) => {
-        said += text;
-        const found = /DevTools listening on (ws:\S+)/.exec(said)?.[1];
+        stderr += text;
+        const found = /DevTools listening on (ws:\S+)/.exec(stderr)?.[1];
         if (found !== undefined) resolve(found);
       });
-      process.once('exit', () => reject(new Error(`chromium ended: ${said}`)));
+      process.once('exit', () => reject(new Error(`chromium exited: ${stderr}`)));
     });
     const socket = new WebSocket(address, { perMessageDeflate: false });
     await once(socket, 'open');
@@ -83,12 +86,12 @@ export class Browser {
     return new Promise((resolve, reject) => this.calls.set(id, { resolve, reject }));
   }
 
-  /** What the browser tells of a page, or without `sessionId` of itself. */
+  /** Sets the listener for a DevTools event of a page, or of the browser itself if `sessionId` is undefined. */
   on(method: string, sessionId: string | undefined, run: (params: Record<string, unknown>) => void): void {
     this.listeners.set(`${sessionId} ${method}`, run);
   }
 
-  /** Everything that the browser does in some categories while `during` runs. */
+  /** Records the browser's trace events in the given categories while `during` runs. */
   async trace(categories: readonly string[], during: () => Promise<void>): Promise<TraceEvent[]> {
     const events: TraceEvent[] = [];
     this.on('Tracing.dataCollected', undefined, ({ value }) => void events.push(...(value as TraceEvent[])));
@@ -101,9 +104,9 @@ export class Browser {
   }
 
   /**
-   * Opens a page; resolves once it has its document.
-   * @param first a script that runs before those of the page
-   * @param scripts what it gets at some paths instead of the files there
+   * Opens a page and resolves when the page has loaded.
+   * @param first Script to run before the page's own scripts.
+   * @param scripts Replacement sources for scripts, by URL path.
    */
   async open(url: string, first = '', scripts: Readonly<Record<string, string>> = {}): Promise<BrowserPage> {
     const { targetId } = await this.call('Target.createTarget', { url: first === '' ? url : 'about:blank' });
@@ -116,7 +119,7 @@ export class Browser {
       await page.call('Page.navigate', { url });
     }
     const loaded = `document.readyState === 'complete' && location.href !== 'about:blank'`;
-    // what was asked of the page before it has nobody to answer
+    // An evaluation fails if the page navigates meanwhile, so errors count as not loaded.
     await until(() => page.run(loaded).catch(() => false) as Promise<boolean>, `${url} is loaded`);
     return page;
   }
@@ -126,7 +129,7 @@ export interface TraceEvent {
   readonly name: string;
   readonly pid: number;
   readonly tid: number;
-  /** Duration, µs: by the clock, and of the processor. */
+  /** Wall-clock duration in microseconds. `tdur` is the CPU time. */
   readonly dur?: number;
   readonly tdur?: number;
   readonly args: { readonly name?: string };
@@ -152,7 +155,7 @@ export class BrowserPage {
     await this.call('Fetch.enable', { patterns: [...urls.keys()].map((urlPattern) => ({ urlPattern })) });
   }
 
-  /** Bytes of all objects that are alive. What the engine compiles as it goes is not among them. */
+  /** Returns the size of all live JavaScript objects in bytes, excluding compiled code. */
   async liveBytes(): Promise<number> {
     const chunks: string[] = [];
     this.browser.on('HeapProfiler.addHeapSnapshotChunk', this.session, ({ chunk }) => void chunks.push(String(chunk)));
@@ -170,7 +173,7 @@ export class BrowserPage {
     return bytes;
   }
 
-  /** The value of an expression, awaited, as JSON. Rejects with what it throws. */
+  /** Evaluates and awaits an expression in the page. Resolves with its JSON value, or rejects with its exception. */
   async run(expression: string): Promise<unknown> {
     const reply = await this.browser.call(
       'Runtime.evaluate',

@@ -4,21 +4,21 @@ import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { type RunningCommand, trunkline } from './command.js';
 
-/** `trunkline dispatcher` as a process of its own, on a free port. */
+/** A `trunkline dispatcher` child process on a free port. */
 export interface DaemonProcess {
-  /** Where it listens; the same after a restart. */
+  /** Listen address, which stays the same after a restart. */
   readonly address: string;
-  /** Folder of its own, with the configuration file in it. */
+  /** Temporary folder that contains the configuration file. */
   readonly folder: string;
   readonly file: string;
   readonly process: RunningCommand;
-  /** Writes another configuration into the file, for a reload. */
+  /** Rewrites the configuration file, in preparation for a reload. */
   configure(configuration: object): void;
-  /** SIGTERM, and waits for the end. */
+  /** Sends SIGTERM and waits for the process to exit. */
   stop(): Promise<number | NodeJS.Signals>;
-  /** SIGKILL, and waits for the end. */
+  /** Sends SIGKILL and waits for the process to exit. */
   kill(): Promise<number | NodeJS.Signals>;
-  /** Starts it again at the same address, after `stop` or `kill`; with another configuration if one is given. */
+  /** Restarts the dispatcher at the same address after `stop` or `kill`, optionally with a new configuration. */
   start(configuration?: object): Promise<void>;
 }
 
@@ -28,7 +28,7 @@ export interface LogLine {
   readonly [field: string]: unknown;
 }
 
-/** What a daemon has logged so far. */
+/** Returns the parsed log lines that a dispatcher process has written so far. */
 export function logOf({ err }: RunningCommand): LogLine[] {
   return err
     .split('\n')
@@ -36,7 +36,7 @@ export function logOf({ err }: RunningCommand): LogLine[] {
     .map((line) => JSON.parse(line) as LogLine);
 }
 
-/** A folder that goes away with the test. */
+/** Creates a temporary folder that is removed when the test ends. */
 export function temporaryFolder(context: TestContext, prefix = 'trunkline-'): string {
   const folder = mkdtempSync(join(tmpdir(), prefix));
   context.after(() => rmSync(folder, { recursive: true, force: true }));
@@ -44,8 +44,8 @@ export function temporaryFolder(context: TestContext, prefix = 'trunkline-'): st
 }
 
 /**
- * Starts a daemon with the configuration, whose `listen` is replaced, and waits until it listens. It does not outlive
- * the test.
+ * Starts a dispatcher process and waits until it listens. `listen` in the configuration is replaced with a free port.
+ * The process is stopped when the test ends.
  */
 export async function startDaemon(context: TestContext, configuration: object): Promise<DaemonProcess> {
   const folder = temporaryFolder(context);
@@ -66,7 +66,7 @@ export async function startDaemon(context: TestContext, configuration: object): 
     const started = () => logOf(daemon).some(({ msg }) => msg === 'dispatcher started');
     await daemon.until(started, 'the dispatcher has started');
     address = logOf(daemon).find(({ msg }) => msg === 'listening')!.address!;
-    // a reload, or a second daemon of the same file, means this address
+    // Write the actual port into the file, so that a reload or a second dispatcher uses the same address.
     write();
   };
 

@@ -6,16 +6,16 @@ import { until } from './wait.js';
 export const repository = fileURLToPath(new URL('../../../', import.meta.url));
 const binary = fileURLToPath(new URL('../../../cli/bin/trunkline.js', import.meta.url));
 
-/** How long a process may take to its next step, ms: on a busy machine its start alone takes seconds. */
+/** Timeout for each step of a child process, in milliseconds. On a busy machine, startup alone takes seconds. */
 const STEP_LIMIT = 60_000;
 
 export const withoutWaiting = (text: string): string => text.replaceAll(/^.*(?:still trying|waiting: ).*\n/gm, '');
 
-/** A running process and what it has written so far. */
+/** A child process and the output that it has written so far. */
 export class RunningCommand {
   out = '';
   err = '';
-  /** Exit code, or the signal that ended it. */
+  /** Resolves with the exit code, or with the signal that killed the process. */
   readonly exited: Promise<number | NodeJS.Signals>;
   ended: number | NodeJS.Signals | undefined;
 
@@ -38,12 +38,15 @@ export class RunningCommand {
     return this.child.pid!;
   }
 
-  /** Standard error but for the lines that say that a dispatcher, or a provider, is waited for: on a busy machine it takes a while. */
+  /**
+   * Standard error without the notices about waiting for a dispatcher or a provider, which appear only on a busy
+   * machine.
+   */
   get complaints(): string {
     return withoutWaiting(this.err);
   }
 
-  /** Whole lines of standard output. */
+  /** Complete lines of standard output. */
   get lines(): string[] {
     return this.out.split('\n').slice(0, -1);
   }
@@ -57,7 +60,7 @@ export class RunningCommand {
     const holds = () => {
       if (condition()) return true;
       if (this.ended === undefined) return false;
-      throw new Error(`ended with ${this.ended} before ${what}\nstdout: ${this.out}\nstderr: ${this.err}`);
+      throw new Error(`the process exited with ${this.ended} before ${what}\nstdout: ${this.out}\nstderr: ${this.err}`);
     };
     return until(holds, what, STEP_LIMIT).catch((error: Error) => {
       throw new Error(`${error.message}\nstdout: ${this.out}\nstderr: ${this.err}`);
@@ -73,21 +76,23 @@ export class RunningCommand {
 export interface RunOptions {
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
-  /** Standard input; without it there is none. */
+  /** Data for standard input. By default, standard input is closed. */
   readonly input?: string | Uint8Array;
-  /** Standard input stays open behind `input`, for the test to go on with. */
+  /** Whether standard input stays open after `input`, so that the test can write more. */
   readonly open?: boolean;
-  /** Killed after so long, ms: a command that hangs must not hang its test. Default: with the test. */
+  /**
+   * Timeout in milliseconds after which the process is killed. By default, the process is killed when the test ends.
+   */
   readonly limit?: number;
 }
 
-/** Longest that a command of a test may take, but for a dispatcher, ms. */
+/** Timeout for every `trunkline` command except `dispatcher`, in milliseconds. */
 const LIMIT = 240_000;
 
-/** How long one is left to end by itself when its test is over, ms. */
+/** Time between SIGTERM and SIGKILL when a test ends, in milliseconds. */
 const GRACE = 2000;
 
-/** What is killed writes no coverage. */
+/** Stops a process gracefully if possible, because a killed process writes no coverage data. */
 async function endOf(running: RunningCommand): Promise<void> {
   if (running.ended !== undefined) return;
   const late = setTimeout(() => running.child.kill('SIGKILL'), GRACE);
@@ -95,10 +100,10 @@ async function endOf(running: RunningCommand): Promise<void> {
   clearTimeout(late);
 }
 
-/** Starts a Node script; it does not outlive the test. */
+/** Starts a Node.js script, which is stopped when the test ends. */
 export function runScript(context: TestContext, args: readonly string[], options: RunOptions = {}): RunningCommand {
   const env = { ...process.env, ...options.env };
-  // the runner's own: a child would think that it is a test
+  // With this variable, the child would behave as a test file of the runner.
   delete env.NODE_TEST_CONTEXT;
   const cwd = options.cwd ?? repository;
   const child = spawn(process.execPath, args, {
@@ -106,14 +111,14 @@ export function runScript(context: TestContext, args: readonly string[], options
     cwd,
     stdio: [options.input === undefined && options.open !== true ? 'ignore' : 'pipe', 'pipe', 'pipe'],
   });
-  // a process that ends before it has read everything is no error of the test
+  // The process may exit without reading all of its input.
   child.stdin?.on('error', () => {});
   if (options.open !== true) child.stdin?.end(options.input);
   else if (options.input !== undefined) child.stdin?.write(options.input);
   const running = new RunningCommand(child);
   if (options.limit !== undefined) {
     const limit = setTimeout(() => {
-      running.err += `killed: not done after ${options.limit} ms\n`;
+      running.err += `killed after a timeout of ${options.limit} ms\n`;
       running.child.kill('SIGKILL');
     }, options.limit);
     limit.unref();
@@ -123,13 +128,13 @@ export function runScript(context: TestContext, args: readonly string[], options
   return running;
 }
 
-/** Starts `trunkline`; it does not outlive the test. */
+/** Starts a `trunkline` command, which is stopped when the test ends. */
 export function trunkline(context: TestContext, args: readonly string[], options: RunOptions = {}): RunningCommand {
   const limit = args[0] === 'dispatcher' ? {} : { limit: LIMIT };
   return runScript(context, [binary, ...args], { ...limit, ...options });
 }
 
-/** Whether a process is there and not only waiting to be reaped. */
+/** Checks whether a process with this ID exists. */
 export function isAlive(pid: number): boolean {
   try {
     process.kill(pid, 0);

@@ -12,7 +12,7 @@ export const services = [
   { code: 4001, name: 'jobs', kind: 'queue', storage: 'memory' },
 ];
 
-/** A dispatcher with everything that the console shows, and changes underneath until the test is over. */
+/** Starts a dispatcher with data for every console page, and keeps changing that data until the test ends. */
 export async function startConsoleDaemon(t: TestContext) {
   const local = await InProcessDaemon.start(t, services, { http: '127.0.0.1:0' });
   const open = async (name: string) => {
@@ -52,7 +52,7 @@ export async function startConsoleDaemon(t: TestContext) {
   return { local, provider, open, group, origin: local.dispatcher.httpAddress! };
 }
 
-/** Subscriptions that come and go all the time. */
+/** Continuously opens and closes subscriptions. */
 async function storm(t: TestContext, client: Client): Promise<void> {
   let round = 0;
   const timer = setInterval(() => {

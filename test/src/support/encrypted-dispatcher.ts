@@ -10,7 +10,10 @@ export const server = curveKeyPair();
 export const known = curveKeyPair();
 export const other = curveKeyPair();
 
-/** A dispatcher that lets in one key, and what a client says to come in with another. */
+/**
+ * Starts a CURVE-encrypted dispatcher that allows one client key. The returned `options` builds the connection options
+ * for any client key.
+ */
 export async function secured(t: TestContext, address = 'tcp://127.0.0.1:0', allowed = known) {
   const transport = new ZmqTransport({ curve: { ...server, allowedKeys: [allowed.publicKey] } });
   const dispatcher = new Dispatcher({

@@ -6,7 +6,7 @@ import { pathToFileURL } from 'node:url';
 
 const resolve = (name: string) => JSON.stringify(pathToFileURL(createRequire(import.meta.url).resolve(name)).href);
 
-/** Runs a module that must end by itself, without process.exit. */
+/** Runs a script in a child process and asserts that the process exits with 0 without calling process.exit. */
 export async function assertExits(body: string, address: string): Promise<void> {
   const source = `
     const { connect, Client } = await import(${resolve('@trunkline/subscriber')});

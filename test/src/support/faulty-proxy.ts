@@ -1,12 +1,12 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 
-/** The way between two ends, which can break in every way there is. */
+/** A TCP proxy that can reset, refuse or freeze its connections. */
 export class FaultyProxy implements AsyncDisposable {
-  /** Connections made since it began. */
+  /** Number of connections accepted so far. */
   connections = 0;
   address = '';
-  /** Nobody gets through: what there is ends, and so does everything new. */
+  /** True while the proxy closes every new connection. */
   private severed = false;
   private readonly pairs = new Set<readonly [Socket, Socket]>();
   private readonly server = createServer((near) => this.accept(near));
@@ -17,11 +17,11 @@ export class FaultyProxy implements AsyncDisposable {
   }
 
   static async start(target: string): Promise<FaultyProxy> {
-    const cable = new FaultyProxy(target);
-    cable.server.listen(0, '127.0.0.1');
-    await once(cable.server, 'listening');
-    cable.address = `tcp://127.0.0.1:${(cable.server.address() as AddressInfo).port}`;
-    return cable;
+    const proxy = new FaultyProxy(target);
+    proxy.server.listen(0, '127.0.0.1');
+    await once(proxy.server, 'listening');
+    proxy.address = `tcp://127.0.0.1:${(proxy.server.address() as AddressInfo).port}`;
+    return proxy;
   }
 
   private accept(near: Socket): void {
@@ -46,7 +46,7 @@ export class FaultyProxy implements AsyncDisposable {
     far.pipe(near);
   }
 
-  /** Ends all connections in the middle of whatever is under way. */
+  /** Resets all open connections. */
   cut(): void {
     for (const [near, far] of this.pairs) {
       near.resetAndDestroy();
@@ -54,13 +54,13 @@ export class FaultyProxy implements AsyncDisposable {
     }
   }
 
-  /** Ends all connections and everything that comes, until it is mended. */
+  /** With `true`, resets all connections and closes new connections until the next call with `false`. */
   sever(severed: boolean): void {
     this.severed = severed;
     if (severed) this.cut();
   }
 
-  /** Nothing passes any more on the connections there are, and neither end is told. New ones are not touched. */
+  /** Silently stops forwarding on the open connections. New connections are not affected. */
   freeze(): void {
     for (const [near, far] of this.pairs) {
       near.unpipe(far);

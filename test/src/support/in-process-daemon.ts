@@ -9,9 +9,9 @@ import { pino } from 'pino';
 
 export const quiet: Pick<ConnectOptions, 'log'> = { log: silentLog };
 
-/** A dispatcher of this process on real sockets, with its configuration file. */
+/** A dispatcher in the test process, with real sockets and a configuration file. */
 export class InProcessDaemon {
-  /** What it logged. */
+  /** Parsed log lines of the dispatcher. */
   readonly logged: Record<string, unknown>[];
   daemon!: Daemon;
 
@@ -30,7 +30,7 @@ export class InProcessDaemon {
     return local;
   }
 
-  /** Starts with the file as it is. */
+  /** Starts the dispatcher with the current contents of the configuration file. */
   async run(): Promise<void> {
     const log = pino({ base: null }, { write: (line: string) => void this.logged.push(JSON.parse(line)) });
     this.daemon = await Daemon.start({ file: this.file, log });
@@ -50,7 +50,7 @@ export class InProcessDaemon {
   }
 }
 
-/** A folder that is gone after the test. */
+/** Creates a temporary folder that is removed when the test ends. */
 export function folder(t: TestContext): string {
   const path = mkdtempSync(join(tmpdir(), 'trunkline-'));
   t.after(() => rmSync(path, { recursive: true, force: true }));

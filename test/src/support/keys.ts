@@ -7,7 +7,7 @@ export interface Pair {
   readonly secretKey: string;
 }
 
-/** Writes the key files of a dispatcher into a folder, under the names of `examples/secured/trunkline.json`. */
+/** Writes a dispatcher's key files into a folder, with the file names that `examples/secured/trunkline.json` uses. */
 export function writeKeys(
   folder: string,
   { own = curveKeyPair(), allowed = [curveKeyPair().publicKey] }: { own?: Pair; allowed?: readonly string[] } = {},

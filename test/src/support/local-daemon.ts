@@ -5,7 +5,10 @@ import type { TestContext } from 'node:test';
 import { Daemon } from '@trunkline/dispatcher';
 import { pino } from 'pino';
 
-/** A daemon on a configuration file of its own; stopped, and its folder removed, at the end of the test. */
+/**
+ * Starts a dispatcher without logging in the test process. The dispatcher and its folder are removed when the test
+ * ends.
+ */
 export async function startLocalDaemon(
   t: TestContext,
   configuration: object,

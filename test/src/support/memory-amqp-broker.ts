@@ -23,7 +23,7 @@ export const text = (value: string): FieldValue => ({ type: 'S', value });
 export const int = (value: number): FieldValue => ({ type: 'I', value });
 export const table = (fields: Readonly<Record<string, FieldValue>> = {}): FieldTable => new Map(Object.entries(fields));
 
-/** A message as a client of the broker got it. */
+/** A message that a consumer has received from the broker. */
 export interface Received {
   readonly exchange: string;
   readonly routingKey: string;
@@ -34,7 +34,7 @@ export interface Received {
   readonly origin: DeliveryOrigin;
 }
 
-/** Reads the message that the content stands at. */
+/** Decodes the message at the current position of `content`. */
 function read(content: StoredContent): Pick<Received, 'exchange' | 'routingKey' | 'body' | 'properties'> {
   const { bytes, routeStart, routeEnd, propertiesStart, bodyStart, bodyEnd } = content;
   const keyAt = routeStart + 1 + bytes[routeStart]!;
@@ -53,7 +53,7 @@ function receive({ content, origin, first, count, redelivered }: DeliveredMessag
   });
 }
 
-/** A consumer that notes what it gets. */
+/** An AMQP consumer that records its deliveries. */
 export class BrokerTestConsumer {
   readonly got: Received[] = [];
   ready = true;
@@ -64,7 +64,7 @@ export class BrokerTestConsumer {
     return this.got.map(({ body }) => body).join(' ');
   }
 
-  /** Takes what came so far. */
+  /** Returns and clears the recorded deliveries. */
   take(): Received[] {
     return this.got.splice(0);
   }
@@ -78,7 +78,7 @@ export function nack(requeue: boolean, ...messages: readonly Received[]): void {
   for (const { origin, sequence } of messages) origin.nack([{ first: sequence, last: sequence }], requeue);
 }
 
-/** A channel without a protocol in front of it. */
+/** A broker channel that tests call directly, without the AMQP wire protocol. */
 export class TestChannel {
   readonly confirmed: number[] = [];
   readonly refused: number[] = [];
@@ -126,7 +126,7 @@ export class TestChannel {
     await this.world.done(this.channel.bindExchange({ source, destination, routingKey, arguments: EMPTY_TABLE }));
   }
 
-  /** Publishes without waiting. Messages are numbered as confirms are. */
+  /** Publishes without waiting. Messages are numbered from 1, like publisher confirms. */
   send(exchange: string, key: string, body: string, properties: ContentProperties = {}, mandatory = false): void {
     const content = encoder.encode(body);
     const header = encodeHeader(properties, content.length);
@@ -142,11 +142,11 @@ export class TestChannel {
       mandatory,
       number: ++this.number,
     });
-    // the broker has taken what it needs
+    // Overwrite the buffer to check that the broker has copied the message.
     bytes.fill(0);
   }
 
-  /** Publishes bodies to a queue, and waits until it has them. */
+  /** Publishes messages to a queue and waits until they are stored. */
   async fill(queue: string, ...bodies: readonly string[]): Promise<void> {
     for (const body of bodies) this.send('', queue, body);
     this.channel.flush();
@@ -171,13 +171,13 @@ export class TestChannel {
     return consumer;
   }
 
-  /** `basic.get`, with the number of messages that are left. */
+  /** Runs `basic.get` and returns the message together with the number of remaining messages. */
   async get(queue: string, noAck = false): Promise<(Received & { readonly remaining: number }) | undefined> {
     const got = await this.world.done(this.channel.get(queue, { noAck }));
     return got && { ...receive(got.delivery)[0]!, remaining: got.remaining };
   }
 
-  /** Takes everything that is ready, and gives it back or not. */
+  /** Removes all ready messages from a queue and returns their bodies, separated by spaces. */
   async drain(queue: string): Promise<string> {
     const bodies: string[] = [];
     for (let got = await this.get(queue, true); got !== undefined; got = await this.get(queue, true))
@@ -194,7 +194,7 @@ export class TestChannel {
   }
 }
 
-/** The broker without sockets, on the virtual clock and the simulated disk of the queue engine. */
+/** The AMQP broker without sockets, on a virtual clock and a simulated disk. */
 export class MemoryAmqpBroker {
   readonly queues = new MemoryQueueEngine();
   broker!: Broker;
@@ -223,7 +223,7 @@ export class MemoryAmqpBroker {
     this.broker.open();
   }
 
-  /** The process dies without a word and another one begins. */
+  /** Simulates a crash and a restart of the broker. */
   async crash(): Promise<void> {
     this.broker.close();
     await this.queues.crash();
@@ -245,7 +245,7 @@ export class MemoryAmqpBroker {
     return new TestChannel(this, connection);
   }
 
-  /** Lets the clock run until a promise is settled. */
+  /** Advances the virtual clock until a promise settles. */
   async done<T>(promise: Promise<T>): Promise<T> {
     let over = false;
     const end = () => {
@@ -253,11 +253,11 @@ export class MemoryAmqpBroker {
     };
     promise.then(end, end);
     for (let round = 0; round < 100 && !over; round++) await this.queues.settle();
-    if (!over) throw new Error('it takes for ever');
+    if (!over) throw new Error('the promise did not settle');
     return promise;
   }
 
-  /** Reply code of what a call throws, or 0. */
+  /** Returns the AMQP reply code that a call throws, or 0 if the call succeeds. */
   async code(call: () => unknown): Promise<number> {
     try {
       const result = call();

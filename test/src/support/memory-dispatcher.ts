@@ -32,7 +32,7 @@ import { SimulatedDisk } from './simulated-store.js';
 export const ADDRESS = 'tcp://127.0.0.1:7400';
 const text = new TextDecoder();
 
-/** A message as a raw peer got it. */
+/** A protocol message that a `RawPeer` has received. */
 export interface Received {
   readonly type: string;
   readonly code: number;
@@ -41,7 +41,7 @@ export interface Received {
   readonly generation: number;
   readonly flags: number;
   readonly body: string;
-  /** The body, or payload, as bytes. */
+  /** The body or control payload as bytes. */
   readonly raw: Uint8Array;
   /** Decoded payload of a control message. */
   readonly fields: Record<string, unknown>;
@@ -57,13 +57,13 @@ const codecs: Partial<Record<number, payload.Codec<object>>> = {
   [Type.PROBE]: payload.upstream as payload.Codec<object>,
 };
 
-/** A process that speaks the protocol by hand: everything it gets is noted, nothing is answered by itself. */
+/** A peer that tests drive with raw protocol messages. It records incoming messages and never answers automatically. */
 export class RawPeer {
   readonly received: Received[] = [];
   session: Session;
   readonly link: MemoryLink;
   closed: string | undefined;
-  /** Gives credit back for what it gets; set to false to be slow. */
+  /** Whether the peer returns credit for received data. Set to false to simulate a slow consumer. */
   consuming = true;
   private unconsumed = 0;
   private readonly context: SessionContext;
@@ -103,7 +103,7 @@ export class RawPeer {
     );
   }
 
-  /** Says HELLO for a new session, as whoever is told BYE and may come back. */
+  /** Starts a new session on the same link, as a client does after a retryable BYE. */
   again(): void {
     this.session = this.begin();
     this.session.hello();
@@ -115,7 +115,7 @@ export class RawPeer {
     else this.unconsumed += end - start;
   }
 
-  /** Takes everything that waits, and from now on everything at once. */
+  /** Returns the withheld credit and resumes returning credit immediately. */
   resume(): void {
     this.consuming = true;
     this.session.consume(this.unconsumed);
@@ -138,7 +138,7 @@ export class RawPeer {
     });
   }
 
-  /** What came since the last call, of one type or of all. */
+  /** Returns and clears the recorded messages, either all or only those of one type. */
   take(type?: string): Received[] {
     const taken = this.received.filter((each) => type === undefined || each.type === type);
     const rest = this.received.filter((each) => type !== undefined && each.type !== type);
@@ -167,7 +167,7 @@ export class RawPeer {
     this.session.send({ type: Type.WITHDRAW }, payload.offer.encode({ codes, ranges: [] }));
   }
 
-  /** Answers a REQUEST or PROBE it got. */
+  /** Answers a received REQUEST or PROBE. */
   answer(request: Received, type: number = Type.ACCEPTED, bytes?: Uint8Array): void {
     const { code, line, generation } = request;
     this.session.send({ type, code, line, generation }, bytes);
@@ -203,18 +203,18 @@ export class RawPeer {
 
 export const noHandlers: Handlers = { send: new Map(), return: new Map(), probe: new Map(), application: new Map() };
 
-/** Checks and completes a configuration as the daemon does. */
+/** Validates a configuration and applies the defaults, as the dispatcher does at startup. */
 export function configure(services: object[], more: object = {}): Configuration {
   const file = { listen: [ADDRESS], ...more, services };
   const bytes = new TextEncoder().encode(JSON.stringify(file));
   return parseConfiguration(bytes, { baseDirectory: '/', moduleExists: () => true }).configuration;
 }
 
-/** A dispatcher in a world without sockets and with a clock of its own. */
+/** The dispatcher core on an in-memory network with a virtual clock. */
 export class MemoryDispatcher {
   readonly world = new MemoryRuntime();
   readonly network = new MemoryNetwork(this.world);
-  /** Outlives the dispatcher; used where the configuration names a dataDirectory. */
+  /** Simulated disk that survives restarts. Used only if the configuration has a `dataDirectory`. */
   readonly disk = new SimulatedDisk(this.world.random, (ms, run) =>
     this.world.timers.start(new Timer({ onTimer: run }), Math.ceil(ms)),
   );
@@ -252,7 +252,7 @@ export class MemoryDispatcher {
     return made;
   }
 
-  /** The process dies without a word and another one begins with an empty memory. */
+  /** Simulates a crash and a restart of the dispatcher. */
   async restart(): Promise<void> {
     this.network.cut(ADDRESS);
     this.network.forget(ADDRESS);
@@ -271,7 +271,7 @@ export class MemoryDispatcher {
     return peer;
   }
 
-  /** A peer that offers codes. */
+  /** Connects a peer that offers the given service codes. */
   async provider(...codes: number[]): Promise<RawPeer> {
     const provider = await this.peer();
     provider.offer(...codes);
@@ -287,7 +287,7 @@ export class MemoryDispatcher {
     return this.world.advance(ms);
   }
 
-  /** Everything that must be nothing when nobody asks for anything (rule 12). */
+  /** Returns the counts that must all be zero when there are no subscriptions (rule 12). */
   leftovers(): object {
     const { core, registry, peers } = this.dispatcher;
     return {

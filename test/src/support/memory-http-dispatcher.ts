@@ -18,7 +18,7 @@ export interface Ask {
   readonly body?: string;
 }
 
-/** A dispatcher in memory with its HTTP port on a real socket. */
+/** An in-memory dispatcher with an HTTP listener on a real socket. */
 export class MemoryHttpDispatcher {
   private constructor(
     readonly made: MemoryDispatcher,
@@ -43,7 +43,7 @@ export class MemoryHttpDispatcher {
     return Number(new URL(this.server.address).port);
   }
 
-  /** Asks as any program does; every header can be given, `host` too. */
+  /** Sends an HTTP request. Unlike `fetch`, this method can set any header, including `host`. */
   ask(path: string, { method = 'GET', headers = {}, body }: Ask = {}): Promise<HttpReply> {
     return new Promise((resolve, reject) => {
       const asked = request({ host: '127.0.0.1', port: this.port, path, method, headers, agent: false }, (response) => {

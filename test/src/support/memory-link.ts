@@ -15,7 +15,7 @@ import {
   Turns,
 } from '@trunkline/proto';
 
-/** Repeatable random numbers (mulberry32). */
+/** Seeded random number generator (mulberry32). */
 export class SeededRandom implements Random {
   constructor(private state = 1) {}
 
@@ -32,19 +32,19 @@ export class SeededRandom implements Random {
 }
 
 /**
- * A world without sockets and without time of its own: a virtual clock, and a queue of what is under way. Nothing is
- * delivered inside of a call that sends it.
+ * A virtual clock and a task queue for tests without sockets. A batch is never delivered synchronously within the call
+ * that sends it.
  */
 export class MemoryRuntime {
-  /** Where those come from that connect now. */
+  /** Remote address that new connections report. */
   remoteAddress: string | undefined = undefined;
   time = 1000;
   readonly clock: Clock = { now: () => this.time };
   readonly timers = new Timers(this.clock);
   readonly random = new SeededRandom();
-  /** How long a batch is under way, ms of the virtual clock. */
+  /** Network latency of a batch, in virtual milliseconds. */
   latency = 0;
-  /** Hears of every batch as it is sent, with the label of the end that sends it. */
+  /** Callback for every sent batch, with the label of the sending link. */
   tap: (label: string, batch: Uint8Array) => void = () => {};
   private queue: (() => void)[] = [];
   private processes = 0;
@@ -53,13 +53,13 @@ export class MemoryRuntime {
     this.queue.push(run);
   }
 
-  /** Runs when a batch that is sent now arrives. */
+  /** Schedules a task after the network latency. */
   arrive(run: () => void): void {
     if (this.latency === 0) this.later(run);
     else this.timers.start(new Timer({ onTimer: run }), this.latency);
   }
 
-  /** What one process gives its sessions; each call is a process of its own. */
+  /** Creates the session context of a new simulated process. */
   context(limits: Partial<SessionLimits> = {}, name = `process-${++this.processes}`): SessionContext {
     return {
       clock: this.clock,
@@ -72,7 +72,7 @@ export class MemoryRuntime {
     };
   }
 
-  /** Delivers everything that is under way, and lets promises go on, until nothing more happens. */
+  /** Runs queued tasks and pending promises until there is no more work. */
   async settle(): Promise<void> {
     for (let quiet = 0; quiet < 2; quiet++) {
       while (this.queue.length > 0) {
@@ -85,7 +85,7 @@ export class MemoryRuntime {
     }
   }
 
-  /** Moves time on by `ms`, from deadline to deadline, settling at each. */
+  /** Advances the virtual clock by `ms`, and settles after each timer deadline. */
   async advance(ms: number): Promise<void> {
     const end = this.time + ms;
     await this.settle();
@@ -96,21 +96,21 @@ export class MemoryRuntime {
       this.timers.advance();
       await this.settle();
     }
-    // what is handled may take time, too
+    // A handler may have advanced the clock beyond `end`.
     this.time = Math.max(this.time, end);
     this.timers.advance();
     await this.settle();
   }
 }
 
-/** One end of a connection in memory. Batches arrive as copies. */
+/** One end of an in-memory connection. Batches are copied when they are sent. */
 export class MemoryLink implements Link {
   peer: MemoryLink | undefined;
   closed = false;
-  /** While set, what is sent vanishes without a word. */
+  /** While true, sent batches are silently dropped. */
   deaf = false;
   private delayed: Uint8Array[] | undefined = undefined;
-  /** Every batch that was sent while the link was up. */
+  /** Number of batches sent while the link was up. */
   sent = 0;
 
   readonly remoteAddress: string | undefined;
@@ -139,7 +139,7 @@ export class MemoryLink implements Link {
     });
   }
 
-  /** What is sent waits until `resume`, as where a process is busy or stands still. */
+  /** Buffers sent batches until `resume`, which simulates a busy or paused process. */
   pause(): void {
     this.delayed = [];
   }
@@ -155,7 +155,8 @@ export class MemoryLink implements Link {
       this.events.onBatch(this, batch);
       this.events.onStepEnd?.();
     } else if (this.accepted && this.peer !== undefined) {
-      // the acceptor forgot the peer, which is there still: it is a stranger now
+      // The listener closed its end but the peer is still connected, so the peer appears on a new link without a
+      // session.
       const renewed = new MemoryLink(this.world, this.label, this.events, true);
       renewed.peer = this.peer;
       this.peer.peer = renewed;
@@ -168,7 +169,7 @@ export class MemoryLink implements Link {
     this.closed = true;
   }
 
-  /** Breaks the connection: what is under way is lost, both ends hear of it. */
+  /** Breaks the connection. Batches in flight are lost, and both ends get `onDown`. */
   cut(): void {
     const { peer } = this;
     if (peer === undefined) return;
@@ -180,7 +181,7 @@ export class MemoryLink implements Link {
   }
 }
 
-/** Two joined links, for sessions that are made by hand. */
+/** Creates two connected links, for tests that construct sessions directly. */
 export function memoryPair(world: MemoryRuntime, left: LinkEvents, right: LinkEvents): [MemoryLink, MemoryLink] {
   const pair: [MemoryLink, MemoryLink] = [new MemoryLink(world, 'left', left), new MemoryLink(world, 'right', right)];
   pair[0].peer = pair[1];
@@ -188,15 +189,15 @@ export function memoryPair(world: MemoryRuntime, left: LinkEvents, right: LinkEv
   return pair;
 }
 
-interface Dialled {
+interface OutgoingLink {
   readonly link: MemoryLink;
   readonly address: string;
 }
 
-/** Addresses of a world. A dialled link comes up as soon as somebody listens at its address. */
+/** An in-memory transport. An outgoing link connects as soon as a listener exists at its address. */
 export class MemoryNetwork implements Transport {
   private readonly listeners = new Map<string, LinkEvents>();
-  private dialled: Dialled[] = [];
+  private outgoing: OutgoingLink[] = [];
 
   constructor(private readonly world: MemoryRuntime) {}
 
@@ -206,7 +207,7 @@ export class MemoryNetwork implements Transport {
     for (const { link } of this.at(address)) this.connect(link, address);
     const close = async () => {
       this.listeners.delete(address);
-      // what was sent before still arrives
+      // Cut the connections later, so that batches already sent still arrive.
       this.world.later(() => this.cut(address));
     };
     return { address, close };
@@ -214,15 +215,15 @@ export class MemoryNetwork implements Transport {
 
   dial(address: string, events: LinkEvents): Link {
     const link = new MemoryLink(this.world, address, events);
-    this.dialled.push({ link, address });
+    this.outgoing.push({ link, address });
     if (this.listeners.has(address)) this.connect(link, address);
     return link;
   }
 
-  /** Transports are closed by those who own them; a network has nothing to give back. */
+  /** Does nothing, because an in-memory network holds no resources. */
   async close(): Promise<void> {}
 
-  /** Breaks all connections to the address: what is under way is lost. They stay down until `restore`. */
+  /** Breaks all connections to an address and drops the batches in flight. The links stay down until `restore`. */
   cut(address: string): void {
     for (const { link } of this.at(address)) link.cut();
   }
@@ -232,19 +233,19 @@ export class MemoryNetwork implements Transport {
     for (const { link } of this.at(address)) if (link.peer === undefined) this.connect(link, address);
   }
 
-  /** The process that listens there is gone, without having closed anything. */
+  /** Removes a listener without closing its connections, as if its process had crashed. */
   forget(address: string): void {
     this.listeners.delete(address);
   }
 
-  /** The dialling ends at the address. */
+  /** Returns the client ends of the connections to an address. */
   links(address: string): MemoryLink[] {
     return this.at(address).map(({ link }) => link);
   }
 
-  private at(address: string): Dialled[] {
-    this.dialled = this.dialled.filter(({ link }) => !link.closed);
-    return this.dialled.filter((entry) => entry.address === address);
+  private at(address: string): OutgoingLink[] {
+    this.outgoing = this.outgoing.filter(({ link }) => !link.closed);
+    return this.outgoing.filter((entry) => entry.address === address);
   }
 
   private connect(link: MemoryLink, address: string): void {

@@ -30,7 +30,7 @@ import { SimulatedDisk } from './simulated-store.js';
 
 export const CODE = 4001;
 
-/** A message as a consumer of the engine got it. */
+/** A message that a consumer has received from the queue engine. */
 export interface Got {
   readonly sequence: number;
   readonly body: string;
@@ -38,7 +38,7 @@ export interface Got {
   readonly redelivered: boolean;
 }
 
-/** A consumer of the engine: notes what it gets. */
+/** A queue engine consumer that records its deliveries. */
 export class TestConsumer {
   readonly got: Got[] = [];
   readonly lost: { count: number; first: number; last: number; reason: string }[] = [];
@@ -70,14 +70,17 @@ export class TestConsumer {
     return this.got.map(({ sequence }) => sequence);
   }
 
-  /** Ranges that were taken back from it. */
+  /** Sequence ranges that the engine has recalled from this consumer. */
   readonly recalled: Range[] = [];
 
   take(): Got[] {
     return this.got.splice(0);
   }
 
-  /** Acknowledges; resolves with how many of them it did not hold, once that is stored. */
+  /**
+   * Acknowledges a range. Once the acknowledgement is stored, resolves with the number of messages that the consumer
+   * did not hold.
+   */
   ack(first: number, last = first): Promise<number> {
     return new Promise((resolve) => {
       this.member.ack([{ first, last }], (failed) => resolve(sum(failed)));
@@ -93,7 +96,7 @@ function sum(ranges: readonly { first: number; last: number }[]): number {
   return ranges.reduce((total, { first, last }) => total + last - first + 1, 0);
 }
 
-/** What became of publishes: sequences by number, or the refusal. */
+/** Records the outcome of each publish by its number: a sequence number or a refusal. */
 export class Confirms implements Confirm {
   readonly sequences = new Map<number, number>();
   readonly refusals = new Map<number, PublishRefusal>();
@@ -107,7 +110,7 @@ export class Confirms implements Confirm {
   }
 }
 
-/** The queue engine without a dispatcher, on a virtual clock and a disk that survives it. */
+/** The queue engine without a dispatcher, on a virtual clock and a simulated disk that survives crashes. */
 export class MemoryQueueEngine {
   readonly world = new MemoryRuntime();
   readonly disk = new SimulatedDisk(this.world.random, (ms, run) => {
@@ -115,13 +118,13 @@ export class MemoryQueueEngine {
     this.world.timers.start(new Timer({ onTimer: () => (life === this.life ? run() : undefined) }), Math.ceil(ms));
   });
   date = 1_700_000_000_000;
-  /** Where the machine tells none, a restart goes by the date. */
+  /** Simulated system uptime. If undefined, the engine uses the wall clock to measure downtime. */
   uptime: Uptime | undefined = undefined;
   queues!: Queues;
   declarations: QueueOptions[] = [];
-  /** Puts messages of AMQP clients into native words. */
+  /** Converts AMQP messages to the native message format. */
   readNative: NativeReader | undefined = undefined;
-  /** Hears what is logged as an error or for information. */
+  /** Callback for every log message at level info or higher. */
   say: (text: string) => void = () => {};
   private life = 0;
   private number = 1;
@@ -161,7 +164,7 @@ export class MemoryQueueEngine {
     await this.settle();
   }
 
-  /** The process dies without a word and another one begins. */
+  /** Simulates a crash and a restart of the engine. */
   async crash(): Promise<void> {
     this.life++;
     this.disk.crash();
@@ -197,7 +200,7 @@ export class MemoryQueueEngine {
     );
   }
 
-  /** Publishes and waits until it is stored. */
+  /** Publishes messages and waits until they are stored. */
   async store(...bodies: string[]): Promise<Confirms> {
     const confirms = new Confirms();
     this.publish(bodies, this.number, confirms, `one-${this.life}`);
@@ -231,7 +234,7 @@ export class MemoryQueueEngine {
     return consumer;
   }
 
-  /** Bytes of the records with such keys that each commit from now on writes. */
+  /** Returns an array that receives, for each later commit, the bytes written to records whose key matches `keys`. */
   recordSizes(keys = /./): number[] {
     const sizes: number[] = [];
     const store = this.queues.store!;
@@ -245,7 +248,7 @@ export class MemoryQueueEngine {
     return sizes;
   }
 
-  /** Lets the clock run until nothing waits for the disk. */
+  /** Advances the virtual clock until pending disk operations have completed. */
   async settle(): Promise<void> {
     for (let round = 0; round < 6; round++) {
       await this.world.settle();
@@ -259,7 +262,7 @@ export class MemoryQueueEngine {
   }
 }
 
-/** `X` matches bodies that contain X; `!` does not compile. */
+/** Compiles a fake filter: `X` matches bodies that contain the character X, and `!` fails to compile. */
 function testFilter(text: string): MessageFilter {
   if (text === '!') throw new Error('no filter');
   const wanted = new TextEncoder().encode(text)[0]!;

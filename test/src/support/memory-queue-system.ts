@@ -1,10 +1,10 @@
-import type { Consumption, QueueMessage } from '@trunkline/subscriber/core';
+import type { Consumer, QueueMessage } from '@trunkline/subscriber/core';
 import { MemorySystem } from './memory-system.js';
 
 export const QUEUE = 4001;
 export const DEAD = 4002;
 
-/** A dispatcher with a queue on a simulated disk, and real SDKs, in memory. */
+/** Starts an in-memory system with a queue on a simulated disk and a dead letter queue in memory. */
 export async function startQueueSystem(options: object = {}, services: object[] = []): Promise<MemorySystem> {
   return MemorySystem.start(
     [{ code: QUEUE, kind: 'queue', ...options }, { code: DEAD, kind: 'queue', storage: 'memory' }, ...services],
@@ -12,12 +12,12 @@ export async function startQueueSystem(options: object = {}, services: object[] 
   );
 }
 
-/** Lets the disk do what it has to. */
+/** Advances the virtual clock until pending disk operations have completed. */
 export async function stored(system: MemorySystem): Promise<void> {
   for (let round = 0; round < 8; round++) await system.advance(3);
 }
 
-/** Runs something that waits for the disk. */
+/** Awaits a promise that depends on the simulated disk, advancing the virtual clock meanwhile. */
 export async function settled<T>(system: MemorySystem, promise: Promise<T>): Promise<T> {
   const guarded = promise.then(
     (value) => ({ value }),
@@ -33,12 +33,12 @@ export function texts(messages: readonly QueueMessage[]): string[] {
   return messages.map((message) => `${message.text()}${message.redelivered ? `:${message.deliveries}` : ''}`);
 }
 
-/** What a consumption says beside its messages. */
-export function events(consumption: Consumption): string[] {
+/** Records a consumer's state, gap, end and error events as strings. */
+export function events(consumer: Consumer): string[] {
   const lines: string[] = [];
-  consumption.on('state', (state) => lines.push(state));
-  consumption.on('gap', ({ count, reason }) => lines.push(`gap ${count} ${reason}`));
-  consumption.on('end', ({ code }) => lines.push(`end ${code}`));
-  consumption.on('error', ({ code }) => lines.push(`error ${code}`));
+  consumer.on('state', (state) => lines.push(state));
+  consumer.on('gap', ({ count, reason }) => lines.push(`gap ${count} ${reason}`));
+  consumer.on('end', ({ code }) => lines.push(`end ${code}`));
+  consumer.on('error', ({ code }) => lines.push(`error ${code}`));
   return lines;
 }

@@ -3,15 +3,15 @@ import type { Log, SessionLimits } from '@trunkline/proto';
 import { configure, noHandlers, RawPeer } from './memory-dispatcher.js';
 import { MemoryNetwork, MemoryRuntime } from './memory-link.js';
 
-/** An entry of `providers` that is the dispatcher at an address. */
+/** Returns a `providers` entry that relays from the dispatcher at an address. */
 export const relayTo = (address: string, more: object = {}) => ({ address, kind: 'dispatcher', ...more });
 
-/** Dispatchers that ask each other, in a world without sockets and with a clock of its own. */
+/** Dispatchers that relay to each other on an in-memory network with a virtual clock. */
 export class MemoryRelays {
   readonly world = new MemoryRuntime();
   readonly network = new MemoryNetwork(this.world);
   readonly dispatchers = new Map<string, Dispatcher>();
-  /** Errors that they logged, by address. */
+  /** Logged errors, by dispatcher address. */
   readonly errors = new Map<string, string[]>();
 
   async start(address: string, services: object[], more: object = {}): Promise<Dispatcher> {
@@ -34,13 +34,13 @@ export class MemoryRelays {
     return { debug: ignore, info: ignore, warn: ignore, error };
   }
 
-  /** Applies another table. */
+  /** Reloads a dispatcher with a new configuration. */
   async reload(address: string, services: object[], more: object = {}): Promise<void> {
     this.dispatchers.get(address)!.reload(configure(services, { listen: [address], ...more }), noHandlers);
     await this.settle();
   }
 
-  /** The process at the address dies without a word. It must not have dialled anybody. */
+  /** Simulates a crash of the dispatcher at an address. That dispatcher must have no outgoing connections. */
   async kill(address: string): Promise<void> {
     this.network.cut(address);
     this.network.forget(address);

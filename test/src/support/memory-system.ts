@@ -15,25 +15,27 @@ import { Client, type Subscription } from '@trunkline/subscriber/core';
 import { ADDRESS, MemoryDispatcher } from './memory-dispatcher.js';
 import type { MemoryLink } from './memory-link.js';
 
-/** Where the dispatcher listens, and where a static provider does. */
+/** Address of the dispatcher. `BACK` is the address of a static provider. */
 export const FRONT = ADDRESS;
 export const BACK = 'tcp://127.0.0.1:7500';
 
-/** A message as it was sent; `from` is the dialling end's address, or `from <address>` for the end that accepted. */
+/**
+ * A sent protocol message. `from` is the address for the connecting side, or `from <address>` for the accepting side.
+ */
 export interface Sent {
   readonly from: string;
   readonly type: string;
   readonly code: number;
 }
 
-/** The real dispatcher core and both real SDK cores in a world in memory with a virtual clock. */
+/** The real dispatcher core and both SDK cores on an in-memory network with a virtual clock. */
 export class MemorySystem {
-  /** Every message that was put on any link. */
+  /** Every message sent on any link. */
   readonly wire: Sent[] = [];
 
   private constructor(readonly made: MemoryDispatcher) {
     made.world.tap = (from, batch) => {
-      // a batch made to be wrong ends the walk
+      // Stop at the first invalid header, because some tests send malformed batches.
       for (let at = 0; headerFault(batch, at, batch.length, 2 ** 31) === undefined; at += readU32(batch, at)) {
         this.wire.push({ from, type: typeName(batch[at + OFFSET.type]!), code: readU32(batch, at + OFFSET.code) });
       }
@@ -44,7 +46,7 @@ export class MemorySystem {
     return new MemorySystem(await MemoryDispatcher.start(services, more, handlers));
   }
 
-  /** How many messages of a type (and code) were sent from an end. */
+  /** Counts the messages of a type, and optionally of a service code, that one side has sent. */
   sent(from: string, type: string, code?: number): number {
     return this.wire.filter(
       (each) => each.from === from && each.type === type && (code === undefined || each.code === code),
@@ -65,21 +67,24 @@ export class MemorySystem {
     return new Client(this.dial(limits));
   }
 
-  /** A provider that dials in. */
+  /** Creates a provider that connects to the dispatcher. */
   provider(): Provider {
     const provider = new Provider();
     provider.attach(this.dial());
     return provider;
   }
 
-  /** A provider at a static address. */
+  /** Creates a provider that listens at a static address. */
   async bind(address: string): Promise<Provider> {
     const provider = new Provider();
     await this.made.network.listen(address, provider.host(this.made.world.context()));
     return provider;
   }
 
-  /** The process behind a connection dies; `told`: its connection breaks, otherwise it is only silent from now on. */
+  /**
+   * Simulates the crash of a client process. If `told` is true the connection breaks, and otherwise the connection goes
+   * silent.
+   */
   kill(connection: Connection, told = true): void {
     const link = connection.session?.link as MemoryLink | undefined;
     if (link !== undefined) {
@@ -89,7 +94,7 @@ export class MemorySystem {
     void connection.close();
   }
 
-  /** The process at a static address dies. */
+  /** Simulates the crash of a static provider. */
   async killAt(address: string, provider: Provider): Promise<void> {
     this.made.network.cut(address);
     this.made.network.forget(address);
@@ -105,7 +110,7 @@ export class MemorySystem {
     return this.made.advance(ms);
   }
 
-  /** A pause on the virtual clock. */
+  /** Waits for `ms` on the virtual clock. */
   sleep(ms: number): Promise<void> {
     return new Promise((resolve) => {
       this.made.world.timers.start(new Timer({ onTimer: () => resolve() }), ms);
@@ -113,7 +118,7 @@ export class MemorySystem {
   }
 }
 
-/** What a subscription says, as short texts in order: states, gaps, ends, errors and the texts of its messages. */
+/** Records a subscription's states, gaps, ends, errors and message bodies as strings, in order. */
 export function record(subscription: Subscription): string[] {
   const lines: string[] = [];
   subscription.on('status', ({ state }) => lines.push(state));

@@ -8,7 +8,7 @@ import { SERVER_PATH } from './requirements.js';
 
 const HERE = { ip: '127.0.0.1', program: 'nats-server' };
 
-/** A nats-server with JetStream on a free port, whose store is in a folder of its own. */
+/** A nats-server process with JetStream, on a free port and with a temporary store folder. */
 export class NatsServer implements AsyncDisposable {
   private readonly folder = mkdtempSync(join(tmpdir(), 'trunkline-nats-'));
   private readonly file = join(this.folder, 'nats.conf');
@@ -19,7 +19,7 @@ export class NatsServer implements AsyncDisposable {
     private readonly host: typeof HERE,
   ) {}
 
-  /** @param more further lines of its configuration */
+  /** @param more Additional lines for the server's configuration file. */
   static async start(more = '', port?: number, host = HERE): Promise<NatsServer> {
     const server = new NatsServer(port ?? (await freePort()), host);
     const store = `jetstream { store_dir: "${join(server.folder, 'store')}", max_file_store: 100MB }`;
@@ -37,7 +37,7 @@ export class NatsServer implements AsyncDisposable {
     return `nats://${this.host.ip}:${this.port}`;
   }
 
-  /** Starts it again, after `kill`. */
+  /** Starts the server process, also again after `kill`. */
   async start(): Promise<void> {
     const options = {
       env: { ...process.env, PATH: SERVER_PATH },
@@ -53,7 +53,7 @@ export class NatsServer implements AsyncDisposable {
     this.running = undefined;
   }
 
-  /** It answers nothing, and its connections stand. */
+  /** Pauses or resumes the server. A paused server keeps its connections open but does not respond. */
   freeze(frozen: boolean): void {
     this.running?.child.kill(frozen ? 'SIGSTOP' : 'SIGCONT');
   }

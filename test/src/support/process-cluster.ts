@@ -17,66 +17,66 @@ export interface NodeRow {
   readonly differs: boolean;
 }
 
-interface ClusterWorldOptions {
+interface ProcessClusterOptions {
   readonly nodes?: readonly string[];
   readonly service?: Partial<ConfigurationInput['services'][number]>;
   readonly cluster?: Partial<ClusterInput>;
-  /** Further parts of each node's configuration; its services come behind the one that the provider has. */
+  /** Additional configuration for every node. Its services are added after the default provider's service. */
   readonly more?: Partial<Omit<ConfigurationInput, 'listen'>>;
-  /** The provider responds so often, ms. */
+  /** Interval between the provider's responses, in milliseconds. */
   readonly every?: number;
-  /** Nodes reach each other without NATS, too. */
+  /** Whether nodes connect to each other directly instead of through NATS. */
   readonly direct?: boolean;
-  /** A server that is there; otherwise there is one of its own. */
+  /** An existing NATS server to use. By default, the cluster starts a server. */
   readonly nats?: NatsServer;
 }
 
-/** On a busy machine several dispatchers take their time, ms. */
+/** Timeout for cluster tests, in milliseconds. Several dispatchers on a busy machine are slow. */
 export const LIMIT = 60_000;
-/** Parts of what would be its own that a node has when it has joined. */
-const WHOLE_SHARE = 8;
+/** Value of a lease's `share` once the node has fully joined. */
+const FULL_SHARE = 8;
 
-/** Dispatchers with one NATS server and one provider that all of them dial, each in a process of its own. */
+/** Dispatcher processes that form a cluster, with one NATS server and one static provider that all nodes use. */
 export class ProcessCluster implements AsyncDisposable {
   readonly nodes = new Map<string, ProcessSystem>();
   provider!: ProviderProcess;
-  /** Reads the leases, and has none. */
+  /** Lease store client that reads the leases without holding a lease. */
   private readonly observer: TestMember;
 
   private constructor(
     readonly nats: NatsServer,
     private readonly bind: string,
-    private readonly options: ClusterWorldOptions,
+    private readonly options: ProcessClusterOptions,
   ) {
     this.observer = new TestMember(nats, 'observer');
   }
 
-  static async start(options: ClusterWorldOptions = {}): Promise<ProcessCluster> {
-    const world = new ProcessCluster(
+  static async start(options: ProcessClusterOptions = {}): Promise<ProcessCluster> {
+    const system = new ProcessCluster(
       options.nats ?? (await NatsServer.start()),
       `tcp://127.0.0.1:${await freePort()}`,
       options,
     );
     try {
       const names = options.nodes ?? ['a', 'b', 'c'];
-      await Promise.all(names.map((node) => world.add(node)));
-      world.provider = await world
+      await Promise.all(names.map((node) => system.add(node)));
+      system.provider = await system
         .node(names[0]!)
-        .provider({ 1: { every: options.every ?? 20 } }, { bind: world.bind, limits: {} });
-      await world.settled();
+        .provider({ 1: { every: options.every ?? 20 } }, { bind: system.bind, limits: {} });
+      await system.settled();
     } catch (error) {
-      await world[Symbol.asyncDispose]();
+      await system[Symbol.asyncDispose]();
       throw error;
     }
-    return world;
+    return system;
   }
 
-  /** Starts one more node. */
+  /** Starts an additional node. */
   async add(node: string, more: Partial<ClusterInput> = {}): Promise<ProcessSystem> {
     const address = `tcp://127.0.0.1:${await freePort()}`;
     const { service, cluster, direct } = this.options;
-    const world = await ProcessSystem.start({
-      // heartbeat and lease are the defaults: with shorter ones a node on a busy machine is taken for lost
+    const system = await ProcessSystem.start({
+      // Use the default heartbeat and lease. With shorter values, nodes on a busy machine are considered lost.
       session: {},
       ...this.options.more,
       listen: [address],
@@ -93,54 +93,63 @@ export class ProcessCluster implements AsyncDisposable {
         ...(this.options.more?.services ?? []),
       ],
     });
-    this.nodes.set(node, world);
-    return world;
+    this.nodes.set(node, system);
+    return system;
   }
 
   node(name: string): ProcessSystem {
     return this.nodes.get(name)!;
   }
 
-  /** Of all nodes, this one first. */
+  /** Returns the addresses of all nodes, starting with the node `first`. */
   addresses(first: string): string[] {
     return [...new Set([first, ...[...this.nodes.keys()].sort()])].map((name) => this.node(name).address);
   }
 
-  /** The members, as a node sees them. */
+  /** Returns the current cluster members as one node sees them. */
   async view(name: string): Promise<readonly NodeRow[]> {
     const rows = await this.node(name).list<NodeRow>('nodes');
     return rows.filter(({ state }) => state !== 'left' && state !== 'lost').sort((a, b) => (a.node < b.node ? -1 : 1));
   }
 
-  /** Waits until exactly these nodes see each other, and each hears the provider and has its whole part. */
+  /**
+   * Waits until exactly the named nodes see each other, reach the provider, and own their full share of the streams.
+   */
   async settled(names = [...this.nodes.keys()]): Promise<void> {
     const { leases } = this.observer;
-    const isWhole = (name: string) => {
+    const hasJoined = (name: string) => {
       const { lease } = leases.get(name) ?? {};
-      return lease?.share === WHOLE_SHARE && lease.codes.length > 0 && lease.silent.length === 0;
+      return lease?.share === FULL_SHARE && lease.codes.length > 0 && lease.silent.length === 0;
     };
     const agrees = async (name: string) => {
       const nodes = await this.view(name);
       return nodes.length === names.length && nodes.every(({ state, behind }) => state === 'up' && !behind);
     };
     const isSettled = async () =>
-      leases.size === names.length && names.every(isWhole) && (await Promise.all(names.map(agrees))).every(Boolean);
+      leases.size === names.length && names.every(hasJoined) && (await Promise.all(names.map(agrees))).every(Boolean);
     await until(isSettled, `${names} see each other`, LIMIT);
   }
 
-  /** Subscribes to requests 0 to `count` - 1 at a node, and waits until all are answered. */
+  /** Subscribes to `count` distinct streams on a node and waits until every stream delivers. */
   async subscribe(name: string, count: number): Promise<readonly Seen[]> {
     const client = await this.node(name).client();
     const seen = Array.from({ length: count }, (_, id) => watch(client.subscribe(1, { params: { id } })));
-    await flowing(seen, `all flow at ${name}`);
+    await flowing(seen, `all streams deliver on ${name}`);
     return seen;
   }
 
-  /** Waits until the provider is asked for so many requests, and checks that none was ever asked for twice at a time. */
+  /**
+   * Waits until the provider has `count` active subscriptions, and checks that no stream ever had two at once. Returns
+   * the total number of subscriptions started.
+   */
   async asked(count: number): Promise<number> {
-    await until(async () => (await this.provider.counts()).active === count, `${count} are asked for`, LIMIT);
+    await until(
+      async () => (await this.provider.counts()).active === count,
+      `the provider has ${count} subscriptions`,
+      LIMIT,
+    );
     const { startedCount, doubled } = await this.provider.report();
-    assert.deepEqual(doubled, [], 'asked for while they ran already');
+    assert.deepEqual(doubled, [], 'duplicate upstream subscriptions');
     return startedCount;
   }
 
@@ -151,12 +160,12 @@ export class ProcessCluster implements AsyncDisposable {
   }
 }
 
-/** Waits until each has got another message. */
+/** Waits until every subscription has received another message. */
 export async function flowing(seen: readonly Seen[], what: string): Promise<void> {
   const before = seen.map(({ count }) => count);
   await until(() => seen.every(({ count }, index) => count > before[index]!), what, LIMIT);
 }
 
-/** How many were told that they are stale. */
+/** Counts the subscriptions that have been stale at some point. */
 export const staleOf = (seen: readonly Seen[]): number =>
   seen.filter(({ statuses }) => statuses.some((status) => status.startsWith('stale'))).length;

@@ -10,13 +10,16 @@ import { Child, type ChildOptions } from './processes/child.js';
 import type { Behaviour, OpenOptions, ProviderReport } from './processes/provider-process.js';
 import { until } from './wait.js';
 
-/** Below the ports that the system gives to outgoing connections: a dialler can meet nobody there but a listener. */
+/**
+ * First port for test listeners. The range lies below the ephemeral ports, so that it cannot collide with outgoing
+ * connections.
+ */
 const FIRST_PORT = 10_000;
 const PORTS = 20_000;
-/** On a busy machine the start of a process alone takes seconds, ms. */
+/** Timeout for starting a process, in milliseconds. On a busy machine, startup takes seconds. */
 const START_LIMIT = 60_000;
 
-/** Comes back soon after a restart, so that tests need not wait for the pause that a process would make. */
+/** Returns a transport with a short reconnect backoff, so that tests recover quickly from restarts. */
 export const quickTransport = () => new ZmtpTransport({ reconnectMs: 50, reconnectMaxMs: 150 });
 
 export async function freePort(): Promise<number> {
@@ -61,7 +64,7 @@ export interface SessionView {
   readonly faults: Record<string, number>;
 }
 
-/** A provider process and what the test asks of it. */
+/** A provider in a child process that the test controls. */
 export class ProviderProcess extends Child {
   constructor(options: ChildOptions = {}) {
     super('./provider-process.js', [], options);
@@ -76,7 +79,7 @@ export class ProviderProcess extends Child {
   }
 }
 
-/** One dispatcher process with its file, and everything that a test starts around it; all of it goes with the test. */
+/** A dispatcher process with its configuration file, clients and child processes. Disposing stops all of them. */
 export class ProcessSystem implements AsyncDisposable {
   dispatcher!: Child;
   readonly folder = mkdtempSync(join(tmpdir(), 'trunkline-'));
@@ -95,21 +98,21 @@ export class ProcessSystem implements AsyncDisposable {
     options: { running?: boolean } = {},
   ): Promise<ProcessSystem> {
     const address = configuration.listen?.[0] ?? `tcp://127.0.0.1:${await freePort()}`;
-    const world = new ProcessSystem(address, {
+    const system = new ProcessSystem(address, {
       session: { heartbeat: '500ms' },
       drain: '1s',
       ...configuration,
       listen: [...(configuration.listen ?? [address])],
     } as ConfigurationInput);
-    world.write();
-    if (options.running === false) return world;
+    system.write();
+    if (options.running === false) return system;
     try {
-      await world.startDispatcher();
+      await system.startDispatcher();
     } catch (error) {
-      await world[Symbol.asyncDispose]();
+      await system[Symbol.asyncDispose]();
       throw error;
     }
-    return world;
+    return system;
   }
 
   write(configuration = this.configuration): void {
@@ -123,20 +126,20 @@ export class ProcessSystem implements AsyncDisposable {
     return this.dispatcher;
   }
 
-  /** One more dispatcher with the same file; it may or may not come up. */
+  /** Starts an additional dispatcher process with the same configuration file, without waiting for its startup. */
   spawnDispatcher(options: ChildOptions = {}): Child {
     const child = new Child('./daemon-process.js', [this.file], { coverage: true, ...options });
     this.children.push(child);
     return child;
   }
 
-  /** kill -9, and a new process with the same file. */
+  /** Kills the dispatcher with SIGKILL and starts a new process with the same configuration file. */
   async restartDispatcher(): Promise<void> {
     await this.dispatcher.kill();
     await this.startDispatcher();
   }
 
-  /** What the dispatcher logged under this message, parsed. */
+  /** Returns the dispatcher's parsed log lines that have the given message. */
   logs(message: string, child = this.dispatcher): Record<string, unknown>[] {
     const lines = child.stderr.split('\n').filter((line) => line.includes(message));
     return lines.map((line) => JSON.parse(line)).filter((line) => line.msg === message);
@@ -145,7 +148,7 @@ export class ProcessSystem implements AsyncDisposable {
   async logged(message: string, times = 1, child = this.dispatcher): Promise<void> {
     await until(
       () => {
-        if (child.exit !== undefined) throw new Error(`the dispatcher ended: ${child.stderr}`);
+        if (child.exit !== undefined) throw new Error(`the dispatcher exited: ${child.stderr}`);
         return this.logs(message, child).length >= times;
       },
       `the dispatcher logs "${message}"`,
@@ -153,7 +156,7 @@ export class ProcessSystem implements AsyncDisposable {
     );
   }
 
-  /** Resident memory of a process, bytes. */
+  /** Returns the resident memory of a process in bytes. Works only on Linux. */
   rss(child: Child = this.dispatcher): number {
     const [, kilobytes] = /VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${child.pid}/status`, 'utf8'))!;
     return Number(kilobytes) * 1024;
@@ -169,7 +172,7 @@ export class ProcessSystem implements AsyncDisposable {
     return client;
   }
 
-  /** Publishes from this process; closed with the world at the latest. */
+  /** Connects a publisher in the test process. The publisher is closed when the system is disposed. */
   async publisher(
     options: Parameters<typeof publish>[1] = {},
     address: string | string[] = this.address,
@@ -186,7 +189,10 @@ export class ProcessSystem implements AsyncDisposable {
     return child;
   }
 
-  /** A provider process with these services; it dials in unless told otherwise. */
+  /**
+   * Starts a provider process for the given services. The provider connects to the dispatcher unless `options.bind` is
+   * set.
+   */
   async provider(services: Record<number, Behaviour>, options: OpenOptions = {}): Promise<ProviderProcess> {
     const provider = new ProviderProcess();
     this.children.push(provider);
@@ -205,8 +211,6 @@ export class ProcessSystem implements AsyncDisposable {
     return subscriber;
   }
 
-  // ---- what the dispatcher shows of itself ----
-
   private show<T>(view: string): Promise<T> {
     return this.ask<T>({ show: view, limit: 10_000 });
   }
@@ -221,7 +225,7 @@ export class ProcessSystem implements AsyncDisposable {
     return this.show<Status>('status');
   }
 
-  /** The rows of a view that is a list. */
+  /** Returns the rows of an admin list view. */
   async list<T>(view: string): Promise<readonly T[]> {
     return (await this.show<{ items: T[] }>(view)).items;
   }
@@ -230,13 +234,13 @@ export class ProcessSystem implements AsyncDisposable {
     return this.list<StreamView>('streams');
   }
 
-  /** All but the one that asks. */
+  /** Returns all sessions except the session of the admin client. */
   async sessions(): Promise<readonly SessionView[]> {
     const { items } = await this.show<{ items: SessionView[] }>('sessions');
     return items.filter(({ name }) => name !== 'admin');
   }
 
-  /** Waits until nothing is left of any subscription (rule 12). */
+  /** Waits until the dispatcher has removed all streams, line IDs and filters (rule 12). */
   async empty(): Promise<void> {
     await until(async () => {
       const { streams, lines, filters } = await this.status();
@@ -252,8 +256,8 @@ export class ProcessSystem implements AsyncDisposable {
   }
 }
 
-/** Waits until the subscription has got another message. */
-export async function flows(seen: { readonly count: number }, what = 'messages flow'): Promise<void> {
+/** Waits until a subscription has received another message. */
+export async function flows(seen: { readonly count: number }, what = 'another message arrives'): Promise<void> {
   const before = seen.count;
   await until(() => seen.count > before, what);
 }

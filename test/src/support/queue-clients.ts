@@ -5,7 +5,7 @@ import type { MemorySystem } from './memory-system.js';
 
 export { QUEUE, settled, startQueueSystem, stored, texts } from './memory-queue-system.js';
 
-/** Items `1` to `count`, stored. */
+/** Publishes the messages `1` to `count` and waits until they are stored. */
 export async function items(system: MemorySystem, provider: Provider, count: number): Promise<void> {
   await settled(
     system,
@@ -16,7 +16,7 @@ export async function items(system: MemorySystem, provider: Provider, count: num
   );
 }
 
-/** A consumer in a process of its own that acknowledges nothing by itself. */
+/** Starts a consumer with manual acknowledgements on a separate connection. */
 export async function member(system: MemorySystem, options: ConsumeOptions = {}) {
   const client = system.client();
   const got: QueueMessage[] = [];

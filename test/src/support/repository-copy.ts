@@ -5,7 +5,7 @@ import type { TestContext } from 'node:test';
 import { temporaryFolder } from './cli-daemon.js';
 import { repository } from './command.js';
 
-/** The files of this repository as they are now, committed or not, in a folder of their own. */
+/** Copies the working tree, including uncommitted files, into a temporary folder. */
 export function copyRepository(context: TestContext): string {
   const folder = temporaryFolder(context);
   const listed = execFileSync(
@@ -22,7 +22,7 @@ export function copyRepository(context: TestContext): string {
   return folder;
 }
 
-/** Makes a repository of the folder; returns its address for npm. */
+/** Turns a folder into a git repository and returns its URL for `npm install`. */
 export function gitAddressOf(folder: string): string {
   const git = (...args: string[]) =>
     execFileSync('git', ['-c', 'user.name=test', '-c', 'user.email=test@localhost', ...args], { cwd: folder });

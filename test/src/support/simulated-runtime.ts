@@ -10,7 +10,7 @@ import {
 } from '@trunkline/proto';
 import { SeededRandom } from './memory-link.js';
 
-/** A broken rule, with what is needed to see it again. */
+/** A violation of a protocol rule, detected by a checker. */
 export class Violation extends Error {
   constructor(
     readonly checker: string,
@@ -21,11 +21,11 @@ export class Violation extends Error {
   }
 }
 
-/** Repeatable choices. */
+/** Seeded random choices. */
 export class Dice extends SeededRandom {
-  /** An integer, `least`..`most`. */
-  between(least: number, most: number): number {
-    return least + Math.floor(this.next() * (most - least + 1));
+  /** Returns a random integer within the inclusive bounds. */
+  between(min: number, max: number): number {
+    return min + Math.floor(this.next() * (max - min + 1));
   }
 
   chance(probability: number): boolean {
@@ -37,8 +37,8 @@ export class Dice extends SeededRandom {
   }
 
   /**
-   * Two or more items in any order. `sort` with a comparison by chance would throw the dice differently on each version of
-   * Node. Seeds that tests name depend on these very throws.
+   * Shuffles two or more items. Do not change the algorithm, because the seeds that tests name depend on this exact
+   * sequence of random draws. `sort` with a random comparator would draw differently on each Node.js version.
    */
   shuffle<T>(items: readonly T[]): T[] {
     const reversed = this.chance(0.5);
@@ -58,7 +58,7 @@ export class Dice extends SeededRandom {
     return result;
   }
 
-  /** Each item with the given chance, at least one of them. */
+  /** Selects each item with the given probability, and always selects at least one item. */
   some<T>(items: readonly T[], probability: number): T[] {
     const chosen = items.filter(() => this.chance(probability));
     return chosen.length > 0 ? chosen : [this.pick(items)];
@@ -72,27 +72,27 @@ interface Event {
   readonly run: () => void;
 }
 
-/** Turns of the microtask queue after each event: the longest chain of promises in the SDKs is shorter. */
-const TURNS = 6;
-/** How often messages begin to be expensive. */
-const DEAR = 1 / 200;
+/** Number of microtask rounds to run after each event. The longest promise chain in the SDKs is shorter. */
+const MICROTASK_ROUNDS = 6;
+/** Probability that a message starts a run of expensive messages. */
+const EXPENSIVE_RUN_CHANCE = 1 / 200;
 
-/** Time, and all that happens in it, one event after the other. */
+/** The simulator's virtual clock and event queue. Events run one at a time in a deterministic order. */
 export class SimulatedRuntime {
   now = 1000;
   events = 0;
-  /** The first thing that went wrong; the run stops at it. */
+  /** The first error, which stops the run. */
   failure: unknown;
-  /** Printed when somebody replays a seed. */
+  /** Receives the trace lines when a seed is replayed with tracing. */
   print: ((line: string) => void) | undefined;
   afterStep: (process: SimProcess) => void = () => {};
   readonly clock: Clock = { now: () => this.now };
   readonly dice: Dice;
   readonly processes = new Set<SimProcess>();
-  /** Whether handling messages takes time, now and then. */
+  /** Whether handling a message occasionally consumes virtual time. */
   expensive = false;
-  private dearLeft = 0;
-  /** When the event began that is handled now: time may pass within it, before a checker sees what happened. */
+  private expensiveLeft = 0;
+  /** Start time of the current event. The clock can advance within an event before a checker runs. */
   stepBegan = 0;
   private readonly heap: Event[] = [];
   private order = 0;
@@ -103,7 +103,7 @@ export class SimulatedRuntime {
     this.dice = new Dice(Math.imul(seed, 0x9e3779b1) ^ 0x5bd1e995);
   }
 
-  /** What happened so far, as one number: equal for equal seeds. */
+  /** Hash of the trace so far. Runs with the same seed have the same fingerprint. */
   get fingerprint(): string {
     return (this.hash >>> 0).toString(16).padStart(8, '0');
   }
@@ -119,22 +119,24 @@ export class SimulatedRuntime {
     this.failure ??= error;
   }
 
-  /** Messages are being handled: where that is expensive it is for some of them in a row, as it is with filters. */
+  /**
+   * Charges virtual CPU time for handling messages. Expensive messages come in runs, as they do with costly filters.
+   */
   spend(messages: number): void {
     if (!this.expensive) return;
     for (let count = 0; count < messages; count++) {
-      if (this.dearLeft === 0) {
-        if (this.dice.chance(DEAR)) this.dearLeft = this.dice.between(5, 25);
+      if (this.expensiveLeft === 0) {
+        if (this.dice.chance(EXPENSIVE_RUN_CHANCE)) this.expensiveLeft = this.dice.between(5, 25);
         continue;
       }
-      this.dearLeft--;
+      this.expensiveLeft--;
       this.now += this.dice.between(2, 25);
-      // nobody could do anything meanwhile
+      // No process could run while the clock advanced.
       for (const process of this.processes) process.awakeSince = this.now;
     }
   }
 
-  /** Runs something after `delay` ms; not at all if the process it belongs to is gone by then. */
+  /** Schedules a callback after `delay` ms. The callback is dropped if its process has died by then. */
   later(delay: number, run: () => void, process?: SimProcess): void {
     this.push({ at: this.now + delay, order: this.order++, process, run });
   }
@@ -143,7 +145,7 @@ export class SimulatedRuntime {
     this.deferred.push(run);
   }
 
-  /** Moves time on by at most `limit` ms, and stops earlier when `done` says so, asked every `every` ms. */
+  /** Advances the clock by at most `limit` ms, and checks every `every` ms whether `done` returns true. */
   async until(limit: number, every: number, done: () => boolean): Promise<boolean> {
     const end = this.now + limit;
     while (this.now < end) {
@@ -167,13 +169,13 @@ export class SimulatedRuntime {
       if (due > until) break;
       this.now = Math.max(this.now, due);
       this.events++;
-      await (process === undefined ? this.happen(this.pop()) : this.step(process, () => process.advance()));
+      await (process === undefined ? this.dispatch(this.pop()) : this.step(process, () => process.advance()));
     }
     if (this.failure !== undefined) throw this.failure;
     this.now = until;
   }
 
-  private happen({ process, run }: Event): Promise<void> | void {
+  private dispatch({ process, run }: Event): Promise<void> | void {
     if (process !== undefined && !process.alive) return;
     if (process?.paused) {
       process.backlog.push(run);
@@ -188,7 +190,7 @@ export class SimulatedRuntime {
       run();
       do {
         this.flush();
-        for (let turn = 0; turn < TURNS; turn++) await undefined;
+        for (let turn = 0; turn < MICROTASK_ROUNDS; turn++) await undefined;
       } while (this.deferred.length > 0);
       if (process?.alive) this.afterStep(process);
     } catch (error) {
@@ -204,7 +206,7 @@ export class SimulatedRuntime {
     }
   }
 
-  // ---- a binary heap by time, then by order ----
+  // The event queue is a binary heap, ordered by time and then by insertion order.
 
   private push(event: Event): void {
     const { heap } = this;
@@ -239,19 +241,19 @@ function earlier(left: Event, right: Event): boolean {
   return left.at === right.at ? left.order < right.order : left.at < right.at;
 }
 
-/** One life of one process: what a crash takes away is made anew for the next. */
+/** One incarnation of a simulated process. A restart creates a new instance. */
 export class SimProcess {
   alive = true;
   paused = false;
-  /** When it was last resumed. */
+  /** Time at which the process was last resumed. */
   awakeSince = 0;
-  /** When its timers want to be looked at. */
+  /** Deadline of the process's next timer. */
   due = Number.POSITIVE_INFINITY;
   readonly timers: Timers;
   readonly context: SessionContext;
-  /** What reached it while it was paused. */
+  /** Events that arrived while the process was paused. */
   readonly backlog: (() => void)[] = [];
-  /** Called when it dies, to take its connections with it. */
+  /** Callback that closes the process's connections when the process is killed. */
   onDeath: () => void = () => {};
 
   constructor(
@@ -290,7 +292,7 @@ export class SimProcess {
     this.timers.advance();
   }
 
-  /** SIGSTOP: nothing is received and no timer fires until `resume`. */
+  /** Simulates SIGSTOP: the process receives nothing and fires no timer until `resume`. */
   pause(): void {
     this.paused = true;
   }
@@ -302,7 +304,7 @@ export class SimProcess {
     for (const run of this.backlog.splice(0)) this.world.later(0, run, this);
   }
 
-  /** kill -9 */
+  /** Simulates kill -9. */
   kill(): void {
     if (!this.alive) return;
     this.alive = false;

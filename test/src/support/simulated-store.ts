@@ -9,13 +9,13 @@ import {
 } from '@trunkline/dispatcher/stores';
 import { type Random, TrunklineError } from '@trunkline/proto';
 
-/** How the disk behaves; may be changed at any time. */
+/** Latency and capacity of a simulated disk. Tests may change the values at any time. */
 export interface DiskBehaviour {
-  /** Time of one flush, milliseconds: anything between the two. */
-  flush: readonly [least: number, most: number];
-  /** Time of one read, milliseconds. */
-  read: readonly [least: number, most: number];
-  /** Bytes that fit. Commits that only trim, drop or write records always fit, as with the durable store. */
+  /** Range of the duration of one flush, in milliseconds. */
+  flush: readonly [min: number, max: number];
+  /** Range of the duration of one read, in milliseconds. */
+  read: readonly [min: number, max: number];
+  /** Capacity in bytes. As with the real store, a commit that appends no messages always fits. */
   capacity: number;
 }
 
@@ -26,7 +26,7 @@ interface Pending {
   readonly store: SimulatedStore;
 }
 
-/** Clones what the store was given, as a disk does: whoever goes on writing into its buffer changes nothing here. */
+/** Copies a commit, so that later changes to the caller's buffers do not affect the disk. */
 function frozen(commit: Commit): Commit {
   const put = new Map<string, Uint8Array | null>();
   for (const [key, value] of commit.put) put.set(key, value?.slice() ?? null);
@@ -35,8 +35,8 @@ function frozen(commit: Commit): Commit {
 }
 
 /**
- * A disk that outlives the processes that use it. What was flushed stays; at a crash, of the commits under way some
- * first ones may have reached it all the same, chosen by the random numbers. Commits are flushed one after the other.
+ * A simulated disk that survives process crashes. Commits are flushed in order. A crash keeps all flushed commits and a
+ * random prefix of the pending commits.
  */
 export class SimulatedDisk {
   readonly behaviour: DiskBehaviour = { flush: [0, 2], read: [0, 2], capacity: Number.POSITIVE_INFINITY };
@@ -47,21 +47,21 @@ export class SimulatedDisk {
   private holder: SimulatedStore | undefined;
   private readsToFail = 0;
   private commitsToFail = 0;
-  /** Commits that were answered, for checkers. */
+  /** Number of completed commits. */
   flushed = 0;
 
   constructor(
     private readonly random: Random,
-    /** Runs something later on the virtual clock. */
+    /** Schedules a callback on the virtual clock. */
     private readonly after: (milliseconds: number, run: () => void) => void,
   ) {}
 
-  /** The store as a process sees it, to be opened once. */
+  /** Returns a store for one process. The store can be opened once. */
   attach(): SimulatedStore {
     return new SimulatedStore(this);
   }
 
-  /** The process is gone, without a word: none of its promises settles any more. */
+  /** Simulates a crash of the process that holds the store. Pending operations never settle. */
   crash(): void {
     const reached = Math.floor(this.random.next() * (this.pending.length + 1));
     for (const { commit } of this.pending.slice(0, reached)) {
@@ -73,23 +73,23 @@ export class SimulatedDisk {
     this.holder = undefined;
   }
 
-  /** Somebody takes everything away while no process has it. */
+  /** Erases the disk. Call this only while no process holds the store. */
   wipe(): void {
     this.image = new MemoryImage();
   }
 
-  /** Marks sequences as unreadable, for now and for every later opening. */
+  /** Marks a range of sequence numbers as permanently unreadable. */
   damage(queue: number, first: number, last: number): void {
     const message = `queue ${queue}: messages ${first} to ${last} cannot be read`;
     this.damages.push({ queue, first, last, message });
   }
 
-  /** The next reads fail as if the device did. */
+  /** Makes the next `count` reads fail with an I/O error. */
   failReads(count: number): void {
     this.readsToFail = count;
   }
 
-  /** The next commits fail as if the device did. */
+  /** Makes the next `count` commits fail with an I/O error. */
   failCommits(count: number): void {
     this.commitsToFail = count;
   }
@@ -166,7 +166,7 @@ export class SimulatedDisk {
         this.flush();
         return;
       }
-      // whoever had not heard of the failure when it committed fails with it
+      // A failed commit also fails all commits that were queued behind it.
       const failed = this.pending;
       this.pending = [];
       for (const { reject } of failed) reject(fault);
@@ -194,14 +194,14 @@ export class SimulatedDisk {
     return size === 0 || this.image.bytes + size <= this.behaviour.capacity;
   }
 
-  private later([least, most]: readonly [number, number], store: SimulatedStore, run: () => void): void {
-    this.after(least + this.random.next() * (most - least), () => {
+  private later([min, max]: readonly [number, number], store: SimulatedStore, run: () => void): void {
+    this.after(min + this.random.next() * (max - min), () => {
       if (this.holder === store) run();
     });
   }
 }
 
-/** What one process holds of a simulated disk. */
+/** One process's handle to a simulated disk. */
 export class SimulatedStore implements Store {
   private state: 'new' | 'open' | 'closed' = 'new';
 

@@ -7,7 +7,7 @@ import { until } from './wait.js';
 const binary = fileURLToPath(new URL('../../../cli/bin/trunkline.js', import.meta.url));
 const LIMIT = 60_000;
 
-/** A shell in a real terminal of 80 × 24, and `trunkline` in it. */
+/** A shell in a real terminal (tmux), for running `trunkline` interactively. */
 export class TerminalSession {
   private readonly socket = `trunkline-${randomUUID()}`;
 
@@ -43,7 +43,7 @@ export class TerminalSession {
     this.tmux('resize-window', '-x', String(columns), '-y', String(rows));
   }
 
-  /** From now on everything that is written to the terminal goes to this file, too. */
+  /** Copies all further terminal output to a file. */
   record(file: string): void {
     this.tmux('pipe-pane', `cat > '${file}'`);
   }
@@ -52,13 +52,13 @@ export class TerminalSession {
     return this.tmux('capture-pane', '-p').split('\n').slice(0, -1);
   }
 
-  /** Whether a program has the whole screen for itself, whether the cursor is seen, and the process that has the terminal. */
+  /** Whether the alternate screen is active and whether the cursor is visible. */
   get state(): { readonly alternate: boolean; readonly cursor: boolean } {
     const [alternate, cursor] = this.tmux('display-message', '-p', '#{alternate_on} #{cursor_flag}').trim().split(' ');
     return { alternate: alternate === '1', cursor: cursor === '1' };
   }
 
-  /** The terminal of the shell, such as `/dev/pts/3`. */
+  /** Device path of the terminal, such as `/dev/pts/3`. */
   get tty(): string {
     return this.tmux('display-message', '-p', '#{pane_tty}').trim();
   }

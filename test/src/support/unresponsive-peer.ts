@@ -2,8 +2,8 @@ import { encodeParams, payload, singleMessage, Type } from '@trunkline/proto';
 import { Dealer } from 'zeromq';
 
 /**
- * A process that says HELLO and asks for a code over a socket of its own, and then never reads or says anything. It
- * chooses its routing id itself if one is given.
+ * Opens a ZeroMQ socket that starts a session, subscribes to a code, and then never reads or sends again. The socket
+ * uses `routingId` if given.
  */
 export async function unresponsivePeer(address: string, code: number, routingId?: string): Promise<Dealer> {
   const dealer = new Dealer({ linger: 0, ...(routingId === undefined ? {} : { routingId }) });

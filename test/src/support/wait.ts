@@ -1,6 +1,9 @@
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 
-/** Waits until a condition holds, looking again in every turn at first and every few ms later; throws after the limit. */
+/**
+ * Polls until a condition is true, at first in every event-loop iteration and later every few milliseconds.
+ * @throws Error that includes `what` if the timeout expires.
+ */
 export async function until(
   condition: () => boolean | Promise<boolean>,
   what: string,
@@ -9,7 +12,7 @@ export async function until(
   const deadline = performance.now() + timeoutMs;
   for (let round = 0; ; round++) {
     if (await condition()) return;
-    if (performance.now() > deadline) throw new Error(`waited ${timeoutMs} ms in vain until ${what}`);
+    if (performance.now() > deadline) throw new Error(`timed out after ${timeoutMs} ms waiting until ${what}`);
     if (round < 50) await nextTurn();
     else await pause(Math.min(round - 49, 10));
   }

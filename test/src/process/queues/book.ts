@@ -1,45 +1,44 @@
-/** A message as it was delivered. */
 interface Delivery {
   readonly sequence: number;
   readonly deliveries: number;
   readonly redelivered: boolean;
 }
 
-/** By how much the clocks of two processes may differ at the end of a test, ms. */
+/** Tolerated clock difference between two processes at the end of a test, in milliseconds. */
 const CLOCK_DIFFERENCE = 20;
 
-/** What one group saw of one message. */
+/** The deliveries of one message to one consumer group. */
 interface Seen {
   body: string;
-  /** How often a handler began with it. */
+  /** Number of handler calls for the message. */
   times: number;
-  /** `ack()` resolved. */
+  /** True once `ack()` has resolved. */
   acked: boolean;
 }
 
 /**
- * What publishers and consumers know of one queue, and what may never be: a confirmed publish that is lost, a message
- * that is stored twice, a confirmed acknowledgement that is forgotten, a count that falls.
+ * Records what the publishers and consumers of one queue observe, and detects violations: a lost confirmed publish, a
+ * message stored twice, a redelivery after a confirmed acknowledgement, or an unmarked redelivery.
  */
 export class QueueBook {
-  /** Bodies whose publish was confirmed, with their sequence. */
+  /** Sequence number of each confirmed publish, by body. */
   readonly confirmed = new Map<string, number>();
-  /** Publishes of which nothing is known: they may have been stored. */
+  /** Bodies of publishes whose outcome is unknown. These messages may or may not have been stored. */
   readonly unknown = new Set<string>();
   readonly refusals: unknown[] = [];
-  /** What may never be, as texts. */
+  /** Descriptions of the detected violations. */
   readonly faults: string[] = [];
   delivered = 0;
   redelivered = 0;
-  /** Acknowledgements whose answer was lost with a session. */
+  /** Number of acknowledgements whose confirmation was lost with a session. */
   unanswered = 0;
-  /** Bodies of delayed messages, and when they are due at the earliest (`performance.now()`). */
+  /** Earliest due time (`performance.now()`) of each delayed message, by body. */
   readonly due = new Map<string, number>();
-  /** By how much the deliveries that count are more than handlers have seen, by sequence. */
+  /** Number of counted deliveries that never reached a handler, by sequence number. */
   readonly countedUnseen = new Map<number, number>();
-  /** How often a slow worker lost its session. */
+  /** Number of sessions that slow workers have lost. */
   lostSessions = 0;
-  /** Of groups with a filter: how the bodies begin that they get. */
+  /** Body prefix of the messages that each filtered consumer group receives. */
   readonly parts = new Map<string, string>();
   private readonly sequences = new Map<string, number>();
   private readonly groups = new Map<string, Map<number, Seen>>();
@@ -47,11 +46,11 @@ export class QueueBook {
 
   confirm(body: string, sequence: number): void {
     this.confirmed.set(body, sequence);
-    this.stands(body, sequence);
+    this.checkSequence(body, sequence);
   }
 
-  /** A body stands at one sequence, whoever tells of it. */
-  private stands(body: string, sequence: number): void {
+  /** Checks that a body always has the same sequence number, in both confirmations and deliveries. */
+  private checkSequence(body: string, sequence: number): void {
     const known = this.sequences.get(body);
     if (known === undefined) this.sequences.set(body, sequence);
     else if (known !== sequence) this.faults.push(`${body} is stored twice: as ${known} and as ${sequence}`);
@@ -69,21 +68,21 @@ export class QueueBook {
   deliver(group: string, { sequence, deliveries, redelivered }: Delivery, body: string): void {
     this.delivered++;
     if (redelivered) this.redelivered++;
-    this.stands(body, sequence);
+    this.checkSequence(body, sequence);
     const early = (this.due.get(body) ?? 0) - performance.now();
-    if (early > CLOCK_DIFFERENCE) this.faults.push(`${group}: ${body} came ${early} ms too early`);
+    if (early > CLOCK_DIFFERENCE) this.faults.push(`${group}: ${body} arrived ${early} ms too early`);
     const seen = this.seen(group);
     const known = seen.get(sequence);
     if (!redelivered && (deliveries > 1 || known !== undefined)) {
-      this.faults.push(`${body}: delivery ${deliveries} came before and is not marked`);
+      this.faults.push(`${body}: delivery ${deliveries} is not marked as a redelivery`);
     }
     if (known === undefined) {
       seen.set(sequence, { body, times: 1, acked: false });
       return;
     }
     known.times++;
-    if (known.body !== body) this.faults.push(`${sequence} was ${known.body} and is ${body}`);
-    if (known.acked) this.faults.push(`${group}: ${body} was acknowledged and came again`);
+    if (known.body !== body) this.faults.push(`the body of message ${sequence} changed from ${known.body} to ${body}`);
+    if (known.acked) this.faults.push(`${group}: ${body} was redelivered after its acknowledgement`);
   }
 
   ack(group: string, sequence: number): void {
@@ -91,24 +90,24 @@ export class QueueBook {
     this.ackedCounts.set(group, this.acked(group) + 1);
   }
 
-  /** Messages that the group acknowledged for certain. */
+  /** Returns the number of confirmed acknowledgements of a consumer group. */
   acked(group: string): number {
     return this.ackedCounts.get(group) ?? 0;
   }
 
-  /** How often a handler of the group began with the message. */
+  /** Returns the number of handler calls for a message in a consumer group. */
   times(group: string, sequence: number): number {
     return this.seen(group).get(sequence)?.times ?? 0;
   }
 
-  /** By how many messages the slowest group that gets everything is behind the publishers. */
+  /** Number of messages by which the slowest unfiltered consumer group lags behind the publishers. */
   get backlog(): number {
     let least = this.confirmed.size;
     for (const [group, seen] of this.groups) if (!this.parts.has(group)) least = Math.min(least, seen.size);
     return this.confirmed.size - least - this.due.size;
   }
 
-  /** Confirmed publishes that the group never got. */
+  /** Returns the confirmed publishes that a consumer group never received. */
   missing(group: string): string[] {
     const seen = this.seen(group);
     const part = this.parts.get(group) ?? '';
@@ -120,6 +119,6 @@ export class QueueBook {
     const { confirmed, unknown, delivered, redelivered, unanswered, faults } = this;
     const groups = [...this.groups.keys()].map((group) => `${group}: ${this.acked(group)} acked`).join(', ');
     const lost = [...this.groups.keys()].reduce((sum, group) => sum + this.missing(group).length, 0);
-    return `${confirmed.size} publishes confirmed (${unknown.size} without an answer), ${delivered} deliveries, ${redelivered} of them again, ${groups}, ${unanswered} acks without an answer; lost ${lost}, faults ${faults.length}`;
+    return `${confirmed.size} publishes confirmed (${unknown.size} unknown), ${delivered} deliveries (${redelivered} redeliveries), ${groups}, ${unanswered} acks unconfirmed; ${lost} lost, ${faults.length} violations`;
   }
 }

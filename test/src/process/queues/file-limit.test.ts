@@ -13,11 +13,11 @@ import { requires } from '../../support/requirements.js';
 
 const QUEUE = 4001;
 const binary = fileURLToPath(new URL('../../../../cli/bin/trunkline.js', import.meta.url));
-/** Largest file, in blocks of 512 bytes: 24 MiB. */
+/** File size limit in blocks of 512 bytes (24 MiB). */
 const BLOCKS = 49_152;
 
 test(
-  'a limit of file sizes refuses publishes; no signal ends the dispatcher, acknowledgements and live work go on',
+  'at the file size limit the dispatcher rejects publishes, keeps running and accepts acknowledgements',
   requires('sh'),
   async (t) => {
     const file = join(temporaryFolder(t), 'trunkline.json');
@@ -30,7 +30,10 @@ test(
     const args = ['-c', shell, process.execPath, binary, 'dispatcher', '--config', file];
     const daemon = new RunningCommand(spawn('sh', args, { env, stdio: ['ignore', 'pipe', 'pipe'] }));
     t.after(() => (daemon.ended === undefined ? daemon.kill('SIGKILL') : undefined));
-    await daemon.until(() => logOf(daemon).some(({ msg }) => msg === 'dispatcher started'), 'it has started');
+    await daemon.until(
+      () => logOf(daemon).some(({ msg }) => msg === 'dispatcher started'),
+      'the dispatcher has started',
+    );
     const address = logOf(daemon).find(({ msg }) => msg === 'listening')!.address!;
     await using provider = await publish(address);
     let stored = 0;
@@ -43,17 +46,17 @@ test(
         },
       );
     }
-    assert.ok(refusal instanceof TrunklineError, `${stored} were stored`);
+    assert.ok(refusal instanceof TrunklineError, `${stored} messages were stored`);
     assert.equal(refusal.code, 'STORE_FULL');
-    assert.ok(stored > 50, `${stored} were stored`);
+    assert.ok(stored > 50, `${stored} messages were stored`);
     await using client = await connect(address);
     let got = 0;
-    const consumption = client.consume(QUEUE, { group: 'g', window: 16, ack: 'manual' }, async (message) => {
+    const consumer = client.consume(QUEUE, { group: 'g', window: 16, ack: 'manual' }, async (message) => {
       await message.ack();
       got++;
     });
-    await daemon.until(() => got === stored, 'everything is acknowledged');
-    await consumption.close();
+    await daemon.until(() => got === stored, 'all messages are acknowledged');
+    await consumer.close();
     assert.equal(daemon.ended, undefined);
     assert.equal(await daemon.kill('SIGTERM'), 0);
   },

@@ -5,12 +5,12 @@ import type { Child } from '../../support/processes/child.js';
 import type { QueueBook } from './book.js';
 import { CODE } from './members.js';
 
-/** All that members wrote down, in the order of time. */
+/** A file in which consumer processes log their deliveries and acknowledgements. */
 export class Journal {
   readonly file: string;
 
-  constructor(world: ProcessSystem) {
-    this.file = join(world.folder, 'journal');
+  constructor(system: ProcessSystem) {
+    this.file = join(system.folder, 'journal');
     appendFileSync(this.file, '');
   }
 
@@ -23,7 +23,7 @@ export class Journal {
     return this.lines().filter((words) => words[1] === group && words[2] === what).length;
   }
 
-  /** What the lines say, in the book of what may never be. */
+  /** Replays the journal into a ledger in time order. */
   enter(book: QueueBook): void {
     const lines = this.lines().sort(([one], [other]) => Number(BigInt(one!) - BigInt(other!)));
     for (const [, group, what, number, deliveries, marked, body] of lines) {
@@ -38,12 +38,12 @@ export class Journal {
 }
 
 export async function startMember(
-  world: ProcessSystem,
+  system: ProcessSystem,
   { file }: Journal,
   group: string,
   window: number,
 ): Promise<Child> {
-  const child = world.child('./journal-process.js');
-  await child.call('run', world.address, CODE, group, window, file);
+  const child = system.child('./journal-process.js');
+  await child.call('run', system.address, CODE, group, window, file);
   return child;
 }

@@ -10,24 +10,24 @@ import { consumer, Publisher, publishDelayed, slowWorker } from './load.js';
 const CODE = 4001;
 const DEAD = 4002;
 const GROUPS = ['shared', 'shared', 'alone'];
-/** Its workers take their time, so it gets only a part of what is published. */
+/** Name of the consumer group with slow handlers. A filter limits the group to a part of the messages. */
 const SLOW = 'slow';
 
 export interface Kills {
   readonly rounds: number;
-  /** How many messages wait for their time in the queue, and after how many ms the first and the last are due. */
+  /** Number of delayed messages. `due` holds the delays of the first and the last message, in milliseconds. */
   readonly delayed: number;
   readonly due: readonly [first: number, last: number];
 }
 
 /**
- * The dispatcher is killed so many times under load, at any moment; returns the figures (F81). Nothing that was
- * confirmed is lost or stored twice, nothing that was acknowledged for certain comes again, nothing is dropped that no
- * handler has seen.
+ * Kills the dispatcher repeatedly at random moments under load, and returns a summary (F81). Checks that no confirmed
+ * message is lost or stored twice, that no message is redelivered after a confirmed acknowledgement, and that no
+ * message is dead-lettered without reaching a handler.
  */
 export async function killUnderLoad(kills: Kills): Promise<string> {
-  await using world = await ProcessSystem.start(KILLED_QUEUES);
-  return await killIn(world, kills);
+  await using system = await ProcessSystem.start(KILLED_QUEUES);
+  return await killIn(system, kills);
 }
 
 export const KILLED_QUEUES: Pick<ConfigurationInput, 'services' | 'dataDirectory'> = {
@@ -38,9 +38,9 @@ export const KILLED_QUEUES: Pick<ConfigurationInput, 'services' | 'dataDirectory
   dataDirectory: 'data',
 };
 
-/** The same for whatever has `KILLED_QUEUES`. */
+/** Runs the kill scenario on any system that is configured with `KILLED_QUEUES`. */
 export async function killIn(
-  world: Pick<ProcessSystem, 'client' | 'publisher' | 'restartDispatcher'>,
+  system: Pick<ProcessSystem, 'client' | 'publisher' | 'restartDispatcher'>,
   { rounds, delayed, due }: Kills,
 ): Promise<string> {
   const random = new SeededRandom(rounds);
@@ -48,16 +48,16 @@ export async function killIn(
   const began = performance.now();
   const consumers = [];
   for (const group of GROUPS) {
-    consumers.push(consumer(await world.client(), book, { code: CODE, group, window: 100 }));
+    consumers.push(consumer(await system.client(), book, { code: CODE, group, window: 100 }));
   }
   book.parts.set(SLOW, SLOW);
   const startWorker = async () =>
-    slowWorker(await world.client(), book, { code: CODE, group: SLOW, filter: `key == "${SLOW}"`, takes: 50 });
+    slowWorker(await system.client(), book, { code: CODE, group: SLOW, filter: `key == "${SLOW}"`, takes: 50 });
   const workers = [await startWorker(), await startWorker()];
-  await publishDelayed(world, book, { code: CODE, count: delayed, due });
+  await publishDelayed(system, book, { code: CODE, count: delayed, due });
   const publishers = await Promise.all([
-    ...[0, 0, 900].map((size, index) => Publisher.start(world, book, { name: `p${index}`, code: CODE, size })),
-    Publisher.start(world, book, { name: SLOW, key: SLOW, code: CODE, atOnce: 4, every: 300 }),
+    ...[0, 0, 900].map((size, index) => Publisher.start(system, book, { name: `p${index}`, code: CODE, size })),
+    Publisher.start(system, book, { name: SLOW, key: SLOW, code: CODE, atOnce: 4, every: 300 }),
   ]);
   for (let round = 1; round <= rounds; round++) {
     const before = { confirmed: book.confirmed.size, acked: book.acked('shared'), slow: book.acked(SLOW) };
@@ -67,15 +67,15 @@ export async function killIn(
       book.acked(SLOW) > before.slow;
     await until(flows, `round ${round}: publishes and acknowledgements are confirmed`, 30_000);
     await pause(random.next() * 60);
-    await world.restartDispatcher();
+    await system.restartDispatcher();
     assert.deepEqual(book.faults.slice(0, 5), [], `round ${round}`);
-    // a new version of the worker
+    // Replace a worker, as a deployment would.
     void workers.shift()!.close();
     workers.push(await startWorker());
   }
   await Promise.all(publishers.map((publisher) => publisher.finish()));
   const seconds = (performance.now() - began) / 1000;
-  const client = await world.client();
+  const client = await system.client();
   const countWaiting = async () => {
     const [queue] = await client.queues.list();
     return queue!.groups.reduce((sum, { waiting, outstanding }) => sum + waiting + outstanding, 0);
@@ -87,22 +87,22 @@ export async function killIn(
         waiting = await countWaiting();
         return waiting < before;
       },
-      'more is acknowledged',
+      'more messages are acknowledged',
       60_000 + due[1],
     );
   }
-  await until(async () => (await client.queues.list())[0]!.messages === 0, 'nothing is left (F98)');
+  await until(async () => (await client.queues.list())[0]!.messages === 0, 'the queue is empty (F98)');
   assert.deepEqual(book.faults.slice(0, 5), []);
   for (const group of new Set([...GROUPS, SLOW]))
-    assert.deepEqual(book.missing(group).slice(0, 5), [], `lost to ${group}`);
+    assert.deepEqual(book.missing(group).slice(0, 5), [], `group ${group} missed messages`);
   assert.deepEqual(book.refusals.slice(0, 5), []);
-  // each confirmed and each unconfirmed publish has at most one place, so the sequences tell how many there are
+  // Each publish is stored at most once, so the last sequence number cannot exceed the number of publishes.
   const [queue, dead] = await client.queues.list();
   assert.equal(dead!.last, 0, 'no dead letters');
   const unseen = [...book.countedUnseen.values()].reduce((sum, count) => sum + count, 0);
   assert.ok(
     unseen <= book.lostSessions,
-    `${unseen} deliveries count that nobody saw, of ${book.lostSessions} sessions`,
+    `${unseen} counted deliveries reached no handler, with ${book.lostSessions} lost sessions`,
   );
   assert.ok(queue!.last <= book.confirmed.size + book.unknown.size, `${queue!.last} stored`);
   return `${rounds} kills in ${seconds.toFixed(1)} s: ${book}`;

@@ -1,13 +1,13 @@
 import { test } from 'node:test';
 import { requires } from '../../support/requirements.js';
-import { readBehind } from './lagging.js';
+import { consumeWithLag } from './lagging.js';
 
 const MIB = 1024 * 1024;
 
 test(
-  'a reader far behind and one that takes nothing, through gigabytes of writes (F85)',
+  'disk and memory stay bounded with a lagging and a stuck consumer over gigabytes of writes (F85)',
   requires('linux'),
   async (context) => {
-    context.diagnostic(await readBehind({ total: 3072 * MIB, kept: 96 * MIB, lag: 40 * MIB }));
+    context.diagnostic(await consumeWithLag({ total: 3072 * MIB, kept: 96 * MIB, lag: 40 * MIB }));
   },
 );

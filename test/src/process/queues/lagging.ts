@@ -7,21 +7,21 @@ import { until } from '../../support/wait.js';
 const CODE = 4001;
 const MIB = 1024 * 1024;
 const SIZE = 8192;
-/** Most that the log is let to grow to, and what one commit may add. */
+/** Maximum size of the write-ahead log, including the growth from one commit. */
 const LOG = 12 * MIB;
-/** Of a dispatcher that keeps nothing of a queue in memory but its newest messages. */
+/** Memory limit for a dispatcher that keeps only a queue's newest messages in memory. */
 const MEMORY = 400 * MIB;
 
 interface Amounts {
-  /** Bytes that are published. */
+  /** Total number of bytes to publish. */
   readonly total: number;
-  /** Bytes that the queue keeps. */
+  /** Size limit of the queue, in bytes. */
   readonly kept: number;
-  /** Bytes that the reader is always behind, more than is kept in memory. */
+  /** Constant lag of the slow consumer, in bytes. Must exceed what the dispatcher caches in memory. */
   readonly lag: number;
 }
 
-/** A flag that many wait for. */
+/** A condition variable: waiters re-check their condition after each notification. */
 class Changes {
   private waiters: (() => void)[] = [];
 
@@ -29,7 +29,7 @@ class Changes {
     while (!condition()) await new Promise<void>((resolve) => this.waiters.push(resolve));
   }
 
-  tell(): void {
+  notify(): void {
     for (const resolve of this.waiters.splice(0)) resolve();
   }
 }
@@ -43,45 +43,47 @@ function sizeOf(file: string): number {
 }
 
 /**
- * A queue is written and trimmed at full speed while one reader is always far behind and another one takes nothing at
- * all (F85). The first one reads everything; file, log and memory of the dispatcher stay bounded. Returns the figures.
+ * Writes and trims a queue at full speed while one consumer lags far behind and another never acknowledges (F85).
+ * Checks that the lagging consumer receives every message, and that the database, the log and the dispatcher's memory
+ * stay bounded. Returns a summary.
  */
-export async function readBehind({ total, kept, lag }: Amounts): Promise<string> {
-  await using world = await ProcessSystem.start({
+export async function consumeWithLag({ total, kept, lag }: Amounts): Promise<string> {
+  await using system = await ProcessSystem.start({
     services: [{ code: CODE, kind: 'queue', maxBytes: kept, full: 'dropOldest', ackTimeout: '0s' }],
     dataDirectory: 'data',
-    // default heartbeats: at full speed a short one is missed, and what the reader holds comes again
+    // Use the default heartbeat. A short heartbeat is missed at full speed, which would cause redeliveries.
     session: {},
   });
-  const client = await world.client({ limits: {} });
-  const provider = await world.publisher({ limits: {} });
+  const client = await system.client({ limits: {} });
+  const provider = await system.publisher({ limits: {} });
   const changes = new Changes();
   const count = Math.floor(total / SIZE);
   const behind = Math.floor(lag / SIZE);
   let confirmed = 0;
   let read = 0;
   const gaps: unknown[] = [];
-  const strange: string[] = [];
+  const anomalies: string[] = [];
   let heldBack = 0;
   const stuck = client.consume(CODE, { group: 'stuck', ack: 'manual', window: 1 }, () => {});
   stuck.on('gap', ({ count: lost }) => {
     heldBack += lost;
   });
   const reader = client.consume(CODE, { group: 'behind', window: 64 }, async (message) => {
-    if (message.sequence !== read + 1 || message.redelivered) strange.push(`${message.sequence} behind ${read}`);
-    if (message.body[0] !== message.sequence % 251) strange.push(`${message.sequence} has another body`);
+    if (message.sequence !== read + 1 || message.redelivered)
+      anomalies.push(`${message.sequence} arrived after ${read}`);
+    if (message.body[0] !== message.sequence % 251) anomalies.push(`${message.sequence} has the wrong body`);
     await changes.until(() => confirmed - read > behind || confirmed === count);
     read++;
-    changes.tell();
+    changes.notify();
   });
   reader.on('gap', (gap) => gaps.push(gap));
   await Promise.all([stuck.accepted, reader.accepted]);
 
   const sizes = { file: 0, log: 0, memory: 0 };
-  const look = () => {
-    sizes.file = Math.max(sizes.file, sizeOf(join(world.folder, 'data', 'queues.db')));
-    sizes.log = Math.max(sizes.log, sizeOf(join(world.folder, 'data', 'queues.db-wal')));
-    sizes.memory = Math.max(sizes.memory, residentOf(world.dispatcher.pid));
+  const sample = () => {
+    sizes.file = Math.max(sizes.file, sizeOf(join(system.folder, 'data', 'queues.db')));
+    sizes.log = Math.max(sizes.log, sizeOf(join(system.folder, 'data', 'queues.db-wal')));
+    sizes.memory = Math.max(sizes.memory, residentOf(system.dispatcher.pid));
   };
   const failures: unknown[] = [];
   const began = performance.now();
@@ -92,18 +94,22 @@ export async function readBehind({ total, kept, lag }: Amounts): Promise<string>
     provider.publish(CODE, body).then(
       () => {
         confirmed++;
-        changes.tell();
+        changes.notify();
       },
       (error) => failures.push(error),
     );
-    if (number % 512 === 0) look();
+    if (number % 512 === 0) sample();
   }
-  await until(() => read === count || strange.length + failures.length + gaps.length > 0, 'everything is read', 60_000);
+  await until(
+    () => read === count || anomalies.length + failures.length + gaps.length > 0,
+    'all messages are read',
+    60_000,
+  );
   const seconds = (performance.now() - began) / 1000;
-  look();
-  assert.deepEqual([failures, gaps, strange.slice(0, 3)], [[], [], []]);
+  sample();
+  assert.deepEqual([failures, gaps, anomalies.slice(0, 3)], [[], [], []]);
   assert.equal(read, count);
-  assert.ok(heldBack > 0, 'the one that takes nothing was told what it lost');
+  assert.ok(heldBack > 0, 'the stuck consumer received a gap event');
   const mib = (bytes: number) => Math.round(bytes / MIB);
   const shown = `file ${mib(sizes.file)}, log ${mib(sizes.log)}, memory ${mib(sizes.memory)} MiB at most`;
   assert.ok(sizes.log <= LOG, shown);

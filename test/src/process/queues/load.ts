@@ -1,25 +1,25 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Provider } from '@trunkline/publisher';
-import { type Client, type Consumption, type QueueMessage, TrunklineError } from '@trunkline/subscriber';
+import { type Client, type Consumer, type QueueMessage, TrunklineError } from '@trunkline/subscriber';
 import type { ProcessSystem } from '../../support/process-system.js';
 import { until } from '../../support/wait.js';
 import type { QueueBook } from './book.js';
 
-/** Publishers wait for consumers that are so many messages behind: the queue has a bound. */
-const MOST_BEHIND = 20_000;
+/** Backlog at which publishers slow down, so that the queue does not reach its limit. */
+const MAX_BACKLOG = 20_000;
 
 interface Load {
   readonly name: string;
   readonly code: number;
   readonly atOnce?: number;
-  /** Bytes of each body. */
+  /** Size of each body, in bytes. */
   readonly size?: number;
   readonly key?: string;
-  /** Pause behind each message, ms. */
+  /** Pause after each message, in milliseconds. */
   readonly every?: number;
 }
 
-/** Publishes without end, so many at a time, until it is stopped. */
+/** Publishes continuously, with a fixed number of messages in flight, until it is stopped. */
 export class Publisher {
   private running = true;
   private next = 1;
@@ -31,8 +31,8 @@ export class Publisher {
     private readonly load: Load,
   ) {}
 
-  static async start(world: Pick<ProcessSystem, 'publisher'>, book: QueueBook, load: Load): Promise<Publisher> {
-    const publisher = new Publisher(await world.publisher(), book, load);
+  static async start(system: Pick<ProcessSystem, 'publisher'>, book: QueueBook, load: Load): Promise<Publisher> {
+    const publisher = new Publisher(await system.publisher(), book, load);
     for (let index = 0; index < (load.atOnce ?? 200); index++) publisher.one();
     return publisher;
   }
@@ -46,8 +46,8 @@ export class Publisher {
       this.inFlight--;
       if (!this.running) return;
       const next = () => this.running && this.one();
-      const wait = book.backlog < MOST_BEHIND ? every : Math.max(every, 200);
-      // a turn between them, so that others have theirs
+      const wait = book.backlog < MAX_BACKLOG ? every : Math.max(every, 200);
+      // Yield to the event loop between publishes, so that other clients can run.
       if (wait === 0) setImmediate(next);
       else setTimeout(next, wait);
     };
@@ -58,7 +58,7 @@ export class Publisher {
       },
       (error: unknown) => {
         const code = error instanceof TrunklineError ? error.code : undefined;
-        // closed with its world, because the test has failed
+        // The test has failed and closed the provider.
         if (code === 'CLOSED') this.running = false;
         else if (code === 'DISCONNECTED' || code === 'TIMEOUT') book.unknown.add(body);
         else book.refusals.push(error);
@@ -67,20 +67,20 @@ export class Publisher {
     );
   }
 
-  /** Waits until it knows of everything that it published. */
+  /** Stops publishing and waits for the outcome of every publish. */
   async finish(): Promise<void> {
     this.running = false;
-    await until(() => this.inFlight === 0, `publisher ${this.load.name} has all its answers`, 30_000);
+    await until(() => this.inFlight === 0, `all publishes of ${this.load.name} have settled`, 30_000);
     await this.provider.close();
   }
 }
 
-/** A member that acknowledges what it gets, a while later or at once. */
+/** Starts a consumer that acknowledges every message, either immediately or after a short delay. */
 export function consumer(
   client: Client,
   book: QueueBook,
   { code, group, window }: { code: number; group: string; window: number },
-): Consumption {
+): Consumer {
   return client.consume(code, { group, window, ack: 'manual' }, (message: QueueMessage) => {
     book.deliver(group, message, message.text().split(' ')[0]!);
     const { sequence } = message;
@@ -94,13 +94,13 @@ export function consumer(
   });
 }
 
-/** Stores so many messages that are due in that many ms, spread evenly between the two. */
+/** Publishes `count` messages whose delays are spread evenly over the range `due`, in milliseconds. */
 export async function publishDelayed(
-  world: Pick<ProcessSystem, 'publisher'>,
+  system: Pick<ProcessSystem, 'publisher'>,
   book: QueueBook,
   { code, count, due: [first, last] }: { code: number; count: number; due: readonly [first: number, last: number] },
 ): Promise<void> {
-  const provider = await world.publisher();
+  const provider = await system.publisher();
   const messages = Array.from({ length: count }, (_, index) => {
     const delayMs = Math.floor(first + ((last - first) * index) / count);
     const body = `delayed.${index}`;
@@ -113,14 +113,14 @@ export async function publishDelayed(
 }
 
 /**
- * A member whose handler takes its time, with many messages in its buffer. What no handler has begun with does not count
- * as delivered, whoever is killed; only the message whose turn it was may, once for each lost session.
+ * Starts a consumer with a slow handler and many buffered messages. After a crash, a buffered message must not count as
+ * delivered. The only exception is the next message in line, once per lost session.
  */
 export function slowWorker(
   client: Client,
   book: QueueBook,
   { code, group, filter, takes }: { code: number; group: string; filter: string; takes: number },
-): Consumption {
+): Consumer {
   const options = { group, filter, window: 200, ack: 'manual' } as const;
   const worker = client.consume(code, options, async (message: QueueMessage) => {
     const { sequence, deliveries } = message;

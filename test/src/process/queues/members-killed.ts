@@ -7,7 +7,7 @@ import { QueueBook } from './book.js';
 import { Journal, startMember } from './journal.js';
 import { CODE, publisher, startQueueProcesses } from './members.js';
 
-/** Groups and how many members each has. */
+/** Number of consumers in each consumer group. */
 const GROUPS = { three: 3, two: 2, one: 1 };
 const WINDOW = 40;
 const PER_ROUND = 400;
@@ -22,19 +22,19 @@ async function publish(provider: Provider, book: QueueBook, round: number): Prom
 }
 
 /**
- * In each round a member of each group is killed while it has messages out, and another one comes; in every third the
- * dispatcher is killed too, and in every third it is stopped. Returns the figures.
+ * In each round, kills and replaces one consumer of each group while it has unacknowledged messages. The dispatcher is
+ * killed in a third of the rounds and stopped gracefully in another third. Returns a summary.
  */
 export async function killMembers(rounds: number): Promise<string> {
-  await using world = await startQueueProcesses();
-  await using provider = await publisher(world);
+  await using system = await startQueueProcesses();
+  await using provider = await publisher(system);
   const random = new SeededRandom(rounds);
   const book = new QueueBook();
-  const journal = new Journal(world);
+  const journal = new Journal(system);
   const members: { group: string; child: Child }[] = [];
   for (const [group, count] of Object.entries(GROUPS)) {
     for (let index = 0; index < count; index++)
-      members.push({ group, child: await startMember(world, journal, group, WINDOW) });
+      members.push({ group, child: await startMember(system, journal, group, WINDOW) });
   }
   for (let round = 1; round <= rounds; round++) {
     const acked = journal.count('one', 'acked');
@@ -45,30 +45,31 @@ export async function killMembers(rounds: number): Promise<string> {
       return those[Math.floor(random.next() * those.length)]!;
     });
     for (const { child } of victims) child.signal('SIGKILL');
-    if (round % 3 === 1) await world.restartDispatcher();
+    if (round % 3 === 1) await system.restartDispatcher();
     if (round % 3 === 2) {
-      world.dispatcher.signal('SIGTERM');
-      assert.equal((await world.dispatcher.ended()).code, 0);
-      await world.startDispatcher();
+      system.dispatcher.signal('SIGTERM');
+      assert.equal((await system.dispatcher.ended()).code, 0);
+      await system.startDispatcher();
     }
-    for (const victim of victims) victim.child = await startMember(world, journal, victim.group, WINDOW);
+    for (const victim of victims) victim.child = await startMember(system, journal, victim.group, WINDOW);
     await published;
   }
-  const client = await world.client();
+  const client = await system.client();
   await until(
     async () => {
       const [queue] = await client.queues.list();
       const { messages, groups } = queue!;
       return messages === 0 && groups.every(({ waiting, outstanding }) => waiting + outstanding === 0);
     },
-    'all is acknowledged by somebody',
+    'all messages are acknowledged',
     30_000,
   );
   journal.enter(book);
   assert.deepEqual(book.faults.slice(0, 5), []);
-  for (const group of Object.keys(GROUPS)) assert.deepEqual(book.missing(group).slice(0, 5), [], `lost to ${group}`);
+  for (const group of Object.keys(GROUPS))
+    assert.deepEqual(book.missing(group).slice(0, 5), [], `group ${group} missed messages`);
   assert.equal(book.confirmed.size, rounds * PER_ROUND);
-  assert.equal((await client.queues.list())[0]!.last, rounds * PER_ROUND, 'each is stored once');
-  assert.ok(book.redelivered >= rounds, 'what the killed members held came again');
+  assert.equal((await client.queues.list())[0]!.last, rounds * PER_ROUND, 'each message is stored once');
+  assert.ok(book.redelivered >= rounds, 'the messages of the killed consumers were redelivered');
   return `${rounds} rounds: ${book}`;
 }

@@ -6,17 +6,17 @@ import { until } from '../../support/wait.js';
 
 export const CODE = 4001;
 
-/** A member of a group in a process of its own. */
+/** A queue consumer that runs in a child process. */
 export class Member {
   constructor(readonly child: Child) {}
 
   static async start(
-    world: ProcessSystem,
+    system: ProcessSystem,
     options: { group?: string; window?: number; acks?: boolean } = {},
   ): Promise<Member> {
     const { group = 'g', window = 10, acks = false } = options;
-    const child = world.child('./consumer-process.js');
-    await child.call('open', world.address);
+    const child = system.child('./consumer-process.js');
+    await child.call('open', system.address);
     await child.call('consume', CODE, group, window, acks);
     return new Member(child);
   }
@@ -25,9 +25,9 @@ export class Member {
     return (await this.child.call<{ got: Got[] }>('report')).got;
   }
 
-  /** Waits until it got so many messages, and returns them. */
+  /** Waits until the consumer has received `count` messages, and returns the messages. */
   async has(count: number): Promise<Got[]> {
-    await until(async () => (await this.got()).length >= count, `a member has ${count} messages`);
+    await until(async () => (await this.got()).length >= count, `a consumer has received ${count} messages`);
     return this.got();
   }
 
@@ -36,7 +36,7 @@ export class Member {
   }
 }
 
-/** A dispatcher with the queue 4001 on disk. */
+/** Starts a dispatcher process with the disk queue 4001. */
 export function startQueueProcesses(options: object = {}, more: object = {}): Promise<ProcessSystem> {
   return ProcessSystem.start({ services: [{ code: CODE, kind: 'queue', ...options }], dataDirectory: 'data', ...more });
 }
@@ -45,13 +45,13 @@ export function publisher({ address }: ProcessSystem): Promise<Provider> {
   return connect(address, { limits: { heartbeat: 500 }, transport: quickTransport() });
 }
 
-/** Publishes `from`..`to` as texts. */
+/** Publishes the numbers from `from` to `to` as strings. */
 export async function publishNumbers(provider: Provider, from: number, to: number): Promise<void> {
   const bodies = Array.from({ length: to - from + 1 }, (_, index) => ({ body: `${from + index}` }));
   await provider.publishMany(CODE, bodies);
 }
 
-/** The texts `from`..`to`. */
+/** Returns the numbers from `from` to `to` as strings. */
 export function numbers(from: number, to: number): string[] {
   return Array.from({ length: to - from + 1 }, (_, index) => `${from + index}`);
 }

@@ -1,4 +1,5 @@
-// A live stream that is recorded into a queue: a durable group that was away misses nothing that the dispatcher got.
+// When a live stream is recorded into a queue, a consumer group that was offline misses nothing that the dispatcher
+// received.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ProcessSystem } from '../../support/process-system.js';
@@ -11,7 +12,7 @@ import { CODE, Member } from './members.js';
 const LIVE = 1;
 const params = { symbol: 'ACME' };
 
-/** Numbers of the provider's responses, in the order of their sequences. */
+/** Returns the counter values of the provider's responses, ordered by sequence number. */
 function numbersOf(got: readonly Got[]): number[] {
   const bodies = new Map(got.map(({ sequence, body }) => [sequence, (JSON.parse(body) as { n: number }).n]));
   return [...bodies].sort(([one], [other]) => one - other).map(([, n]) => n);
@@ -19,31 +20,31 @@ function numbersOf(got: readonly Got[]): number[] {
 
 const counted = (count: number) => Array.from({ length: count }, (_, index) => index + 1);
 
-async function recordedWorld() {
-  const world = await ProcessSystem.start({
+async function startRecording() {
+  const system = await ProcessSystem.start({
     services: [
       { code: LIVE, record: { queue: CODE, params: [params] } },
       { code: CODE, kind: 'queue', storage: 'disk' },
     ],
     dataDirectory: 'data',
   });
-  const client = await world.client();
+  const client = await system.client();
   const queue = async () => (await client.queues.list())[0]!;
-  return { world, client, queue, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() };
+  return { system, client, queue, [Symbol.asyncDispose]: () => system[Symbol.asyncDispose]() };
 }
 
-test('a consumer that is killed finds everything that was recorded meanwhile, though nobody subscribes', async () => {
-  await using recorded = await recordedWorld();
-  const { world, queue } = recorded;
-  const provider = await world.provider({ [LIVE]: { every: 2 } });
-  const journal = new Journal(world);
-  const first = await startMember(world, journal, 'g', 10);
-  await until(() => journal.count('g', 'acked') > 50, 'it is followed');
+test('a restarted consumer receives everything that was recorded while no client was connected', async () => {
+  await using recorded = await startRecording();
+  const { system, queue } = recorded;
+  const provider = await system.provider({ [LIVE]: { every: 2 } });
+  const journal = new Journal(system);
+  const first = await startMember(system, journal, 'g', 10);
+  await until(() => journal.count('g', 'acked') > 50, 'the consumer has acknowledged messages');
   await first.kill();
   const { last } = await queue();
-  await until(async () => (await queue()).last > last + 100, 'the stream goes on without anybody');
+  await until(async () => (await queue()).last > last + 100, 'recording continues without a consumer');
   const wanted = (await queue()).last;
-  await startMember(world, journal, 'g', 10);
+  await startMember(system, journal, 'g', 10);
   const got = () => journal.lines().filter((words) => words[2] === 'got');
   await until(() => got().some((words) => Number(words[3]) >= wanted), 'the group has caught up');
   const book = new QueueBook();
@@ -51,34 +52,34 @@ test('a consumer that is killed finds everything that was recorded meanwhile, th
   assert.deepEqual(book.faults, []);
   const bodies = new Map(got().map((words) => [Number(words[3]), (JSON.parse(words[6]!) as { n: number }).n]));
   const numbers = [...bodies].sort(([one], [other]) => one - other);
-  // the first responses of a stream are the first messages of its queue: nothing is missing, nothing stands twice
+  // Response n of the stream is message n of the queue, so nothing is missing or duplicated.
   assert.deepEqual(
     numbers,
     counted(numbers.length).map((n) => [n, n]),
   );
   const { started } = await provider.report();
-  assert.deepEqual(started, { [`${LIVE}:${JSON.stringify(params)}`]: 1 }, 'one upstream');
+  assert.deepEqual(started, { [`${LIVE}:${JSON.stringify(params)}`]: 1 }, 'there is one upstream subscription');
 });
 
-test('a dispatcher that is killed asks for the stream again by itself, and keeps what it had recorded', async () => {
-  await using recorded = await recordedWorld();
-  const { world, queue } = recorded;
-  const provider = await world.provider({ [LIVE]: { every: 2 } });
-  await until(async () => (await queue()).last > 100, 'it is recorded');
+test('a restarted dispatcher resumes recording and keeps the recorded messages', async () => {
+  await using recorded = await startRecording();
+  const { system, queue } = recorded;
+  const provider = await system.provider({ [LIVE]: { every: 2 } });
+  await until(async () => (await queue()).last > 100, 'messages are recorded');
   const { last } = await queue();
-  await world.restartDispatcher();
-  await until(async () => (await queue()).last > last + 100, 'it is recorded again');
+  await system.restartDispatcher();
+  await until(async () => (await queue()).last > last + 100, 'recording has resumed');
   const wanted = (await queue()).last;
-  const member = await Member.start(world, { acks: true });
-  await until(async () => (await member.got()).some(({ sequence }) => sequence >= wanted), 'the group has it all');
+  const member = await Member.start(system, { acks: true });
+  await until(async () => (await member.got()).some(({ sequence }) => sequence >= wanted), 'the group has caught up');
   const got = (await member.got()).filter(({ sequence }) => sequence <= wanted);
   assert.deepEqual(
     got.map(({ sequence }) => sequence),
     counted(wanted),
   );
   const numbers = numbersOf(got);
-  assert.deepEqual(numbers.slice(0, last), counted(last), 'what was recorded before is whole');
-  // what was on its way when the dispatcher was killed is nobody's any more; nothing stands twice or out of order
+  assert.deepEqual(numbers.slice(0, last), counted(last), 'the messages from before the restart are complete');
+  // Responses in flight during the kill are lost, but no response is duplicated or out of order.
   for (let index = 1; index < numbers.length; index++) {
     assert.ok(numbers[index]! > numbers[index - 1]!, `${numbers[index]} after ${numbers[index - 1]}`);
   }

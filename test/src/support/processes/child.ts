@@ -9,9 +9,9 @@ export interface Exit {
 
 export interface ChildOptions {
   readonly coverage?: boolean;
-  /** Options of node itself. */
+  /** Command-line options for Node.js. */
   readonly node?: readonly string[];
-  /** What is run in place of node. */
+  /** Executable to run instead of Node.js. */
   readonly execPath?: string;
 }
 
@@ -31,10 +31,10 @@ process.on('exit', () => {
   for (const child of living) child.kill('SIGKILL');
 });
 
-/** A process of its own that answers calls; whatever becomes of the test, it does not outlive it. */
+/** A child process whose methods the test calls over IPC. The child is killed when the test process exits. */
 export class Child {
   exit: Exit | undefined;
-  /** All it wrote to standard error. */
+  /** Standard error output so far. */
   stderr = '';
   private readonly process: ChildProcess;
   private readonly waiting = new Map<number, Waiter>();
@@ -47,7 +47,7 @@ export class Child {
     const file = fileURLToPath(new URL(script, import.meta.url));
     this.process = fork(file, [...args], {
       env,
-      // no source maps: with them Node 20 takes twice as long to start
+      // Do not inherit --enable-source-maps, which doubles the startup time on Node.js 20.
       execArgv: [...(options.node ?? [])],
       ...(options.execPath === undefined ? {} : { execPath: options.execPath }),
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
@@ -57,12 +57,12 @@ export class Child {
       this.stderr += text;
     });
     this.process.on('message', (answer) => this.answered(answer as Answer));
-    // a call to a process that is dying is answered by its end
+    // Ignore send errors, because the `close` handler rejects the pending calls.
     this.process.on('error', () => {});
     this.process.on('close', (code, signal) => {
       living.delete(this.process);
       this.exit = { code, signal };
-      for (const waiter of this.waiting.values()) waiter.reject(new Error(`the process ended: ${this.stderr}`));
+      for (const waiter of this.waiting.values()) waiter.reject(new Error(`the process exited: ${this.stderr}`));
       this.waiting.clear();
     });
   }
@@ -75,7 +75,7 @@ export class Child {
     const id = ++this.lastCall;
     return new Promise<T>((resolve, reject) => {
       this.waiting.set(id, { resolve: resolve as (value: unknown) => void, reject });
-      if (this.exit !== undefined) reject(new Error(`the process has ended: ${this.stderr}`));
+      if (this.exit !== undefined) reject(new Error(`the process has exited: ${this.stderr}`));
       else this.process.send({ id, method, args });
     });
   }
@@ -91,13 +91,13 @@ export class Child {
     this.process.kill(signal);
   }
 
-  /** Waits until it has ended. */
+  /** Waits until the process has exited. */
   async ended(): Promise<Exit> {
-    await until(() => this.exit !== undefined, `process ${this.pid} ends`);
+    await until(() => this.exit !== undefined, `process ${this.pid} exits`);
     return this.exit!;
   }
 
-  /** kill -9, and waits until it is gone. */
+  /** Sends SIGKILL and waits until the process has exited. */
   async kill(): Promise<void> {
     this.process.kill('SIGKILL');
     await this.ended();

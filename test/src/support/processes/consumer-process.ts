@@ -1,4 +1,4 @@
-// A member of a group that does as it is told by the test: it keeps what it gets until it may acknowledge it.
+// A queue consumer that the test controls. It acknowledges messages either automatically or when the test calls `ack`.
 import { ZmtpTransport } from '@trunkline/proto/zmtp';
 import { type Client, connect, type QueueMessage, TrunklineError } from '@trunkline/subscriber';
 import { serve } from './serve.js';
@@ -22,15 +22,15 @@ serve({
   },
   async consume(code: number, group: string, window: number, acks: boolean) {
     auto = acks;
-    const consumption = client.consume(code, { group, window, ack: 'manual' }, (message) => {
+    const consumer = client.consume(code, { group, window, ack: 'manual' }, (message) => {
       const { sequence, deliveries, redelivered } = message;
       got.push({ sequence, body: message.text(), deliveries, redelivered });
       if (auto) void message.ack().catch(() => {});
       else held.push(message);
     });
-    await consumption.accepted;
+    await consumer.accepted;
   },
-  /** Acknowledges the first ones that it holds; resolves with the code of each failure, or `ok`. */
+  /** Acknowledges the oldest `count` held messages. Resolves with `ok` or an error code for each message. */
   ack: (count: number) =>
     Promise.all(
       held.splice(0, count).map((message) =>

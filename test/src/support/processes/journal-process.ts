@@ -1,5 +1,5 @@
-// A member of a group that writes down what it gets, and what was acknowledged for certain, before it goes on: what it
-// wrote is there after kill -9.
+// A queue consumer that synchronously logs each delivery and confirmed acknowledgement to a file, so that the log
+// survives kill -9.
 import { openSync, writeSync } from 'node:fs';
 import { ZmtpTransport } from '@trunkline/proto/zmtp';
 import { connect } from '@trunkline/subscriber';
@@ -12,7 +12,7 @@ serve({
       writeSync(file, `${[process.hrtime.bigint(), group, ...words].join(' ')}\n`);
     const transport = new ZmtpTransport({ reconnectMs: 50, reconnectMaxMs: 150 });
     const client = await connect(target, { limits: { heartbeat: 500 }, transport });
-    const consumption = client.consume(code, { group, window, ack: 'manual' }, (message) => {
+    const consumer = client.consume(code, { group, window, ack: 'manual' }, (message) => {
       const { sequence, deliveries, redelivered } = message;
       write('got', sequence, deliveries, redelivered ? 1 : 0, message.text());
       const ack = () =>
@@ -20,10 +20,10 @@ serve({
           () => write('acked', sequence),
           () => {},
         );
-      // some are held for a while, so that there is always something out
+      // Delay some acknowledgements, so that messages are always in flight.
       if (sequence % 3 === 0) setTimeout(ack, sequence % 30);
       else void ack();
     });
-    await consumption.accepted;
+    await consumer.accepted;
   },
 });

@@ -1,4 +1,4 @@
-// A publisher that does as it is told by the test, and keeps count of what became of it.
+// A publisher that the test controls. It counts the outcomes of its publishes.
 import { ZmtpTransport } from '@trunkline/proto/zmtp';
 import { connect, type Provider } from '@trunkline/publisher';
 import { serve } from './serve.js';
@@ -11,10 +11,10 @@ export interface Flood {
 
 export interface Outcomes {
   readonly stored: number;
-  /** By code. */
+  /** Number of failed publishes, by error code. */
   readonly failed: Record<string, number>;
   readonly unconfirmed: number;
-  /** How many different sequences were told. */
+  /** Number of distinct sequence numbers in the confirmations. */
   readonly places: number;
 }
 
@@ -30,7 +30,7 @@ serve({
   },
   rss: () => process.memoryUsage().rss,
   state: () => provider.state,
-  /** Publishes until so many were refused, and never waits, neither for room nor for answers. */
+  /** Publishes until `refusals` publishes have been rejected, without waiting for buffer space or confirmations. */
   async flood(code: number, size: number, refusals: number): Promise<Flood> {
     const body = 'x'.repeat(size);
     let taken = 0;

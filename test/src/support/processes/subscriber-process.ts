@@ -1,4 +1,4 @@
-// A subscriber that does as it is told by the test.
+// A subscriber that the test controls.
 import type { SessionLimits } from '@trunkline/proto';
 import { ZmtpTransport } from '@trunkline/proto/zmtp';
 import { type Client, connect, type SubscribeOptions, type Subscription } from '@trunkline/subscriber';
@@ -7,7 +7,7 @@ import { serve } from './serve.js';
 
 export interface SubscriberReport {
   readonly state: string;
-  /** Every state of the client since it connected. */
+  /** All state changes of the client since it connected. */
   readonly states: string[];
   readonly counts: Client['counts'];
   readonly seen: Record<string, Seen>;
@@ -34,12 +34,15 @@ serve({
   async unsubscribeMany(from: number, to: number) {
     for (let index = from; index < to; index++) await subscriptions.get(`${index}`)!.subscription.unsubscribe();
   },
-  /** Subscribes with the params { n } for each n, and resolves once all are accepted. */
+  /** Subscribes with the params `{ n }` for each n in the range, and resolves when all subscriptions are accepted. */
   async subscribeMany(code: number, from: number, to: number) {
     for (let n = from; n < to; n++) subscribe(`${n}`, code, { params: { n } });
     await Promise.all([...subscriptions.values()].map(({ subscription }) => subscription.accepted()));
   },
-  /** Subscribes and unsubscribes with ever new params, `atOnce` at a time; memory after a collection. */
+  /**
+   * Subscribes and unsubscribes with distinct params, `atOnce` at a time. Returns the heap size after a garbage
+   * collection.
+   */
   async cycle(code: number, from: number, to: number, atOnce: number) {
     for (let n = from; n < to; n += atOnce) {
       const batch = Array.from({ length: Math.min(atOnce, to - n) }, (_, index) =>
@@ -55,7 +58,7 @@ serve({
     const seen = Object.fromEntries([...subscriptions].map(([id, each]) => [id, each.seen]));
     return { state: client.state, states, counts: client.counts, seen, rss: process.memoryUsage().rss };
   },
-  /** How many subscriptions are live, and how many messages came in all. */
+  /** Returns the number of live subscriptions and the total number of received messages. */
   totals() {
     const all = [...subscriptions.values()];
     return {

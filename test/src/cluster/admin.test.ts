@@ -1,4 +1,4 @@
-// Every node shows the whole cluster.
+// The admin views of every node cover the whole cluster.
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -20,11 +20,11 @@ interface Page {
   stream: Row;
 }
 
-test('operators of a cluster', requires('nats-server', 'prometheus', 'chromium', 'axe-core'), async (t) => {
+test('cluster-wide administration', requires('nats-server', 'prometheus', 'chromium', 'axe-core'), async (t) => {
   const more = { http: '127.0.0.1:0', services: [{ code: 41, kind: 'queue' as const, storage: 'memory' as const }] };
-  await using world = await ProcessCluster.start({ cluster: { home: 'c' }, more });
-  const [a, b, c] = [world.node('a'), world.node('b'), world.node('c')];
-  for (const name of ['a', 'b', 'c']) await world.subscribe(name, 12);
+  await using system = await ProcessCluster.start({ cluster: { home: 'c' }, more });
+  const [a, b, c] = [system.node('a'), system.node('b'), system.node('c')];
+  for (const name of ['a', 'b', 'c']) await system.subscribe(name, 12);
   const http = a.logs('HTTP port open')[0]!.http as string;
   const command = async (...words: string[]) => {
     const run = trunkline(t, [...words, '--dispatcher', a.address]);
@@ -32,7 +32,7 @@ test('operators of a cluster', requires('nats-server', 'prometheus', 'chromium',
     return run.out + run.err;
   };
 
-  await t.test('nodes count neither as subscribers nor as providers', async () => {
+  await t.test('nodes are not counted as subscribers or providers', async () => {
     for (const node of [a, b, c]) {
       const { sentence, streams } = await node.ask<Overview>({ show: 'overview' });
       assert.match(sentence, /^36 subscribers share 12 upstream subscriptions, 3 : 1; .*on 3 nodes$/);
@@ -44,13 +44,13 @@ test('operators of a cluster', requires('nats-server', 'prometheus', 'chromium',
       );
     }
     assert.match(await command('sharing', '1'), /^36 subscribers of 1, 12 upstream subscriptions\n/);
-    const { sent } = await world.provider.report();
+    const { sent } = await system.provider.report();
     assert.ok(
       (await a.list<Row>('streams')).every(({ messagesIn }) => Number(messagesIn) > 0 && Number(messagesIn) < sent),
     );
   });
 
-  await t.test('pages of all nodes are in order, and neither miss a row nor repeat one', async () => {
+  await t.test('pagination across nodes is sorted and neither skips nor repeats a row', async () => {
     const keyOf = ({ params, node }: Row) => `${params} ${node}`;
     for (const sort of ['', 'params', '-params', '-messagesIn']) {
       const rows: Row[] = [];
@@ -75,7 +75,7 @@ test('operators of a cluster', requires('nats-server', 'prometheus', 'chromium',
     assert.match(await command('streams', '--node', 'b'), /node +owner\n(.* b +[abc]\n){12}$/i);
   });
 
-  await t.test('a stream has the subscribers of all nodes, and the provider of its owner', async () => {
+  await t.test("the stream view lists the subscribers of all nodes and the owner's provider", async () => {
     const { stream, items } = await a.ask<Page>({ show: 'stream', code: 1, params: { id: 3 } });
     assert.deepEqual(
       [stream.subscribers, stream.node, items.map(({ node }) => node)],
@@ -83,7 +83,7 @@ test('operators of a cluster', requires('nats-server', 'prometheus', 'chromium',
     );
   });
 
-  await t.test('one scrape has the metrics of all nodes', async () => {
+  await t.test('one scrape returns the metrics of all nodes', async () => {
     const input = await (await fetch(`${http}/metrics/cluster`)).text();
     assert.deepEqual(
       input.match(/^trunkline_subscribers.*/gm),
@@ -95,7 +95,7 @@ test('operators of a cluster', requires('nats-server', 'prometheus', 'chromium',
 
   const page = await ConsolePage.open(await Browser.start(t), http);
   await page.size(1280, 800);
-  await t.test('the console ends a session of another node; the command line has to name the node', async () => {
+  await t.test('the console ends a session on another node, and the command line requires the node name', async () => {
     const victim = await b.client({ name: 'victim' });
     victim.on('error', () => {});
     assert.match(await command('kick', '1'), /node is left out/);
@@ -103,11 +103,11 @@ test('operators of a cluster', requires('nats-server', 'prometheus', 'chromium',
     await page.go('#/sessions?find=victim');
     await page.press('victim');
     await page.confirm('End session');
-    await until(() => victim.state === 'closed', 'it is ended');
+    await until(() => victim.state === 'closed', 'the session is closed');
     assert.match(await command('audit'), /kick +\d+ at b +ok/);
   });
 
-  await t.test('a node with another table is told, one that does not answer, and one that is lost', async () => {
+  await t.test('reports a node with a different configuration, an unresponsive node and a lost node', async () => {
     b.write({ ...b.configuration, services: [...b.configuration.services, { code: 7 }] });
     assert.match(await command('reload', '--node', 'b'), /added: 7/);
     await page.go('#/');

@@ -1,27 +1,27 @@
-// What programs do with a dispatcher, between any versions of both: streams, requests, queues with groups, and a restart.
+// A scenario for any mix of versions: streams, requests, queues with consumer groups, and a dispatcher restart.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import type { Provider } from '@trunkline/publisher';
-import type { Client, Consumption, QueueMessage, TrunklineError } from '@trunkline/subscriber';
+import type { Client, Consumer, QueueMessage, TrunklineError } from '@trunkline/subscriber';
 import { pino } from 'pino';
 import { until } from '../support/wait.js';
 import type { Version } from './versions.js';
 
 const [PRICES, ORDERS, DEAD] = [1001, 4001, 4002];
 
-export interface MemorySystem {
-  /** The dispatcher before its restart, and after it. */
+export interface Versions {
+  /** Dispatcher versions before and after the restart. */
   readonly dispatchers: readonly [before: Version, after: Version];
   readonly provider: Version;
-  /** Two clients; they subscribe to the same, and are members of one group. */
+  /** Versions of two clients, which share one stream and one consumer group. */
   readonly clients: readonly [one: Version, other: Version];
 }
 
-/** All that runs in one conversation; it ends with the test. */
-class Stage {
+/** The dispatcher and the clients of one scenario. All are closed when the test ends. */
+class Deployment {
   private readonly folder = mkdtempSync(join(tmpdir(), 'trunkline-'));
   private readonly file = join(this.folder, 'trunkline.json');
   private daemon: { stop(): Promise<unknown> } | undefined = undefined;
@@ -31,7 +31,7 @@ class Stage {
   constructor(t: TestContext) {
     const queue = (code: number, options: object = {}) => ({ code, kind: 'queue', ...options });
     const services = [{ code: PRICES }, queue(ORDERS, { maxDeliveries: 2, deadLetter: DEAD }), queue(DEAD)];
-    // one message is out when it stops
+    // The drain time is short because one message is still unacknowledged at shutdown.
     const more = { dataDirectory: 'data', drain: '50ms', log: { level: 'error' } };
     writeFileSync(this.file, JSON.stringify({ listen: [this.address], services, ...more }));
     t.after(async () => {
@@ -41,7 +41,7 @@ class Stage {
     });
   }
 
-  /** Stops the dispatcher, if there is one, and starts this one with the same file and data. */
+  /** Stops any running dispatcher and starts the given version with the same configuration and data. */
   async run({ Daemon }: Version): Promise<void> {
     await this.daemon?.stop();
     this.daemon = await Daemon.start({ file: this.file, log: pino({ enabled: false }) });
@@ -58,12 +58,15 @@ class Stage {
   }
 }
 
-/** Answers a request for the symbol `once` at once, and any other with a stream. Returns the symbols that it was asked for. */
+/**
+ * Provides a single response for the symbol `once` and a stream for any other symbol. Returns the list of requested
+ * symbols.
+ */
 function provide(provider: Provider): string[] {
-  const asked: string[] = [];
+  const requested: string[] = [];
   provider.provide(PRICES, (subscription) => {
     const { symbol } = subscription.params as { symbol: string };
-    asked.push(symbol);
+    requested.push(symbol);
     if (symbol === 'once') {
       subscription.respond({ symbol }, { final: true, tag: 'last' });
       return undefined;
@@ -71,18 +74,18 @@ function provide(provider: Provider): string[] {
     const timer = setInterval(() => subscription.respond({ symbol }, { key: symbol }), 2);
     return () => clearInterval(timer);
   });
-  return asked;
+  return requested;
 }
 
-/** How a member of the group deals with what it gets, by the body. */
+/** A consumer group that acknowledges, rejects or holds each message depending on its body. */
 class Billing {
-  /** Each delivery, such as `bad 2`. */
+  /** Body and delivery count of each delivery, such as `bad 2`. */
   readonly seen: string[] = [];
-  /** What was acknowledged for certain. */
+  /** Bodies of the messages whose acknowledgement was confirmed. */
   readonly done: string[] = [];
   holding = true;
 
-  member(client: Client): Consumption {
+  member(client: Client): Consumer {
     return client.consume(ORDERS, { group: 'billing', ack: 'manual', window: 4, concurrency: 4 }, (message) =>
       this.take(message),
     );
@@ -104,23 +107,23 @@ async function refusals(client: Client): Promise<unknown[]> {
   const code = (error: unknown) => (error as TrunklineError).code;
   const subscription = client.subscribe(9999);
   subscription.on('error', () => {});
-  const consumption = client.consume(ORDERS, { group: 'billing', filter: 'key == "other"' }, () => {});
-  consumption.on('end', () => {});
-  return Promise.all([subscription.accepted().catch(code), Promise.resolve(consumption.accepted).catch(code)]);
+  const consumer = client.consume(ORDERS, { group: 'billing', filter: 'key == "other"' }, () => {});
+  consumer.on('end', () => {});
+  return Promise.all([subscription.accepted().catch(code), Promise.resolve(consumer.accepted).catch(code)]);
 }
 
-/** Everything that programs do, with a restart of the dispatcher in between. */
-export async function converse(
+/** Exercises streams, requests and queues before and after a dispatcher restart. */
+export async function runScenario(
   t: TestContext,
-  { dispatchers, provider: ofProvider, clients }: MemorySystem,
+  { dispatchers, provider: providerVersion, clients }: Versions,
 ): Promise<void> {
-  const stage = new Stage(t);
-  await stage.run(dispatchers[0]);
-  const provider = await stage.join(ofProvider, ofProvider.publish);
-  const one = await stage.join(clients[0], clients[0].subscribe);
-  const other = await stage.join(clients[1], clients[1].subscribe);
+  const deployment = new Deployment(t);
+  await deployment.run(dispatchers[0]);
+  const provider = await deployment.join(providerVersion, providerVersion.publish);
+  const one = await deployment.join(clients[0], clients[0].subscribe);
+  const other = await deployment.join(clients[1], clients[1].subscribe);
 
-  const asked = provide(provider);
+  const requested = provide(provider);
   const prices = [one, other].map((client) => {
     const seen: string[] = [];
     client.subscribe(PRICES, { params: { symbol: 'ACME' } }, (message) => void seen.push(message.key));
@@ -128,12 +131,12 @@ export async function converse(
   });
   const flow = async () => {
     const before = prices.map(({ length }) => length);
-    await until(() => prices.every(({ length }, index) => length > before[index]!), 'both clients get the stream');
+    await until(() => prices.every(({ length }, index) => length > before[index]!), 'both clients receive the stream');
   };
   await flow();
   const answer = await one.request(PRICES, { params: { symbol: 'once' } });
   assert.deepEqual([answer.json(), answer.tag], [{ symbol: 'once' }, 'last']);
-  assert.deepEqual(asked, ['ACME', 'once']);
+  assert.deepEqual(requested, ['ACME', 'once']);
 
   const billing = new Billing();
   const audit: string[] = [];
@@ -148,25 +151,25 @@ export async function converse(
     ORDERS,
     ['again', 'bad', 'held', 'last'].map((body) => ({ body })),
   );
-  await until(() => billing.done.length === 3 && dead.length === 1 && audit.length === 5, 'the orders are dealt with');
+  await until(() => billing.done.length === 3 && dead.length === 1 && audit.length === 5, 'all orders are processed');
   assert.deepEqual([...billing.seen].sort(), ['again 1', 'again 2', 'bad 1', 'bad 2', 'first 1', 'held 1', 'last 1']);
   const { deadOrigin, deadGroup, deadReason } = dead[0]!.attrs;
   assert.deepEqual([deadOrigin, deadGroup, deadReason], [ORDERS, 'billing', 'no such customer']);
 
   billing.holding = false;
-  await stage.run(dispatchers[1]);
+  await deployment.run(dispatchers[1]);
   assert.equal(await provider.publish(ORDERS, 'after'), 7);
-  await until(() => billing.done.length === 5 && audit.length === 6, 'the group goes on behind the restart');
+  await until(() => billing.done.length === 5 && audit.length === 6, 'the groups continue after the restart');
   assert.deepEqual(billing.done.slice(3).sort(), ['after', 'held']);
   assert.deepEqual(billing.seen.slice(7).sort(), ['after 1', 'held 2']);
   assert.deepEqual(audit, ['first', 'again', 'bad', 'held', 'last', 'after']);
   await flow();
-  assert.deepEqual(asked, ['ACME', 'once', 'ACME'], 'asked again once');
+  assert.deepEqual(requested, ['ACME', 'once', 'ACME'], 'the dispatcher resubscribed exactly once');
   const queues = await one.queues.list();
   const groups = queues.find(({ code }) => code === ORDERS)!.groups;
   assert.deepEqual(
     groups.map(({ name, waiting, outstanding }) => `${name}: ${waiting}, ${outstanding}`).sort(),
     ['audit: 1, 0', 'billing: 1, 0'],
-    'the message for tomorrow waits',
+    'the delayed message is still waiting',
   );
 }
