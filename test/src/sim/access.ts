@@ -3,13 +3,13 @@ import { allCodes, joinedCodes } from '../../../dispatcher/dist/access/role.js';
 import { Dice, type SimulatedRuntime } from '../support/simulated-runtime.js';
 import { FILTERS, type FilterCase, TOKEN } from './scenario.js';
 
-/** When the virtual clock began: 1.1.2026. */
+/** Wall-clock time at the start of a simulation (2026-01-01). */
 export const DATE = 1_767_225_600_000;
-/** Of every so many seeds one has roles. */
+/** One in this many seeds runs with access control. */
 const EVERY = 4;
-/** What a restricted role may not have. */
+/** Service codes that a restricted role may be denied. */
 const FORBIDDEN = [1002, 1102, 3007];
-/** How long tokens are good once the faults are over, ms. */
+/** Token lifetime after the fault phase, in milliseconds. */
 const LONG = 3_600_000;
 const MAX_CODE = 0xffff_ffff;
 
@@ -21,13 +21,16 @@ export interface SimRole {
 
 const EVERYTHING: SimRole = { name: 'everything', forbidden: [], filter: undefined };
 
-/** Who may do what in a run, and for how long. Has dice of its own, so that runs without roles are what they are without it. */
+/**
+ * The roles and token lifetimes of one run. Uses a separate random generator, so that access control does not change
+ * the random choices of the rest of the run.
+ */
 export class SimAccess {
   readonly enabled: boolean;
   private readonly dice: Dice;
   private readonly restricted: SimRole;
   private readonly roles = new Map<string, SimRole>();
-  /** Longest that a token is good while there are faults, ms. */
+  /** Maximum token lifetime during the fault phase, in milliseconds. */
   private readonly life: number;
 
   constructor(
@@ -42,7 +45,7 @@ export class SimAccess {
     this.life = this.dice.pick([1500, 4000]);
   }
 
-  /** The role that a process has in all its lives. Somebody has to provide everything. */
+  /** Returns the role of a process, which stays the same across restarts. At least one provider is never restricted. */
   roleOf(process: string): SimRole {
     let role = this.roles.get(process);
     if (role === undefined) {
@@ -54,7 +57,10 @@ export class SimAccess {
     return role;
   }
 
-  /** What the process shows: a token that is signed, as far as this world goes, and expires. */
+  /**
+   * Returns the token that a process presents. With access control, this is a function that creates a fake expiring
+   * JWT.
+   */
   tokenOf(process: string): string | (() => string) {
     if (!this.enabled) return TOKEN;
     return () => {
@@ -63,7 +69,7 @@ export class SimAccess {
     };
   }
 
-  /** When a token expires, ms of virtual time. */
+  /** Returns the expiry time of a token, in virtual milliseconds. */
   static endOf(token: string): number {
     const end = Number(token.split('.')[2]);
     return Number.isNaN(end) ? Number.POSITIVE_INFINITY : end - DATE;
@@ -95,7 +101,7 @@ export class SimAccess {
   }
 }
 
-/** Takes each token of this world for signed. */
+/** Fake credential checks that treat every simulated token as correctly signed. */
 export const simCredentials: CredentialTools = {
   sha256: (text) => text,
   keyText: () => '',

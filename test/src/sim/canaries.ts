@@ -29,22 +29,22 @@ import { patch } from './patch.js';
 import { queueCanaries } from './queues/canaries.js';
 import { simulate, simulateAmqp, simulateQueues } from './simulation.js';
 
-/** A rule, broken in the real classes. A checker that does not find it is none. */
+/** A bug that is injected into the real classes to prove that a checker detects it. */
 export interface Canary {
   readonly name: string;
-  /** Checkers that may be the first to find it. */
+  /** Names of the checkers that may detect the bug first. */
   readonly checkers: readonly string[];
-  /** The first seed that is tried: rare cases come late. */
+  /** First seed to try. Set for bugs that only rare seeds trigger. */
   readonly from?: number;
-  /** The simulation that it is looked for in; without it the one of live streams. */
+  /** Simulation to run. The default is the simulation of live streams. */
   readonly world?: keyof typeof simulations;
-  /** Breaks it; returns the way back. */
+  /** Injects the bug and returns a function that removes the bug. */
   break(): () => void;
 }
 
 export interface CanaryOutcome {
   readonly name: string;
-  /** The checker that found it; undefined: none did, or one that has nothing to do with it. */
+  /** Name of the checker that detected the bug. Undefined if no expected checker did. */
   readonly caught: string | undefined;
   readonly seed: number;
   readonly failure: unknown;
@@ -52,7 +52,7 @@ export interface CanaryOutcome {
 
 const ignore = () => undefined;
 
-/** Tells subscribers of a loss in other numbers. */
+/** Patches GAP messages so that they report altered numbers. */
 const patchGap = (change: (missed: Missed) => Missed) =>
   patch(StreamMember, 'sendGap', (_self, original, [missed, isAll]) => original(change(missed as Missed), isAll));
 
@@ -63,12 +63,12 @@ export const canaries: readonly Canary[] = [
     break: () => patch(Registry, 'find', ignore),
   },
   {
-    name: 'a request without an answer is not sent again (rule 3)',
+    name: 'an unanswered request is not resent (rule 3)',
     checkers: ['resend'],
     break: () => patch(Upstream, 'onTimer', (self, original) => (self.state === 'requested' ? undefined : original())),
   },
   {
-    name: 'a request is sent again too early (rule 3)',
+    name: 'a request is resent too early (rule 3)',
     checkers: ['resend'],
     break: () => patch(Upstream, 'resendDelay', (_self, original) => (original() as number) / 3),
   },
@@ -84,13 +84,13 @@ export const canaries: readonly Canary[] = [
       }),
   },
   {
-    name: 'a request that hangs keeps its place in the window (rule 4)',
+    name: 'a stuck request keeps its slot in the request window (rule 4)',
     checkers: ['request window'],
     from: 36,
     break: () => patch(Pacer, 'review', ignore),
   },
   {
-    name: 'a request hangs as soon as it is sent again (rule 4)',
+    name: 'a request counts as stuck as soon as it is resent (rule 4)',
     checkers: ['request window'],
     break: () =>
       patch(Pacer, 'review', (_self, original, [upstream, now]) => original(upstream, (now as number) + 10_000)),
@@ -101,7 +101,7 @@ export const canaries: readonly Canary[] = [
     break: () => patch(Prober, 'add', ignore),
   },
   {
-    name: 'a provider with an empty memory ignores a probe (rule 5)',
+    name: 'a restarted provider ignores a probe for an unknown subscription (rule 5)',
     checkers: ['convergence'],
     from: 15,
     break: () =>
@@ -112,12 +112,12 @@ export const canaries: readonly Canary[] = [
       }),
   },
   {
-    name: 'streams of a provider that came back are not asked for again (rule 6)',
+    name: 'streams are not resubscribed when their provider returns (rule 6)',
     checkers: ['one upstream', 'convergence'],
     break: () => patch(Registry, 'providerUp', ignore),
   },
   {
-    name: 'a new generation begins without a boundary (rule 7)',
+    name: 'a new generation starts without a STATUS message (rule 7)',
     checkers: ['generations', 'convergence'],
     break: () =>
       patch(Stream, 'sendStatus', (_self, original, args) =>
@@ -125,13 +125,13 @@ export const canaries: readonly Canary[] = [
       ),
   },
   {
-    name: 'stale is not told (rule 7)',
+    name: 'a stale stream is not reported (rule 7)',
     checkers: ['generations'],
     break: () =>
       patch(Stream, 'sendStatus', (self, original, args) => (self.status === 'stale' ? undefined : original(...args))),
   },
   {
-    name: 'responses of an older generation pass (rule 7)',
+    name: 'responses of an older generation are delivered (rule 7)',
     checkers: ['own answers', 'generations', 'arrivals', 'probe'],
     from: 33,
     break: () =>
@@ -167,7 +167,7 @@ export const canaries: readonly Canary[] = [
     break: () => patch(Delivery, 'stop', ignore),
   },
   {
-    name: 'what is kept comes as if it were live (rule 9)',
+    name: 'retained responses are delivered as live responses (rule 9)',
     checkers: ['sequences', 'snapshots'],
     break: () =>
       patch(SnapshotQueue, 'sendKept', (self, _original, [message]) =>
@@ -175,7 +175,7 @@ export const canaries: readonly Canary[] = [
       ),
   },
   {
-    name: 'a snapshot is not whole (rule 9)',
+    name: 'a snapshot is incomplete (rule 9)',
     checkers: ['snapshots'],
     break: () => {
       let count = 0;
@@ -186,7 +186,7 @@ export const canaries: readonly Canary[] = [
     },
   },
   {
-    name: 'the end of a snapshot is not told (rule 9)',
+    name: 'the end of a snapshot is not sent (rule 9)',
     checkers: ['snapshots'],
     break: () =>
       patch(Session, 'sendEncoded', (_self, original, args) => {
@@ -195,7 +195,7 @@ export const canaries: readonly Canary[] = [
       }),
   },
   {
-    name: 'a history that does not reach back says nothing (rule 9)',
+    name: 'a truncated history is not reported (rule 9)',
     checkers: ['sequences'],
     break: () =>
       patch(Stream, 'answer', (self, original, args) => {
@@ -204,7 +204,7 @@ export const canaries: readonly Canary[] = [
       }),
   },
   {
-    name: 'an END is not told (rule 10)',
+    name: 'an END is not forwarded (rule 10)',
     checkers: ['ends', 'convergence'],
     break: () =>
       patch(StreamMember, 'sendControl', (_self, original, args) => {
@@ -213,7 +213,7 @@ export const canaries: readonly Canary[] = [
       }),
   },
   {
-    name: 'nothing is requested again after a reconnect (rule 11)',
+    name: 'subscriptions are not restored after a reconnect (rule 11)',
     checkers: ['convergence'],
     break: () =>
       patch(SubscriptionTable, 'open', (self, _original, [session, window]) =>
@@ -229,12 +229,12 @@ export const canaries: readonly Canary[] = [
       ),
   },
   {
-    name: 'a session that is gone leaves its members (rule 12)',
+    name: 'a closed session leaves its subscribers in the lanes (rule 12)',
     checkers: ['nothing left'],
     break: () => patch(Peer, 'close', (self) => self.outbox.close()),
   },
   {
-    name: 'a filter goes upstream (rule 14)',
+    name: 'a filter is sent upstream (rule 14)',
     checkers: ['options stay'],
     break: () =>
       patch(Subscriptions, 'stream', (_self, original, args) => {
@@ -243,12 +243,12 @@ export const canaries: readonly Canary[] = [
       }),
   },
   {
-    name: 'an outbox has no bound (Flow)',
+    name: 'an outbox has no size limit (Flow)',
     checkers: ['flow'],
     break: () => patch(Outbox, 'makeRoom', () => true),
   },
   {
-    name: 'dropped responses are not told (Flow)',
+    name: 'dropped responses are not reported (Flow)',
     checkers: ['sequences'],
     break: () => patch(StreamMember, 'sendGap', ignore),
   },
@@ -259,18 +259,18 @@ export const canaries: readonly Canary[] = [
     break: () => patchGap(({ count, ...where }) => ({ count: count + 1, ...where })),
   },
   {
-    name: 'a GAP does not count all that was dropped (Flow)',
+    name: 'a GAP undercounts the dropped responses (Flow)',
     checkers: ['sequences'],
     break: () =>
       patch(GapEntry, 'add', (self, original, args) => (self.missed.count === 0 ? original(...args) : undefined)),
   },
   {
-    name: 'a GAP tells of other responses than those that were dropped (Flow)',
+    name: 'a GAP reports the wrong sequence range (Flow)',
     checkers: ['sequences'],
     break: () => patchGap(({ count, first, last }) => ({ count, first: first + 1, last: last + 1 })),
   },
   {
-    name: 'a response is told in a GAP and delivered all the same (Flow)',
+    name: 'a response is both reported in a GAP and delivered (Flow)',
     checkers: ['sequences', 'snapshots'],
     from: 42,
     break: () =>
@@ -292,12 +292,12 @@ export const canaries: readonly Canary[] = [
       }),
   },
   {
-    name: 'what conflation holds back is never delivered (Flow)',
+    name: 'a conflated response is never delivered (Flow)',
     checkers: ['sequences'],
     break: () => patch(SpecialLane, 'onTimer', ignore),
   },
   {
-    name: 'some responses go to two of a group (Flow)',
+    name: 'some responses go to two members of a group (Flow)',
     checkers: ['sequences'],
     break: () => {
       let count = 0;
@@ -308,7 +308,7 @@ export const canaries: readonly Canary[] = [
     },
   },
   {
-    name: 'some responses go to nobody of a group (Flow)',
+    name: 'some responses go to no member of a group (Flow)',
     checkers: ['sequences'],
     break: () => {
       let count = 0;
@@ -318,69 +318,69 @@ export const canaries: readonly Canary[] = [
     },
   },
   {
-    name: 'some credit is never given back (Flow)',
+    name: 'some credit is never returned (Flow)',
     checkers: ['flow', 'convergence'],
     break: () => patch(Session, 'consume', (_self, original, [bytes]) => original((bytes as number) - 20)),
   },
   {
-    name: 'what waits for a later turn has none (Flow)',
+    name: 'work deferred to a later time slice never runs (Flow)',
     checkers: ['sequences', 'probe', 'convergence'],
     break: () => patch(Turns, 'onTimer', ignore),
   },
   {
-    name: 'what is held back counts as delivered (rule 11)',
+    name: 'a response held back by conflation counts as delivered (rule 11)',
     checkers: ['losses', 'sequences'],
     from: 259,
     break: () => patch(SpecialLane, 'findPosition', (self) => self.stream.sequence),
   },
   {
-    name: 'a loss is told again and again (rule 11)',
+    name: 'the same loss is reported repeatedly (rule 11)',
     checkers: ['losses', 'sequences', 'snapshots'],
     from: 170,
     break: () => patch(SubscriptionEntry, 'moveTo', ignore),
   },
   {
-    name: 'what a filter left out counts as lost (rule 11)',
+    name: 'filtered responses count as lost (rule 11)',
     checkers: ['losses'],
     break: () => patch(DeliveryCounter, 'since', (self, _original, args) => self.count - Number(args[0]) + 1),
   },
   {
-    name: 'a loss is not told (rule 11)',
+    name: 'a loss is not reported (rule 11)',
     checkers: ['losses'],
     from: 9,
     break: () => patch(SubscriptionEntry, 'lacks', ignore),
   },
   {
-    name: 'a loss is told to equal subscriptions, too (rule 11)',
+    name: 'a loss is also reported to other equal subscriptions (rule 11)',
     checkers: ['losses'],
     from: 800,
     break: () =>
       patch(SubscriptionEntry, 'concerned', (_self, original, [gap]) => original({ ...(gap as object), request: 0 })),
   },
   {
-    name: 'credit that comes is not used (Flow)',
+    name: 'new credit does not drain the outbox (Flow)',
     checkers: ['flow'],
     break: () => patch(Outbox, 'drain', ignore),
   },
   {
-    name: 'a stop waits for nothing (Stop)',
+    name: 'a graceful shutdown does not wait for work in flight (Stop)',
     checkers: ['stops'],
     from: 66,
     break: () => patch(Drain, 'isBusy', () => false),
   },
   {
-    name: 'a stop says BYE to subscribers while providers go on (Stop)',
+    name: 'a graceful shutdown sends BYE to subscribers while providers still send (Stop)',
     checkers: ['stops'],
     from: 55,
     break: () => patch(Drain, 'dismiss', () => false),
   },
   {
-    name: 'a role forbids nothing (Access)',
+    name: 'a role allows every service code (Access)',
     checkers: ['access'],
     break: () => patch(AccessRole, 'allowsAll', () => true),
   },
   {
-    name: 'the filter of a role is left out (Access)',
+    name: 'the filter of a role is ignored (Access)',
     checkers: ['access', 'sequences'],
     break: () => patch(ClientAdmission, 'filter', (_self, original, [peer, text]) => original(peer, text, '')),
   },
@@ -395,7 +395,7 @@ export const canaries: readonly Canary[] = [
 
 const simulations = { live: simulate, queues: simulateQueues, amqp: simulateAmqp };
 
-/** Seeds that are tried until a checker finds a broken rule. */
+/** Maximum number of seeds to try per canary. */
 const SEEDS = 150;
 
 export async function runCanary({

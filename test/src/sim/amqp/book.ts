@@ -4,31 +4,31 @@ import { MethodReader } from './methods.js';
 import { DEAD, queuesFor } from './scenario.js';
 import type { TcpTap } from './tcp.js';
 
-/** What is known of one message in one queue. */
+/** The expected state of one message in one queue. */
 interface Kept {
   readonly id: string;
-  /** Messages of one channel keep their order. */
+  /** Channel that published the message. Messages from one channel must stay in order. */
   readonly publisher: string;
   readonly order: number;
-  /** Which process of the broker took it. */
+  /** Incarnation of the broker that accepted the message. */
   life: number;
   confirmed: boolean;
-  /** It was sent to a consumer. */
+  /** True once the message has been delivered to a consumer. */
   sent: boolean;
-  /** A `basic.get` that nobody heard the answer to may have had it. */
+  /** True if a `basic.get` whose reply was lost may have received the message. */
   taken: boolean;
   acked: boolean;
   rejected: boolean;
   /**
-   * `unsure`: it may be there or not. `waiting`: it is ready for certain since `since`, a step of the broker. `done`: acknowledged or
-   * rejected at `at`, ms.
+   * `unsure`: the message may or may not be in the queue. `waiting`: the message has certainly been ready since broker
+   * step `since`. `done`: the message was acknowledged or rejected at time `at`, in milliseconds.
    */
   place: 'unsure' | 'waiting' | 'inFlight' | 'done';
   since: number;
   at: number;
 }
 
-/** A delivery, and how things stood before it. */
+/** A delivery, together with the state of the message before that delivery. */
 interface Delivered {
   readonly queue: string;
   readonly kept: Kept;
@@ -40,7 +40,7 @@ interface Delivered {
 interface Consumer {
   readonly queue: string;
   readonly noAck: boolean;
-  /** 0: no limit. */
+  /** Prefetch limit, or 0 for no limit. */
   readonly prefetch: number;
   inFlight: number;
 }
@@ -51,7 +51,7 @@ interface Unacked {
   readonly consumer: Consumer;
 }
 
-/** What both ends have said on one channel. */
+/** The state of one channel, derived from the methods that both sides have sent. */
 class ChannelBook {
   readonly consumers = new Map<string, Consumer>();
   readonly unacked = new Map<number, Unacked>();
@@ -60,21 +60,21 @@ class ChannelBook {
   readonly gets: Consumer[] = [];
   tag = 0;
   prefetch = 0;
-  /** Methods that the broker has to answer, `channel.open` first. */
+  /** Number of methods that await the broker's reply, starting with `channel.open`. */
   unanswered = 1;
-  /** How often it has said `recover`, or that it closes: up to the answer what is delivered goes back, too. */
+  /** Number of pending `basic.recover` and close requests. Messages delivered before the reply are requeued too. */
   returns = 0;
 
   constructor(readonly publisher: string) {}
 }
 
 const UNANSWERED: readonly string[] = ['basic.publish', 'basic.ack', 'basic.nack', 'basic.reject'];
-/** An acknowledgement is stored so long after it came at the latest, ms, beside the time of flushes. */
+/** Maximum delay before the broker stores an acknowledgement, excluding flush time, in milliseconds. */
 const ACKS_WAIT = 60;
-/** What a channel gives back when its connection ends is there so long after at the latest, ms. */
+/** Maximum delay before the messages of a closed connection are requeued, in milliseconds. */
 const CLOSING = 500;
 
-/** Reads along at the broker's sockets, and knows of every message where it has to be. */
+/** Observes the broker's sockets and tracks the expected state of every message. */
 export class AmqpBook {
   delivered = 0;
   redelivered = 0;
@@ -85,13 +85,13 @@ export class AmqpBook {
   private life = 0;
   private opened = 0;
   private step = 1;
-  /** Delivered in this step. */
+  /** Deliveries made in the current broker step. */
   private fresh: Delivered[] = [];
   private returning: { readonly kept: Kept; readonly due: number }[] = [];
 
   constructor(
     readonly world: SimulatedRuntime,
-    /** The longest time of a flush, ms. */
+    /** Maximum duration of a flush, in milliseconds. */
     private readonly flush: number,
   ) {}
 
@@ -114,7 +114,7 @@ export class AmqpBook {
     return connection;
   }
 
-  /** Publishes of connections that are there and were not confirmed. */
+  /** Number of unconfirmed publishes on open connections. */
   get unconfirmed(): number {
     let count = 0;
     for (const { channels } of this.connections) {
@@ -123,7 +123,6 @@ export class AmqpBook {
     return count;
   }
 
-  // ---- what happens to a message ----
 
   publish(channel: ChannelBook, key: string, id: string): void {
     const order = channel.published.push(id);
@@ -160,12 +159,12 @@ export class AmqpBook {
     if (redelivered) this.redelivered++;
     const tag = ++channel.tag;
     if (kept === undefined) {
-      this.check(false, 'own messages', () => `${queue} delivers ${id}, which nobody brought there`);
+      this.check(false, 'own messages', () => `${queue} delivered ${id}, which was never routed to that queue`);
       return;
     }
     const name = () => `${queue} ${id} (of ${kept.publisher})`;
-    this.check(kept.place !== 'done', 'acks', () => `${name()} was settled at ${kept.at} and comes again`);
-    // what one client gave back goes to another one in the same step, and their sockets are written in any order
+    this.check(kept.place !== 'done', 'acks', () => `${name()} was settled at ${kept.at} and is redelivered`);
+    // A requeued message can be redelivered within the same step, and the broker writes to sockets in any order.
     const isOnce = !this.fresh.some((other) => other.kept === kept);
     this.fresh.push({ queue, kept, redelivered, wasSent: kept.sent, wasInFlight: kept.place === 'inFlight' });
     this.world.trace(`broker sends ${channel.publisher} ${tag}: ${queue} ${id}${redelivered ? ' again' : ''}`);
@@ -203,7 +202,9 @@ export class AmqpBook {
     this.add(DEAD, deadId(queue, kept.id), `${queue} ${kept.id}`, 0);
   }
 
-  /** It goes back to its place, at once or when the connection is done with. */
+  /**
+   * Marks a message as requeued, either immediately or (with `soon`) after the broker has finished closing the channel.
+   */
   requeue({ kept, queue }: Unacked, soon: boolean): void {
     this.world.trace(`${queue} ${kept.id} goes back${soon ? ' soon' : ''}`);
     if (!soon) {
@@ -214,7 +215,6 @@ export class AmqpBook {
     this.returning.push({ kept, due: this.world.now + CLOSING });
   }
 
-  // ---- the broker ----
 
   brokerStep(): void {
     for (const delivered of this.fresh) {
@@ -232,19 +232,19 @@ export class AmqpBook {
   private checkMarks({ queue, kept, redelivered, wasSent, wasInFlight }: Delivered): void {
     if (this.fresh.filter((other) => other.kept === kept).length > 1) return;
     const name = () => `${queue} ${kept.id} (of ${kept.publisher})`;
-    this.check(!wasInFlight, 'one at a time', () => `${name()} is in flight to somebody else`);
-    this.check(redelivered || !wasSent, 'marks', () => `${name()} comes again and is not marked`);
-    // after a restart nobody knows who got what
+    this.check(!wasInFlight, 'one at a time', () => `${name()} is already in flight to another consumer`);
+    this.check(redelivered || !wasSent, 'marks', () => `${name()} is redelivered without the redelivered flag`);
+    // After a restart, the broker cannot know which messages were delivered.
     const mayBeMarked = wasSent || kept.taken || kept.life !== this.life;
-    this.check(!redelivered || mayBeMarked, 'marks', () => `${name()} comes first and is marked`);
+    this.check(!redelivered || mayBeMarked, 'marks', () => `${name()} has the redelivered flag on its first delivery`);
   }
 
-  /** Nothing that the same channel had published before waited when it was delivered. */
+  /** Checks that no earlier message from the same channel was ready when a message was delivered. */
   private checkOrder(queue: string, { publisher, order, id }: Kept): void {
     for (const other of this.queue(queue).values()) {
       const passed = other.place === 'waiting' && other.since < this.step;
       this.check(!passed || other.publisher !== publisher || other.order > order, 'order', () => {
-        return `${queue} delivers ${id} while ${other.id} waits before it`;
+        return `${queue} delivered ${id} before the earlier message ${other.id}`;
       });
     }
   }
@@ -260,7 +260,7 @@ export class AmqpBook {
     }
   }
 
-  /** A `basic.get` was not answered before its channel ended. */
+  /** Records that a channel closed before its `basic.get` was answered. */
   lostGet(queue: string): void {
     for (const kept of this.queue(queue).values()) kept.taken = true;
   }
@@ -269,26 +269,25 @@ export class AmqpBook {
     this.connections.delete(connection);
   }
 
-  // ---- in the end ----
 
-  /** Everything that was confirmed was acknowledged, as a dead letter if it was rejected. */
+  /** Checks that every confirmed message was acknowledged, in the dead letter queue if the message was rejected. */
   drained(): void {
     for (const [name, queue] of this.queues) {
       if (name === DEAD) continue;
       for (const { id, confirmed, acked, sent, rejected } of queue.values()) {
         const dead = this.queue(DEAD).get(deadId(name, id));
         const isDone = acked || dead?.acked || dead?.rejected;
-        const what = rejected ? 'rejected and is no dead letter' : sent ? 'sent and lost' : 'never sent';
+        const what = rejected ? 'rejected but not dead-lettered' : sent ? 'sent and lost' : 'never sent';
         this.check(!confirmed || isDone === true, 'never lost', () => `${name}: ${id} was ${what}`);
       }
     }
   }
 }
 
-/** A dead letter says in its routing key which queue it comes from. */
+/** Returns the ID of a dead letter. The routing key of a dead letter names its source queue. */
 export const deadId = (queue: string, id: string): string => `${queue}/${id}`;
 
-/** One connection as the broker reads and writes it. */
+/** Tracks one connection from the bytes that the broker reads and writes. */
 class ConnectionBook implements TcpTap {
   readonly channels = new Map<number, ChannelBook>();
   private readonly client = new MethodReader(true, (channel, method, body) => this.asked(channel, method, body));
@@ -360,7 +359,7 @@ class ConnectionBook implements TcpTap {
         const multiple = method.name === 'basic.nack' && method.args.multiple;
         const { deliveryTag, requeue } = method.args;
         this.settle(channel, { deliveryTag, multiple }, (unacked) => {
-          // behind a method that the broker has yet to answer it waits
+          // The broker defers the requeue while an earlier method on the channel is unanswered.
           if (requeue) this.book.requeue(unacked, channel.unanswered > 0);
           else this.book.reject(unacked);
         });
@@ -412,7 +411,7 @@ class ConnectionBook implements TcpTap {
         this.confirmed(channel, Number(method.args.deliveryTag), method.args.multiple);
         break;
       case 'channel.close':
-        this.book.check(false, 'no errors', () => `${channel.publisher} hears ${method.args.replyText}`);
+        this.book.check(false, 'no errors', () => `${channel.publisher} received the error ${method.args.replyText}`);
         break;
       case 'basic.nack':
         this.book.check(false, 'confirms', () => `${channel.publisher}: ${method.args.deliveryTag} was refused`);

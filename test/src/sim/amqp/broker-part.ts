@@ -11,7 +11,7 @@ import { SimTcp, type TcpTap } from './tcp.js';
 
 const DATE = 1_700_000_000_000;
 
-/** The broker's process, through all its lives. */
+/** The simulated broker process, across all its restarts. */
 export class SimBroker {
   process: SimProcess | undefined;
   broker: Broker | undefined;
@@ -26,7 +26,7 @@ export class SimBroker {
     private readonly died: () => void,
   ) {}
 
-  /** Whether it listens. */
+  /** Whether the broker accepts connections. */
   get alive(): boolean {
     return this.process?.alive === true && this.broker !== undefined;
   }
@@ -44,7 +44,7 @@ export class SimBroker {
       error: (fields, message) => world.fail(new Error(`${message}: ${JSON.stringify(fields)}`)),
     };
     const compile = () => {
-      throw new Error('no client of AMQP has a filter');
+      throw new Error('AMQP consumers do not use filters');
     };
     const store = this.disk.attach();
     const queues = new Queues({
@@ -85,7 +85,7 @@ export class SimBroker {
     return tcp;
   }
 
-  /** kill -9 */
+  /** Simulates kill -9. */
   crash(): void {
     if (!this.alive) return;
     this.world.trace('crash broker');

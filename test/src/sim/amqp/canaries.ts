@@ -17,10 +17,10 @@ interface Delivered {
   readonly redelivered: boolean;
 }
 
-/** Rules of AMQP, broken in the real classes. */
+/** AMQP bugs to inject into the real classes. */
 export const amqpCanaries: readonly Canary[] = [
   {
-    name: 'a publish over AMQP is confirmed before it is stored',
+    name: 'an AMQP publish is confirmed before it is stored',
     checkers: ['never lost'],
     world: 'amqp',
     break: () =>
@@ -34,7 +34,7 @@ export const amqpCanaries: readonly Canary[] = [
       }),
   },
   {
-    name: 'a confirm speaks for publishes that are not stored',
+    name: 'a confirm covers publishes that are not stored yet',
     checkers: ['never lost', 'confirms'],
     world: 'amqp',
     break: () =>
@@ -45,19 +45,19 @@ export const amqpCanaries: readonly Canary[] = [
       ),
   },
   {
-    name: 'what an AMQP client did not acknowledge is forgotten',
+    name: 'unacknowledged AMQP messages are not requeued',
     checkers: ['convergence', 'never lost', 'order'],
     world: 'amqp',
     break: () => patch(Group, 'requeue', ignore),
   },
   {
-    name: 'what was given back comes behind newer messages',
+    name: 'requeued messages are delivered after newer messages',
     checkers: ['order'],
     world: 'amqp',
     break: () => patch(Member, 'nack', (_self, original, [ranges]) => original(ranges, 300, '')),
   },
   {
-    name: 'redelivered is not said',
+    name: 'the redelivered flag is never set',
     checkers: ['marks'],
     world: 'amqp',
     break: () =>
@@ -66,7 +66,7 @@ export const amqpCanaries: readonly Canary[] = [
       ),
   },
   {
-    name: 'redelivered is said of everything',
+    name: 'the redelivered flag is always set',
     checkers: ['marks'],
     world: 'amqp',
     break: () =>
@@ -75,7 +75,7 @@ export const amqpCanaries: readonly Canary[] = [
       ),
   },
   {
-    name: 'the prefetch is one too many',
+    name: 'the prefetch limit is exceeded by one',
     checkers: ['prefetch'],
     world: 'amqp',
     break: () =>
@@ -84,19 +84,19 @@ export const amqpCanaries: readonly Canary[] = [
       ),
   },
   {
-    name: 'an acknowledgement over AMQP is not stored',
+    name: 'an AMQP acknowledgement is not stored',
     checkers: ['acks', 'convergence'],
     world: 'amqp',
     break: () => patch(MessageStates, 'takeChanges', () => new Map()),
   },
   {
-    name: 'an acknowledgement of several is one of the last',
+    name: 'a cumulative acknowledgement covers only the last message',
     checkers: ['convergence', 'acks'],
     world: 'amqp',
     break: () => patch(Unacknowledged, 'settle', (_self, original, [tag, , sink]) => original(tag, false, sink)),
   },
   {
-    name: 'what is rejected is dropped',
+    name: 'rejected messages are dropped instead of dead-lettered',
     checkers: ['never lost'],
     world: 'amqp',
     break: () =>

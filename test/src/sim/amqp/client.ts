@@ -6,38 +6,38 @@ import { MethodReader } from './methods.js';
 import { DEAD, EVERYTHING, GRAVES, KEYS, ORDERS, PATTERNS, QUEUES, WORK } from './scenario.js';
 import type { SimTcp } from './tcp.js';
 
-/** What a client needs of the simulation. */
+/** The parts of the simulation that an AMQP client uses. */
 export interface AmqpClientWorld {
   readonly world: SimulatedRuntime;
-  /** No more publishes, and everything is acknowledged. */
+  /** True after the fault phase, when clients stop publishing and acknowledge every message. */
   readonly calm: boolean;
   nextId(): string;
-  /** Undefined: nothing listens. */
+  /** Opens a connection to the broker. Returns undefined if the broker is down. */
   connect(process: SimProcess): SimTcp | undefined;
 }
 
 const CHANNELS = [1, 2];
-/** Wait before another attempt to connect, ms. */
+/** Delay between connection attempts, in milliseconds. */
 const RETRY = 150;
 const durable = { durable: true, autoDelete: false, noWait: false };
 
-/** A client's end of one channel. */
+/** The client's state of one channel. */
 class SimChannel {
-  /** Delivery tags that have to be settled. */
+  /** Delivery tags that are not settled yet. */
   readonly unacked = new Set<number>();
   readonly consumers = new Map<string, string>();
-  /** How often it has said `recover`: everything up to the answer was given back. */
+  /** Number of pending `basic.recover` requests. Messages delivered before the reply are already requeued. */
   recovering = 0;
   closing = false;
 }
 
-/** A process that publishes and consumes over one connection, at random, through all its lives. */
+/** A simulated AMQP client that publishes and consumes randomly over one connection, across all its restarts. */
 export class SimAmqpClient {
   process: SimProcess | undefined;
   private tcp: SimTcp | undefined;
   private channels = new Map<number, SimChannel>();
   private tags = 0;
-  /** It has said that it leaves. */
+  /** True once the client has started to close its connection for good. */
   private left = false;
 
   constructor(
@@ -45,7 +45,7 @@ export class SimAmqpClient {
     private readonly sim: AmqpClientWorld,
   ) {}
 
-  /** Everything is set up. */
+  /** Whether all channels are open. */
   get ready(): boolean {
     return this.channels.size === CHANNELS.length && [...this.channels.values()].every(({ closing }) => !closing);
   }
@@ -66,7 +66,7 @@ export class SimAmqpClient {
     this.forget();
   }
 
-  /** The connection breaks. */
+  /** Breaks the connection. */
   break(): void {
     this.tcp?.end();
   }
@@ -103,7 +103,6 @@ export class SimAmqpClient {
     this.tcp?.send(Buffer.concat(frames));
   }
 
-  // ---- what the broker says ----
 
   private heard(number: number, said: Method, body: string): void {
     const channel = this.channels.get(number);
@@ -138,11 +137,11 @@ export class SimAmqpClient {
         break;
       case 'channel.close':
       case 'connection.close':
-        this.sim.world.fail(new Violation('no errors', 'AMQP', `${this.name} hears ${said.args.replyText}`));
+        this.sim.world.fail(new Violation('no errors', 'AMQP', `${this.name} received the error ${said.args.replyText}`));
     }
   }
 
-  /** Opens a channel and declares everything that it uses, without waiting for answers. */
+  /** Opens a channel and declares all exchanges, queues and bindings, without waiting for the replies. */
   private open(number: number): void {
     this.channels.set(number, new SimChannel());
     const exchange = (name: string, type: string) =>
@@ -209,7 +208,6 @@ export class SimAmqpClient {
     else this.send(method(number, 'basic.nack', { deliveryTag: tag, multiple: false, requeue: how === 'requeue' }));
   }
 
-  // ---- what it does ----
 
   private act(): void {
     const { world } = this.sim;
@@ -244,7 +242,7 @@ export class SimAmqpClient {
     }
   }
 
-  /** One more consumer, unless the channel has one already. */
+  /** Starts a consumer, unless the channel already consumes from the queue. */
   consume(number: number, queue: string): void {
     const channel = this.channels.get(number);
     if (channel === undefined || channel.closing || channel.consumers.has(queue)) return;
@@ -275,7 +273,7 @@ export class SimAmqpClient {
     this.send(method(number, 'basic.cancel', { consumerTag, noWait: false }));
   }
 
-  /** In the end every queue has a consumer. */
+  /** Consumes from every queue, so that all queues drain at the end of a run. */
   consumeAll(): void {
     for (const queue of QUEUES) this.consume(CHANNELS[0]!, queue);
   }

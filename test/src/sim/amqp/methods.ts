@@ -3,10 +3,12 @@ import { FrameReader, HEADER, type RawFrame } from '../../support/amqp-frames.js
 
 const CONTENT = ['basic.publish', 'basic.deliver', 'basic.get-ok', 'basic.return'];
 
-/** Puts what one end of a connection says together: methods, those with content together with their body. */
+/**
+ * Decodes one direction of an AMQP connection into methods. A method with content is reported together with its body.
+ */
 export class MethodReader {
   private readonly frames = new FrameReader();
-  /** Bytes of the protocol header that a client begins with. */
+  /** Remaining bytes of the protocol header that a client sends first. */
   private header: number;
   private readonly open = new Map<number, { method: Method; missing: number; body: string }>();
 

@@ -2,7 +2,7 @@ import { Dice } from '../../support/simulated-runtime.js';
 
 export const ORDERS = 'orders';
 export const EVERYTHING = 'everything';
-/** Gets what is rejected in the others. */
+/** Dead letter queue for messages rejected in the other queues. */
 export const DEAD = 'dead';
 export const QUEUES = [ORDERS, EVERYTHING, DEAD] as const;
 export const WORK = 'work';
@@ -11,7 +11,7 @@ export const KEYS = ['order.new', 'order.paid', 'invoice.new'];
 /** Bindings of the topic exchange. */
 export const PATTERNS = { [ORDERS]: 'order.*', [EVERYTHING]: '#' };
 
-/** The queues that a message goes to, by the naive rule. */
+/** Reference routing: returns the queues that a routing key must reach. */
 export const queuesFor = (key: string): readonly string[] =>
   key.startsWith('order.') ? [ORDERS, EVERYTHING] : [EVERYTHING];
 
@@ -22,7 +22,7 @@ export interface AmqpScenario {
   readonly faults: readonly (typeof FAULTS)[number][];
   readonly faultMs: number;
   readonly faultEvery: number;
-  /** ms on the way. */
+  /** Range of the network latency, in milliseconds. */
   readonly delay: readonly [number, number];
   readonly flush: readonly [number, number];
 }

@@ -6,10 +6,10 @@ import { type AmqpClientWorld, SimAmqpClient } from './client.js';
 import { type AmqpScenario, makeAmqpScenario } from './scenario.js';
 import type { SimTcp } from './tcp.js';
 
-/** Longest that everything may take to be done with after the last fault, ms. */
+/** Maximum time for all queues to drain after the last fault, in milliseconds. */
 const CONVERGE_WITHIN = 60_000;
 
-/** Clients of AMQP under faults of processes and connections; then peace, then nothing. */
+/** Simulates AMQP clients in three phases: process and connection faults, recovery, and a check for leftover state. */
 export class AmqpSimulation implements AmqpClientWorld {
   readonly world: SimulatedRuntime;
   readonly scenario: AmqpScenario;
@@ -76,7 +76,6 @@ export class AmqpSimulation implements AmqpClientWorld {
     this.checkNothingLeft();
   }
 
-  // ---- faults ----
 
   private nextFault(): void {
     const { world, scenario } = this;
@@ -98,9 +97,8 @@ export class AmqpSimulation implements AmqpClientWorld {
     });
   }
 
-  // ---- the end ----
 
-  /** What is not done with yet. */
+  /** Describes what has not converged yet, or returns undefined if everything has. */
   private disorder(): string | undefined {
     const { broker, clients, book } = this;
     if (!broker.alive) return 'no broker';

@@ -1,10 +1,10 @@
 import type { SimProcess, SimulatedRuntime } from '../../support/simulated-runtime.js';
 
-/** Sees the bytes of a connection where the broker writes and reads them. */
+/** Observes the bytes of a connection as the broker reads and writes them. */
 export interface TcpTap {
   written(bytes: Uint8Array): void;
   read(bytes: Uint8Array): void;
-  /** The broker hears that the connection is over. */
+  /** Called when the broker sees the connection close. */
   over(): void;
 }
 
@@ -12,12 +12,15 @@ const NOTHING = new Uint8Array(0);
 
 type Listener = (data: Uint8Array) => void;
 
-/** One connection between a client and the broker: bytes come in order, late, and in pieces of any length. */
+/**
+ * A simulated TCP connection between a client and the broker. Bytes arrive in order, with latency, in pieces of any
+ * size.
+ */
 export class SimTcp {
   readonly socket: SimSocket;
   onData: Listener = () => {};
   onClose: () => void = () => {};
-  /** When what was sent last arrives at each end. */
+  /** Arrival time of the most recently sent data at each side. */
   private readonly arrival = { client: 0, broker: 0 };
   private ended = false;
 
@@ -37,7 +40,7 @@ export class SimTcp {
     world.later(arrival[to] - world.now, run, this[to]);
   }
 
-  /** What the client says. */
+  /** Sends bytes from the client to the broker. */
   send(bytes: Uint8Array): void {
     const { dice } = this.world;
     for (let at = 0; at < bytes.length; ) {
@@ -50,7 +53,7 @@ export class SimTcp {
 
   write(bytes: Uint8Array): void {
     const copy = bytes.slice();
-    // whether anybody is there to read it is nothing that the broker knows
+    // The tap sees every write, because the broker cannot know whether the client is still there.
     this.tap.written(copy);
     if (this.ended) return;
     this.deliver('client', () => {
@@ -59,7 +62,7 @@ export class SimTcp {
     });
   }
 
-  /** Both ends hear that it is over, once what was sent before has arrived. */
+  /** Closes the connection. Both sides see the close after the data in flight has arrived. */
   end(): void {
     if (this.ended) return;
     this.ended = true;
@@ -68,7 +71,7 @@ export class SimTcp {
   }
 }
 
-/** The broker's end, as a socket of Node. */
+/** The broker's side of a connection, with the interface of a Node.js socket. */
 export class SimSocket {
   writableLength = 0;
   private readonly listeners = new Map<string, (data: Uint8Array) => void>();
@@ -103,7 +106,7 @@ export class SimSocket {
     return true;
   }
 
-  /** The client has so many bytes more. */
+  /** Records that the client has received `length` more bytes. */
   taken(length: number): void {
     this.writableLength -= length;
     if (this.writableLength === 0 && !this.closed) this.emit('drain');

@@ -4,14 +4,14 @@ import type { Handle, SeenMessage, Segment } from '../handle.js';
 import type { Wire } from '../network.js';
 import { Checker, type WireMessage } from './checker.js';
 
-/** A timer may be so late, ms: messages may be expensive to handle. */
+/** Tolerated timer delay in milliseconds, because handling messages can consume virtual time. */
 const LATE = 1000;
 
-/** Nobody gets what its role forbids, or anything once its token has expired. */
+/** Checks that no client receives data that its role forbids, or any data after its token has expired. */
 export class Access extends Checker {
   readonly name = 'access';
   readonly rules = 'Access';
-  /** When the token of the last HELLO on a connection expires. */
+  /** Expiry time of the token in the latest HELLO of each connection. */
   private readonly ends = new WeakMap<Wire, number>();
 
   override received(wire: Wire, { type, batch, at }: WireMessage): void {
@@ -25,21 +25,21 @@ export class Access extends Checker {
     if (type !== Type.RESPONSE && type !== Type.REQUEST) return;
     const end = Math.max(this.ends.get(wire) ?? Number.POSITIVE_INFINITY, awakeSince);
     const { name } = wire.dialler;
-    this.check(world.now <= end + LATE, () => `${name} got a message of ${code}, its token ended at ${end}`);
+    this.check(world.now <= end + LATE, () => `${name} received a message of service ${code} after its token expired at ${end}`);
     if (type !== Type.REQUEST) return;
     const forbidden = access.roleOf(name).forbidden.includes(code);
-    this.check(!forbidden, () => `${name} was asked for ${code}, which it may not provide`);
+    this.check(!forbidden, () => `${name} received a request for service ${code}, which its role may not provide`);
   }
 
   override accepted(handle: Handle): void {
     const { code } = handle.options;
     const forbidden = this.sim.access.roleOf(handle.owner).forbidden.includes(code);
-    this.check(!forbidden, () => `${handle}: accepted, and its role forbids it`);
+    this.check(!forbidden, () => `${handle}: accepted although its role forbids the service`);
   }
 
   override message(handle: Handle, _segment: Segment, { body }: SeenMessage): void {
     const { forbidden, filter } = this.sim.access.roleOf(handle.owner);
     this.check(!forbidden.includes(body.c), () => `${handle}: a message of a forbidden code`);
-    this.check(filter?.matches(body) ?? true, () => `${handle}: its role does not let ${JSON.stringify(body)} pass`);
+    this.check(filter?.matches(body) ?? true, () => `${handle}: received ${JSON.stringify(body)}, which the filter of its role excludes`);
   }
 }

@@ -12,7 +12,7 @@ import type { Wire } from '../network.js';
 import type { Run, RunListener } from '../provider-part.js';
 import type { Body, Scenario } from '../scenario.js';
 
-/** What checkers may look at. */
+/** The simulation state that checkers can read. */
 export interface Watched {
   readonly world: SimulatedRuntime;
   readonly scenario: Scenario;
@@ -23,15 +23,15 @@ export interface Watched {
   readonly members: readonly SimMember[];
   readonly dispatcher: Dispatcher | undefined;
   readonly dispatcherProcess: SimProcess | undefined;
-  /** When the dispatcher's process last went on after it was stopped: its timers are late until then. */
+  /** Time at which the dispatcher process was last resumed. Timers that were due earlier fire late. */
   readonly awakeSince: number;
-  /** Providers say nothing any more, so that what is under way comes to its end. */
+  /** True once the providers have stopped responding, so that messages in flight can drain. */
   readonly silent: boolean;
-  /** Times a reload changed the table. */
+  /** Number of reloads that changed the configuration. */
   readonly reloads: number;
 }
 
-/** One message on a wire between the dispatcher and another process. */
+/** One protocol message between the dispatcher and another process. */
 export interface WireMessage {
   readonly type: number;
   readonly code: number;
@@ -41,16 +41,19 @@ export interface WireMessage {
   readonly at: number;
 }
 
-/** Watches over some of the rules of PROTOCOL.md §7.1. Its methods are called as things happen; what is wrong is thrown. */
+/**
+ * Checks some of the rules of PROTOCOL.md §7.1. The simulation calls the hooks as events occur, and a hook throws on a
+ * violation.
+ */
 export abstract class Checker implements HandleListener, RunListener {
   abstract readonly name: string;
   abstract readonly rules: string;
 
   constructor(protected readonly sim: Watched) {}
 
-  /** The dispatcher sent it. */
+  /** Called for each message that the dispatcher sends. */
   sent?(wire: Wire, message: WireMessage): void;
-  /** It is about to reach the dispatcher. */
+  /** Called for each message just before the dispatcher receives it. */
   received?(wire: Wire, message: WireMessage): void;
   accepted?(handle: Handle, segment: Segment): void;
   message?(handle: Handle, segment: Segment, seen: SeenMessage): void;
@@ -62,29 +65,29 @@ export abstract class Checker implements HandleListener, RunListener {
   runOver?(run: Run): void;
   forgotten?(runs: Iterable<Run>): void;
   callSettled?(code: number, text: string, failure: string | undefined, body: Body | undefined): void;
-  /** The dispatcher stamped a response. */
+  /** Called when the dispatcher has assigned a sequence number to a response. */
   arrived?(ledger: StreamLedger, entry: Entry): void;
-  /** The dispatcher is about to end a stream for everyone. */
+  /** Called just before the dispatcher ends a stream for all its subscribers. */
   streamEnded?(ledger: StreamLedger, ending: Ending): void;
-  /** A batch of a session was lost or doubled. */
+  /** Called when the network has lost or duplicated a batch. */
   damaged?(wire: Wire, toAcceptor: boolean): void;
-  /** After each event in the dispatcher's process. */
+  /** Called after each event in the dispatcher process. */
   dispatcherStep?(dispatcher: Dispatcher, streams: readonly Stream[]): void;
-  /** After some of them: for what stays wrong once it is, or costs too much to look at each time. */
+  /** Called after a sample of the dispatcher's events, for checks that are expensive or detect a lasting state. */
   dispatcherLook?(dispatcher: Dispatcher, streams: readonly Stream[]): void;
-  /** A dispatcher with an empty memory has begun. */
+  /** Called when a new dispatcher process has started. */
   dispatcherStarted?(): void;
-  /** Faults are over and everything is as it should be. */
+  /** Called when the system has recovered after the fault phase. */
   converged?(): void;
-  /** Faults are over, everything has converged and nothing is under way. */
+  /** Called when the system has recovered and no message is in flight. */
   quiet?(dispatcher: Dispatcher): void;
-  /** Faults are over, and the dispatcher is told to stop. */
+  /** Called when a graceful shutdown of the dispatcher begins, after the fault phase. */
   stopping?(): void;
-  /** It has stopped, and what it sent has arrived. */
+  /** Called when the dispatcher has stopped and its last messages have arrived. */
   stopped?(report: StopReport): void;
-  /** All providers were away for long. */
+  /** Called after all providers have been down for a long time. */
   dark?(): void;
-  /** All subscribers have left. */
+  /** Called after all subscribers have left. */
   empty?(dispatcher: Dispatcher): void;
 
   protected broken(what: string): never {
@@ -96,7 +99,7 @@ export abstract class Checker implements HandleListener, RunListener {
   }
 }
 
-/** The connection under a session's link. A provider that is down has none. */
+/** Returns the simulated connection of a link, or undefined if the link is down. */
 export function wireOf(link: unknown): Wire | undefined {
   return (link as { wire: Wire | undefined } | undefined)?.wire;
 }

@@ -8,42 +8,43 @@ import type { Wire } from '../network.js';
 import { limits } from '../scenario.js';
 import { Checker, peersOf } from './checker.js';
 
-/** Outboxes stay within their bound, and all credit comes back. */
+/** Checks that outboxes stay within their size limit and that all credit is returned. */
 export class Flow extends Checker {
   readonly name = 'flow';
   readonly rules = 'Flow';
-  /** Outboxes that may hold what a subscriber with overflow `block` has not taken. */
+  /** Outboxes that may hold responses for a subscriber with overflow `block`. */
   private readonly blocking = new WeakSet<Outbox>();
 
   override dispatcherStep(dispatcher: Dispatcher): void {
     const { outboxBytes, receiveWindow } = dispatcher.configuration.session;
-    // `block` keeps what providers may have sent at most, and a status or an end is always taken
+    // With `block`, an outbox can hold all the data that providers have credit for. STATUS and END are always queued.
     const most = 2 * outboxBytes + receiveWindow * this.sim.members.length + 70_000;
     for (const { outbox, name, session, requests, slow } of dispatcher.peers.values()) {
       this.check(outbox.bytes >= 0 && outbox.bytes <= most, () => `outbox of ${name}: ${outbox.bytes} bytes`);
       this.check(outbox.waiting || outbox.bytes === 0, () => `outbox of ${name}: empty with ${outbox.bytes} bytes`);
       const stuck = outbox.waiting && session.credit > 0 && session.state === 'open';
       if ([...requests.values()].some(({ overflow }) => overflow === 'block')) this.blocking.add(outbox);
-      // what a stream that has ended left there has to be taken first
+      // The outbox counts as blocking until it is empty, because it can still hold responses of an ended stream.
       else if (!outbox.waiting) this.blocking.delete(outbox);
       const blocking = this.blocking.has(outbox);
       const live = outbox.bytes - outbox.controlBytes;
       const bounded = blocking || live <= outboxBytes;
       this.check(bounded, () => `outbox of ${name}: ${live} bytes of responses, at most ${outboxBytes}`);
-      this.check(!stuck, () => `outbox of ${name}: waits with credit ${session.credit}`);
+      this.check(!stuck, () => `outbox of ${name}: not drained despite a credit of ${session.credit}`);
       if (slow !== undefined) this.slowOnes(name, slow, outboxBytes);
     }
   }
 
-  /** Those whose handlers are behind wait for them alone. */
+  /** Checks the separate outboxes of subscriptions whose handlers are slow. */
   private slowOnes(name: string, slow: SlowSubscribers, outboxBytes: number): void {
     for (const [{ code, overflow }, { port, outbox }] of slow.entries()) {
       const { bytes, controlBytes } = outbox;
       const what = () =>
-        `slow ${code} of ${name}: ${bytes} bytes wait, bound ${slow.outboxBytes}, may have ${port.credit}`;
+        `slow subscription ${code} of ${name}: ${bytes} bytes queued, limit ${slow.outboxBytes}, credit ${port.credit}`;
       this.check(bytes >= 0 && (outbox.waiting || bytes === 0), what);
       this.check(!outbox.waiting || port.credit <= 0 || port.state !== 'open', what);
-      // the bound becomes lower when another one is slow, which is no reason to end the session for what waits already
+      // The limit shrinks when another subscription becomes slow, but data that is already queued must not end the
+      // session.
       const most = overflow === 'disconnect' ? outboxBytes : slow.outboxBytes;
       this.check(overflow === 'block' || bytes - controlBytes <= most, what);
     }
@@ -51,7 +52,7 @@ export class Flow extends Checker {
 
   override quiet(dispatcher: Dispatcher): void {
     for (const { waiting, waitingBytes, name, session } of dispatcher.peers.values()) {
-      this.check(!waiting && waitingBytes === 0, () => `${waitingBytes} bytes or a snapshot still wait for ${name}`);
+      this.check(!waiting && waitingBytes === 0, () => `${waitingBytes} bytes or a snapshot are still queued for ${name}`);
       const member = this.sim.members.find((each) => each.name === name || each.plan.address === session.link.label);
       this.returned(name, session, member?.plan.receiveWindow ?? 0);
     }
@@ -61,14 +62,16 @@ export class Flow extends Checker {
     }
   }
 
-  /** Credit is granted in steps of a quarter of the window. */
+  /** Checks that a peer has returned its credit. Credit is granted in steps of a quarter of the window. */
   private returned(name: string, session: Session, window: number): void {
     const missing = window - session.credit;
-    this.check(missing < window / 4 + 1, () => `${name} keeps ${missing} bytes of ${window} of the credit`);
+    this.check(missing < window / 4 + 1, () => `${name} has not returned ${missing} of ${window} bytes of credit`);
   }
 }
 
-/** A session of which a batch was lost or doubled ends soon: with a heartbeat that tells the count. */
+/**
+ * Checks that a session ends soon after a batch is lost or duplicated, which the count in the next heartbeat reveals.
+ */
 export class Damage extends Checker {
   readonly name = 'damage';
   readonly rules = '11';
@@ -78,16 +81,16 @@ export class Damage extends Checker {
     const sender = toAcceptor ? wire.dialler : wire.acceptor;
     const receiver = toAcceptor ? wire.acceptor : wire.dialler;
     const session = this.sessionAt(wire, receiver);
-    // a session that is not open yet does not count: the batch was of the one before it
+    // If the session is not open yet, the batch belonged to the previous session.
     if (session?.state !== 'open') return;
     let waited = 0;
     const look = () => {
       if (!wire.open || session.state === 'closed' || !sender.alive || !receiver.alive) return;
-      // a process or a network that stands still shows nothing
+      // A paused process cannot detect the damage, so a pause restarts the wait.
       waited += 100;
       if (sender.paused || receiver.paused) waited = 0;
       if (waited > 2 * limits.heartbeat! + 6000) {
-        world.fail(this.violation(`session of ${sender.name} goes on after a batch was lost or doubled`));
+        world.fail(this.violation(`the session of ${sender.name} continues after a batch was lost or duplicated`));
         return;
       }
       world.later(100, look);
@@ -112,14 +115,14 @@ export class Damage extends Checker {
   }
 }
 
-/** Tables, timers and counts agree at any time, and all is gone when everybody is. */
+/** Checks that tables, timers and counters are always consistent, and empty once all clients have left. */
 export class NothingLeft extends Checker {
   readonly name = 'nothing left';
   readonly rules = '12, 13';
 
   override dispatcherLook(dispatcher: Dispatcher): void {
     for (const { session } of dispatcher.peers.values()) this.faultless(session);
-    // sessions that ended may still have members in lanes
+    // While bulk cleanup is pending, closed sessions may still have members in lanes.
     if (!dispatcher.core.massEvents.behind) this.agree(dispatcher);
   }
 
@@ -143,7 +146,7 @@ export class NothingLeft extends Checker {
         this.check(lane.members.length > 0, () => `${stream.code}: a lane without members`);
         for (const member of lane.members) {
           const { peer, tally } = member;
-          // it may come back, and is told what it missed then
+          // A disconnected subscriber stays in the lane, so that its losses can be reported if it returns.
           if (tally?.away === true && peers.get(peer.id) !== peer) continue;
           count++;
           this.check(peers.get(peer.id) === peer, () => `${stream.code}: a member whose session is gone`);
@@ -169,7 +172,7 @@ export class NothingLeft extends Checker {
   }
 
   override quiet(dispatcher: Dispatcher): void {
-    this.check(!dispatcher.core.massEvents.behind, () => 'a mass event is half done');
+    this.check(!dispatcher.core.massEvents.behind, () => 'a bulk task is unfinished');
     this.agree(dispatcher);
     for (const { connection, name, provider } of this.sim.members) {
       if (connection?.session !== undefined) this.faultless(connection.session);
@@ -197,9 +200,9 @@ export class NothingLeft extends Checker {
     const providers = this.sim.members.filter(({ provider }) => provider !== undefined);
     this.check(peers.size === providers.length, () => `${peers.size} sessions, ${providers.length} providers`);
     const dialledIn = providers.filter(({ plan }) => plan.address === undefined).length;
-    this.check(host.size === dialledIn, () => `${host.size} links, ${dialledIn} providers dialled in`);
-    // each open session has a timer for its heartbeats, one for its peer's and, with a token that expires, one for that; and the
-    // queues have one for their time
+    this.check(host.size === dialledIn, () => `${host.size} links, ${dialledIn} connected providers`);
+    // Each open session has a heartbeat timer, a liveness timer and, if its token expires, an expiry timer. The queues
+    // share one timer, and so do the former peers.
     const timers = this.sim.dispatcherProcess!.timers.size;
     const own = ([...dispatcher.queues.all()].length > 0 ? 1 : 0) + (peerTable.former.size > 0 ? 1 : 0);
     const expiring = peersOf(dispatcher).filter(({ expiry }) => expiry !== undefined).length;

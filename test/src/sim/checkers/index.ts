@@ -12,7 +12,7 @@ import type { WireBook } from './wire-book.js';
 export { Checker, type Watched, type WireMessage } from './checker.js';
 export { messagesOf, WireBook } from './wire-book.js';
 
-/** One of each. */
+/** Creates one instance of every checker. */
 export function makeCheckers(sim: Watched, book: WireBook): Checker[] {
   return [
     new OneUpstream(sim),

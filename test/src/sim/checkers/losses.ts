@@ -2,7 +2,9 @@ import type { Handle, Segment } from '../handle.js';
 import type { Entry, StreamLedger } from '../ledger.js';
 import { Checker } from './checker.js';
 
-/** What was lost while a subscriber was away is told once, and only where it happened. */
+/**
+ * Checks that responses lost during a subscriber's disconnect are reported exactly once, and only to that subscriber.
+ */
 export class Losses extends Checker {
   readonly name = 'losses';
   readonly rules = '11';
@@ -12,7 +14,7 @@ export class Losses extends Checker {
       const { segment, options } = handle;
       const before = handle.segments.at(-2);
       if (segment === undefined || before === undefined) continue;
-      // a link that loses batches on its way is found out later only
+      // Skip damaged links, because a lost batch is detected only later.
       if (segment.ledger === undefined || segment.damaged || before.damaged) continue;
       this.once(handle, segment);
       if (options.mode === 'group') this.ofGroup(handle, segment, segment.ledger);
@@ -26,11 +28,14 @@ export class Losses extends Checker {
     const told = gaps.filter(({ last }) => last > 0).sort((left, right) => left.first - right.first);
     for (const [index, { first }] of told.entries()) {
       const { last } = told[index - 1] ?? { last: 0 };
-      this.check(first > last, () => `${handle}: the loss of ${first} was told twice`);
+      this.check(first > last, () => `${handle}: the loss of ${first} was reported twice`);
     }
   }
 
-  /** What one of a group lost went to nobody else. Equal handles of a process are one member, and what is kept is for some of them. */
+  /**
+   * Checks that a response reported as lost to a group member was not delivered to another member. Equal subscriptions
+   * of one process count as one member.
+   */
   private ofGroup(handle: Handle, { historyGaps, epoch }: Segment, { entries }: StreamLedger): void {
     const isOther = ({ owner, laneKey }: Handle) => owner !== handle.owner && laneKey === handle.laneKey;
     const group = [...this.sim.handles].filter((each) => each === handle || isOther(each));
@@ -38,14 +43,14 @@ export class Losses extends Checker {
     for (const { count, first, last } of historyGaps) {
       const range = entries.slice(first - 1, last).filter(({ body }) => handle.matches(body));
       const lost = range.filter(({ sequence }) => !segments.some(({ seen }) => seen.has(sequence))).length;
-      this.check(count <= lost, () => `${handle}: ${count} of ${first}-${last} were told as lost, ${lost} are`);
+      this.check(count <= lost, () => `${handle}: ${count} of ${first}-${last} were reported lost, but ${lost} are lost`);
     }
   }
 
   private another(handle: Handle, before: Segment, segment: Segment): void {
     const hadSeen = before.delivered.some(({ snapshot }) => !snapshot);
     const told = segment.historyGaps.length > 0;
-    this.check(!hadSeen || told, () => `${handle}: history was lost and it was not told`);
+    this.check(!hadSeen || told, () => `${handle}: the history was lost without a gap event`);
   }
 
   private exact(handle: Handle, before: Segment, segment: Segment, ledger: StreamLedger): void {
@@ -63,18 +68,21 @@ export class Losses extends Checker {
     const gaps = segments.flatMap(({ historyGaps }) => historyGaps);
     for (const { sequence } of lost) {
       const told = gaps.some(({ first, last }) => sequence >= first && sequence <= last);
-      this.check(told, () => `${handle}: ${sequence} is lost and was not told`);
+      this.check(told, () => `${handle}: ${sequence} was lost without a gap event`);
     }
     for (const { count, first, last } of segment.historyGaps) {
       if (count === 0) continue;
       const there = absent.filter(({ sequence }) => sequence >= first && sequence <= last).length;
       const right = conflated ? there > 0 : there === count;
-      this.check(right, () => `${handle}: ${count} of ${first}-${last} were told as lost, ${there} are`);
+      this.check(right, () => `${handle}: ${count} of ${first}-${last} were reported lost, but ${there} are lost`);
     }
   }
 }
 
-/** Those that no later response of their key replaced; `whole`: or of any key. */
+/**
+ * Returns the entries that no later response with the same key has replaced. With `whole`, any later response replaces
+ * an entry.
+ */
 function newest(entries: readonly Entry[], all: readonly Entry[], whole: boolean): Entry[] {
   const last = new Map(all.map(({ key, sequence }) => [whole ? '' : key, sequence]));
   return entries.filter(({ key, sequence }) => last.get(whole ? '' : key) === sequence);

@@ -9,7 +9,10 @@ import { Checker, type WireMessage, wireOf } from './checker.js';
 
 const texts = new Set([...PARAMS, REFUSED_PARAMS].map(({ text }) => text));
 
-/** Providers are called once per distinct request and session, and only for what somebody asked for. */
+/**
+ * Checks that a provider's handler runs once per distinct request and session, and only for streams that have
+ * subscribers.
+ */
 export class ProviderCalls extends Checker {
   readonly name = 'provider calls';
   readonly rules = '1, 6';
@@ -38,7 +41,7 @@ export class ProviderCalls extends Checker {
     return keys;
   }
 
-  /** What a provider forgot, or withdrew, it may be called for again. */
+  /** A handler may run again for a subscription that the provider has forgotten or withdrawn. */
   override forgotten(runs: Iterable<Run>): void {
     for (const run of runs) this.keys(run).delete(`${run.line}:${run.subscription.generation}`);
   }
@@ -51,11 +54,11 @@ export class ProviderCalls extends Checker {
     }
     const wanted = new Set([...this.sim.handles].map(({ options }) => `${options.code} ${options.text}`));
     for (const identity of counts.keys())
-      this.check(wanted.has(identity), () => `${identity}: runs and nobody wants it`);
+      this.check(wanted.has(identity), () => `${identity}: has an upstream subscription but no subscriber`);
     for (const identity of wanted) {
       const count = counts.get(identity) ?? 0;
       const most = this.sendHandlerOf(identity) === 'all' ? this.sim.members.length : 1;
-      this.check(count >= 1 && count <= most, () => `${identity}: wanted, and runs ${count} times`);
+      this.check(count >= 1 && count <= most, () => `${identity}: has subscribers and ${count} upstream subscriptions`);
     }
   }
 
@@ -65,7 +68,7 @@ export class ProviderCalls extends Checker {
   }
 }
 
-/** What goes upstream is the request's identity and nothing of anybody's options. */
+/** Checks that an upstream request contains only the code and the params, and no subscriber options. */
 export class OptionsStay extends Checker {
   readonly name = 'options stay';
   readonly rules = '14';
@@ -74,15 +77,18 @@ export class OptionsStay extends Checker {
     if (type !== Type.REQUEST && type !== Type.PROBE) return;
     const { params } = payload.readPayload(payload.upstream, batch, at);
     const text = new TextDecoder().decode(params);
-    this.check(texts.has(text), () => `${code}: asked upstream for ${text}`);
+    this.check(texts.has(text), () => `${code}: unexpected upstream params ${text}`);
   }
 }
 
-/** Streams without subscribers live for `linger`, not shorter and not longer. */
+/** Checks that a stream without subscribers ends exactly after `linger`. */
 export class Linger extends Checker {
   readonly name = 'linger';
   readonly rules = '8';
-  /** Streams as they were after the last step; with the time of the last leave, where nobody is left. */
+  /**
+   * The streams after the previous step. For a stream without subscribers, the value records when the last subscriber
+   * left.
+   */
   private known = new Map<Stream, Left | undefined>();
 
   override dispatcherStarted(): void {
@@ -98,11 +104,11 @@ export class Linger extends Checker {
       if (left === undefined) continue;
       const { at, linger } = left;
       const wait = now - Math.max(at, this.sim.awakeSince);
-      // where many streams end in one moment some of them have to wait
+      // When many streams end at once, the bulk task queue delays some of them.
       const due = core.massEvents.behind || (linger > 0 && wait <= linger + 1);
-      this.check(due, () => `${stream.code}: nobody left for ${wait} ms, linger ${linger}`);
+      this.check(due, () => `${stream.code}: still open ${wait} ms after the last subscriber left, linger ${linger}`);
     }
-    // with a dispatcher that stops, everything goes at once
+    // A stopping dispatcher ends all streams immediately.
     if (!core.stopping) for (const [stream, left] of this.known) if (!known.has(stream)) this.gone(stream, left);
     this.known = known;
   }
@@ -110,28 +116,28 @@ export class Linger extends Checker {
   private left(stream: Stream): Left {
     const { joins } = this.sim.ledgers.of(stream);
     const before = this.known.get(stream);
-    // somebody may have come and gone within one step
+    // Compare the join counts, because a subscriber can join and leave within one step.
     if (before?.joins === joins) return before;
     return { at: this.sim.world.stepBegan, linger: stream.service.definition.linger, joins };
   }
 
   private gone(stream: Stream, left: Left | undefined): void {
-    // a stream that no provider had answered has nothing to linger for
+    // A stream that no provider has accepted does not linger.
     if (this.sim.ledgers.of(stream).ended || stream.status === 'pending') return;
     const { now, stepBegan } = this.sim.world;
     const { at, linger } = left ?? { at: stepBegan, linger: stream.service.definition.linger };
-    this.check(now - at >= linger, () => `${stream.code}: gone ${now - at} ms after the last left, linger ${linger}`);
+    this.check(now - at >= linger, () => `${stream.code}: closed ${now - at} ms after the last subscriber left, linger ${linger}`);
   }
 }
 
 interface Left {
   readonly at: number;
   readonly linger: number;
-  /** Times somebody had joined by then. */
+  /** Number of joins on the stream up to that time. */
   readonly joins: number;
 }
 
-/** Between a provider's handler and the stream nothing is lost, doubled or mixed up. */
+/** Checks that no response is lost, duplicated or reordered between a provider's handler and the stream. */
 export class Arrivals extends Checker {
   readonly name = 'arrivals';
   readonly rules = '7, 9';
@@ -150,7 +156,7 @@ export class Arrivals extends Checker {
     const wire = wireOf(run?.session.link);
     const last = this.lastOf.get(body.s) ?? 0;
     this.lastOf.set(body.s, body.n);
-    // a link that is closed meanwhile tells no more what became of its connection
+    // A closed link no longer shows whether its connection was damaged.
     if (wire === undefined || wire.damagedAt !== undefined) return;
     this.check(body.n === last + 1, () => `${body.c}: response ${body.n} of run ${body.s} after ${last}`);
     let newest = this.generations.get(ledger);
@@ -170,7 +176,7 @@ export class Arrivals extends Checker {
     for (const { id, taken, session, code, text } of this.sim.runs) {
       if (wireOf(session.link)?.damagedAt !== undefined) continue;
       const arrived = this.lastOf.get(id) ?? 0;
-      this.check(arrived === taken, () => `${code} ${text}: ${taken} responses were taken and ${arrived} arrived`);
+      this.check(arrived === taken, () => `${code} ${text}: the provider sent ${taken} responses and ${arrived} arrived`);
     }
   }
 }

@@ -3,7 +3,10 @@ import type { Handle, SeenMessage, Segment } from '../handle.js';
 import type { Entry } from '../ledger.js';
 import { Checker } from './checker.js';
 
-/** Who joins gets everything that is kept for it, is told once that it has, and gets nothing live before. */
+/**
+ * Checks that a new subscriber receives the complete snapshot, then exactly one end-of-snapshot marker, and only then
+ * live responses.
+ */
 export class Snapshots extends Checker {
   readonly name = 'snapshots';
   readonly rules = '9';
@@ -13,7 +16,7 @@ export class Snapshots extends Checker {
     const right = snapshot ? segment.snapshots === 0 : segment.snapshots === 1 || segment.shared;
     this.check(
       right,
-      () => `${handle}: ${sequence} ${snapshot ? 'kept, after' : 'live, before'} the end of the snapshot`,
+      () => `${handle}: ${sequence} ${snapshot ? 'retained, after' : 'live, before'} the end of the snapshot`,
     );
   }
 
@@ -24,13 +27,14 @@ export class Snapshots extends Checker {
     const { ledger, event, joined, delivered, before } = segment;
     const { mode } = handle.options;
     const came = delivered.filter(({ snapshot }) => snapshot).length;
-    this.check(count === came, () => `${handle}: a snapshot of ${count}, ${came} came`);
-    // what went to others of a group meanwhile is not for it
+    this.check(count === came, () => `${handle}: the snapshot reports ${count} responses, but ${came} arrived`);
+    // A resumed group member does not receive the responses that went to other members meanwhile.
     if (ledger === undefined || !event.snapshot || (event.resumed && mode === 'group')) return;
     const kept = ledger.keptAt(joined, event.resumed ? before : 0) ?? [];
-    // where responses come late it may have had some behind its position, and takes none twice
+    // With delayed delivery, the subscriber may already have responses beyond its position, and the SDK drops
+    // duplicates.
     const had = handle.segments.filter((each) => each.ledger === ledger);
-    // one that conflates may have been told a position behind what newer responses of a key replaced
+    // A conflating subscriber's position can be past responses that newer responses with the same key have replaced.
     const cameBack = event.resumed || handle.segments.at(-2)?.epoch === segment.epoch;
     const conflates = cameBack && mode === 'latest';
     const replaced = ({ key, sequence }: Entry) =>
@@ -48,7 +52,7 @@ export class Snapshots extends Checker {
     for (const handle of this.sim.handles) {
       const { segment } = handle;
       if (segment === undefined || segment.damaged) continue;
-      this.check(segment.snapshots === 1, () => `${handle}: the end of the snapshot was not told`);
+      this.check(segment.snapshots === 1, () => `${handle}: the end of the snapshot never arrived`);
     }
   }
 }

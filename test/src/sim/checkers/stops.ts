@@ -6,13 +6,13 @@ import { FINAL_CODES } from '../scenario.js';
 import { Checker } from './checker.js';
 
 /**
- * A stop without faults finishes what is under way: requests are answered, and what `respond` took reaches the subscribers, or the
- * report counts it.
+ * Checks that a graceful shutdown without faults finishes the work in flight. Requests are answered, and every response
+ * that `respond` accepted either reaches the subscribers or is counted in the stop report.
  */
 export class Stops extends Checker {
   readonly name = 'stops';
   readonly rules = 'Stop';
-  /** How many responses of each run have reached the dispatcher. */
+  /** Number of responses that have reached the dispatcher, by run ID. */
   private readonly came = new Map<number, number>();
   private runs: readonly Run[] = [];
   private segments: readonly (readonly [Handle, Segment])[] = [];
@@ -32,11 +32,11 @@ export class Stops extends Checker {
     for (const run of this.runs) {
       const { code, text, id, taken, subscription } = run;
       const reason = subscription.signal.reason as { code?: string } | undefined;
-      // others have left it, or it was over before
+      // Skip runs that ended for another reason than the shutdown.
       if (reason?.code !== 'SHUTTING_DOWN') continue;
-      this.check(!FINAL_CODES.includes(code), () => `the stop cut off run ${id} of ${code} ${text}`);
+      this.check(!FINAL_CODES.includes(code), () => `the shutdown interrupted run ${id} of ${code} ${text}`);
       const came = this.came.get(id) ?? 0;
-      this.check(came === taken, () => `run ${id} of ${code} ${text}: ${taken} responses were taken, ${came} came`);
+      this.check(came === taken, () => `run ${id} of ${code} ${text}: the provider sent ${taken} responses and ${came} arrived`);
     }
     if (undeliveredBytes > 0) return;
     for (const [handle, segment] of this.segments) this.delivered(handle, segment);
@@ -48,6 +48,6 @@ export class Stops extends Checker {
     const absent = ledger?.entries
       .slice(joined)
       .find(({ sequence, body }) => handle.matches(body) && !seen.has(sequence));
-    this.check(absent === undefined, () => `${handle}: ${absent?.sequence} was lost in the stop, and not counted`);
+    this.check(absent === undefined, () => `${handle}: ${absent?.sequence} was lost during the shutdown and not counted`);
   }
 }

@@ -7,7 +7,7 @@ import type { Run } from '../provider-part.js';
 import { type Body, FINAL_CODES, REFUSED_PARAMS } from '../scenario.js';
 import { Checker } from './checker.js';
 
-/** Every request is answered once per session, and what was refused is over. */
+/** Checks that every request is answered once per session, and that a refused request stays ended. */
 export class Answers extends Checker {
   readonly name = 'answers';
   readonly rules = '2';
@@ -15,7 +15,7 @@ export class Answers extends Checker {
 
   override accepted(handle: Handle): void {
     const { losses } = handle;
-    this.check(handle.options.text !== REFUSED_PARAMS.text, () => `${handle}: accepted what a provider refuses`);
+    this.check(handle.options.text !== REFUSED_PARAMS.text, () => `${handle}: accepted although the provider refuses these params`);
     this.check(this.answered.get(handle) !== losses, () => `${handle}: accepted twice in one session`);
     this.check(handle.ended === undefined, () => `${handle}: accepted after its end`);
     this.answered.set(handle, losses);
@@ -41,7 +41,7 @@ export class Answers extends Checker {
   }
 }
 
-/** After unsubscribe, or the end, no handler is called. */
+/** Checks that no handler is called after a subscription has been unsubscribed or has ended. */
 export class Silence extends Checker {
   readonly name = 'silence';
   readonly rules = '8';
@@ -60,7 +60,7 @@ export class Silence extends Checker {
   }
 }
 
-/** Responses are of the request and of the generation that was told before them. */
+/** Checks that each response belongs to the subscription's stream and to a generation that was announced before. */
 export class Generations extends Checker {
   readonly name = 'generations';
   readonly rules = '1, 7';
@@ -70,12 +70,12 @@ export class Generations extends Checker {
     this.check(body.c === code && body.q === text, () => `${handle}: got a response of ${body.c} ${body.q}`);
     this.check(body.g === generation, () => `${handle}: generation ${generation} in the header, ${body.g} in the body`);
     if (segment.damaged || snapshot || this.joins(code)) return;
-    this.check(segment.told.has(generation), () => `${handle}: generation ${generation} without a boundary`);
+    this.check(segment.told.has(generation), () => `${handle}: generation ${generation} was not announced`);
     const late = isNewerGeneration(segment.generation, generation) && handle.options.overflow !== 'latest';
     this.check(!late, () => `${handle}: generation ${generation} after ${segment.generation}`);
   }
 
-  /** Several providers answer: their generations interleave. */
+  /** Whether several providers may serve the code at once, in which case their generations interleave. */
   private joins(code: number): boolean {
     return this.sim.reloads > 0 || this.sim.dispatcher?.registry.service(code)?.sendHandler.joins !== undefined;
   }
@@ -85,7 +85,7 @@ export class Generations extends Checker {
     if (segment === undefined || state === 'disconnected') return;
     if (!segment.damaged && !this.joins(handle.options.code)) {
       const older = isNewerGeneration(segment.generation, generation);
-      this.check(!older, () => `${handle}: told ${generation} after ${segment.generation}`);
+      this.check(!older, () => `${handle}: generation ${generation} was announced after ${segment.generation}`);
     }
     segment.generation = generation;
     segment.told.add(generation);
@@ -94,24 +94,24 @@ export class Generations extends Checker {
   override dark(): void {
     for (const handle of this.sim.handles) {
       const { state } = handle.subscription;
-      // one that asked again meanwhile waits for its answer
-      this.check(state !== 'live', () => `${handle}: live while all providers are away`);
+      // A subscription that was resent meanwhile is pending instead of stale.
+      this.check(state !== 'live', () => `${handle}: live while all providers are down`);
     }
   }
 
   override quiet(): void {
     for (const handle of this.sim.handles) {
       const { state } = handle.subscription;
-      this.check(state === 'live', () => `${handle}: ${state} after everything came back`);
+      this.check(state === 'live', () => `${handle}: ${state} after the system recovered`);
     }
   }
 }
 
-/** END and FINAL end a stream for everyone, and nothing else does. */
+/** Checks that END and FINAL end a stream for all subscribers, and that nothing else ends a stream. */
 export class Ends extends Checker {
   readonly name = 'ends';
   readonly rules = '10';
-  /** When a provider last completed a request, and when the dispatcher last heard of an end. */
+  /** Time at which a provider last completed each stream. */
   private readonly completed = new Map<string, number>();
   private readonly told = new Map<string, number>();
 
@@ -126,7 +126,7 @@ export class Ends extends Checker {
     this.told.set(identity, this.sim.world.now);
     if (code !== 'COMPLETED' && code !== 'EXITED') return;
     const at = this.completed.get(identity) ?? -1;
-    this.check(at >= born, () => `${identity}: the stream completed, and no provider said so`);
+    this.check(at >= born, () => `${identity}: the stream completed, but no provider completed it`);
   }
 
   override end(handle: Handle, { code, message }: EndEvent): void {
@@ -135,9 +135,9 @@ export class Ends extends Checker {
     if (code === 'ABORTED' && handle.aborter?.signal.aborted) return;
     if (code === 'COMPLETED' || code === 'EXITED') {
       const at = this.told.get(`${options.code} ${options.text}`) ?? -1;
-      this.check(at >= since, () => `${handle}: completed, and its stream did not`);
+      this.check(at >= since, () => `${handle}: completed, but its stream did not complete`);
     } else {
-      // a refusal that waits behind messages is all that is left of it when it is unsubscribed meanwhile
+      // A refusal that is queued behind messages is reported as a plain end if the client unsubscribes meanwhile.
       const removed = code === 'SERVICE_REMOVED' || code === 'UNKNOWN_SERVICE';
       const expected =
         (removed && this.sim.reloads > 0) || (code === 'REFUSED' && options.text === REFUSED_PARAMS.text);
@@ -158,26 +158,26 @@ export class Ends extends Checker {
       const { segment, options } = handle;
       const stream = segment?.ledger?.stream;
       const known = stream !== undefined && dispatcher?.core.lines.get(stream.line) === stream;
-      this.check(known, () => `${handle}: its stream is gone and it was not told`);
-      this.check(!FINAL_CODES.includes(options.code), () => `${handle}: a final response did not end it`);
+      this.check(known, () => `${handle}: its stream ended without an end event`);
+      this.check(!FINAL_CODES.includes(options.code), () => `${handle}: still open after a final response`);
     }
   }
 }
 
-/** Responses come in order, none twice and none missing without a GAP. */
+/** Checks that responses arrive in order, without duplicates, and that every missing response is reported in a GAP. */
 export class Sequences extends Checker {
   readonly name = 'sequences';
   readonly rules = '9, 11';
-  /** Who of a group got which live response. */
+  /** Sequence numbers of the live responses that each group has received. */
   private readonly groups = new Map<string, Set<number>>();
-  /** The processes that were members of a group, by its lane. */
+  /** Processes that have been members of each group, by lane. */
   private readonly owners = new Map<string, Set<string>>();
 
-  /** Where the streams were when the faults were over. */
+  /** Sequence number of each stream at the end of the fault phase. */
   private calm = new Map<StreamLedger, number>();
 
   override converged(): void {
-    // what comes from then on is looked at when all is silent
+    // Responses after this point are checked once the providers have stopped.
     if (this.sim.silent) return;
     this.calm = new Map();
     for (const { segment } of this.sim.handles) {
@@ -195,24 +195,24 @@ export class Sequences extends Checker {
     const { ledger, joined } = segment;
     const divided = this.hasPartners(handle);
     if (!segment.event.resumed || ledger === undefined || segment.damaged) return;
-    // rule 9: a resume never joins two histories, and says so when the history no longer reaches back
+    // Rule 9: a resume never spans two epochs, and reports a gap if the history no longer reaches back far enough.
     const from = before?.epoch ?? '';
     if (before !== undefined) this.check(from === segment.epoch, () => `${handle}: resumed another history`);
     const kept = ledger.keptAt(joined, segment.before);
     const keep = ledger.keeps.findLast(({ from }) => from <= joined)?.keep.mode;
     if (kept === undefined || keep !== 'ring' || !segment.event.snapshot || divided) return;
-    // what the snapshot before did not have is none of this one's business
+    // Responses from before the previous join are not part of this resume.
     const since = Math.max(segment.before, before?.joined ?? 0);
     const conflates = handle.options.mode === 'latest';
     for (const entry of ledger.entries.slice(since, joined)) {
       const newer = () => ledger.entries.slice(entry.sequence, joined).some(({ key }) => key === entry.key);
       const told = handle.segments.some((each) => each.toldOf(entry.sequence));
       const there = kept.includes(entry) || !handle.matches(entry.body) || told || (conflates && newer());
-      this.check(there, () => `${handle}: resumed after ${since}, but ${entry.sequence} is not kept`);
+      this.check(there, () => `${handle}: resumed after ${since}, but ${entry.sequence} is not retained`);
     }
   }
 
-  /** Whether others may have had a part of what came meanwhile. */
+  /** Whether other group members may have received some of the responses. */
   private hasPartners({ laneKey, owner, options }: Handle): boolean {
     if (options.mode !== 'group') return false;
     const owners = this.owners.get(laneKey) ?? new Set();
@@ -226,10 +226,10 @@ export class Sequences extends Checker {
     segment.delivered.push({ sequence, snapshot, key });
     if (segment.damaged) return;
     const { mode, overflow } = handle.options;
-    this.check(handle.matches(body), () => `${handle}: the filter does not let ${JSON.stringify(body)} pass`);
+    this.check(handle.matches(body), () => `${handle}: received ${JSON.stringify(body)}, which its filter excludes`);
     this.check(!segment.seen.has(sequence), () => `${handle}: ${sequence} twice`);
     segment.seen.add(sequence);
-    // where responses come late it goes on behind its position, and has had some of what is behind that
+    // With delayed delivery, the subscriber resumes from its position but may already have some later responses.
     if (mode === 'latest') {
       const had = handle.segments.some(
         (each) => each !== segment && each.epoch === segment.epoch && each.seen.has(sequence),
@@ -240,7 +240,8 @@ export class Sequences extends Checker {
       this.check(sequence > segment.before, () => `${handle}: ${sequence} again after a resume at ${segment.before}`);
     }
     this.stamped(handle, segment, seen);
-    // what was delayed when the session before was lost still comes, also if that ended before the subscriber heard of it
+    // A response that conflation delayed in the previous session still arrives, even if the subscriber never saw that
+    // session open.
     const before = handle.segments.at(-2);
     const delayed = mode === 'latest' && (before === undefined ? handle.losses > 0 : before.epoch === segment.epoch);
     if (snapshot) this.kept(handle, segment, sequence);
@@ -263,7 +264,10 @@ export class Sequences extends Checker {
     }
   }
 
-  /** Whoever comes back to a conflated stream gets no older value of a key behind a newer one. */
+  /**
+   * Checks that a subscriber that resumes a conflated stream never receives an older value of a key after a newer
+   * value.
+   */
   private neverBack(handle: Handle, { epoch }: Segment, { sequence, key }: SeenMessage): void {
     const former = handle.segments.at(-2);
     if (former?.epoch !== epoch || former.damaged) return;
@@ -271,12 +275,12 @@ export class Sequences extends Checker {
     this.check(newer === undefined, () => `${handle}: ${sequence} of the key ${key} after ${newer?.sequence}`);
   }
 
-  /** It is the response that the dispatcher stamped with the sequence. */
+  /** Checks that a received response is the response to which the dispatcher assigned this sequence number. */
   private stamped(handle: Handle, { ledger }: Segment, { sequence, body }: SeenMessage): void {
     const entry = ledger?.entries[sequence - 1];
     if (ledger === undefined) return;
     const same = entry?.body.s === body.s && entry.body.n === body.n;
-    this.check(same, () => `${handle}: ${sequence} is not what the dispatcher got: ${JSON.stringify(body)}`);
+    this.check(same, () => `${handle}: ${sequence} differs from the response that the dispatcher received: ${JSON.stringify(body)}`);
   }
 
   private kept(handle: Handle, segment: Segment, sequence: number): void {
@@ -285,7 +289,7 @@ export class Sequences extends Checker {
     this.check(sequence <= joined, () => `${handle}: snapshot ${sequence}, joined at ${joined}`);
     const kept = ledger?.keptAt(joined, 0);
     const known = kept === undefined || kept.some((entry) => entry.sequence === sequence);
-    this.check(known, () => `${handle}: snapshot ${sequence} is not kept`);
+    this.check(known, () => `${handle}: snapshot response ${sequence} is not retained`);
   }
 
   private nothingBetween(handle: Handle, segment: Segment, sequence: number): void {
@@ -305,8 +309,8 @@ export class Sequences extends Checker {
       taken = new Set();
       this.groups.set(name, taken);
     }
-    // handles of one process are one member
-    if (!segment.shared) this.check(!taken.has(sequence), () => `${handle}: ${sequence} went to another of the group`);
+    // Equal subscriptions of one process count as one group member.
+    if (!segment.shared) this.check(!taken.has(sequence), () => `${handle}: ${sequence} was also delivered to another group member`);
     taken.add(sequence);
   }
 
@@ -346,7 +350,7 @@ export class Sequences extends Checker {
     for (const group of groups.values()) this.shared(group);
   }
 
-  /** Every response since the faults went to one of the group, unless it was told that some did not. */
+  /** Checks that every response after the fault phase reached one group member or was reported in a GAP. */
   private shared(group: readonly Handle[]): void {
     const [first] = group;
     const ledger = first?.segment?.ledger;
@@ -360,13 +364,13 @@ export class Sequences extends Checker {
     const told = absent.filter(({ sequence }) => segments.some((segment) => segment.toldOf(sequence)));
     const conflates = group.some(({ options }) => options.overflow === 'latest');
     const [lost] = conflates ? [] : absent.filter((entry) => !told.includes(entry));
-    this.check(lost === undefined, () => `${first}: ${lost?.sequence} went to nobody of the group`);
+    this.check(lost === undefined, () => `${first}: ${lost?.sequence} reached no group member`);
     const missed = segments.reduce((sum, segment) => sum + segment.missed, 0);
     const right = conflates || absent.length <= missed;
-    this.check(right, () => `${first}: ${absent.length} went to nobody of the group, ${missed} were told in GAPs`);
+    this.check(right, () => `${first}: ${absent.length} responses reached no group member, but GAPs reported ${missed}`);
   }
 
-  /** Every response was delivered, filtered, conflated or told in a GAP, exactly once. */
+  /** Checks that every response was delivered, filtered, conflated or reported in a GAP, exactly once. */
   private account(handle: Handle, segment: Segment): void {
     const { ledger, joined, event, missed, seen } = segment;
     const { mode, overflow } = handle.options;
@@ -376,7 +380,7 @@ export class Sequences extends Checker {
     const after = event.resumed ? segment.before : 0;
     const kept = event.snapshot ? ledger.keptAt(joined, after) : [];
     if (kept === undefined) return;
-    // what an earlier session was told of as lost need not come again
+    // A response that was reported lost in an earlier session need not be delivered.
     const former = handle.segments.filter((each) => each !== segment && each.epoch === segment.epoch);
     const wanted = ({ body, sequence }: Entry) =>
       handle.matches(body) && (seen.has(sequence) || !former.some((each) => each.toldOf(sequence)));
@@ -390,14 +394,14 @@ export class Sequences extends Checker {
     const right = absent.length === missed && told;
     this.check(
       right,
-      () => `${handle}: ${absent.length} of ${due.length} responses are missing and ${missed} were told in GAPs`,
+      () => `${handle}: ${absent.length} of ${due.length} responses are missing, but GAPs reported ${missed}`,
     );
   }
 
-  /** What is missing was told in a GAP, or made way for a newer response of its key. */
+  /** Checks that each missing response was reported in a GAP or replaced by a newer response with the same key. */
   private conflated(handle: Handle, segment: Segment, due: readonly Entry[], absent: readonly Entry[]): void {
     const { missed, shared, ledger } = segment;
-    // where responses come late it may have had some in the session before, and takes none twice
+    // With delayed delivery, some responses may have arrived in the previous session, and the SDK drops duplicates.
     const had = handle.segments.filter((each) => each.ledger === ledger);
     const newest = new Map(due.map((entry) => [entry.key, entry.sequence]));
     const gone = [...newest].filter(([, sequence]) => !had.some(({ seen }) => seen.has(sequence)));
@@ -407,7 +411,7 @@ export class Sequences extends Checker {
     this.check(
       right,
       () =>
-        `${handle}: ${absent.length} responses are missing, ${gone.length} the newest of their key; ${missed} were told in GAPs`,
+        `${handle}: ${absent.length} responses are missing, ${gone.length} of them the newest of their key; GAPs reported ${missed}`,
     );
   }
 }
