@@ -8,11 +8,13 @@ import { AuditFile } from './audit-file.js';
 import type { ClusterRuntime } from './cluster/nats/index.js';
 import { readConfiguration, readQueueOptions } from './config/index.js';
 import { createLog, type DaemonLog } from './daemon-log.js';
+import { DeprecatedDaemon } from './deprecated.js';
 import { Dispatcher, type ReloadReport, type StopReport } from './dispatcher.js';
 import type { Handlers } from './handlers/handlers.js';
 import { loadHandlers } from './handlers/load-handlers.js';
 import type { HttpServer } from './http/index.js';
 import type { Scrapes } from './http/scrapes.js';
+import type { PinoLogger } from './pino-logger.js';
 import { SqliteStore } from './stores/index.js';
 import type { Configuration, CurveDefinition } from './table/configuration.js';
 import { keptCurve } from './table/configuration-diff.js';
@@ -27,13 +29,14 @@ export interface DaemonOptions {
 }
 
 /** A dispatcher over ZeroMQ with its configuration file, logs and signals. */
-export class Daemon {
+export class Daemon extends DeprecatedDaemon {
   private reloading: Promise<ReloadReport | undefined> = Promise.resolve(undefined);
   private stopped: Promise<StopReport> | undefined = undefined;
 
   private constructor(
     private readonly file: string,
-    readonly log: DaemonLog,
+    /** The pino logger, or the logger that was passed to `start`, which may have only the methods of `DaemonLog`. */
+    readonly log: PinoLogger,
     readonly dispatcher: Dispatcher,
     private readonly transport: ReturnType<typeof openTransport>,
     private readonly handlers: Handlers,
@@ -41,7 +44,9 @@ export class Daemon {
     private readonly http: HttpServer | Scrapes | undefined,
     private readonly amqp: AmqpEndpoint | undefined,
     private readonly cluster: ClusterRuntime | undefined,
-  ) {}
+  ) {
+    super();
+  }
 
   /**
    * @throws ConfigurationError; TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID, CONFIG_INVALID for a module,
@@ -104,7 +109,7 @@ export class Daemon {
     const queues = configuration.queues.length;
     const services = configuration.services.length + queues;
     log.info({ file, services, queues, pid: process.pid }, 'dispatcher started');
-    daemon = new Daemon(file, log, dispatcher, transport, handlers, audit, http, amqp, cluster);
+    daemon = new Daemon(file, log as PinoLogger, dispatcher, transport, handlers, audit, http, amqp, cluster);
     return daemon;
   }
 

@@ -28,6 +28,7 @@ import type { NodeServices } from './cluster/node-services.js';
 import type { ClusterOptions } from './cluster/ports.js';
 import type { StreamRouter } from './cluster/streams/stream-router.js';
 import { Core } from './core/core.js';
+import { DeprecatedDispatcher } from './deprecated.js';
 import type { Handlers } from './handlers/handlers.js';
 import type { joinCluster } from './join-cluster.js';
 import { Drain } from './peers/drain.js';
@@ -55,6 +56,7 @@ import type { QueueHomes } from './table/queue-homes.js';
 
 export type { ReloadReport };
 
+/** @internal */
 export interface DispatcherOptions {
   readonly context: SessionContext;
   readonly transport: Transport;
@@ -94,11 +96,11 @@ export interface StopReport {
 }
 
 /** Puts the rooms together: sessions and peers, messages and their handlers, configuration and registry. */
-export class Dispatcher implements AdminContext {
+export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
   readonly core: Core;
   readonly registry: Registry;
   readonly host: SessionHost;
-  readonly peers: ReadonlyMap<number, Peer>;
+  readonly peers: Map<number, Peer>;
   readonly peerTable: PeerTable;
   readonly authenticator: Authenticator;
   readonly statics: StaticProviders;
@@ -129,6 +131,7 @@ export class Dispatcher implements AdminContext {
   private readonly events: SessionEvents;
 
   constructor(readonly options: DispatcherOptions) {
+    super();
     const { context, configuration, handlers, log } = options;
     this.startedAt = context.clock.now();
     const { store, date = () => 0, uptime, readQueueOptions = noOptions, credentials, writeAudit } = options;

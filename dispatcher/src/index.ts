@@ -1,14 +1,144 @@
 export type { Overview } from './admin/views/overview.js';
 export type { Trouble } from './admin/views/troubles.js';
-export * from './config/index.js';
-export * from './daemon.js';
+export {
+  type AccessInput,
+  type AmqpInput,
+  builtInReturnHandlers,
+  builtInSendHandlers,
+  type CheckedFile,
+  type ClusterInput,
+  type CodesInput,
+  ConfigurationError,
+  type ConfigurationInput,
+  type ConfigurationProblem,
+  type CurveInput,
+  checkFiles,
+  closest,
+  configurationSchema,
+  formatChecks,
+  formatProblem,
+  type HttpInput,
+  type KeepInput,
+  type LimitsInput,
+  type ListenInput,
+  type LoadedConfiguration,
+  type LogLevel,
+  type ModuleInput,
+  type ModulesInput,
+  maxFileBytes,
+  type ProviderInput,
+  parseConfiguration,
+  type QueueOptionsInput,
+  queueOptionDefaults,
+  type RecordInput,
+  type RoleInput,
+  type RuleOptions,
+  rateDefaults,
+  readConfiguration,
+  readQueueOptions,
+  type ServiceInput,
+  type ServiceOptions,
+  type ServiceOptionsInput,
+  type SessionInput,
+  type SizeInput,
+  serviceDefaults,
+  sessionDefaults,
+  type VirtualHostInput,
+} from './config/index.js';
+export { Daemon, type DaemonOptions, runDaemon } from './daemon.js';
 export type { DaemonLog } from './daemon-log.js';
-export * from './dispatcher.js';
-export * from './filters/index.js';
-export type * from './handlers/handlers.js';
-export * from './handlers/load-handlers.js';
-export * from './queues/index.js';
-export * from './table/configuration.js';
-export * from './table/configuration-diff.js';
-export * from './table/forwarding-table.js';
-export * from './table/service.js';
+export { PUBLISHER_RANGES } from './deprecated.js';
+export { Dispatcher, type DispatcherOptions, type ReloadReport, type StopReport } from './dispatcher.js';
+export {
+  Condition,
+  DEFAULT_MAX_FILTER_LENGTH,
+  Filter,
+  FilterCompiler,
+  type FilterCompilerOptions,
+  FilterIndex,
+  type FilterInput,
+  type IndexedEquality,
+  joinFilters,
+  MAX_FILTER_STEPS,
+  MAX_NESTED_MACROS,
+  type Predicate,
+  parseJsonBody,
+  type TypeKind,
+} from './filters/index.js';
+export type {
+  ApplicationContext,
+  ApplicationHandler,
+  ApplicationMessage,
+  Handlers,
+  LaneDelivery,
+  LaneMember,
+  LaneView,
+  ProbeListener,
+  ProviderView,
+  RequestView,
+  ReturnHandler,
+  ReturnOptions,
+  SendHandler,
+} from './handlers/handlers.js';
+export { loadHandlers } from './handlers/load-handlers.js';
+export {
+  AMQP_FORM,
+  type Confirm,
+  type DeadLetter,
+  Declaration,
+  type DeclaredBy,
+  type DeliveryTerms,
+  deliveryCopy,
+  type Group,
+  type GroupRules,
+  type GroupStart,
+  isAmqpForm,
+  type Member,
+  type MemberPort,
+  type MemberTerms,
+  type MessageFilter,
+  MIB,
+  type NativeReader,
+  nativeCopy,
+  Publisher,
+  type PublishRefusal,
+  type Queue,
+  type QueueDeclaration,
+  type QueueEntry,
+  type QueueName,
+  type QueueOptions,
+  type QueueState,
+  Queues,
+  type QueuesListener,
+  type QueuesOptions,
+  queueDefaults,
+  type Range,
+  Ranges,
+  type Run,
+  SharedConfirm,
+} from './queues/index.js';
+export type {
+  AmqpDefinition,
+  AmqpTlsDefinition,
+  ClusterDefinition,
+  Configuration,
+  ConfiguredQueue,
+  CurveDefinition,
+  HttpDefinition,
+  ListenDefinition,
+  ModuleReference,
+  TlsDefinition,
+} from './table/configuration.js';
+export {
+  type ConfigurationDiff,
+  changedFields,
+  diffConfigurations,
+  diffTables,
+  keptAmqp,
+  keptCurve,
+  keptListen,
+  type ServiceChange,
+  type TableDiff,
+} from './table/configuration-diff.js';
+export { ForwardingTable } from './table/forwarding-table.js';
+export { type Keep, type Overflow, overflows, type RecordDefinition, type ServiceDefinition } from './table/service.js';

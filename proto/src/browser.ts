@@ -36,6 +36,7 @@ const random: Random = {
 /**
  * Default logger of clients and providers. It writes warnings and errors to the console, so that unhandled events stay
  * visible.
+ * @internal
  */
 export const consoleLog: Log = {
   ...silentLog,
@@ -151,6 +152,7 @@ class BrowserRuntime {
 /**
  * Opens a connection over the browser's WebSocket, or returns `target` if it is already a connection.
  * @throws TrunklineError ADDRESS_INVALID or OPTION_INVALID.
+ * @internal
  */
 export function openConnection(target: ConnectTarget, options: ConnectOptions = {}): Connection {
   if (options.curve !== undefined) {

@@ -3,7 +3,10 @@ import { isWellFormed } from './wire/text.js';
 
 const MAX_SHOWN = 60;
 
-/** Formats an invalid value for an error message. Strings are quoted, to distinguish "1001" from the number 1001. */
+/**
+ * Formats an invalid value for an error message. Strings are quoted, to distinguish "1001" from the number 1001.
+ * @internal
+ */
 export function shown(value: unknown): string {
   if (typeof value === 'function') return 'a function';
   if (typeof value === 'object' && value !== null) return Array.isArray(value) ? 'an array' : 'an object';
@@ -14,6 +17,7 @@ export function shown(value: unknown): string {
 /**
  * Validates that an option is a well-formed string.
  * @throws TrunklineError OPTION_INVALID
+ * @internal
  */
 export function text(name: string, value: unknown): string {
   if (typeof value !== 'string') throw new TrunklineError('OPTION_INVALID', `${name} must be a string`);
@@ -25,6 +29,7 @@ export function text(name: string, value: unknown): string {
 /**
  * Validates that an option is an integer from `min` to `max`.
  * @throws TrunklineError OPTION_INVALID
+ * @internal
  */
 export function integer(name: string, value: unknown, min: number, max: number): number {
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min && value <= max) return value;

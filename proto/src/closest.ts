@@ -1,6 +1,9 @@
 const MIN_PREFIX = 3;
 
-/** Returns the known word that is closest to a misspelled one, for "did you mean" hints. */
+/**
+ * Returns the known word that is closest to a misspelled one, for "did you mean" hints.
+ * @internal
+ */
 export function closest(word: string, known: Iterable<string>): string | undefined {
   if (word.length > 64) return undefined;
   let best: string | undefined;

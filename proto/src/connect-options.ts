@@ -92,6 +92,7 @@ const minLimits: Required<SessionLimits> = {
 /**
  * Validates session limits and fills in the defaults.
  * @throws TrunklineError OPTION_INVALID if a limit is not an integer within its range.
+ * @internal
  */
 export function sessionLimits(given: Partial<SessionLimits> = {}): SessionLimits {
   const limits = { ...defaultSessionLimits };

@@ -25,6 +25,7 @@ const lineOf = (fields: object, message: string) =>
 /**
  * Default logger of clients and providers. It writes warnings and errors to the console, so that unhandled events stay
  * visible. It uses `console` instead of stderr, because the application may have replaced the console.
+ * @internal
  */
 export const consoleLog: Log = {
   ...silentLog,
@@ -37,6 +38,7 @@ const instance = systemRandom.bytes(16);
 /**
  * Returns the identity that this process presents in all of its sessions.
  * @throws TrunklineError OPTION_INVALID
+ * @internal
  */
 export function processIdentity(name: string = `node-${process.pid}`): Identity {
   return { instance, name: text('name', name) };
@@ -46,6 +48,7 @@ export function processIdentity(name: string = `node-${process.pid}`): Identity 
  * Creates a session context with the system clock, timers and random source. If `onFault` is given, internal errors are
  * passed to it instead of crashing the process.
  * @throws TrunklineError OPTION_INVALID
+ * @internal
  */
 export function nodeContext(
   options: Pick<ConnectOptions, 'name' | 'limits'> = {},
@@ -69,6 +72,7 @@ export function nodeContext(
 /**
  * Opens a connection to the first address that responds, or returns `target` if it is already a connection.
  * @throws TrunklineError ADDRESS_INVALID or OPTION_INVALID.
+ * @internal
  */
 export function openConnection(target: ConnectTarget, options: ConnectOptions = {}): Connection {
   return connectionOf(target, options, {
@@ -82,6 +86,7 @@ export function openConnection(target: ConnectTarget, options: ConnectOptions = 
 /**
  * Returns the option that proves ownership of the client's CURVE key in HELLO, so that the dispatcher can map the key
  * to a user. The proof is sent only on connections encrypted with that key.
+ * @internal
  */
 export function proverOf({
   curve,

@@ -1,10 +1,14 @@
-/** Maps event names to the argument lists of their listeners. */
+/**
+ * Maps event names to the argument lists of their listeners.
+ * @internal
+ */
 export type EventMap<Events> = { [Name in keyof Events]: readonly unknown[] };
 type EventHandler<Args extends readonly unknown[]> = (...args: Args) => unknown;
 
 /**
  * Typed event emitter whose `emit` never throws. If a listener throws or rejects, the error goes to `onFailure` and the
  * remaining listeners are still called.
+ * @internal
  */
 export class Emitter<Events extends EventMap<Events>> {
   readonly #listeners = new Map<keyof Events, EventHandler<never>[]>();
@@ -66,6 +70,7 @@ export class Emitter<Events extends EventMap<Events>> {
   }
 }
 
+/** @internal */
 export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof value === 'object' && value !== null && 'then' in value && typeof value.then === 'function';
 }

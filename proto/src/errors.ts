@@ -1,4 +1,7 @@
-/** All error codes with their default messages. PROTOCOL.md §8 specifies how a peer handles each code. */
+/**
+ * All error codes with their default messages. PROTOCOL.md §8 specifies how a peer handles each code.
+ * @internal
+ */
 export const errorCodes = {
   // Codes that are sent to peers.
   UNKNOWN_SERVICE: 'no service is configured with this code',
@@ -77,7 +80,10 @@ export class TrunklineError extends Error {
   }
 }
 
-/** Validates an error code received from a peer. Returns `fallback` for a code that this version does not know. */
+/**
+ * Validates an error code received from a peer. Returns `fallback` for a code that this version does not know.
+ * @internal
+ */
 export function knownCode(code: string, fallback: ErrorCode): ErrorCode {
   return Object.hasOwn(errorCodes, code) ? (code as ErrorCode) : fallback;
 }

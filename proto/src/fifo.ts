@@ -9,6 +9,7 @@ const INITIAL_SLOTS = 8;
  *     slots   | f | g |   |   | a | b | c | d | e |
  *                       ↑       ↑
  *           the next push       head: the next shift
+ * @internal
  */
 export class Fifo<Item> {
   private slots: (Item | undefined)[] = [];

@@ -11,6 +11,7 @@ class Block<T extends object> {
 /**
  * A map for hundreds of thousands of mostly consecutive u32 IDs. Each block of 32 IDs shares one Map entry, which keeps
  * the Map small enough for the CPU cache. Sparse IDs cost a block each. Iteration visits the blocks in creation order.
+ * @internal
  */
 export class IdMap<T extends object> {
   private readonly blocks = new Map<number, Block<T>>();

@@ -1,34 +1,90 @@
 export { integer, shown, text } from './checks.js';
 export { closest } from './closest.js';
-export * from './emitter.js';
-export * from './errors.js';
-export * from './fault.js';
+export { Emitter, type EventMap, isThenable } from './emitter.js';
+export { type ErrorCode, errorCodes, knownCode, TrunklineError } from './errors.js';
+export { type FaultListener, reportFault } from './fault.js';
 export { Fifo } from './fifo.js';
 export type * from './globals.js';
-export * from './id-map.js';
+export { IdMap } from './id-map.js';
 export { KnownOptions } from './known-options.js';
 export { aborted, onAbort } from './on-abort.js';
-export * from './ports.js';
+export {
+  type Clock,
+  HANDSHAKE_REFUSED,
+  type Link,
+  type LinkEvents,
+  type Listener,
+  type Log,
+  type Random,
+  silentLog,
+  type Transport,
+  type Uptime,
+} from './ports.js';
 export { nextPublisher } from './publishers.js';
-export * from './sessions/connection.js';
-export * from './sessions/flusher.js';
-export * from './sessions/outgoing.js';
-export * from './sessions/session.js';
-export * from './sessions/session-host.js';
-export * from './sessions/session-types.js';
+export { Connection, type ConnectionOptions, type ConnectionState, type Role } from './sessions/connection.js';
+export { type Flushable, Flusher } from './sessions/flusher.js';
+export { Outgoing } from './sessions/outgoing.js';
+export { Session } from './sessions/session.js';
+export { type Admission, SessionHost, type SessionHostOptions } from './sessions/session-host.js';
+export {
+  defaultSessionLimits,
+  type FaultCounters,
+  type Identity,
+  type SessionContext,
+  type SessionEvents,
+  type SessionLimits,
+  type SessionState,
+  type WaitingEvent,
+} from './sessions/session-types.js';
 export { LONGEST_TURN, type Resumable, Turns } from './sessions/turns.js';
-export * from './timers.js';
+export { type Alarm, MAX_DELAY, Timer, type TimerOwner, Timers } from './timers.js';
 export { type Address, formatAddress, parseAddress } from './transports/address.js';
 export { Waiters, type WaitLimit } from './waiters.js';
-export * from './wire/header.js';
+export {
+  BatchError,
+  bodyStart,
+  checkBatch,
+  FIRST_APPLICATION_TYPE,
+  Flag,
+  HEADER_BYTES,
+  HEADER_WORDS,
+  type Header,
+  type HeaderFault,
+  hasGoodHeaders,
+  headerFault,
+  isData,
+  isKnownType,
+  isNewerGeneration,
+  MAX_SEQUENCE,
+  metaStart,
+  OFFSET,
+  readU16,
+  readU32,
+  readU53,
+  Type,
+  typeName,
+  VERSION,
+  writeHeader,
+  writeU32,
+  writeU53,
+} from './wire/header.js';
 export { exactNumber, markedJson, readJson, writeJson } from './wire/json.js';
-export * from './wire/message.js';
-export * from './wire/meta.js';
-export * from './wire/meta-check.js';
-export * from './wire/meta-scan.js';
-export * from './wire/meta-writer.js';
-export * from './wire/params.js';
+export { DataMessage, decodeJson, encodeBody, encodeMessage, MessageEncoder, messageKey } from './wire/message.js';
+export {
+  type Attributes,
+  type AttributeValue,
+  decodeMeta,
+  EMPTY_META,
+  encodeMeta,
+  isTimed,
+  MAX_META,
+  type Meta,
+} from './wire/meta.js';
+export { isReadableMeta } from './wire/meta-check.js';
+export { MetaScan } from './wire/meta-scan.js';
+export { MetaWriter } from './wire/meta-writer.js';
+export { decodeParams, encodeParams, keyBytes, keyOf, MAX_PARAMS_DEPTH, packParams, paramsKey } from './wire/params.js';
 export * as payload from './wire/payload.js';
-export * from './wire/single-message.js';
+export { joinBytes, sameBytes, singleMessage } from './wire/single-message.js';
 export { isWellFormed, printable, printableJson, printableLines, printableMessage, sameText } from './wire/text.js';
 export { FieldReader } from './wire/wire-fields.js';

@@ -7,6 +7,7 @@ const MAX_NAMES = 100;
 /**
  * Warns about unknown options, which are usually typos, once per name and logger. Unknown options are not errors, so
  * existing applications keep working.
+ * @internal
  */
 export class KnownOptions<Options extends object> {
   private readonly names: ReadonlySet<string>;

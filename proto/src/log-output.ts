@@ -22,6 +22,7 @@ interface LogTarget {
  *
  * Pipes, sockets and terminals are written synchronously through a non-blocking descriptor, so a line is out before the
  * process can exit. Files cannot be non-blocking and are written in the Node.js thread pool.
+ * @internal
  */
 export class LogOutput {
   /** Called for each dropped line. */

@@ -7,11 +7,15 @@ import type { Clock, Random, Uptime } from './ports.js';
 import { type Alarm, MAX_DELAY, Timers } from './timers.js';
 import { collectYoung } from './transports/collect-young.js';
 
-/** Monotonic clock in milliseconds since process start. Changes to the system date do not affect it. */
+/**
+ * Monotonic clock in milliseconds since process start. Changes to the system date do not affect it.
+ * @internal
+ */
 export const systemClock: Clock = { now: () => performance.now() };
 
 let run: string | undefined;
 
+/** @internal */
 export function systemUptime(): Uptime {
   run ??= readBootId();
   // Use the larger value: `os.uptime` restarts with some containers, and `process.hrtime` pauses while the machine
@@ -29,17 +33,22 @@ function readBootId(): string {
   }
 }
 
+/** @internal */
 export const systemRandom: Random = {
   next: () => Math.random(),
   bytes: (length) => Uint8Array.from(randomBytes(length)),
 };
 
-/** Allocates an uninitialized plain Uint8Array (not a Buffer). Zeroing the memory would take as long as filling it. */
+/**
+ * Allocates an uninitialized plain Uint8Array (not a Buffer). Zeroing the memory would take as long as filling it.
+ * @internal
+ */
 export function allocate(bytes: number): Uint8Array {
   collectYoung(bytes);
   return new Uint8Array(Buffer.allocUnsafeSlow(bytes).buffer);
 }
 
+/** @internal */
 export interface NodeAlarmOptions {
   /** Whether an active timer keeps the process alive. Default: true. */
   readonly ref?: boolean;
@@ -52,6 +61,7 @@ export interface NodeAlarmOptions {
 /**
  * Drives any number of timers with a single `setTimeout` that calls `advance`. No timeout is pending while no timer is
  * active.
+ * @internal
  */
 export class NodeAlarm implements Alarm {
   readonly #advance: () => void;
@@ -99,7 +109,10 @@ export class NodeAlarm implements Alarm {
   };
 }
 
-/** Creates timers that run automatically on the system clock. */
+/**
+ * Creates timers that run automatically on the system clock.
+ * @internal
+ */
 export function createNodeTimers(options: Omit<NodeAlarmOptions, 'clock'> = {}): Timers {
   const timers: Timers = new Timers(systemClock, new NodeAlarm(() => timers.advance(), options));
   return timers;

@@ -3,7 +3,10 @@ import { TrunklineError } from './errors.js';
 /** The registered callbacks of each abort signal. */
 const listeners = new WeakMap<AbortSignal, Set<() => void>>();
 
-/** Creates the ABORTED error for an aborted signal. */
+/**
+ * Creates the ABORTED error for an aborted signal.
+ * @internal
+ */
 export function aborted(signal: AbortSignal): TrunklineError {
   return new TrunklineError('ABORTED', undefined, { cause: signal.reason });
 }
@@ -11,6 +14,7 @@ export function aborted(signal: AbortSignal): TrunklineError {
 /**
  * Calls `run` when the signal aborts, and returns a function that unregisters `run`. All callbacks of a signal share
  * one event listener, because Node.js warns of a leak above ten listeners.
+ * @internal
  */
 export function onAbort(signal: AbortSignal, run: () => void): () => void {
   let all = listeners.get(signal);

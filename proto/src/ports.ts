@@ -3,19 +3,28 @@
  * the simulator supplies simulated ones. The core never uses the clock, sockets or random numbers directly.
  */
 
-/** Monotonic clock in milliseconds, independent of the system date. */
+/**
+ * Monotonic clock in milliseconds, independent of the system date.
+ * @internal
+ */
 export interface Clock {
   now(): number;
 }
 
-/** Time since the machine booted. It includes time spent asleep and is not affected by changes to the system date. */
+/**
+ * Time since the machine booted. It includes time spent asleep and is not affected by changes to the system date.
+ * @internal
+ */
 export interface Uptime {
   readonly ms: number;
   /** Boot ID of the machine. Empty if the operating system provides none. */
   readonly run: string;
 }
 
-/** Source of random numbers for jitter, instance IDs and epochs. */
+/**
+ * Source of random numbers for jitter, instance IDs and epochs.
+ * @internal
+ */
 export interface Random {
   /** Returns a uniformly distributed number in [0, 1). */
   next(): number;
@@ -25,6 +34,7 @@ export interface Random {
 /**
  * A transport-level channel to one peer. A link preserves the order of batches, and loses batches in flight only when
  * its connection breaks.
+ * @internal
  */
 export interface Link {
   /** Identifies the link in logs by its address and peer. */
@@ -59,10 +69,16 @@ export interface Link {
   abandon?(): void;
 }
 
-/** Reason passed to `onDown` when the peer is reachable but rejects the handshake. Retrying is unlikely to help. */
+/**
+ * Reason passed to `onDown` when the peer is reachable but rejects the handshake. Retrying is unlikely to help.
+ * @internal
+ */
 export const HANDSHAKE_REFUSED = 'handshake refused';
 
-/** Callbacks for link events. They are called synchronously and must not throw. */
+/**
+ * Callbacks for link events. They are called synchronously and must not throw.
+ * @internal
+ */
 export interface LinkEvents {
   /**
    * A batch arrived. It is always a plain Uint8Array, never a Buffer, whose `slice` would return a view instead of a
@@ -84,13 +100,17 @@ export interface LinkEvents {
   onStepEnd?(): void;
 }
 
+/** @internal */
 export interface Listener {
   /** The listening address, with the port that the system chose in place of 0 or `*`. */
   readonly address: string;
   close(): Promise<void>;
 }
 
-/** Carries batches between addresses without interpreting them. */
+/**
+ * Carries batches between addresses without interpreting them.
+ * @internal
+ */
 export interface Transport {
   /** Named counters for monitoring. */
   readonly counters?: object;
@@ -115,4 +135,5 @@ export interface Log {
 }
 
 const ignore = () => {};
+/** @internal */
 export const silentLog: Log = { debug: ignore, info: ignore, warn: ignore, error: ignore };

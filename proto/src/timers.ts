@@ -1,10 +1,16 @@
 import { TrunklineError } from './errors.js';
 import type { Clock } from './ports.js';
 
-/** Maximum timer delay in milliseconds: 2^31-1, just under 25 days. */
+/**
+ * Maximum timer delay in milliseconds: 2^31-1, just under 25 days.
+ * @internal
+ */
 export const MAX_DELAY = 2147483647;
 
-/** Receives timer callbacks. `onTimer` may start and stop any timer. */
+/**
+ * Receives timer callbacks. `onTimer` may start and stop any timer.
+ * @internal
+ */
 export interface TimerOwner {
   onTimer(timer: Timer): void;
 }
@@ -12,6 +18,7 @@ export interface TimerOwner {
 /**
  * A reusable timer that can be started and stopped without allocation. While active, it belongs to one `Timers`
  * instance. The owner can use `kind` to distinguish its timers.
+ * @internal
  */
 export class Timer {
   readonly owner: TimerOwner;
@@ -35,6 +42,7 @@ export class Timer {
 
 /**
  * Schedules the next call of `advance`. A late call is allowed, and after an early call `advance` sets the alarm again.
+ * @internal
  */
 export interface Alarm {
   set(deadline: number): void;
@@ -58,7 +66,10 @@ const FRESH = LEVELS * SLOTS;
 
 const noOwner: TimerOwner = { onTimer() {} };
 
-/** A timing wheel that starts and stops timers in constant time. */
+/**
+ * A timing wheel that starts and stops timers in constant time.
+ * @internal
+ */
 export class Timers {
   readonly #clock: Clock;
   readonly #alarm: Alarm | undefined;

@@ -7,7 +7,10 @@ interface Waiter<Value> {
   reject(error: TrunklineError): void;
 }
 
-/** Timeout for `Waiters.wait`. */
+/**
+ * Timeout for `Waiters.wait`.
+ * @internal
+ */
 export interface WaitLimit {
   readonly timers: Timers;
   readonly ms: number;
@@ -15,7 +18,10 @@ export interface WaitLimit {
   readonly error: () => TrunklineError;
 }
 
-/** A set of promises that wait for the same event. Each can be cancelled separately by an abort signal or a timeout. */
+/**
+ * A set of promises that wait for the same event. Each can be cancelled separately by an abort signal or a timeout.
+ * @internal
+ */
 export class Waiters<Value = void> {
   private readonly waiting = new Set<Waiter<Value>>();
 

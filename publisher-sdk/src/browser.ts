@@ -6,7 +6,25 @@ export {
   type ConnectTarget,
   collectGarbageEarly,
 } from '@trunkline/proto/browser';
-export * from './core.js';
+export {
+  type Codes,
+  type EndOptions,
+  type Handler,
+  type HostOptions,
+  MAX_UNCONFIRMED,
+  type OfferOptions,
+  type Provided,
+  Provider,
+  type ProviderEvents,
+  type ProviderOptions,
+  type ProviderState,
+  PublishManyError,
+  type PublishMessage,
+  type PublishOptions,
+  type Reply,
+  type RespondOptions,
+  type Subscription,
+} from './core.js';
 
 import { TrunklineError } from '@trunkline/proto';
 import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } from '@trunkline/proto/browser';

@@ -1,7 +1,14 @@
 /** The exports that do not depend on Node.js. The caller supplies the provider's connection or transport. */
 
 export type { OfferOptions } from './open-provider.js';
-export * from './provider.js';
+export {
+  type HostOptions,
+  type Provided,
+  Provider,
+  type ProviderEvents,
+  type ProviderOptions,
+  type ProviderState,
+} from './provider.js';
 export type { Reply } from './provider-session.js';
 export { PublishManyError, type PublishMessage } from './publish-many.js';
 export type { PublishOptions } from './publish-options.js';

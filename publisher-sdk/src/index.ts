@@ -5,6 +5,24 @@ export {
   type ConnectTarget,
   collectGarbageEarly,
 } from '@trunkline/proto/connect';
-export * from './bind.js';
-export * from './connect.js';
-export * from './core.js';
+export { type BindOptions, bind } from './bind.js';
+export { connect } from './connect.js';
+export {
+  type Codes,
+  type EndOptions,
+  type Handler,
+  type HostOptions,
+  MAX_UNCONFIRMED,
+  type OfferOptions,
+  type Provided,
+  Provider,
+  type ProviderEvents,
+  type ProviderOptions,
+  type ProviderState,
+  PublishManyError,
+  type PublishMessage,
+  type PublishOptions,
+  type Reply,
+  type RespondOptions,
+  type Subscription,
+} from './core.js';

@@ -1,6 +1,7 @@
 import { readConfiguration } from './load.js';
 import { ConfigurationError, type ConfigurationProblem, formatProblem } from './problems.js';
 
+/** @internal */
 export interface CheckedFile {
   readonly file: string;
   /** Validation errors. Empty if the file is valid. */
@@ -12,6 +13,7 @@ export interface CheckedFile {
 /**
  * Validates configuration files as startup and reload do, without applying them. An invalid or missing file is reported
  * in the result instead of throwing.
+ * @internal
  */
 export async function checkFiles(files: readonly string[]): Promise<CheckedFile[]> {
   return Promise.all(files.map(checkFile));
@@ -27,7 +29,10 @@ async function checkFile(file: string): Promise<CheckedFile> {
   }
 }
 
-/** Formats each problem and warning as `FILE:LINE:COLUMN: PATH: message`. Warning messages start with `warning:`. */
+/**
+ * Formats each problem and warning as `FILE:LINE:COLUMN: PATH: message`. Warning messages start with `warning:`.
+ * @internal
+ */
 export function formatChecks(checked: readonly CheckedFile[]): string[] {
   return checked.flatMap(({ file, problems, warnings = [] }) => [
     ...problems.map((problem) => formatProblem(file, problem)),

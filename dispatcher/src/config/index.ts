@@ -1,6 +1,30 @@
 export { closest } from '@trunkline/proto';
 export { type CheckedFile, checkFiles, formatChecks } from './check.js';
-export type * from './input.js';
+export type {
+  AccessInput,
+  AmqpInput,
+  ClusterInput,
+  CodesInput,
+  ConfigurationInput,
+  CurveInput,
+  HttpInput,
+  KeepInput,
+  LimitsInput,
+  ListenInput,
+  LogLevel,
+  ModuleInput,
+  ModulesInput,
+  ProviderInput,
+  QueueOptionsInput,
+  RecordInput,
+  RoleInput,
+  ServiceInput,
+  ServiceOptions,
+  ServiceOptionsInput,
+  SessionInput,
+  SizeInput,
+  VirtualHostInput,
+} from './input.js';
 export {
   builtInReturnHandlers,
   builtInSendHandlers,

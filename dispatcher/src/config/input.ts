@@ -22,6 +22,7 @@ export interface ConfigurationInput {
   log?: { level?: LogLevel };
 }
 
+/** @internal */
 export interface HttpInput {
   address: string;
   hosts?: string[];
@@ -29,6 +30,7 @@ export interface HttpInput {
   ifTaken?: 'fail' | 'anyPort';
 }
 
+/** @internal */
 export interface AmqpInput {
   address?: string;
   tls?: { address?: string; certificateFile: string; keyFile: string; clientCaFile?: string };
@@ -37,6 +39,7 @@ export interface AmqpInput {
   definitions?: object;
 }
 
+/** @internal */
 export interface ClusterInput {
   name: string;
   node: string;
@@ -51,24 +54,38 @@ export interface ClusterInput {
   alone?: 'keep' | 'stop';
 }
 
+/** @internal */
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 
-/** A size, as a number of bytes or a string with a unit: `65536` or `"64KiB"`. */
+/**
+ * A size, as a number of bytes or a string with a unit: `65536` or `"64KiB"`.
+ * @internal
+ */
 export type SizeInput = number | string;
 
-/** Supported JWT algorithms. All are asymmetric, because a shared secret would also let the dispatcher issue tokens. */
+/**
+ * Supported JWT algorithms. All are asymmetric, because a shared secret would also let the dispatcher issue tokens.
+ * @internal
+ */
 export const jwtAlgorithms = ['EdDSA', 'ES256', 'RS256'] as const;
 
-/** All service codes, or a list of codes and code ranges. */
+/**
+ * All service codes, or a list of codes and code ranges.
+ * @internal
+ */
 export type CodesInput = 'all' | (number | string)[];
 
-/** Permissions in a virtual host, as regular expressions that match exchange and queue names. */
+/**
+ * Permissions in a virtual host, as regular expressions that match exchange and queue names.
+ * @internal
+ */
 export interface VirtualHostInput {
   configure?: string;
   write?: string;
   read?: string;
 }
 
+/** @internal */
 export interface RoleInput {
   subscribe?: CodesInput;
   provide?: CodesInput;
@@ -79,6 +96,7 @@ export interface RoleInput {
   admin?: string[];
 }
 
+/** @internal */
 export interface AccessInput {
   roles: Record<string, RoleInput>;
   tokens?: { name: string; sha256: string; role: string }[];
@@ -89,19 +107,29 @@ export interface AccessInput {
   audit?: { file?: string };
 }
 
-/** Paths of the CURVE key files. */
+/**
+ * Paths of the CURVE key files.
+ * @internal
+ */
 export interface CurveInput {
   publicKeyFile: string;
   secretKeyFile: string;
   allowedKeysFile?: string;
 }
 
-/** A listen address, optionally with WebSocket origins and TLS files. */
+/**
+ * A listen address, optionally with WebSocket origins and TLS files.
+ * @internal
+ */
 export type ListenInput = string | { address: string; origins?: string[]; certificateFile?: string; keyFile?: string };
 
-/** Address of a static provider or an upstream dispatcher, optionally with its expected public key. */
+/**
+ * Address of a static provider or an upstream dispatcher, optionally with its expected public key.
+ * @internal
+ */
 export type ProviderInput = string | { address: string; serverKey?: string; kind?: 'dispatcher'; token?: string };
 
+/** @internal */
 export interface LimitsInput {
   maxStreams: number;
   maxSubscribers: number;
@@ -109,9 +137,13 @@ export interface LimitsInput {
   maxKept: SizeInput;
 }
 
+/** @internal */
 export type KeepInput = 'none' | 'last' | 'lastPerKey' | { lastPerKey: number } | { ring: number };
 
-/** Options that can be set in `defaults` and in each live service. */
+/**
+ * Options that can be set in `defaults` and in each live service.
+ * @internal
+ */
 export interface ServiceOptions {
   providers: 'dynamic' | ProviderInput[];
   sendHandler: string;
@@ -127,19 +159,23 @@ export interface ServiceOptions {
   latestRate: number;
   limits: LimitsInput;
   onProbe: string;
-  upstream: 'one' | 'each';
+  upstream?: 'one' | 'each';
 }
 
+/** @internal */
 export type ServiceOptionsInput = Partial<Omit<ServiceOptions, 'limits'>> & { limits?: Partial<LimitsInput> };
 
-/** Options of a service of kind "queue". */
+/**
+ * Options of a service of kind "queue".
+ * @internal
+ */
 export interface QueueOptionsInput {
   storage: 'memory' | 'disk';
   maxMessages: number;
   maxBytes: SizeInput;
   maxAge: string;
   retain: string;
-  messageTtl: string;
+  messageTtl?: string;
   full: 'dropOldest' | 'refuse';
   ackTimeout: string;
   maxDeliveries: number;
@@ -150,9 +186,11 @@ export interface QueueOptionsInput {
 /**
  * Recording target of a live service: a queue code, or an object with a queue or exchange and the params to keep
  * subscribed.
+ * @internal
  */
 export type RecordInput = number | { queue?: number; exchange?: string; vhost?: string; params?: unknown[] };
 
+/** @internal */
 export type ServiceInput = ServiceOptionsInput &
   Partial<QueueOptionsInput> & {
     code: number | string;
@@ -163,11 +201,13 @@ export type ServiceInput = ServiceOptionsInput &
     amqp?: string | { name: string; vhost?: string };
   };
 
+/** @internal */
 export interface ModuleInput {
   path: string;
   options?: unknown;
 }
 
+/** @internal */
 export interface ModulesInput {
   sendHandlers?: Record<string, ModuleInput>;
   returnHandlers?: Record<string, ModuleInput>;
@@ -175,21 +215,25 @@ export interface ModulesInput {
   messageTypes?: Record<string, ModuleInput>;
 }
 
+/** @internal */
 export interface SessionInput {
   heartbeat: string;
   livenessFactor: number;
-  patience: string;
+  patience?: string;
   maxMessage: SizeInput;
   receiveWindow: SizeInput;
   outbox: SizeInput;
   maxSessions: number;
   maxSubscriptions: number;
-  maxFilters: number;
-  helloWithin: string;
+  maxFilters?: number;
+  helloWithin?: string;
 }
 
-/** Built-in defaults for options that neither the service nor `defaults` sets. The JSON Schema uses the same values. */
-export const serviceDefaults: Readonly<ServiceOptions> = {
+/**
+ * Built-in defaults for options that neither the service nor `defaults` sets. The JSON Schema uses the same values.
+ * @internal
+ */
+export const serviceDefaults: Readonly<Required<ServiceOptions>> = {
   providers: 'dynamic',
   sendHandler: 'failover',
   returnHandlers: ['broadcast', 'group', 'latest'],
@@ -207,8 +251,11 @@ export const serviceDefaults: Readonly<ServiceOptions> = {
   upstream: 'one',
 };
 
-/** Default queue options. By default, a queue has no message count limit and no dead letter queue. */
-export const queueOptionDefaults: Readonly<Omit<QueueOptionsInput, 'maxMessages' | 'deadLetter'>> = {
+/**
+ * Default queue options. By default, a queue has no message count limit and no dead letter queue.
+ * @internal
+ */
+export const queueOptionDefaults: Readonly<Omit<Required<QueueOptionsInput>, 'maxMessages' | 'deadLetter'>> = {
   storage: 'disk',
   maxBytes: '256MiB',
   maxAge: '0s',
@@ -219,9 +266,11 @@ export const queueOptionDefaults: Readonly<Omit<QueueOptionsInput, 'maxMessages'
   maxDeliveries: 0,
   maxMessage: '50MiB',
 };
+/** @internal */
 export const queueOptionNames: readonly string[] = [...Object.keys(queueOptionDefaults), 'maxMessages', 'deadLetter'];
 
-export const sessionDefaults: Readonly<SessionInput> = {
+/** @internal */
+export const sessionDefaults: Readonly<Required<SessionInput>> = {
   heartbeat: '2s',
   livenessFactor: 3,
   patience: '1m',
@@ -237,22 +286,33 @@ export const sessionDefaults: Readonly<SessionInput> = {
 /**
  * Default rate limits. With the tenfold burst allowance, they permit the reconnections after a dispatcher or a whole
  * site restarts.
+ * @internal
  */
 export const rateDefaults: RateLimits = { sessionsPerSecond: 1000, requestsPerSecond: 200_000 };
 
+/** @internal */
 export const amqpDefaults = {
   address: 'localhost:5672',
   ifTaken: 'fail',
   codes: '3000000000-3999999999',
 } as const;
 
+/** @internal */
 export const clusterDefaults = { lease: '10s', grace: '1s', alone: 'keep' } as const;
 
+/** @internal */
 export const drainDefault = '5s';
+/** @internal */
 export const logLevelDefault: LogLevel = 'info';
-/** Number of keys retained per stream when `"keep": "lastPerKey"` specifies no limit. */
+/**
+ * Number of keys retained per stream when `"keep": "lastPerKey"` specifies no limit.
+ * @internal
+ */
 export const lastPerKeyDefault = 10_000;
 
+/** @internal */
 export const builtInSendHandlers: readonly string[] = ['failover', 'roundRobin', 'hash', 'all'];
+/** @internal */
 export const builtInReturnHandlers: readonly string[] = ['broadcast', 'group', 'latest'];
+/** @internal */
 export const logLevels: readonly LogLevel[] = ['debug', 'info', 'warn', 'error'];

@@ -13,9 +13,13 @@ import { ConfigurationError, type ConfigurationProblem } from './problems.js';
 import { checkRules, type RuleOptions } from './rules.js';
 import { type Certificates, loadCertificates } from './web-listen.js';
 
-/** Maximum size of a configuration file, in bytes. Enough for several hundred thousand services. */
+/**
+ * Maximum size of a configuration file, in bytes. Enough for several hundred thousand services.
+ * @internal
+ */
 export const maxFileBytes = 64 * 1024 * 1024;
 
+/** @internal */
 export interface LoadedConfiguration {
   readonly configuration: Configuration;
   /** Settings that are valid but probably unintended. */
@@ -25,6 +29,7 @@ export interface LoadedConfiguration {
 /**
  * Parses and validates the contents of a configuration file, and applies the defaults.
  * @throws ConfigurationError listing all syntax errors, duplicate keys, schema violations and conflicting settings.
+ * @internal
  */
 export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): LoadedConfiguration {
   const document = new JsonDocument(bytes);
@@ -51,6 +56,7 @@ const byPlace = (a: ConfigurationProblem, b: ConfigurationProblem): number =>
  * Reads and validates a configuration file and its key files, and checks that the referenced modules exist. Startup and
  * reload both call this function, so they report identical errors.
  * @throws ConfigurationError if the file is invalid, missing or unreadable.
+ * @internal
  */
 export async function readConfiguration(file: string): Promise<LoadedConfiguration> {
   const bytes = await readBytes(file);

@@ -36,7 +36,10 @@ function summary(problems: readonly ConfigurationProblem[], file: string | undef
   return `the configuration is invalid (${count})\n${lines.join('\n')}`;
 }
 
-/** Formats a problem as `FILE:LINE:COLUMN: PATH: message`. Line and column are omitted if unknown. */
+/**
+ * Formats a problem as `FILE:LINE:COLUMN: PATH: message`. Line and column are omitted if unknown.
+ * @internal
+ */
 export function formatProblem(file: string, problem: ConfigurationProblem): string {
   const place = problem.line === undefined ? '' : `:${problem.line}:${problem.column ?? 1}`;
   return `${file}${place}: ${problem.path}: ${problem.message}`;

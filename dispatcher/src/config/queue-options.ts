@@ -7,6 +7,7 @@ import { maxCode, maxDuration, maxQueueSize, maxSize, parseDuration, parseSize }
 /**
  * Validates queue options supplied at run time, in the format of the configuration file, and applies the defaults.
  * @throws TrunklineError PARAMS_INVALID
+ * @internal
  */
 export function readQueueOptions(given: unknown): QueueOptions {
   if (typeof given !== 'object' || given === null || Array.isArray(given)) return invalid('options must be an object');

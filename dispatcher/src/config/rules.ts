@@ -27,6 +27,7 @@ import {
   parseSize,
 } from './units.js';
 
+/** @internal */
 export interface RuleOptions {
   /** Directory against which relative paths are resolved. */
   readonly baseDirectory: string;

@@ -141,7 +141,10 @@ const rates = object(
 /** Schema keywords for VS Code and related editors, which otherwise mark comments in a `.json` file as errors. */
 export const editorKeywords: readonly string[] = ['allowComments', 'allowTrailingCommas'];
 
-/** JSON Schema of the configuration file. `config/schema/trunkline.schema.json` is generated from this object. */
+/**
+ * JSON Schema of the configuration file. `config/schema/trunkline.schema.json` is generated from this object.
+ * @internal
+ */
 export const configurationSchema: Schema = {
   $schema: 'http://json-schema.org/draft-07/schema#',
   ...object(

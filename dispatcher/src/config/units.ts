@@ -1,17 +1,28 @@
-/** Maximum duration, in milliseconds (24.8 days). Node.js timers fire immediately if given a longer delay. */
+/**
+ * Maximum duration, in milliseconds (24.8 days). Node.js timers fire immediately if given a longer delay.
+ * @internal
+ */
 export const maxDuration = 2 ** 31 - 1;
-/** Maximum value of a size setting, in bytes. Buffers and the message length field have about the same limit. */
+/**
+ * Maximum value of a size setting, in bytes. Buffers and the message length field have about the same limit.
+ * @internal
+ */
 export const maxSize = 2 ** 31 - 1;
 /**
  * Maximum `maxBytes` of a queue. A queue consists of many buffers and may live on disk, so `maxSize` does not apply.
+ * @internal
  */
 export const maxQueueSize = Number.MAX_SAFE_INTEGER;
+/** @internal */
 export const maxCode = 0xffff_ffff;
 
 const durationUnits: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 const sizeUnits: Readonly<Record<string, number>> = { B: 1, KiB: 1024, MiB: 1024 ** 2, GiB: 1024 ** 3 };
 
-/** Regular expressions shared by the parsers and the JSON Schema. Only `durationOrZero` allows zero. */
+/**
+ * Regular expressions shared by the parsers and the JSON Schema. Only `durationOrZero` allows zero.
+ * @internal
+ */
 export const patterns = {
   duration: '^[1-9][0-9]{0,9}(ms|s|m|h)$',
   durationOrZero: '^(0|[1-9][0-9]{0,9})(ms|s|m|h)$',
@@ -30,13 +41,17 @@ const durationPattern = new RegExp(patterns.durationOrZero);
 const sizePattern = new RegExp(patterns.size);
 const rangePattern = new RegExp(patterns.codeRange);
 
-/** Parses a duration such as `"5s"` to milliseconds, without checking limits. Returns undefined for invalid input. */
+/**
+ * Parses a duration such as `"5s"` to milliseconds, without checking limits. Returns undefined for invalid input.
+ * @internal
+ */
 export function parseDuration(value: unknown): number | undefined {
   return typeof value === 'string' ? withUnit(value, durationPattern, durationUnits) : undefined;
 }
 
 /**
  * Parses a size such as `"64KiB"` or `65536` to bytes, without checking limits. Returns undefined for invalid input.
+ * @internal
  */
 export function parseSize(value: unknown): number | undefined {
   if (typeof value === 'number') return Number.isSafeInteger(value) && value > 0 ? value : undefined;
@@ -49,6 +64,7 @@ function withUnit(text: string, pattern: RegExp, units: Readonly<Record<string, 
   return Number.parseInt(text, 10) * (units[unit] ?? Number.NaN);
 }
 
+/** @internal */
 export interface CodeRange {
   readonly from: number;
   readonly to: number;
@@ -57,6 +73,7 @@ export interface CodeRange {
 /**
  * Parses a service code (`1001`) or code range (`"5000-5999"`). Returns undefined for invalid input. Does not check
  * whether the range is empty or exceeds the maximum code.
+ * @internal
  */
 export function parseCode(value: unknown): CodeRange | undefined {
   if (typeof value === 'number') return Number.isInteger(value) && value >= 1 ? { from: value, to: value } : undefined;

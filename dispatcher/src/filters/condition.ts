@@ -11,7 +11,10 @@ import type { Value } from './values.js';
 /** Maximum evaluation steps per row. Lower than the budget per message, because a list may have 100,000 rows. */
 const MAX_CONDITION_STEPS = 2000;
 
-/** A filter expression over named values instead of message fields, used to select the rows of a list. */
+/**
+ * A filter expression over named values instead of message fields, used to select the rows of a list.
+ * @internal
+ */
 export class Condition {
   /** Names of the values that the expression reads. */
   readonly names: readonly string[];

@@ -1,7 +1,10 @@
 import type { Attributes } from '@trunkline/proto';
 import { Budget, failed, keysOf, kindOf, type Value } from './values.js';
 
-/** The fields of a message that a filter can read. */
+/**
+ * The fields of a message that a filter can read.
+ * @internal
+ */
 export interface FilterInput {
   readonly tag: string;
   readonly key: string;

@@ -43,6 +43,7 @@ class Bucket<T> {
  *
  * An item may be added once per filter. The `visit` callback may add items, which take effect from the next message,
  * and remove items, which takes effect immediately.
+ * @internal
  */
 export class FilterIndex<T> {
   readonly #byField = { tag: new Map<string, Bucket<T>>(), key: new Map<string, Bucket<T>>() };

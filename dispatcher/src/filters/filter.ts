@@ -8,23 +8,34 @@ import { checkTypes } from './types.js';
 
 export type { FilterInput } from './evaluate.js';
 
-/** Default maximum length of a filter, in characters. */
+/**
+ * Default maximum length of a filter, in characters.
+ * @internal
+ */
 export const DEFAULT_MAX_FILTER_LENGTH = 4096;
 /**
  * Maximum number of steps per filter evaluation, at about one step per operator or element. A message that exceeds the
  * limit does not match.
+ * @internal
  */
 export const MAX_FILTER_STEPS = 200_000;
 
-/** A filter condition that an index can resolve: the message's tag or key equals `value`. */
+/**
+ * A filter condition that an index can resolve: the message's tag or key equals `value`.
+ * @internal
+ */
 export interface IndexedEquality {
   readonly field: 'tag' | 'key';
   readonly value: string;
 }
 
+/** @internal */
 export type Predicate = (input: FilterInput) => boolean;
 
-/** An immutable compiled filter. A compiler returns the same instance for the same filter text. */
+/**
+ * An immutable compiled filter. A compiler returns the same instance for the same filter text.
+ * @internal
+ */
 export class Filter {
   /** The trimmed filter text, which identifies the filter. An empty text matches every message. */
   readonly text: string;
@@ -82,6 +93,7 @@ function predicate(evaluate: Evaluate, onError: () => void): Predicate {
   };
 }
 
+/** @internal */
 export interface FilterCompilerOptions {
   /** Maximum length of a filter, in characters. Defaults to 4096. */
   readonly maxLength?: number;
@@ -92,7 +104,10 @@ export interface FilterCompilerOptions {
   readonly onEvaluationError?: (text: string) => void;
 }
 
-/** Compiles filters and caches them by text, with reference counting. */
+/**
+ * Compiles filters and caches them by text, with reference counting.
+ * @internal
+ */
 export class FilterCompiler {
   readonly #maxLength: number;
   readonly #onError: (text: string) => void;

@@ -1,6 +1,9 @@
 import { readJson } from '@trunkline/proto';
 
-/** Parses a message body for filters, keeping large integers exact. Returns undefined if the body is not JSON. */
+/**
+ * Parses a message body for filters, keeping large integers exact. Returns undefined if the body is not JSON.
+ * @internal
+ */
 export function parseJsonBody(bytes: Uint8Array): unknown {
   try {
     return readJson(bytes);

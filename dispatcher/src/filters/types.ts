@@ -3,6 +3,7 @@ import { chain, isLiteral } from './compile.js';
 import { FilterCompileError } from './environment.js';
 import { type Kind, typeNames } from './values.js';
 
+/** @internal */
 export type TypeKind = Kind | 'dyn';
 
 /** The static type of an expression. `dyn` means that the type is known only at run time. */

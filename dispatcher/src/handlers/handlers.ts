@@ -126,7 +126,10 @@ export interface ApplicationHandler {
   onMessage(message: ApplicationMessage, context: ApplicationContext): void;
 }
 
-/** Handlers, keyed by the names used in the configuration. */
+/**
+ * Handlers, keyed by the names used in the configuration.
+ * @internal
+ */
 export interface Handlers {
   readonly send: ReadonlyMap<string, SendHandler>;
   readonly return: ReadonlyMap<string, ReturnHandler>;

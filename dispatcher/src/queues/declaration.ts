@@ -2,12 +2,16 @@ import { TrunklineError } from '@trunkline/proto';
 import { type QueueOptions, queueDefaults } from './options.js';
 import type { Range } from './ranges.js';
 
-/** What AMQP clients call a queue. */
+/**
+ * What AMQP clients call a queue.
+ * @internal
+ */
 export interface QueueName {
   readonly vhost: string;
   readonly name: string;
 }
 
+/** @internal */
 export interface QueueDeclaration {
   /** Service code. */
   readonly code: number;
@@ -18,27 +22,36 @@ export interface QueueDeclaration {
   readonly amqp?: QueueName | undefined;
 }
 
-/** Who declared a queue: the configuration file, or at run time an operator or an AMQP client. */
+/**
+ * Who declared a queue: the configuration file, or at run time an operator or an AMQP client.
+ * @internal
+ */
 export type DeclaredBy = 'configuration' | 'admin' | 'amqp';
 
-/** What is stored of a queue beside its messages. */
+/**
+ * What is stored of a queue beside its messages.
+ * @internal
+ */
 export interface QueueState {
   readonly last: number;
   readonly floor: number;
   /** Removed messages, where they have no records of their own: in stores of format 1 and 2. */
   readonly removed: readonly Range[];
   /** Bytes of chunks that were deleted above the floor. */
-  readonly freed: number;
+  readonly freed?: number;
 }
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true });
 
-/** A queue's declaration, which is stored together with what has to be known of the queue beside its messages. */
+/**
+ * A queue's declaration, which is stored together with what has to be known of the queue beside its messages.
+ * @internal
+ */
 export class Declaration implements QueueDeclaration {
   readonly code: number;
   readonly name: string;
-  readonly options: QueueOptions;
+  readonly options: Required<QueueOptions>;
   readonly amqp: QueueName | undefined = undefined;
 
   constructor(
@@ -63,7 +76,7 @@ export class Declaration implements QueueDeclaration {
     return this.amqp?.vhost === amqp?.vhost && this.amqp?.name === amqp?.name;
   }
 
-  encode({ last, floor, freed }: Omit<QueueState, 'removed'>): Uint8Array {
+  encode({ last, floor, freed = 0 }: Omit<QueueState, 'removed'> & { readonly removed?: Iterable<Range> }): Uint8Array {
     const { code, name, amqp, options, by } = this;
     const record = { version: 1, code, name, amqp, by, options, last, floor, freed };
     return encoder.encode(JSON.stringify(record));

@@ -1,6 +1,9 @@
 import type { TrunklineError } from '@trunkline/proto';
 
-/** Options of a queue. Times are milliseconds; 0 means "no bound" or "never" everywhere. */
+/**
+ * Options of a queue. Times are milliseconds; 0 means "no bound" or "never" everywhere.
+ * @internal
+ */
 export interface QueueOptions {
   /** Messages of a queue in `memory` end with the process; those on `disk` are in the store. */
   readonly storage: 'memory' | 'disk';
@@ -10,7 +13,7 @@ export interface QueueOptions {
   /** Messages that every group has consumed are kept for so long, for groups that come later. */
   readonly retain: number;
   /** Older messages are delivered no more: they are dead letters. A message may have a shorter time of its own. */
-  readonly messageTtl: number;
+  readonly messageTtl?: number;
   /** What happens to a publish over `maxMessages` or `maxBytes`. */
   readonly full: 'dropOldest' | 'refuse';
   /** A message that is not acknowledged in this time is delivered again. */
@@ -23,8 +26,10 @@ export interface QueueOptions {
   readonly maxMessage: number;
 }
 
+/** @internal */
 export const MIB = 1024 * 1024;
-export const queueDefaults: QueueOptions = {
+/** @internal */
+export const queueDefaults: Required<QueueOptions> = {
   storage: 'disk',
   maxMessages: 0,
   maxBytes: 256 * MIB,
@@ -38,7 +43,10 @@ export const queueDefaults: QueueOptions = {
   maxMessage: 50 * MIB,
 };
 
-/** A group's filter. */
+/**
+ * A group's filter.
+ * @internal
+ */
 export interface MessageFilter {
   readonly text: string;
   /** Never throws. */
@@ -47,5 +55,8 @@ export interface MessageFilter {
   readonly broken?: TrunklineError;
 }
 
-/** Where a new group begins. */
+/**
+ * Where a new group begins.
+ * @internal
+ */
 export type GroupStart = 'earliest' | 'latest' | { readonly after: number };

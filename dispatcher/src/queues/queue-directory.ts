@@ -1,7 +1,10 @@
 import type { Declaration } from './declaration.js';
 import type { Queue } from './queue.js';
 
-/** A queue and its declaration. */
+/**
+ * A queue and its declaration.
+ * @internal
+ */
 export interface QueueEntry {
   readonly queue: Queue;
   declaration: Declaration;

@@ -28,7 +28,10 @@ export interface QueueHost {
   compile(filter: string): MessageFilter;
 }
 
-/** A message that a group could not get done with. */
+/**
+ * A message that a group could not get done with.
+ * @internal
+ */
 export interface DeadLetter {
   /** The message begins at `at` of these bytes. */
   readonly bytes: Uint8Array;

@@ -1,7 +1,8 @@
 import type { Clock, Log, Timers } from '@trunkline/proto';
+import { DeprecatedQueue } from '../deprecated.js';
 import type { QueueState } from './declaration.js';
 import type { Group } from './groups/group.js';
-import type { QueueOptions } from './options.js';
+import { type QueueOptions, queueDefaults } from './options.js';
 import { type PublishBatch, PublishBuffer } from './publish/publish-buffer.js';
 import type { Confirm, PublishRefusal } from './publish/publisher.js';
 import { QueueCounters } from './queue-counters.js';
@@ -17,8 +18,9 @@ import { SettledPieces } from './storage/settled-pieces.js';
 /**
  * One stored copy of messages, and any number of groups that read it. A queue knows neither service codes nor sessions.
  * Sequences begin with 1 and have no gaps.
+ * @internal
  */
-export class Queue {
+export class Queue extends DeprecatedQueue {
   /** Messages above the floor that no group gets any more: an operator removed them, or every group is done with them. */
   readonly removed: RemovedMessages;
   readonly groupSet: QueueGroups;
@@ -42,8 +44,9 @@ export class Queue {
   constructor(
     readonly host: QueueHost,
     readonly id: number,
-    private currentOptions: QueueOptions,
+    private currentOptions: Required<QueueOptions>,
   ) {
+    super();
     this.publishBuffer = new PublishBuffer(this);
     this.chunks = new ChunkSource(this);
     this.removed = new RemovedMessages(this.durable);
@@ -53,7 +56,7 @@ export class Queue {
     this.retention.watch();
   }
 
-  get options(): QueueOptions {
+  get options(): Required<QueueOptions> {
     return this.currentOptions;
   }
 
@@ -142,7 +145,7 @@ export class Queue {
 
   /** Applies changed options. */
   reconfigure(options: QueueOptions): void {
-    this.currentOptions = options;
+    this.currentOptions = { ...queueDefaults, ...options };
     this.retention.watch();
     this.retention.enforceBounds();
     for (const group of this.allGroups()) {
@@ -160,7 +163,7 @@ export class Queue {
     for (const { first, last } of state.removed) this.removed.add(first, last);
     if (this.floor > 0) this.removed.remove(1, this.floor);
     if (stored === undefined) return;
-    const freed = Math.min(state.freed, stored.bytes);
+    const freed = Math.min(state.freed ?? 0, stored.bytes);
     this.chunkSizes.append(stored.first, stored.last, stored.bytes - freed, stored.last > stored.first, freed);
   }
 
@@ -204,7 +207,7 @@ export class Queue {
   // ---- groups ----
 
   /** Groups with a name. */
-  get groups(): ReadonlyMap<string, Group> {
+  get groups(): Map<string, Group> {
     return this.groupSet.named;
   }
 
@@ -212,7 +215,7 @@ export class Queue {
     return this.groupSet.unnamed;
   }
 
-  allGroups(): Iterable<Group> {
+  allGroups(): Generator<Group> {
     return this.groupSet.all();
   }
 

@@ -8,6 +8,7 @@ import {
   TrunklineError,
   type Uptime,
 } from '@trunkline/proto';
+import { DeprecatedQueues } from '../deprecated.js';
 import { Declaration, type QueueDeclaration } from './declaration.js';
 import type { Group } from './groups/group.js';
 import type { MessageFilter } from './options.js';
@@ -24,6 +25,7 @@ import { isAmqpForm, type NativeReader, nativeCopy, withAttributes } from './sto
 /** How often it is looked whether the date was set or the machine slept, ms. */
 const TIME_CHECK = 10_000;
 
+/** @internal */
 export interface QueuesOptions {
   readonly clock: Clock;
   readonly timers: Timers;
@@ -41,14 +43,20 @@ export interface QueuesOptions {
   readonly readNative?: NativeReader | undefined;
 }
 
-/** Is notified of queues that are served from now on, or no more. Calls are synchronous and must not throw. */
+/**
+ * Is notified of queues that are served from now on, or no more. Calls are synchronous and must not throw.
+ * @internal
+ */
 export interface QueuesListener {
   declared(entry: QueueEntry): void;
   removed(entry: QueueEntry): void;
 }
 
-/** All queues by service code, and the store that they share. */
-export class Queues implements QueueHost {
+/**
+ * All queues by service code, and the store that they share.
+ * @internal
+ */
+export class Queues extends DeprecatedQueues implements QueueHost {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -67,6 +75,7 @@ export class Queues implements QueueHost {
   private readonly timeTimer = new Timer({ onTimer: () => this.checkTime() });
 
   constructor(private readonly options: QueuesOptions) {
+    super();
     const { clock, timers, log, store, flusher } = options;
     this.clock = clock;
     this.timers = timers;

@@ -1,10 +1,16 @@
-/** Sequences from `first` to `last`, both included. */
+/**
+ * Sequences from `first` to `last`, both included.
+ * @internal
+ */
 export interface Range {
   readonly first: number;
   readonly last: number;
 }
 
-/** A set of integers, kept as sorted ranges that neither overlap nor touch. */
+/**
+ * A set of integers, kept as sorted ranges that neither overlap nor touch.
+ * @internal
+ */
 export class Ranges {
   private readonly starts: number[] = [];
   private readonly ends: number[] = [];

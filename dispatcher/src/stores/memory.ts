@@ -2,7 +2,10 @@ import { TrunklineError } from '@trunkline/proto/errors';
 import type { Chunk, Commit, Store, StoreContents } from '../queues/storage/store.js';
 import { MemoryImage } from './memory-image.js';
 
-/** A store that keeps its data in memory. The data is lost when the process exits. */
+/**
+ * A store that keeps its data in memory. The data is lost when the process exits.
+ * @internal
+ */
 export class MemoryStore implements Store {
   private readonly image = new MemoryImage();
   private failure: unknown = undefined;

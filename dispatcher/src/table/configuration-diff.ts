@@ -7,7 +7,10 @@ import type {
 } from './configuration.js';
 import type { ServiceDefinition } from './service.js';
 
-/** A changed entry of the forwarding table. An entry is identified by its range. */
+/**
+ * A changed entry of the forwarding table. An entry is identified by its range.
+ * @internal
+ */
 export interface ServiceChange {
   readonly before: ServiceDefinition;
   readonly after: ServiceDefinition;
@@ -15,6 +18,7 @@ export interface ServiceChange {
   readonly fields: readonly string[];
 }
 
+/** @internal */
 export interface TableDiff {
   readonly added: readonly ServiceDefinition[];
   readonly removed: readonly ServiceDefinition[];
@@ -25,6 +29,7 @@ export interface TableDiff {
  * Compares two tables by value, so another order or layout is no change. A code can move to another entry although neither
  * entry changed, as a narrower range came or went. To see that, compare `before.find(code)` with `after.find(code)` by
  * `changedFields`.
+ * @internal
  */
 export function diffTables(
   before: { readonly services: readonly ServiceDefinition[] },
@@ -46,12 +51,16 @@ export function diffTables(
   return { added, removed: [...old.values()], changed };
 }
 
-/** Names of the fields in which two definitions differ by value. Without any they are the same service. */
+/**
+ * Names of the fields in which two definitions differ by value. Without any they are the same service.
+ * @internal
+ */
 export function changedFields(a: ServiceDefinition, b: ServiceDefinition): string[] {
   const names = new Set([...Object.keys(a), ...Object.keys(b)]) as Set<keyof ServiceDefinition>;
   return [...names].filter((name) => !sameValue(a[name], b[name]));
 }
 
+/** @internal */
 export interface ConfigurationDiff {
   readonly services: TableDiff;
   /**
@@ -71,6 +80,7 @@ export interface ConfigurationDiff {
 /**
  * Tells what a reload would change. WELCOME has told the sessions `session.…`, sockets are bound to `listen`, and a loaded
  * module cannot be unloaded: these settings keep their values until a restart. The order of `listen` does not matter.
+ * @internal
  */
 export function diffConfigurations(before: Configuration, after: Configuration): ConfigurationDiff {
   const services = diffTables(before, after);
@@ -130,6 +140,7 @@ const keySet = ({ allowedKeys = [] }: CurveDefinition): string[] => [...new Set(
 /**
  * The CURVE settings in force after a reload. Only the keys on the list of allowed ones change; all else needs a
  * restart.
+ * @internal
  */
 export function keptCurve(
   before: CurveDefinition | undefined,
@@ -139,7 +150,10 @@ export function keptCurve(
   return { ...before, allowedKeys: after.allowedKeys };
 }
 
-/** The ports for AMQP after a reload. Only the certificate changes, for later connections. */
+/**
+ * The ports for AMQP after a reload. Only the certificate changes, for later connections.
+ * @internal
+ */
 export function keptAmqp(
   before: AmqpDefinition | undefined,
   after: AmqpDefinition | undefined,
@@ -170,7 +184,10 @@ function changedListening(before: Configuration, after: Configuration): string[]
   return [...(differs('origins') ? ['listen.origins'] : []), ...(differs('tls') ? ['listen.certificateFile'] : [])];
 }
 
-/** What is listened at after a reload: the same addresses, with what the new configuration says of them. */
+/**
+ * What is listened at after a reload: the same addresses, with what the new configuration says of them.
+ * @internal
+ */
 export function keptListen(
   before: readonly ListenDefinition[],
   after: readonly ListenDefinition[],

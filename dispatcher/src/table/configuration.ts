@@ -3,12 +3,16 @@ import type { RateLimits } from '../access/rate-limits.js';
 import type { QueueDeclaration } from '../queues/declaration.js';
 import type { ServiceDefinition } from './service.js';
 
+/** @internal */
 export interface ConfiguredQueue extends QueueDeclaration {
   /** The node of the cluster that has it. Undefined: the home of the cluster. */
   readonly home?: string;
 }
 
-/** A module named in the configuration, by the name its users use. */
+/**
+ * A module named in the configuration, by the name its users use.
+ * @internal
+ */
 export interface ModuleReference {
   readonly name: string;
   /** Path, resolved against the configuration file. */
@@ -16,7 +20,10 @@ export interface ModuleReference {
   readonly options: unknown;
 }
 
-/** The dispatcher's own keys and those that it lets in, in Z85. */
+/**
+ * The dispatcher's own keys and those that it lets in, in Z85.
+ * @internal
+ */
 export interface CurveDefinition {
   readonly publicKey: string;
   readonly secretKey: string;
@@ -24,7 +31,10 @@ export interface CurveDefinition {
   readonly allowedKeys: readonly string[] | undefined;
 }
 
-/** A certificate with its chain, and its secret key, both in PEM. */
+/**
+ * A certificate with its chain, and its secret key, both in PEM.
+ * @internal
+ */
 export interface TlsDefinition {
   readonly certificate: string;
   readonly key: string;
@@ -32,6 +42,7 @@ export interface TlsDefinition {
   readonly clientCertificates?: string;
 }
 
+/** @internal */
 export interface ListenDefinition {
   readonly address: string;
   /** Of a WebSocket: origins of pages that may come in beside its own. */
@@ -40,7 +51,10 @@ export interface ListenDefinition {
   readonly tls?: TlsDefinition;
 }
 
-/** The cluster that the dispatcher is a node of. Times are milliseconds. */
+/**
+ * The cluster that the dispatcher is a node of. Times are milliseconds.
+ * @internal
+ */
 export interface ClusterDefinition {
   readonly name: string;
   readonly node: string;
@@ -66,7 +80,10 @@ export interface ClusterDefinition {
   readonly alone: 'keep' | 'stop';
 }
 
-/** The HTTP port for operators and monitoring. */
+/**
+ * The HTTP port for operators and monitoring.
+ * @internal
+ */
 export interface HttpDefinition {
   /** HOST:PORT. The host `*` is every interface. */
   readonly address: string;
@@ -78,13 +95,19 @@ export interface HttpDefinition {
   readonly ifTaken: 'fail' | 'anyPort';
 }
 
-/** The port for AMQP over TLS. */
+/**
+ * The port for AMQP over TLS.
+ * @internal
+ */
 export interface AmqpTlsDefinition extends TlsDefinition {
   /** HOST:PORT. */
   readonly address: string;
 }
 
-/** The ports for AMQP 0-9-1. */
+/**
+ * The ports for AMQP 0-9-1.
+ * @internal
+ */
 export interface AmqpDefinition {
   /** HOST:PORT. The host `*` is every interface, `localhost` both loopback addresses. */
   readonly address: string;
@@ -97,7 +120,10 @@ export interface AmqpDefinition {
   readonly definitions?: object;
 }
 
-/** A whole configuration after defaults were filled in and every rule was checked. */
+/**
+ * A whole configuration after defaults were filled in and every rule was checked.
+ * @internal
+ */
 export interface Configuration {
   readonly listen: readonly ListenDefinition[];
   /** Undefined: there is no HTTP port. */

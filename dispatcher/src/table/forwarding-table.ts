@@ -6,6 +6,7 @@ const maxCode = 0xffff_ffff;
 /**
  * Maps service codes to service definitions. A table never changes: a reload builds a new one, and the old one is used
  * until it is ready. `find` takes O(log n), whatever the ranges look like.
+ * @internal
  */
 export class ForwardingTable {
   readonly services: readonly ServiceDefinition[];

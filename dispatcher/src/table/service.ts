@@ -1,19 +1,27 @@
 import type { QueueName } from '../queues/declaration.js';
 
-/** The responses that a stream keeps for late joiners (rule 9). */
+/**
+ * The responses that a stream keeps for late joiners (rule 9).
+ * @internal
+ */
 export type Keep =
   | { mode: 'none' }
   | { mode: 'last' }
   | { mode: 'lastPerKey'; max: number }
   | { mode: 'ring'; size: number };
 
-/** What happens to a subscriber's responses over the bound of its outbox (PROTOCOL.md §6). */
+/**
+ * What happens to a subscriber's responses over the bound of its outbox (PROTOCOL.md §6).
+ * @internal
+ */
 export type Overflow = 'dropOldest' | 'latest' | 'disconnect' | 'block';
+/** @internal */
 export const overflows: readonly Overflow[] = ['dropOldest', 'latest', 'disconnect', 'block'];
 
 /**
  * One entry of the forwarding table: a service code, or a range of them, and how its streams live. Times are
  * milliseconds. Plain data: two definitions are the same service exactly if they are deeply equal.
+ * @internal
  */
 export interface ServiceDefinition {
   /** First and last code of the range, equal for a single code. The narrowest range with a code serves it. */
@@ -62,6 +70,7 @@ export interface ServiceDefinition {
   readonly record?: RecordDefinition;
 }
 
+/** @internal */
 export interface RecordDefinition {
   /** Service code of a queue; undefined with `exchange`. */
   readonly queue?: number | undefined;

@@ -8,7 +8,10 @@ import type { ShownCredentials } from './greeting.js';
 import { Session } from './session.js';
 import type { SessionContext, SessionEvents, WaitingEvent } from './session-types.js';
 
-/** A user of a connection: the subscriber client or the provider. One connection can carry both (rule 13). */
+/**
+ * A user of a connection: the subscriber client or the provider. One connection can carry both (rule 13).
+ * @internal
+ */
 export interface Role {
   /** Called when a session opens, or immediately if the role is added while a session is open. */
   onOpen(session: Session): void;
@@ -31,6 +34,7 @@ export interface Role {
   onWaiting?(waiting: WaitingEvent): boolean;
 }
 
+/** @internal */
 export interface ConnectionOptions {
   readonly context: SessionContext;
   readonly transport: Transport;
@@ -72,6 +76,7 @@ const SINGLE_ADDRESS_FACTOR = 5;
  */
 const FAST_FAILOVER = 300;
 
+/** @internal */
 export type ConnectionState = 'connecting' | 'open' | 'closed';
 
 /**

@@ -1,6 +1,10 @@
+import { DeprecatedFlusher } from '../deprecated.js';
 import { type FaultListener, reportFault } from '../fault.js';
 
-/** An object with buffered output. */
+/**
+ * An object with buffered output.
+ * @internal
+ */
 export interface Flushable {
   flush(): void;
 }
@@ -8,8 +12,9 @@ export interface Flushable {
 /**
  * Coalesces output by flushing once per step instead of once per message. During a transport's receive step
  * (`beginStep` to `endStep`), the flush waits for the end of the step. At other times it runs in a microtask.
+ * @internal
  */
-export class Flusher {
+export class Flusher extends DeprecatedFlusher {
   private dirty: Flushable[] = [];
   private spare: Flushable[] = [];
   private inStep = false;
@@ -27,7 +32,9 @@ export class Flusher {
   constructor(
     private readonly defer: (run: () => void) => void,
     private readonly onFault?: FaultListener,
-  ) {}
+  ) {
+    super();
+  }
 
   /** Schedules a flush of `item`. Do not add the same item again before it has been flushed. */
   add(item: Flushable): void {

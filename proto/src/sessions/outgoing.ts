@@ -19,6 +19,7 @@ const zeroed = (bytes: number): Uint8Array => new Uint8Array(bytes);
 /**
  * A session's send buffer: an ordered list of byte ranges that `flush` turns into batches. Adjacent ranges of one
  * buffer are merged, so forwarded runs are never copied.
+ * @internal
  */
 export class Outgoing {
   private readonly buffers: Uint8Array[] = [];

@@ -1,3 +1,4 @@
+import { DeprecatedSession } from '../deprecated.js';
 import type { Link } from '../ports.js';
 import { type Header, isData, OFFSET, Type } from '../wire/header.js';
 import * as payload from '../wire/payload.js';
@@ -15,7 +16,7 @@ const MAX_WAITING = 256 * 1024;
 const LONG_BATCH = 1024 * 1024;
 
 /** The sending half of a session. It batches outgoing messages and charges data messages against the peer's credit. */
-export abstract class SendingEnd implements Flushable {
+export abstract class SendingEnd extends DeprecatedSession implements Flushable {
   state: SessionState = 'connecting';
   /** Maximum message size that the peer accepts, in bytes. */
   peerMaxMessage = 0;
@@ -38,6 +39,7 @@ export abstract class SendingEnd implements Flushable {
     readonly link: Link,
     protected readonly context: SessionContext,
   ) {
+    super();
     this.outgoing = new Outgoing(context.allocate);
   }
 

@@ -8,6 +8,7 @@ import { sameBytes, singleMessage } from '../wire/single-message.js';
 import { Session } from './session.js';
 import type { SessionContext, SessionEvents } from './session-types.js';
 
+/** @internal */
 export interface SessionHostOptions {
   readonly context: SessionContext;
   readonly events: SessionEvents;
@@ -20,7 +21,10 @@ export interface SessionHostOptions {
   readonly authenticate?: (hello: payload.Hello, link: Link) => Admission | Promise<Admission>;
 }
 
-/** Result of authentication: an error that rejects the HELLO, or a value that is stored as `session.admission`. */
+/**
+ * Result of authentication: an error that rejects the HELLO, or a value that is stored as `session.admission`.
+ * @internal
+ */
 export type Admission = TrunklineError | object | undefined;
 
 /** Maximum length of the nonce and instance ID in a HELLO, in bytes. Both are stored for the whole session. */
@@ -34,6 +38,7 @@ const PING_PAUSE = 10;
 /**
  * The accepting side of sessions: creates a session for each link that sends a valid HELLO. Any other link gets RESET
  * and is closed, so unauthenticated peers and malformed input leave no state behind.
+ * @internal
  */
 export class SessionHost implements LinkEvents, TimerOwner {
   private readonly sessions = new Map<Link, Session>();

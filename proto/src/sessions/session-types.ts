@@ -7,7 +7,10 @@ import type { Flusher } from './flusher.js';
 import type { Session } from './session.js';
 import type { Turns } from './turns.js';
 
-/** Identity of a process, exchanged in HELLO and WELCOME. */
+/**
+ * Identity of a process, exchanged in HELLO and WELCOME.
+ * @internal
+ */
 export interface Identity {
   /** Random ID chosen once per process. A new ID at the same address means that the peer restarted (rule 6). */
   readonly instance: Uint8Array;
@@ -39,6 +42,7 @@ export interface SessionLimits {
   readonly helloCap: number;
 }
 
+/** @internal */
 export const defaultSessionLimits: Required<SessionLimits> = {
   heartbeat: 2000,
   livenessFactor: 3,
@@ -49,7 +53,10 @@ export const defaultSessionLimits: Required<SessionLimits> = {
   helloCap: 5000,
 };
 
-/** Dependencies and settings of a session, on both the connecting and the accepting side. */
+/**
+ * Dependencies and settings of a session, on both the connecting and the accepting side.
+ * @internal
+ */
 export interface SessionContext {
   readonly clock: Clock;
   readonly timers: Timers;
@@ -71,7 +78,10 @@ export interface SessionContext {
   readonly allocate?: (bytes: number) => Uint8Array;
 }
 
-/** Callbacks for session events. They are called synchronously and must not throw. */
+/**
+ * Callbacks for session events. They are called synchronously and must not throw.
+ * @internal
+ */
 export interface SessionEvents {
   onOpen(session: Session): void;
   /** A control message arrived that the session does not handle itself. `at` is its offset in `batch`. */
@@ -89,13 +99,22 @@ export interface SessionEvents {
   onClosed(session: Session, reason: TrunklineError): void;
 }
 
-/** Numbers of protocol violations by kind, for metrics. */
+/**
+ * Numbers of protocol violations by kind, for metrics.
+ * @internal
+ */
 export type FaultCounters = Partial<Record<HeaderFault | 'payload' | 'unexpected', number>>;
 
-/** State of a session. In `leaving`, this side has sent BYE and still processes the peer's in-flight messages. */
+/**
+ * State of a session. In `leaving`, this side has sent BYE and still processes the peer's in-flight messages.
+ * @internal
+ */
 export type SessionState = 'connecting' | 'open' | 'leaving' | 'closed';
 
-/** Reports that an operation is waiting for a dispatcher or a provider. The operation has not failed. */
+/**
+ * Reports that an operation is waiting for a dispatcher or a provider. The operation has not failed.
+ * @internal
+ */
 export interface WaitingEvent {
   /** Cause of the wait, such as DISCONNECTED or NOT_PROVIDED. */
   readonly code: ErrorCode;

@@ -31,6 +31,7 @@ const MAX_NAME = 256;
 /**
  * A session with one peer, from HELLO until BYE or loss. The same class serves the initiator and the acceptor. It
  * handles flow control, liveness and batching, and leaves the meaning of messages to its owner.
+ * @internal
  */
 export class Session extends SendingEnd implements TimerOwner {
   /** Identity of the peer. Empty until the session is open. */
@@ -59,17 +60,20 @@ export class Session extends SendingEnd implements TimerOwner {
   readonly liveness: Liveness;
   private readonly helloTimer = new Timer(this);
   private readonly grants: Grants;
+  private readonly credentials: ShownCredentials;
 
+  /** @param credentials The credentials to present in HELLO. A string is a token. */
   constructor(
     link: Link,
     context: SessionContext,
     private readonly events: SessionEvents,
     readonly nonce: Uint8Array,
-    private readonly credentials: ShownCredentials = NO_CREDENTIALS,
+    credentials: ShownCredentials | string = NO_CREDENTIALS,
     /** Nonce of the initiator's previous session. Empty if there was none. */
     readonly previous: Uint8Array = NO_NONCE,
   ) {
     super(link, context);
+    this.credentials = typeof credentials === 'string' ? { token: credentials } : credentials;
     this.incoming = new Incoming(this, context, events);
     this.liveness = new Liveness(this, context);
     this.grants = new Grants(context, (limit) => this.send({ type: Type.CREDIT }, payload.credit.encode({ limit })));
@@ -93,13 +97,13 @@ export class Session extends SendingEnd implements TimerOwner {
     link: Link,
     context: SessionContext,
     events: SessionEvents,
-    hello: payload.Hello,
+    hello: Omit<payload.Hello, 'features' | 'previous' | 'key' | 'proof'> & Partial<payload.Hello>,
     admission?: object,
   ): Session {
-    const session = new Session(link, context, events, hello.nonce.slice(), NO_CREDENTIALS, hello.previous.slice());
+    const session = new Session(link, context, events, hello.nonce.slice(), NO_CREDENTIALS, hello.previous?.slice());
     session.admission = admission;
     session.sendWelcome();
-    session.open(hello);
+    session.open({ features: [], ...hello });
     return session;
   }
 
@@ -141,11 +145,6 @@ export class Session extends SendingEnd implements TimerOwner {
       this.bytesIn += batch.length;
       this.incoming.take(batch, this.lastReceived);
     }
-  }
-
-  /** @deprecated Use `lastReceived`. */
-  get lastHeard(): number {
-    return this.lastReceived;
   }
 
   /** Restores a busy peer's credit. Returns false if a callback closed the session. */

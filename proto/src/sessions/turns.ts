@@ -4,10 +4,14 @@ import { Timer, type TimerOwner, type Timers } from '../timers.js';
 /**
  * Length of a time slice for processing received batches, in milliseconds. The current message is always finished. No
  * timer runs during a slice, so a long one would delay heartbeats and make peers time out.
+ * @internal
  */
 export const LONGEST_TURN = 20;
 
-/** A task that may need more than one time slice. */
+/**
+ * A task that may need more than one time slice.
+ * @internal
+ */
 export interface Resumable {
   /** Works until the task is done or the clock reaches `until` (in milliseconds). Returns true if work remains. */
   resume(until: number): boolean;
@@ -16,6 +20,7 @@ export interface Resumable {
 /**
  * Round-robin scheduler for deferred work. All tasks share one time slice per event-loop iteration, so timers and
  * network input run in between however many tasks there are.
+ * @internal
  */
 export class Turns implements TimerOwner {
   private readonly waiting = new Set<Resumable>();

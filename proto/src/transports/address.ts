@@ -3,13 +3,17 @@ import { TrunklineError } from '../errors.js';
 /**
  * A parsed address. An IPv6 host has no brackets. Port 0 (also written `*`) requests a free port, and the host `*`
  * means all IPv4 interfaces. Both are valid only for listening.
+ * @internal
  */
 export type Address =
   | { readonly scheme: 'tcp'; readonly host: string; readonly port: number }
   | { readonly scheme: 'ipc'; readonly path: string }
   | WebAddress;
 
-/** A parsed WebSocket address. `path` is the URL path. */
+/**
+ * A parsed WebSocket address. `path` is the URL path.
+ * @internal
+ */
 export interface WebAddress {
   readonly scheme: 'ws' | 'wss';
   readonly host: string;
@@ -17,18 +21,25 @@ export interface WebAddress {
   readonly path: string;
 }
 
-/** Default path of a WebSocket address. */
+/**
+ * Default path of a WebSocket address.
+ * @internal
+ */
 export const WEB_PATH = '/trunkline';
 /** Default ports for outgoing WebSocket connections. */
 const webPorts = { ws: 80, wss: 443 };
 
-/** Maximum length of a Unix domain socket path, in bytes. */
+/**
+ * Maximum length of a Unix domain socket path, in bytes.
+ * @internal
+ */
 export const maxIpcPathBytes = 107;
 
 /**
  * Parses and validates `tcp://host:port`, `ipc://path`, `ws://host:port/path` or `wss://host:port/path`. Validation is
  * needed because ZeroMQ silently accepts port 70000 and unknown hosts.
  * @throws TrunklineError ADDRESS_INVALID with the reason.
+ * @internal
  */
 export function parseAddress(text: string, options: { listen?: boolean } = {}): Address {
   if (typeof text !== 'string') throw invalid(String(text), 'an address must be a string');
@@ -42,24 +53,36 @@ export function parseAddress(text: string, options: { listen?: boolean } = {}): 
   throw invalid(text, `the scheme "${scheme}" is unknown: use tcp, ipc, ws or wss`);
 }
 
-/** Formats an address in the syntax that `parseAddress` accepts. */
+/**
+ * Formats an address in the syntax that `parseAddress` accepts.
+ * @internal
+ */
 export function formatAddress(address: Address): string {
   if (address.scheme === 'ipc') return `ipc://${address.path}`;
   const { scheme, host, port } = address;
   return `${scheme}://${hostText(host)}:${port}${scheme === 'tcp' ? '' : address.path}`;
 }
 
-/** Formats a host for use in `host:port`, adding brackets to an IPv6 address. */
+/**
+ * Formats a host for use in `host:port`, adding brackets to an IPv6 address.
+ * @internal
+ */
 export function hostText(host: string): string {
   return isIPv6(host) ? `[${host}]` : host;
 }
 
-/** Returns true for an IPv6 address without brackets. A host name never contains a colon. */
+/**
+ * Returns true for an IPv6 address without brackets. A host name never contains a colon.
+ * @internal
+ */
 export function isIPv6(host: string): boolean {
   return host.includes(':');
 }
 
-/** Returns true if the host is a name that needs a DNS lookup. */
+/**
+ * Returns true if the host is a name that needs a DNS lookup.
+ * @internal
+ */
 export function isHostName(host: string): boolean {
   return host !== '*' && !isIPv6(host) && !/^[0-9.]+$/.test(host);
 }

@@ -93,6 +93,7 @@ function setHeapGrowth(percent: number): void {
  * much garbage accumulates. Each batch is external memory held by a small heap object. Freeing it early lets the memory
  * be reused while it is still in the CPU cache, and keeps memory use flat. A small heap occasionally gets a full
  * collection too. With 16 KiB messages, a dispatcher forwards 53,000 messages per second instead of 33,000.
+ * @internal
  */
 export function collectYoung(bytes: number): void {
   if (!enabled) return;

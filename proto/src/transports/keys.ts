@@ -1,13 +1,19 @@
 import { createHmac, createPrivateKey, createPublicKey, diffieHellman, timingSafeEqual } from 'node:crypto';
 
-/** An error in a key file. The message never quotes the file's content, which might be a misplaced secret key. */
+/**
+ * An error in a key file. The message never quotes the file's content, which might be a misplaced secret key.
+ * @internal
+ */
 export type KeyFault = { readonly line: number; readonly message: string };
 
 const digits = '0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-:+=^!/*?&<>()[]{}@%$#';
 const KEY_BYTES = 32;
 const KEY_TEXT = 40;
 
-/** Encodes bytes as Z85 (ZeroMQ RFC 32). The length must be a multiple of 4. */
+/**
+ * Encodes bytes as Z85 (ZeroMQ RFC 32). The length must be a multiple of 4.
+ * @internal
+ */
 export function z85(bytes: Uint8Array): string {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   let text = '';
@@ -18,7 +24,10 @@ export function z85(bytes: Uint8Array): string {
   return text;
 }
 
-/** Decodes a Z85 key to its 32 bytes. Returns undefined if the value is not a valid key. */
+/**
+ * Decodes a Z85 key to its 32 bytes. Returns undefined if the value is not a valid key.
+ * @internal
+ */
 export function curveKeyBytes(text: unknown): Uint8Array | undefined {
   if (typeof text !== 'string' || text.length !== KEY_TEXT) return undefined;
   const bytes = new Uint8Array(KEY_BYTES);
@@ -51,6 +60,7 @@ const PROOF_OF = 'trunkline HELLO ';
  * Computes a proof that this side owns `secretKey`, as an HMAC keyed with the X25519 shared secret. Only the owner of
  * the public key `to` (Z85 or bytes) can verify it. Returns undefined if either key is invalid.
  * @param nonce Session nonce, which binds the proof to one session.
+ * @internal
  */
 export function proveKey(secretKey: string, to: string | Uint8Array, nonce: Uint8Array): Uint8Array | undefined {
   const secret = curveKeyBytes(secretKey);
@@ -66,7 +76,10 @@ export function proveKey(secretKey: string, to: string | Uint8Array, nonce: Uint
   }
 }
 
-/** Verifies a peer's proof that it owns the secret key for the public key `key`. */
+/**
+ * Verifies a peer's proof that it owns the secret key for the public key `key`.
+ * @internal
+ */
 export function hasKey(
   secretKey: string,
   { key, proof, nonce }: { readonly key: Uint8Array; readonly proof: Uint8Array; readonly nonce: Uint8Array },
@@ -75,7 +88,10 @@ export function hasKey(
   return expected !== undefined && expected.length === proof.length && timingSafeEqual(expected, proof);
 }
 
-/** Derives the public key from a secret key. Returns undefined if the secret key is invalid. */
+/**
+ * Derives the public key from a secret key. Returns undefined if the secret key is invalid.
+ * @internal
+ */
 export function publicKeyOf(secretKey: unknown): string | undefined {
   const bytes = curveKeyBytes(secretKey);
   if (bytes === undefined) return undefined;
@@ -86,6 +102,7 @@ export function publicKeyOf(secretKey: unknown): string | undefined {
 /**
  * Parses a key file with one key per line. Blank lines are ignored, and `#` starts a comment at the beginning of a line
  * or after whitespace. No valid key starts with `#`, because that Z85 group would exceed 32 bits.
+ * @internal
  */
 export function parseKeys(text: string): { readonly keys: readonly string[] } | KeyFault {
   const keys: string[] = [];
@@ -107,7 +124,10 @@ function splitFirstWord(line: string): [string, string] {
   return end < 0 ? [line, ''] : [line.slice(0, end), line.slice(end).trim()];
 }
 
-/** Parses a key file that must contain exactly one key. */
+/**
+ * Parses a key file that must contain exactly one key.
+ * @internal
+ */
 export function parseKey(text: string): { readonly key: string } | KeyFault {
   const parsed = parseKeys(text);
   if (!('keys' in parsed)) return parsed;

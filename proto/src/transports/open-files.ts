@@ -6,6 +6,7 @@ const RESERVE = 64;
 /**
  * Returns the maximum number of accepted connections, or undefined if unknown. The result is below the process's
  * open-file limit, at which Node.js silently closes new connections.
+ * @internal
  */
 export async function connectionLimit(): Promise<number | undefined> {
   const text = await readFile('/proc/self/limits', 'latin1').catch(() => '');
@@ -23,6 +24,7 @@ interface AcceptedSocket {
 
 /**
  * Counts a new connection, or destroys it and returns false at the limit. All listeners of the process share the limit.
+ * @internal
  */
 export function admit(socket: AcceptedSocket, maxConnections: number | undefined): boolean {
   if (maxConnections !== undefined && accepted >= maxConnections) {

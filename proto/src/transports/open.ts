@@ -10,6 +10,7 @@ export { type CurveOptions, settingsOf, type TransportOptions } from './settings
 export { SocketStep } from './step.js';
 export type { Certificate, WebListenOptions, WebOptions } from './ws/settings.js';
 
+/** @internal */
 export interface OpenTransportOptions extends TransportOptions {
   /** Enables CURVE encryption and mutual authentication for `tcp://` and `ipc://`. */
   readonly curve?: CurveOptions | undefined;
@@ -21,6 +22,7 @@ export interface OpenTransportOptions extends TransportOptions {
  * Combines all transports and selects one by the address scheme. `tcp://` and `ipc://` use ZeroMQ's wire protocol:
  * through the ZeroMQ library with CURVE, and otherwise directly on Node.js sockets, which saves two thread handoffs per
  * message.
+ * @internal
  */
 export class OpenTransport implements Transport {
   private readonly sockets: ZmqTransport | ZmtpTransport;
@@ -71,7 +73,10 @@ export class OpenTransport implements Transport {
   }
 }
 
-/** @throws TrunklineError OPTION_INVALID */
+/**
+ * @throws TrunklineError OPTION_INVALID
+ * @internal
+ */
 export function openTransport(options: OpenTransportOptions = {}): OpenTransport {
   return new OpenTransport(options);
 }

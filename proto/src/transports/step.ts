@@ -11,6 +11,7 @@ export interface StepOwner {
 /**
  * Groups the batches that any number of connections receive in one event-loop iteration into a receive step. The step
  * ends when all available input has been read, or when its batch or byte limit is reached.
+ * @internal
  */
 export class SocketStep {
   private batches = 0;

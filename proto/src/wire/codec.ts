@@ -2,13 +2,17 @@ import { TrunklineError } from '../errors.js';
 import { bodyStart, readU32 } from './header.js';
 import { isWellFormed } from './text.js';
 
-/** Decoder for one payload type. Absent fields get their proto3 defaults. */
+/**
+ * Decoder for one payload type. Absent fields get their proto3 defaults.
+ * @internal
+ */
 export interface Readable<T> {
   decode(bytes: Uint8Array): T;
   /** Fast path that decodes directly from a batch. Returns undefined if the payload needs the general decoder. */
   read?(batch: Uint8Array, start: number, end: number): T | undefined;
 }
 
+/** @internal */
 export interface Codec<T> extends Readable<T> {
   encode(value: Partial<T>): Uint8Array;
 }
@@ -69,7 +73,10 @@ export function tolerant<T>(codec: Codec<T>): Codec<T> {
   };
 }
 
-/** Returns true if lone surrogates are the only reason why a payload cannot be decoded. */
+/**
+ * Returns true if lone surrogates are the only reason why a payload cannot be decoded.
+ * @internal
+ */
 export function hasCutText<T>(codec: Readable<T>, batch: Uint8Array, at: number): boolean {
   const readable = withoutSurrogates(batch.subarray(bodyStart(batch, at), at + readU32(batch, at)));
   if (readable === undefined) return false;
@@ -110,6 +117,7 @@ export const none: Uint8Array = new Uint8Array(0);
 /**
  * Decodes the payload of the message at offset `at`.
  * @throws TrunklineError BATCH_INVALID if the payload is malformed. Other messages in the batch are not affected.
+ * @internal
  */
 export function readPayload<T>(kind: Readable<T>, batch: Uint8Array, at: number): T {
   const start = bodyStart(batch, at);

@@ -7,13 +7,18 @@ import { TrunklineError } from '../errors.js';
  *           length   version  type     words    flags    code     line     sequence generation  meta len  reserved
  *           u32      u8       u8       u8       u8       u32      u32      u64      u32         u16       u16 = 0
  */
+/** @internal */
 export const HEADER_BYTES = 32;
+/** @internal */
 export const HEADER_WORDS = 8;
+/** @internal */
 export const VERSION = 1;
+/** @internal */
 export const MAX_SEQUENCE = Number.MAX_SAFE_INTEGER;
 /** Maximum value of the upper 32 bits of a sequence. Bits 53..63 must be 0. */
 const MAX_HIGH_SEQUENCE = 0x1fffff;
 
+/** @internal */
 export const OFFSET = {
   length: 0,
   version: 4,
@@ -28,7 +33,10 @@ export const OFFSET = {
   reserved: 30,
 } as const;
 
-/** Message types. Types 128..255 are application-defined. */
+/**
+ * Message types. Types 128..255 are application-defined.
+ * @internal
+ */
 export const Type = {
   REQUEST: 1,
   RESPONSE: 2,
@@ -63,8 +71,10 @@ export const Type = {
   FLOW: 55,
   AGAIN: 56,
 } as const;
+/** @internal */
 export const FIRST_APPLICATION_TYPE = 128;
 
+/** @internal */
 export const Flag = {
   SNAPSHOT: 1,
   SNAPSHOT_END: 2,
@@ -79,7 +89,10 @@ export const Flag = {
 
 const names = new Map<number, string>(Object.entries(Type).map(([name, type]) => [type, name]));
 
-/** Returns the name of a message type for logs and errors, such as `RESPONSE`, `APPLICATION(130)` or `UNKNOWN(7)`. */
+/**
+ * Returns the name of a message type for logs and errors, such as `RESPONSE`, `APPLICATION(130)` or `UNKNOWN(7)`.
+ * @internal
+ */
 export function typeName(type: number): string {
   return names.get(type) ?? (type >= FIRST_APPLICATION_TYPE ? `APPLICATION(${type})` : `UNKNOWN(${type})`);
 }
@@ -88,6 +101,7 @@ const known = Uint8Array.from({ length: 256 }, (_, type) =>
   type >= FIRST_APPLICATION_TYPE || names.has(type) ? 1 : 0,
 );
 
+/** @internal */
 export function isKnownType(type: number): boolean {
   return known[type] === 1;
 }
@@ -95,19 +109,23 @@ export function isKnownType(type: number): boolean {
 /**
  * Returns true for data messages, which are subject to flow control. The protocol itself limits all other messages
  * (PROTOCOL.md §6).
+ * @internal
  */
 export function isData(type: number): boolean {
   return type === Type.RESPONSE || type === Type.PUBLISH || type >= FIRST_APPLICATION_TYPE;
 }
 
+/** @internal */
 export function readU32(bytes: Uint8Array, at: number): number {
   return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
 }
 
+/** @internal */
 export function readU16(bytes: Uint8Array, at: number): number {
   return bytes[at]! | (bytes[at + 1]! << 8);
 }
 
+/** @internal */
 export function writeU32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at] = value;
   bytes[at + 1] = value >>> 8;
@@ -115,19 +133,26 @@ export function writeU32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at + 3] = value >>> 24;
 }
 
-/** Writes an integer up to 2^53-1 as two little-endian u32 values. */
+/**
+ * Writes an integer up to 2^53-1 as two little-endian u32 values.
+ * @internal
+ */
 export function writeU53(bytes: Uint8Array, at: number, value: number): void {
   writeU32(bytes, at, value >>> 0);
   writeU32(bytes, at + 4, Math.floor(value / 4294967296));
 }
 
+/** @internal */
 export function readU53(bytes: Uint8Array, at: number): number {
   const high = readU32(bytes, at + 4);
   // Avoid floating-point arithmetic for small values, so that V8 does not allocate a heap number.
   return high === 0 ? readU32(bytes, at) : readU32(bytes, at) + high * 4294967296;
 }
 
-/** Returns the offset of the metadata of the message at offset `at`. */
+/**
+ * Returns the offset of the metadata of the message at offset `at`.
+ * @internal
+ */
 export function metaStart(bytes: Uint8Array, at: number): number {
   return at + bytes[at + OFFSET.words]! * 4;
 }
@@ -136,6 +161,7 @@ export function bodyStart(bytes: Uint8Array, at: number): number {
   return metaStart(bytes, at) + readU16(bytes, at + OFFSET.meta);
 }
 
+/** @internal */
 export interface Header {
   type: number;
   flags?: number;
@@ -146,7 +172,10 @@ export interface Header {
   metaLength?: number;
 }
 
-/** Writes a 32-byte header at offset `at`. `length` is the total message length, including the header. */
+/**
+ * Writes a 32-byte header at offset `at`. `length` is the total message length, including the header.
+ * @internal
+ */
 export function writeHeader(bytes: Uint8Array, at: number, length: number, header: Header): void {
   writeU32(bytes, at, length);
   bytes[at + OFFSET.version] = VERSION;
@@ -164,7 +193,10 @@ export function writeHeader(bytes: Uint8Array, at: number, length: number, heade
   bytes[at + OFFSET.reserved + 1] = 0;
 }
 
-/** Reason why a message header is invalid. These names appear in metrics. */
+/**
+ * Reason why a message header is invalid. These names appear in metrics.
+ * @internal
+ */
 export type HeaderFault =
   | 'short'
   | 'length'
@@ -180,6 +212,7 @@ export type HeaderFault =
  * Validates the untrusted header at offset `at` and returns the first fault, if any.
  * @param end Offset of the end of the batch.
  * @param maxMessage Maximum message size of the session, in bytes.
+ * @internal
  */
 export function headerFault(bytes: Uint8Array, at: number, end: number, maxMessage: number): HeaderFault | undefined {
   if (end - at < HEADER_BYTES) return 'short';
@@ -202,6 +235,7 @@ export function headerFault(bytes: Uint8Array, at: number, end: number, maxMessa
 /**
  * Returns true if every header in a batch is valid. Reading whole words makes this three times as fast as
  * `headerFault`.
+ * @internal
  */
 export function hasGoodHeaders(batch: Uint8Array, maxMessage: number): boolean {
   const view = new DataView(batch.buffer, batch.byteOffset, batch.length);
@@ -225,6 +259,7 @@ export function hasGoodHeaders(batch: Uint8Array, maxMessage: number): boolean {
 /**
  * Validates all headers of a batch before any message is processed. A batch must contain at least one message.
  * @throws TrunklineError BATCH_INVALID with the fault and its offset.
+ * @internal
  */
 export function checkBatch(batch: Uint8Array, maxMessage: number): void {
   let at = 0;
@@ -235,6 +270,7 @@ export function checkBatch(batch: Uint8Array, maxMessage: number): void {
   } while (at < batch.length);
 }
 
+/** @internal */
 export class BatchError extends TrunklineError {
   readonly fault: HeaderFault;
 
@@ -250,6 +286,7 @@ if (OFFSET.reserved + 2 !== HEADER_BYTES || HEADER_WORDS * 4 !== HEADER_BYTES)
 /**
  * Returns true if `generation` is newer than `other`. Generations wrap around at 2^32, so serial number arithmetic is
  * used.
+ * @internal
  */
 export function isNewerGeneration(generation: number, other: number): boolean {
   return ((generation - other) | 0) > 0;

@@ -18,6 +18,7 @@ const utf8 = new TextDecoder('utf-8', { fatal: true });
  * order mark is allowed.
  * @param text The decoded bytes, if the caller already has them.
  * @throws TypeError for invalid UTF-8, SyntaxError for invalid JSON.
+ * @internal
  */
 export function readJson(bytes: Uint8Array, text: string = utf8.decode(bytes)): unknown {
   const value: unknown = JSON.parse(text);
@@ -80,6 +81,7 @@ function isLong(bytes: Uint8Array, start: number, end: number): boolean {
  * Serializes like `JSON.stringify`, but writes bigints as exact integers. Returns undefined for a value that JSON
  * cannot represent.
  * @throws TypeError for a circular structure, or any error from the value's `toJSON` or getters.
+ * @internal
  */
 export function writeJson(value: unknown): string | undefined {
   try {
@@ -94,6 +96,7 @@ export function writeJson(value: unknown): string | undefined {
 /**
  * Converts an attribute value to a JSON-safe form. Bytes become `{"base64": …}`, and NaN, infinities and -0 become
  * `{"double": …}`. Byte values must not exceed the metadata size limit.
+ * @internal
  */
 export function markedJson(value: AttributeValue): unknown {
   if (value instanceof Uint8Array) return { base64: btoa(String.fromCharCode(...value)) };
@@ -263,7 +266,10 @@ function isEscaped(json: string, at: number): boolean {
   return slashes % 2 === 1;
 }
 
-/** Parses a number literal. An integer beyond ±(2^53-1) becomes a bigint. */
+/**
+ * Parses a number literal. An integer beyond ±(2^53-1) becomes a bigint.
+ * @internal
+ */
 export function exactNumber(literal: string): number | bigint {
   const value = Number(literal);
   return !Number.isSafeInteger(value) && /^-?\d+$/.test(literal) ? BigInt(literal) : value;

@@ -29,6 +29,7 @@ const SCRATCH_BYTES = 65536;
 /**
  * Reusable encoder for the metadata and body of a message. A body is undefined (empty), bytes (unchanged), a string
  * (UTF-8) or any other value (JSON, with the JSON flag).
+ * @internal
  */
 export class MessageEncoder {
   /** Header flags that the last encoded message needs: JSON, TIMED, both or neither. */
@@ -113,6 +114,7 @@ const single = new MessageEncoder();
 /**
  * Encodes a body and returns its bytes with the required header flags.
  * @throws TrunklineError BODY_INVALID
+ * @internal
  */
 export function encodeBody(body: unknown): { bytes: Uint8Array; flags: number } {
   const bytes = new Uint8Array(single.encode(body));
@@ -123,6 +125,7 @@ export function encodeBody(body: unknown): { bytes: Uint8Array; flags: number } 
 /**
  * Encodes a complete message into a new buffer.
  * @throws TrunklineError META_INVALID or BODY_INVALID.
+ * @internal
  */
 export function encodeMessage(header: Header, body?: unknown, meta?: Partial<Meta>): Uint8Array {
   const message = new Uint8Array(HEADER_BYTES + single.encode(body, meta));
@@ -268,7 +271,10 @@ export class DataMessage {
   }
 }
 
-/** @throws TrunklineError BODY_INVALID */
+/**
+ * @throws TrunklineError BODY_INVALID
+ * @internal
+ */
 export function decodeJson(bytes: Uint8Array): unknown {
   if (bytes.length === 0) return undefined;
   const text = decodeText(jsonText, bytes);
@@ -289,6 +295,7 @@ function decodeText(decoder: typeof exactText, bytes: Uint8Array): string {
 
 /**
  * Returns the key of the message at offset `at`, or an empty string if the message has no key or malformed metadata.
+ * @internal
  */
 export function messageKey(batch: Uint8Array, at: number): string {
   try {

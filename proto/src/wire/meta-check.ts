@@ -6,7 +6,10 @@ import { decodeMeta } from './meta.js';
  * Value: string 0a, int 10, double 21, bool 28
  */
 
-/** Returns true if a receiver can decode the metadata. Typical metadata is validated without allocating. */
+/**
+ * Returns true if a receiver can decode the metadata. Typical metadata is validated without allocating.
+ * @internal
+ */
 export function isReadableMeta(bytes: Uint8Array, start: number, end: number): boolean {
   if (start === end || isTypical(bytes, start, end)) return true;
   try {

@@ -6,7 +6,10 @@ const KEY = 0x12;
 const ATTRS = 0x1a;
 const CONTENT_TYPE = 0x22;
 
-/** Extracts only the tag and key from typical metadata, for indexing. Other metadata needs `decodeMeta`. */
+/**
+ * Extracts only the tag and key from typical metadata, for indexing. Other metadata needs `decodeMeta`.
+ * @internal
+ */
 export class MetaScan {
   private bytes: Uint8Array = NOTHING;
   private tagAt = 0;

@@ -15,6 +15,7 @@ const MAX_INTEGER = 2 ** 51;
 /**
  * Fast encoder for typical metadata: short ASCII strings, numbers and booleans. It produces the same bytes as
  * `encodeMeta` in a quarter of the time and without allocating.
+ * @internal
  */
 export class MetaWriter {
   readonly bytes = new Uint8Array(SCRATCH_BYTES);

@@ -2,12 +2,21 @@ import { TrunklineError } from '../errors.js';
 import { trunkline } from './schema.js';
 import { isWellFormed } from './text.js';
 
-/** Value of a message attribute. Integers are exact up to 64 bits, and those beyond ±(2^53-1) are bigints. */
+/**
+ * Value of a message attribute. Integers are exact up to 64 bits, and those beyond ±(2^53-1) are bigints.
+ * @internal
+ */
 export type AttributeValue = string | number | bigint | boolean | Uint8Array;
-/** Named attributes of a message, which filters can read as `attrs`. */
+/**
+ * Named attributes of a message, which filters can read as `attrs`.
+ * @internal
+ */
 export type Attributes = Readonly<Record<string, AttributeValue>>;
 
-/** Metadata of a message. In a received message, an absent `tag`, `key` or `contentType` is an empty string. */
+/**
+ * Metadata of a message. In a received message, an absent `tag`, `key` or `contentType` is an empty string.
+ * @internal
+ */
 export interface Meta {
   /** Application-defined label of the message, which filters can read as `tag`. */
   readonly tag: string;
@@ -26,11 +35,15 @@ export interface Meta {
   readonly delayMs?: number;
 }
 
-/** Maximum size of a message's encoded metadata, in bytes (the length field is a u16). */
+/**
+ * Maximum size of a message's encoded metadata, in bytes (the length field is a u16).
+ * @internal
+ */
 export const MAX_META = 65535;
 
 /** Attribute objects have no prototype, so names such as `constructor` exist only if the sender set them. */
 const NO_ATTRIBUTES: Attributes = Object.freeze(Object.create(null));
+/** @internal */
 export const EMPTY_META: Meta = Object.freeze({ tag: '', key: '', attrs: NO_ATTRIBUTES, contentType: '' });
 const NOTHING = new Uint8Array(0);
 const MIN_INT = -(2n ** 63n);
@@ -41,6 +54,7 @@ const MAX_UINT = 2n ** 64n - 1n;
  * Encodes metadata. Attributes that are undefined or null are omitted.
  * @throws TrunklineError META_INVALID for an unsupported value type, an integer beyond 64 bits, a lone surrogate, or
  * more than MAX_META bytes.
+ * @internal
  */
 export function encodeMeta(meta: Partial<Meta>): Uint8Array {
   const { tag, key, attrs, contentType } = meta;
@@ -58,7 +72,10 @@ export function encodeMeta(meta: Partial<Meta>): Uint8Array {
   return bytes;
 }
 
-/** Returns true if the metadata has a TTL or delay, in which case the message needs the TIMED flag. */
+/**
+ * Returns true if the metadata has a TTL or delay, in which case the message needs the TIMED flag.
+ * @internal
+ */
 export function isTimed({ ttlMs, delayMs }: Partial<Meta>): boolean {
   return ttlMs !== undefined || delayMs !== undefined;
 }
@@ -120,7 +137,10 @@ function long(value: bigint): { low: number; high: number; unsigned: boolean } {
   };
 }
 
-/** @throws TrunklineError META_INVALID if the metadata is malformed or contains invalid UTF-8. */
+/**
+ * @throws TrunklineError META_INVALID if the metadata is malformed or contains invalid UTF-8.
+ * @internal
+ */
 export function decodeMeta(bytes: Uint8Array, start: number, end: number): Meta {
   if (start === end) return EMPTY_META;
   let message: trunkline.Meta;

@@ -2,7 +2,10 @@ import { TrunklineError } from '../errors.js';
 import { type JsonFault, JsonReader } from './json.js';
 import { isWellFormed } from './text.js';
 
-/** Maximum nesting depth of objects and arrays in params. The limit also catches circular structures. */
+/**
+ * Maximum nesting depth of objects and arrays in params. The limit also catches circular structures.
+ * @internal
+ */
 export const MAX_PARAMS_DEPTH = 64;
 
 /** Up to this many characters, a loop is faster than `TextEncoder`. */
@@ -25,7 +28,10 @@ export function encodeParams(value: unknown): Uint8Array {
   return encodeText(paramsText(value));
 }
 
-/** Like `encodeParams`, but returns ASCII JSON as a string, which takes a tenth of the memory of a small Uint8Array. */
+/**
+ * Like `encodeParams`, but returns ASCII JSON as a string, which takes a tenth of the memory of a small Uint8Array.
+ * @internal
+ */
 export function packParams(value: unknown): Uint8Array | string {
   if (value === undefined || value instanceof Uint8Array) return encodeParams(value);
   const text = paramsText(value);
@@ -163,7 +169,10 @@ function fault(fault: JsonFault, at: number): TrunklineError {
 /** Number of arguments per `String.fromCharCode` call, safely below every engine's argument limit. */
 const CHUNK = 4096;
 
-/** Converts bytes to a binary string (one character per byte) for use as a Map key. */
+/**
+ * Converts bytes to a binary string (one character per byte) for use as a Map key.
+ * @internal
+ */
 export function paramsKey(bytes: Uint8Array): string {
   if (bytes.length <= CHUNK) return String.fromCharCode.apply(null, bytes as unknown as number[]);
   let key = '';
@@ -175,7 +184,10 @@ const SHORT_KEY = 64;
 /** Reusable argument arrays, indexed by length. Unlike a typed array view, they need no allocation per call. */
 const units: number[][] = Array.from({ length: SHORT_KEY + 1 }, (_, length) => new Array<number>(length).fill(0));
 
-/** Returns `paramsKey` of the bytes from `start` to `end`, without allocating a view for short ranges. */
+/**
+ * Returns `paramsKey` of the bytes from `start` to `end`, without allocating a view for short ranges.
+ * @internal
+ */
 export function keyOf(bytes: Uint8Array, start: number, end: number): string {
   const list = units[end - start];
   if (list === undefined) return paramsKey(bytes.subarray(start, end));
@@ -186,6 +198,7 @@ export function keyOf(bytes: Uint8Array, start: number, end: number): string {
 /**
  * Converts a binary string from `paramsKey` back to bytes.
  * @throws TrunklineError PARAMS_INVALID if a character code exceeds 255.
+ * @internal
  */
 export function keyBytes(key: string): Uint8Array {
   const bytes = new Uint8Array(key.length);

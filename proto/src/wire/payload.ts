@@ -2,8 +2,29 @@ import { type Codec, codec, none, plain, tolerant } from './codec.js';
 import { trunkline } from './schema.js';
 
 export { type Codec, hasCutText, type Readable, readPayload } from './codec.js';
-export * from './request-payload.js';
+export {
+  type Accepted,
+  accepted,
+  cancel,
+  type KeyedAccepted,
+  type KeyedRequest,
+  keyedAccepted,
+  keyedRequest,
+  type Request,
+  request,
+  requestId,
+  type Start,
+  StartFrom,
+  type Terms,
+  upstream,
+  upstreamKey,
+  type Written,
+  writeAccepted,
+  writeRequest,
+  writeUpstream,
+} from './request-payload.js';
 
+/** @internal */
 export const hello = codec(trunkline.Hello as never, {
   nonce: none,
   instance: none,
@@ -17,8 +38,10 @@ export const hello = codec(trunkline.Hello as never, {
   key: none,
   proof: none,
 });
+/** @internal */
 export type Hello = ReturnType<typeof hello.decode>;
 
+/** @internal */
 export const welcome = tolerant(
   codec(trunkline.Welcome as never, {
     nonce: none,
@@ -30,38 +53,56 @@ export const welcome = tolerant(
     features: [] as string[],
   }),
 );
+/** @internal */
 export type Welcome = ReturnType<typeof welcome.decode>;
 
+/** @internal */
 export const heartbeat = codec(trunkline.Heartbeat as never, { batches: 0, nextBytes: 0 });
+/** @internal */
 export const bye = tolerant(codec(trunkline.Bye as never, { code: '', message: '', retryable: false }));
+/** @internal */
 export const credit = codec(trunkline.Credit as never, { limit: 0 });
 
+/** @internal */
 export const refused = tolerant(
   codec(trunkline.Refused as never, { request: 0, code: '', message: '', retryable: false, position: 0 }),
 );
+/** @internal */
 export type Refused = ReturnType<typeof refused.decode>;
+/** @internal */
 export const end = tolerant(
   codec(trunkline.End as never, { code: '', message: '', exit: undefined as number | undefined }),
 );
+/** @internal */
 export const status = tolerant(codec(trunkline.Status as never, { state: '', reason: '' }));
+/** @internal */
 export const gap = tolerant(codec(trunkline.Gap as never, { count: 0, first: 0, last: 0, reason: '', request: 0 }));
+/** @internal */
 export type Gap = ReturnType<typeof gap.decode>;
+/** @internal */
 export const notice = codec(trunkline.Notice as never, { ranges: [] as number[], code: '', message: '' });
+/** @internal */
 export type Notice = ReturnType<typeof notice.decode>;
+/** @internal */
 export const offer = codec(trunkline.Offer as never, { codes: [] as number[], ranges: [] as number[] });
 
-/** A range of service codes that is relayed through other dispatchers. `path` lists their IDs, nearest first. */
+/**
+ * A range of service codes that is relayed through other dispatchers. `path` lists their IDs, nearest first.
+ * @internal
+ */
 export interface Route {
   from: number;
   to: number;
   path: Uint8Array;
 }
 const routesFields = codec(trunkline.Routes as never, { dispatcher: none, routes: [] as Partial<Route>[] });
+/** @internal */
 export interface Routes {
   /** ID of the sending dispatcher. Empty in a request for the routes. */
   dispatcher: Uint8Array;
   routes: Route[];
 }
+/** @internal */
 export const routes: Codec<Routes> = {
   encode: (value) => routesFields.encode(value),
   decode(bytes) {
@@ -70,7 +111,10 @@ export const routes: Codec<Routes> = {
   },
 };
 
-/** A range of refused publishes: `count` publish numbers starting at `first`. */
+/**
+ * A range of refused publishes: `count` publish numbers starting at `first`.
+ * @internal
+ */
 export interface PublishRefusal {
   first: number;
   count: number;
@@ -82,12 +126,14 @@ const publishedFields = codec(trunkline.Published as never, {
   stored: [] as number[],
   refused: [] as Partial<PublishRefusal>[],
 });
+/** @internal */
 export interface Published {
   /** Stored publishes as flat triples: first publish number, count, and queue sequence of the first. */
   stored: number[];
   refused: PublishRefusal[];
 }
 const NO_REFUSAL: PublishRefusal = { first: 0, count: 0, code: '', message: '', retryable: false };
+/** @internal */
 export const published: Codec<Published> = {
   encode: (value) => publishedFields.encode(value),
   decode(bytes) {
@@ -101,6 +147,7 @@ function refusal(fields: Partial<PublishRefusal>): PublishRefusal {
   return { ...rest, first: plain(first) as number, count: plain(count) as number };
 }
 
+/** @internal */
 export const settle = tolerant(
   codec(trunkline.Settle as never, {
     call: 0,
@@ -111,15 +158,25 @@ export const settle = tolerant(
     received: 0,
   }),
 );
+/** @internal */
 export type Settle = ReturnType<typeof settle.decode>;
+/** @internal */
 export const settled = tolerant(
   codec(trunkline.Settled as never, { call: 0, failed: [] as number[], code: '', message: '' }),
 );
+/** @internal */
 export type Settled = ReturnType<typeof settled.decode>;
+/** @internal */
 export const recall = tolerant(codec(trunkline.Recall as never, { ranges: [] as number[] }));
+/** @internal */
 export type Recall = ReturnType<typeof recall.decode>;
+/** @internal */
 export const flow = codec(trunkline.Flow as never, { request: 0, room: 0, held: 0, open: false });
+/** @internal */
 export type Flow = ReturnType<typeof flow.decode>;
+/** @internal */
 export const again = codec(trunkline.Again as never, { request: 0 });
+/** @internal */
 export const share = codec(trunkline.Share as never, { request: 0, lane: '', members: 0, before: 0, all: 0 });
+/** @internal */
 export type Share = ReturnType<typeof share.decode>;

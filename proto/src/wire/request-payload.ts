@@ -9,9 +9,13 @@ import { FieldReader, FieldWriter } from './wire-fields.js';
  * payloads fall back to the generated codec.
  */
 
-/** Values of `Start.from`. */
+/**
+ * Values of `Start.from`.
+ * @internal
+ */
 export const StartFrom = { KEPT: 0, LIVE: 1, AFTER: 2 } as const;
 
+/** @internal */
 export interface Start {
   from: number;
   sequence: number;
@@ -44,6 +48,7 @@ const requestFields = codec<RequestFields>(trunkline.Request as never, {
   window: 0,
   concurrency: 0,
 });
+/** @internal */
 export interface Request extends RequestFields {
   start: Start;
 }
@@ -54,6 +59,7 @@ const writer = new FieldWriter();
 /**
  * An encoded payload of `length` bytes in a shared scratch buffer, which avoids an allocation. Valid until the next
  * payload is written.
+ * @internal
  */
 export interface Written {
   bytes: Uint8Array;
@@ -147,7 +153,10 @@ function readField(fields: Request, tag: number): void {
   else reader.odd = true;
 }
 
-/** Delivery options of a subscription. Most subscriptions use the defaults and share one object. */
+/**
+ * Delivery options of a subscription. Most subscriptions use the defaults and share one object.
+ * @internal
+ */
 export interface Terms {
   readonly filter: string;
   readonly returnHandler: string;
@@ -156,7 +165,10 @@ export interface Terms {
   readonly overflow: string;
 }
 
-/** Encodes a REQUEST like `request.encode`, but into the scratch buffer. ASCII params may be passed as a string. */
+/**
+ * Encodes a REQUEST like `request.encode`, but into the scratch buffer. ASCII params may be passed as a string.
+ * @internal
+ */
 export function writeRequest(request: number, params: Uint8Array | string, terms: Terms, start: Start): Written {
   fillRequest(request, params, terms, start);
   if (!writer.odd) return inScratch();
@@ -176,6 +188,7 @@ function fillRequest(request: number, params: Uint8Array | string, terms: Terms,
   writer.number(0x20, start.count ?? 0).close(from);
 }
 
+/** @internal */
 export const request: Codec<Request> = {
   encode(value) {
     const { request = 0, params = none, filter = '', returnHandler = '', group = '', rate = 0 } = value;
@@ -202,18 +215,25 @@ export const request: Codec<Request> = {
 /**
  * Extracts the request ID from a malformed REQUEST, so that it can be refused. Returns 0 if the ID is not the first
  * field.
+ * @internal
  */
 export function requestId(batch: Uint8Array, at: number): number {
   reader.begin(batch, bodyStart(batch, at), at + readU32(batch, at));
   return reader.finish({ id: reader.more && reader.tag() === 0x08 ? reader.u32() : 0 })?.id ?? 0;
 }
 
-/** A request whose params are a binary string in `key` (see `paramsKey`). The fast path leaves `params` empty. */
+/**
+ * A request whose params are a binary string in `key` (see `paramsKey`). The fast path leaves `params` empty.
+ * @internal
+ */
 export interface KeyedRequest extends Request {
   key: string;
 }
 
-/** Decodes a REQUEST for a stream, with the params as a binary string. */
+/**
+ * Decodes a REQUEST for a stream, with the params as a binary string.
+ * @internal
+ */
 export const keyedRequest: Readable<KeyedRequest> = {
   decode(bytes) {
     const fields = request.decode(bytes);
@@ -223,6 +243,7 @@ export const keyedRequest: Readable<KeyedRequest> = {
 };
 
 const upstreamFields = codec(trunkline.Upstream as never, { params: none });
+/** @internal */
 export const upstream: Codec<{ params: Uint8Array }> = {
   ...upstreamFields,
   read(batch, start, end) {
@@ -236,13 +257,19 @@ export const upstream: Codec<{ params: Uint8Array }> = {
   },
 };
 
-/** Encodes an upstream request into the scratch buffer, from params given as a binary string (see `paramsKey`). */
+/**
+ * Encodes an upstream request into the scratch buffer, from params given as a binary string (see `paramsKey`).
+ * @internal
+ */
 export function writeUpstream(key: string): Written {
   writer.begin().text(0x0a, key, true);
   return writer.odd ? whole(upstreamFields.encode({ params: keyBytes(key) })) : inScratch();
 }
 
-/** Decodes the params of an upstream request as a binary string (see `paramsKey`). */
+/**
+ * Decodes the params of an upstream request as a binary string (see `paramsKey`).
+ * @internal
+ */
 export const upstreamKey: Readable<{ key: string }> = {
   decode: (bytes) => ({ key: paramsKey(upstreamFields.decode(bytes).params) }),
   read: readUpstreamKey,
@@ -259,6 +286,7 @@ function readUpstreamKey(batch: Uint8Array, start: number, end: number): { key: 
 }
 
 const cancelFields = codec(trunkline.Cancel as never, { request: 0 });
+/** @internal */
 export const cancel: Codec<{ request: number }> = {
   encode(value) {
     writer.begin().number(0x08, value.request ?? 0);
@@ -285,6 +313,7 @@ const acceptedFields = codec(trunkline.Accepted as never, {
   late: false,
   count: 0,
 });
+/** @internal */
 export type Accepted = ReturnType<typeof acceptedFields.decode>;
 
 function fillAccepted({
@@ -300,12 +329,16 @@ function fillAccepted({
   writer.text(0x2a, status).flag(0x30, late).number(0x38, count);
 }
 
-/** Encodes an ACCEPTED like `accepted.encode`, but into the scratch buffer. */
-export function writeAccepted(value: Accepted): Written {
+/**
+ * Encodes an ACCEPTED like `accepted.encode`, but into the scratch buffer.
+ * @internal
+ */
+export function writeAccepted(value: Omit<Accepted, 'late' | 'count'> & Partial<Accepted>): Written {
   fillAccepted(value);
   return writer.odd ? whole(acceptedFields.encode(value)) : inScratch();
 }
 
+/** @internal */
 export const accepted: Codec<Accepted> = {
   encode(value) {
     fillAccepted(value);
@@ -314,12 +347,18 @@ export const accepted: Codec<Accepted> = {
   decode: acceptedFields.decode,
 };
 
-/** An ACCEPTED payload with the epoch as a binary string (see `paramsKey`). */
+/**
+ * An ACCEPTED payload with the epoch as a binary string (see `paramsKey`).
+ * @internal
+ */
 export interface KeyedAccepted extends Omit<Accepted, 'epoch'> {
   epoch: string;
 }
 
-/** Decodes the ACCEPTED reply to a stream request, with the epoch as a binary string. */
+/**
+ * Decodes the ACCEPTED reply to a stream request, with the epoch as a binary string.
+ * @internal
+ */
 export const keyedAccepted: Readable<KeyedAccepted> = {
   decode(bytes) {
     const fields = acceptedFields.decode(bytes);

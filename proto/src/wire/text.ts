@@ -1,9 +1,15 @@
-/** Returns true if the string has no lone surrogates. A lone surrogate cannot be encoded as valid UTF-8. */
+/**
+ * Returns true if the string has no lone surrogates. A lone surrogate cannot be encoded as valid UTF-8.
+ * @internal
+ */
 export function isWellFormed(value: string): boolean {
   return value.isWellFormed();
 }
 
-/** Compares two strings in constant time, to prevent timing attacks on secrets. */
+/**
+ * Compares two strings in constant time, to prevent timing attacks on secrets.
+ * @internal
+ */
 export function sameText(given: string, expected: string): boolean {
   let different = given.length ^ expected.length;
   for (let index = 0; index < given.length; index++) {
@@ -17,7 +23,10 @@ const TERMINAL_CONTROLS = /[\p{Cc}\p{Bidi_Control}]/gu;
 
 const hex = (char: string, digits: number): string => char.charCodeAt(0).toString(16).padStart(digits, '0');
 
-/** Escapes the control characters in untrusted text, except tabs, so that it is safe to print to a terminal. */
+/**
+ * Escapes the control characters in untrusted text, except tabs, so that it is safe to print to a terminal.
+ * @internal
+ */
 export function printable(text: string): string {
   return text.replaceAll(TERMINAL_CONTROLS, (char) => {
     if (char === '\t') return char;
@@ -25,7 +34,10 @@ export function printable(text: string): string {
   });
 }
 
-/** Escapes the control characters in untrusted multi-line text, preserving line breaks. */
+/**
+ * Escapes the control characters in untrusted multi-line text, preserving line breaks.
+ * @internal
+ */
 export function printableLines(text: string): string {
   return text.split(/\r?\n/).map(printable).join('\n');
 }
@@ -33,12 +45,16 @@ export function printableLines(text: string): string {
 /**
  * Escapes an untrusted log message and indents its continuation lines, so that they cannot be mistaken for separate
  * messages.
+ * @internal
  */
 export function printableMessage(text: string): string {
   return printableLines(text).replaceAll(/\n(?! {2})/g, '\n  ');
 }
 
-/** Escapes the control characters in newline-delimited JSON for a terminal, without changing the JSON values. */
+/**
+ * Escapes the control characters in newline-delimited JSON for a terminal, without changing the JSON values.
+ * @internal
+ */
 export function printableJson(lines: string): string {
   return lines.replaceAll(TERMINAL_CONTROLS, (char) => (char === '\t' || char === '\n' ? char : `\\u${hex(char, 4)}`));
 }

@@ -12,7 +12,10 @@ const MAX_U32_BYTES = 5;
  * `odd` for any other. The caller then falls back to the generated codec, which produces the same bytes and values.
  */
 
-/** Reads the fields of one payload, or the values of one record, in order. */
+/**
+ * Reads the fields of one payload, or the values of one record, in order.
+ * @internal
+ */
 export class FieldReader {
   /** Set when a field is malformed or unsupported. All values read from the payload must then be discarded. */
   odd = false;

@@ -18,7 +18,7 @@ const compositionRoots = [
 
 /** Returns the modules of a package from the top layer to the bottom, as docs/architecture.md lists them. */
 function layersOf(source: string): string[] {
-  const names = rows(section(read('docs/architecture.md'), '## Folders and files'), /^`/).map(([cell]) => cell!);
+  const names = rows(section(read('docs/architecture.md'), '## Modules'), /^`/).map(([cell]) => cell!);
   return names
     .map((name) => name.replaceAll('`', ''))
     .filter((name) => name.startsWith(source) && name !== source)

@@ -108,6 +108,7 @@ export const requirements = {
   bunny: { isMet: () => succeeds('ruby', ['-e', 'require "bunny"']), packages: ['ruby-bunny'] },
   rabbitmqadmin: programs(['rabbitmqadmin'], ['rabbitmq-server']),
   'axe-core': npmPackage('test/tools', 'axe-core'),
+  'typescript-5': npmPackage('test/tools', 'typescript'),
   'bench-clients': npmPackage('bench', 'ioredis'),
   'network-namespaces': {
     isMet: canCreateNetworks,

@@ -1,5 +1,6 @@
 /**
  * In what a group differs from others. Rules are not stored: who wants others than these sets them again after each start.
+ * @internal
  */
 export interface GroupRules {
   /**

@@ -1,4 +1,5 @@
 import { MAX_DELAY, Timer, type TimerOwner } from '@trunkline/proto';
+import { currentPort, DeprecatedGroup, type FirstMemberPort } from '../../deprecated.js';
 import type { MessageFilter } from '../options.js';
 import type { Queue } from '../queue.js';
 import type { Range } from '../ranges.js';
@@ -17,8 +18,9 @@ const MAX_DUE_AT_ONCE = 4096;
 /**
  * Consumers that share one read position of a queue. A message is always in exactly one of these states: not read yet
  * (from `next` on), in flight to a member, or one of those that `states` names.
+ * @internal
  */
-export class Group implements TimerOwner {
+export class Group extends DeprecatedGroup implements TimerOwner {
   readonly states: MessageStates;
   /** By priority, the highest first. */
   readonly members: Member[] = [];
@@ -30,7 +32,7 @@ export class Group implements TimerOwner {
   private unreported: LostMessages;
   private isPaused: boolean;
   private isClosed = false;
-  private readonly counts = { redelivered: 0, deadLettered: 0, expired: 0 };
+  private readonly totals = { redelivered: 0, deadLettered: 0, expired: 0 };
   private readonly timer = new Timer(this);
   private readonly deliveryLoop: DeliveryLoop;
 
@@ -41,6 +43,7 @@ export class Group implements TimerOwner {
     private currentFilter: MessageFilter | undefined,
     { next, reserved, lost, states, paused = false }: GroupState,
   ) {
+    super();
     this.states = states;
     this.nextUnread = next;
     this.unreported = lost;
@@ -79,15 +82,15 @@ export class Group implements TimerOwner {
   }
 
   get redelivered(): number {
-    return this.counts.redelivered;
+    return this.totals.redelivered;
   }
 
   get deadLettered(): number {
-    return this.counts.deadLettered;
+    return this.totals.deadLettered;
   }
 
   get expired(): number {
-    return this.counts.expired;
+    return this.totals.expired;
   }
 
   /** The time since which a pending message has been too large for every member, or undefined. */
@@ -154,20 +157,20 @@ export class Group implements TimerOwner {
   }
 
   countRedeliveries(count: number): void {
-    this.counts.redelivered += count;
+    this.totals.redelivered += count;
     this.queue.counters.redelivered += count;
   }
 
   private countDeadLetters(count: number): void {
-    this.counts.deadLettered += count;
+    this.totals.deadLettered += count;
     this.queue.counters.deadLettered += count;
   }
 
   // ---- members ----
 
   /** Adds a member, which gets no message before its `start` is called. */
-  join(port: MemberPort, terms: MemberTerms): Member {
-    const member = new Member(this, port, terms);
+  join(port: MemberPort | FirstMemberPort, terms: MemberTerms | number): Member {
+    const member = new Member(this, currentPort(port), typeof terms === 'number' ? { window: terms } : terms);
     const { members } = this;
     let at = members.length;
     while (at > 0 && members[at - 1]!.priority < member.priority) at--;
@@ -185,7 +188,7 @@ export class Group implements TimerOwner {
   }
 
   /** Removes a member; its messages in flight go to the others at once. */
-  leave(member: Member, lost: boolean): void {
+  leave(member: Member, lost = true): void {
     const at = this.members.indexOf(member);
     if (at < 0) return;
     this.members.splice(at, 1);
@@ -292,7 +295,7 @@ export class Group implements TimerOwner {
 
   /** Settles a message whose ttl is over, as a dead letter if there is a queue for them. */
   expire(sequence: number): void {
-    this.counts.expired++;
+    this.totals.expired++;
     if (!this.queue.hasDeadLetters) this.settle(sequence, sequence);
     else this.deadLetterer.add(sequence, this.states.countOf(sequence), 'expired');
   }

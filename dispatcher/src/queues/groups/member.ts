@@ -1,8 +1,12 @@
+import { DeprecatedMember } from '../../deprecated.js';
 import type { Range } from '../ranges.js';
 import type { Group } from './group.js';
 import { InFlight } from './in-flight.js';
 
-/** What all messages of one delivery have in common. */
+/**
+ * What all messages of one delivery have in common.
+ * @internal
+ */
 export interface DeliveryTerms {
   /** Number of messages. */
   readonly count: number;
@@ -12,7 +16,10 @@ export interface DeliveryTerms {
   readonly redelivered: boolean;
 }
 
-/** Receives a member's messages. Calls are synchronous and must not throw. */
+/**
+ * Receives a member's messages. Calls are synchronous and must not throw.
+ * @internal
+ */
 export interface MemberPort {
   /** How many messages the receiver takes now. When that rises from 0, the receiver calls the member's `wake`. */
   readonly room: number;
@@ -28,7 +35,10 @@ export interface MemberPort {
   ended(reason: string): void;
 }
 
-/** What a consumer asks for when it joins a group. */
+/**
+ * What a consumer asks for when it joins a group.
+ * @internal
+ */
 export interface MemberTerms {
   /** The member has at most so many messages in flight. With 0 it gets those only that it asks for one by one. */
   readonly window: number;
@@ -52,8 +62,11 @@ export interface MemberProgress {
 
 const UNKNOWN: MemberProgress = Object.freeze({ begun: 0, received: 0 });
 
-/** One consumer of a group, and its messages in flight. */
-export class Member {
+/**
+ * One consumer of a group, and its messages in flight.
+ * @internal
+ */
+export class Member extends DeprecatedMember {
   readonly inFlight: InFlight;
   /** The member has at most so many messages in flight. */
   window: number;
@@ -70,6 +83,7 @@ export class Member {
     readonly port: MemberPort,
     { window, concurrency = 0, consumer, priority = 0, noAck = false }: MemberTerms,
   ) {
+    super();
     this.window = window;
     this.priority = priority;
     this.noAck = noAck;

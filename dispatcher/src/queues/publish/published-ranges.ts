@@ -107,6 +107,11 @@ export class PublishedRanges {
 
   // ---- the store ----
 
+  /** Encodes all ranges as one record, which `decode` reads. */
+  encode(): Uint8Array {
+    return encode(this.floor, this.ranges);
+  }
+
   takeChanges(): PublisherRecords {
     const { ranges, floor } = this;
     let older: Uint8Array | undefined;

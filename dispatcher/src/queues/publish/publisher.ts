@@ -1,7 +1,11 @@
 import type { ErrorCode } from '@trunkline/proto';
+import { DeprecatedPublisher } from '../../deprecated.js';
 import { PublishedRanges } from './published-ranges.js';
 
-/** Receives the outcome of published messages. Calls are synchronous and must not throw. */
+/**
+ * Receives the outcome of published messages. Calls are synchronous and must not throw.
+ * @internal
+ */
 export interface Confirm {
   /**
    * Called for messages of the dispatcher's own when they go into the commit that is being put together. Records that are
@@ -13,13 +17,17 @@ export interface Confirm {
   refused(number: number, count: number, reason: PublishRefusal): void;
 }
 
+/** @internal */
 export interface PublishRefusal {
   readonly code: ErrorCode;
   readonly message: string;
   readonly retryable: boolean;
 }
 
-/** Messages of one publisher with consecutive publish numbers that are not stored yet. */
+/**
+ * Messages of one publisher with consecutive publish numbers that are not stored yet.
+ * @internal
+ */
 export interface Run {
   readonly publisher: Publisher | undefined;
   readonly buffer: Uint8Array;
@@ -36,8 +44,9 @@ export interface Run {
 /**
  * What a queue remembers of one publisher, so that a message that is sent again is stored only once. For each publish
  * number that is not too long ago it knows whether it was stored, and with which sequence.
+ * @internal
  */
-export class Publisher {
+export class Publisher extends DeprecatedPublisher {
   /** The highest publish number that came. */
   last: number;
   private readonly pending = new Set<Run>();
@@ -47,6 +56,7 @@ export class Publisher {
     readonly id: string,
     readonly ranges = new PublishedRanges(),
   ) {
+    super();
     this.last = ranges.last;
   }
 

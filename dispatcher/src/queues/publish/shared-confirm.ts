@@ -3,6 +3,7 @@ import type { Confirm, PublishRefusal } from './publisher.js';
 /**
  * Gathers what several queues answer for the same messages. Each message is confirmed once, when all have answered: with the
  * sequence 0, or refused if one of them refused it.
+ * @internal
  */
 export class SharedConfirm implements Confirm {
   private unassigned: number;

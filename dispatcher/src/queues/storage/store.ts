@@ -5,7 +5,10 @@ import { TrunklineError } from '@trunkline/proto/errors';
  * knows what they mean. Every implementation passes the same contract tests.
  */
 
-/** Messages of one queue that one commit stored, back to back as on the wire. */
+/**
+ * Messages of one queue that one commit stored, back to back as on the wire.
+ * @internal
+ */
 export interface Chunk {
   /** Sequences of the first and the last message. There are `last - first + 1` messages, without a gap. */
   readonly first: number;
@@ -13,7 +16,10 @@ export interface Chunk {
   readonly bytes: Uint8Array;
 }
 
-/** Changes that are stored together or not at all. They are applied in the order of the fields. */
+/**
+ * Changes that are stored together or not at all. They are applied in the order of the fields.
+ * @internal
+ */
 export interface Commit {
   /**
    * New chunks; `first` continues where the queue ends, or is any number where the queue has no chunk. The bytes
@@ -34,7 +40,10 @@ export interface Commit {
   readonly free?: readonly { readonly queue: number; readonly first: number; readonly last: number }[];
 }
 
-/** The chunks of a queue that a store has when it is opened. */
+/**
+ * The chunks of a queue that a store has when it is opened.
+ * @internal
+ */
 export interface StoredQueue {
   readonly queue: number;
   readonly first: number;
@@ -43,7 +52,10 @@ export interface StoredQueue {
   readonly bytes: number;
 }
 
-/** A part of a store that cannot be read. */
+/**
+ * A part of a store that cannot be read.
+ * @internal
+ */
 export interface Damage {
   /** Undefined if the damage is in a record, or in the store as a whole. */
   readonly queue: number | undefined;
@@ -53,13 +65,17 @@ export interface Damage {
   readonly message: string;
 }
 
-/** Rejection of `read` for a damaged range. The chunks on both sides of the range can still be read. */
+/**
+ * Rejection of `read` for a damaged range. The chunks on both sides of the range can still be read.
+ * @internal
+ */
 export class StoreDamage extends TrunklineError {
   constructor(readonly damage: Damage) {
     super('STORE_DAMAGED', damage.message);
   }
 }
 
+/** @internal */
 export interface StoreContents {
   readonly records: ReadonlyMap<string, Uint8Array>;
   /** Queues that have chunks and can be written and read. */
@@ -71,6 +87,7 @@ export interface StoreContents {
   readonly damages: readonly Damage[];
 }
 
+/** @internal */
 export interface Store {
   /** @throws TrunklineError STORE_DAMAGED, STORE_LOCKED, STORE_FULL, STORE_FAILED; nothing stored was changed then */
   open(): Promise<StoreContents>;

@@ -24,6 +24,7 @@ import {
 /**
  * Only in the store: the body is what AMQP clients read, with exchange, routing key and properties in front. The flag is on no
  * wire, so no publisher can set it.
+ * @internal
  */
 export const AMQP_FORM = 128;
 /** The flags that a publisher sets. The dispatcher sets all others. */
@@ -86,12 +87,16 @@ export interface DeliveryFields {
   readonly line: number;
   /** How often the message was delivered, this time counted. */
   readonly count: number;
-  readonly redelivered: boolean;
+  readonly redelivered?: boolean;
 }
 
-/** Makes a message of its own, in native words, of the stored one in AMQP's form that begins at `at`. */
+/**
+ * Makes a message of its own, in native words, of the stored one in AMQP's form that begins at `at`.
+ * @internal
+ */
 export type NativeReader = (bytes: Uint8Array, at: number) => Uint8Array;
 
+/** @internal */
 export function isAmqpForm(bytes: Uint8Array, at: number): boolean {
   return (bytes[at + OFFSET.flags]! & AMQP_FORM) !== 0;
 }
@@ -101,7 +106,10 @@ function hasAmqpForm(bytes: Uint8Array, start: number, end: number): boolean {
   return false;
 }
 
-/** A copy of stored messages, those in AMQP's form in native words. */
+/**
+ * A copy of stored messages, those in AMQP's form in native words.
+ * @internal
+ */
 export function nativeCopy(bytes: Uint8Array, start: number, end: number, read: NativeReader | undefined): Uint8Array {
   if (read === undefined || !hasAmqpForm(bytes, start, end)) return bytes.slice(start, end);
   const messages: Uint8Array[] = [];
@@ -121,7 +129,10 @@ export function nativeCopy(bytes: Uint8Array, start: number, end: number, read: 
   return copy;
 }
 
-/** A copy of stored messages as a native consumer gets them. */
+/**
+ * A copy of stored messages as a native consumer gets them.
+ * @internal
+ */
 export function deliveryCopy(
   bytes: Uint8Array,
   start: number,
@@ -130,7 +141,7 @@ export function deliveryCopy(
   read?: NativeReader,
 ): Uint8Array {
   const copy = nativeCopy(bytes, start, end, read);
-  const { code, line, count, redelivered } = delivery;
+  const { code, line, count, redelivered = count > 1 } = delivery;
   const flags = redelivered ? Flag.REDELIVERED : 0;
   for (let at = 0; at < copy.length; at += readU32(copy, at)) {
     copy[at + OFFSET.flags] = copy[at + OFFSET.flags]! | flags;

@@ -30,6 +30,7 @@ function portable(bytes: Uint8Array, transfer: ArrayBuffer[]): Uint8Array {
  * A durable queue store that runs SQLite in a worker thread. Each commit is one transaction, and the next commit can be
  * submitted while the previous one is being written. Store failures never terminate the process. See docs/durability.md
  * for the guarantees.
+ * @internal
  */
 export class SqliteStore implements Store {
   private worker: Worker | undefined = undefined;

@@ -1,7 +1,10 @@
 import type { ErrorCode } from '@trunkline/proto/errors';
 import type { Commit, Damage } from '../../queues/storage/store.js';
 
-/** Options of the SQLite store. The defaults depend on the size of the disk. */
+/**
+ * Options of the SQLite store. The defaults depend on the size of the disk.
+ * @internal
+ */
 export interface SqliteOptions {
   /** Data directory, created if missing. A directory holds one store, which only one process can open. */
   readonly directory: string;

@@ -86,7 +86,10 @@ class WsAcceptedLink implements Link, WsPeerOwner {
   }
 }
 
-/** Turns WebSocket upgrade requests from any HTTP server into links. */
+/**
+ * Turns WebSocket upgrade requests from any HTTP server into links.
+ * @internal
+ */
 export class WsAcceptor implements StepOwner {
   private readonly links = new Set<WsAcceptedLink>();
   private readonly step: SocketStep;
@@ -175,7 +178,10 @@ export class WsAcceptor implements StepOwner {
   }
 }
 
-/** Rejects a WebSocket upgrade request with an HTTP error status. */
+/**
+ * Rejects a WebSocket upgrade request with an HTTP error status.
+ * @internal
+ */
 export function refuseUpgrade(socket: Duplex, status: string, reason: string): void {
   const body = `${reason}\n`;
   socket.on('error', () => {});

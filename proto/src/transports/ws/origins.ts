@@ -35,7 +35,10 @@ export class Origins {
 
 const FORWARDED = /^(forwarded|via|x-forwarded-.*|x-real-ip)$/;
 
-/** Returns true if the headers show that the request came through a proxy. */
+/**
+ * Returns true if the headers show that the request came through a proxy.
+ * @internal
+ */
 export function isForwarded(headers: IncomingHttpHeaders): boolean {
   return Object.keys(headers).some((name) => FORWARDED.test(name));
 }

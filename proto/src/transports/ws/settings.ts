@@ -1,13 +1,19 @@
 import { TrunklineError } from '../../errors.js';
 import { type Settings, settingsOf, type TransportOptions, wholeNumber } from '../settings.js';
 
-/** A TLS certificate chain and its private key, both in PEM format. */
+/**
+ * A TLS certificate chain and its private key, both in PEM format.
+ * @internal
+ */
 export interface Certificate {
   readonly certificate: string;
   readonly key: string;
 }
 
-/** Options of one `ws://` or `wss://` listener. */
+/**
+ * Options of one `ws://` or `wss://` listener.
+ * @internal
+ */
 export interface WebListenOptions {
   /** Browser origins that may connect in addition to the listener's own, such as `https://app.example.com`. */
   readonly origins?: readonly string[] | undefined;
@@ -20,9 +26,13 @@ export interface WebListenOptions {
   readonly direct?: boolean | undefined;
 }
 
-/** Listener options, keyed by the address exactly as passed to `listen`. */
+/**
+ * Listener options, keyed by the address exactly as passed to `listen`.
+ * @internal
+ */
 export type WebOptions = Readonly<Record<string, WebListenOptions>>;
 
+/** @internal */
 export interface WsTransportOptions extends TransportOptions {
   /** Options for the `ws://` and `wss://` listeners. */
   readonly web?: WebOptions | undefined;

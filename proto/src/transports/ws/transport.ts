@@ -14,6 +14,7 @@ export type { WsTransportOptions } from './settings.js';
 /**
  * Transport for `ws://` and `wss://` addresses, with one batch per binary frame. The `ws` library is loaded on first
  * use.
+ * @internal
  */
 export class WsTransport extends SocketTransport<WsSettings> {
   protected readonly schemes = ['ws', 'wss'];
@@ -49,6 +50,7 @@ export class WsTransport extends SocketTransport<WsSettings> {
 /**
  * Creates an acceptor for WebSocket upgrades on an HTTP server that also serves other routes. The caller must check
  * each request's origin and close the acceptor.
+ * @internal
  */
 export function acceptUpgrades(
   address: string,

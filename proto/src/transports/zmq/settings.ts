@@ -2,6 +2,7 @@ import { isMainThread } from 'node:worker_threads';
 import type { Context } from 'zeromq';
 import { type CurveOptions, type Settings, settingsOf, type TransportOptions, wholeNumber } from '../settings.js';
 
+/** @internal */
 export interface ZmqTransportOptions extends TransportOptions {
   /**
    * Number of I/O threads of the process-wide ZeroMQ context. Takes effect only before the first socket is created.

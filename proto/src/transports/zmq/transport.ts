@@ -21,6 +21,7 @@ const maxSockets = 20_000;
 /**
  * Transport based on the ZeroMQ library, with one ROUTER per listener and one DEALER per outgoing link. A link's `send`
  * never blocks or throws. It is used for CURVE, and `ZmtpTransport` is faster without encryption.
+ * @internal
  */
 export class ZmqTransport extends SocketTransport<ZmqSettings> {
   protected readonly schemes = zmqSchemes;

@@ -10,6 +10,7 @@ export type { TransportCounters, TransportOptions } from '../settings.js';
 /**
  * Transport that implements ZeroMQ's wire protocol (ZMTP 3.1, NULL mechanism) directly on Node.js sockets. It
  * interoperates with ZeroMQ sockets and needs no I/O thread. A link's `send` never blocks or throws.
+ * @internal
  */
 export class ZmtpTransport extends SocketTransport<Settings> {
   protected readonly schemes = zmqSchemes;

@@ -123,7 +123,6 @@ export class AmqpBook {
     return count;
   }
 
-
   publish(channel: ChannelBook, key: string, id: string): void {
     const order = channel.published.push(id);
     for (const queue of queuesFor(key)) this.add(queue, id, channel.publisher, order);
@@ -215,7 +214,6 @@ export class AmqpBook {
     this.returning.push({ kept, due: this.world.now + CLOSING });
   }
 
-
   brokerStep(): void {
     for (const delivered of this.fresh) {
       this.checkMarks(delivered);
@@ -268,7 +266,6 @@ export class AmqpBook {
   gone(connection: ConnectionBook): void {
     this.connections.delete(connection);
   }
-
 
   /** Checks that every confirmed message was acknowledged, in the dead letter queue if the message was rejected. */
   drained(): void {

@@ -103,7 +103,6 @@ export class SimAmqpClient {
     this.tcp?.send(Buffer.concat(frames));
   }
 
-
   private heard(number: number, said: Method, body: string): void {
     const channel = this.channels.get(number);
     switch (said.name) {
@@ -137,7 +136,9 @@ export class SimAmqpClient {
         break;
       case 'channel.close':
       case 'connection.close':
-        this.sim.world.fail(new Violation('no errors', 'AMQP', `${this.name} received the error ${said.args.replyText}`));
+        this.sim.world.fail(
+          new Violation('no errors', 'AMQP', `${this.name} received the error ${said.args.replyText}`),
+        );
     }
   }
 
@@ -207,7 +208,6 @@ export class SimAmqpClient {
     if (how === 'ack' || multiple) this.send(method(number, 'basic.ack', { deliveryTag: tag, multiple }));
     else this.send(method(number, 'basic.nack', { deliveryTag: tag, multiple: false, requeue: how === 'requeue' }));
   }
-
 
   private act(): void {
     const { world } = this.sim;

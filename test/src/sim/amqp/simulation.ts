@@ -76,7 +76,6 @@ export class AmqpSimulation implements AmqpClientWorld {
     this.checkNothingLeft();
   }
 
-
   private nextFault(): void {
     const { world, scenario } = this;
     const { dice } = world;
@@ -96,7 +95,6 @@ export class AmqpSimulation implements AmqpClientWorld {
       this.nextFault();
     });
   }
-
 
   /** Describes what has not converged yet, or returns undefined if everything has. */
   private disorder(): string | undefined {

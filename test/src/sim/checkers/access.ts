@@ -25,7 +25,10 @@ export class Access extends Checker {
     if (type !== Type.RESPONSE && type !== Type.REQUEST) return;
     const end = Math.max(this.ends.get(wire) ?? Number.POSITIVE_INFINITY, awakeSince);
     const { name } = wire.dialler;
-    this.check(world.now <= end + LATE, () => `${name} received a message of service ${code} after its token expired at ${end}`);
+    this.check(
+      world.now <= end + LATE,
+      () => `${name} received a message of service ${code} after its token expired at ${end}`,
+    );
     if (type !== Type.REQUEST) return;
     const forbidden = access.roleOf(name).forbidden.includes(code);
     this.check(!forbidden, () => `${name} received a request for service ${code}, which its role may not provide`);
@@ -40,6 +43,9 @@ export class Access extends Checker {
   override message(handle: Handle, _segment: Segment, { body }: SeenMessage): void {
     const { forbidden, filter } = this.sim.access.roleOf(handle.owner);
     this.check(!forbidden.includes(body.c), () => `${handle}: a message of a forbidden code`);
-    this.check(filter?.matches(body) ?? true, () => `${handle}: received ${JSON.stringify(body)}, which the filter of its role excludes`);
+    this.check(
+      filter?.matches(body) ?? true,
+      () => `${handle}: received ${JSON.stringify(body)}, which the filter of its role excludes`,
+    );
   }
 }

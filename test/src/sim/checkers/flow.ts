@@ -52,7 +52,10 @@ export class Flow extends Checker {
 
   override quiet(dispatcher: Dispatcher): void {
     for (const { waiting, waitingBytes, name, session } of dispatcher.peers.values()) {
-      this.check(!waiting && waitingBytes === 0, () => `${waitingBytes} bytes or a snapshot are still queued for ${name}`);
+      this.check(
+        !waiting && waitingBytes === 0,
+        () => `${waitingBytes} bytes or a snapshot are still queued for ${name}`,
+      );
       const member = this.sim.members.find((each) => each.name === name || each.plan.address === session.link.label);
       this.returned(name, session, member?.plan.receiveWindow ?? 0);
     }

@@ -43,7 +43,10 @@ export class Losses extends Checker {
     for (const { count, first, last } of historyGaps) {
       const range = entries.slice(first - 1, last).filter(({ body }) => handle.matches(body));
       const lost = range.filter(({ sequence }) => !segments.some(({ seen }) => seen.has(sequence))).length;
-      this.check(count <= lost, () => `${handle}: ${count} of ${first}-${last} were reported lost, but ${lost} are lost`);
+      this.check(
+        count <= lost,
+        () => `${handle}: ${count} of ${first}-${last} were reported lost, but ${lost} are lost`,
+      );
     }
   }
 

@@ -126,7 +126,10 @@ export class Linger extends Checker {
     if (this.sim.ledgers.of(stream).ended || stream.status === 'pending') return;
     const { now, stepBegan } = this.sim.world;
     const { at, linger } = left ?? { at: stepBegan, linger: stream.service.definition.linger };
-    this.check(now - at >= linger, () => `${stream.code}: closed ${now - at} ms after the last subscriber left, linger ${linger}`);
+    this.check(
+      now - at >= linger,
+      () => `${stream.code}: closed ${now - at} ms after the last subscriber left, linger ${linger}`,
+    );
   }
 }
 
@@ -176,7 +179,10 @@ export class Arrivals extends Checker {
     for (const { id, taken, session, code, text } of this.sim.runs) {
       if (wireOf(session.link)?.damagedAt !== undefined) continue;
       const arrived = this.lastOf.get(id) ?? 0;
-      this.check(arrived === taken, () => `${code} ${text}: the provider sent ${taken} responses and ${arrived} arrived`);
+      this.check(
+        arrived === taken,
+        () => `${code} ${text}: the provider sent ${taken} responses and ${arrived} arrived`,
+      );
     }
   }
 }

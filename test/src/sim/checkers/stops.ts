@@ -36,7 +36,10 @@ export class Stops extends Checker {
       if (reason?.code !== 'SHUTTING_DOWN') continue;
       this.check(!FINAL_CODES.includes(code), () => `the shutdown interrupted run ${id} of ${code} ${text}`);
       const came = this.came.get(id) ?? 0;
-      this.check(came === taken, () => `run ${id} of ${code} ${text}: the provider sent ${taken} responses and ${came} arrived`);
+      this.check(
+        came === taken,
+        () => `run ${id} of ${code} ${text}: the provider sent ${taken} responses and ${came} arrived`,
+      );
     }
     if (undeliveredBytes > 0) return;
     for (const [handle, segment] of this.segments) this.delivered(handle, segment);
@@ -48,6 +51,9 @@ export class Stops extends Checker {
     const absent = ledger?.entries
       .slice(joined)
       .find(({ sequence, body }) => handle.matches(body) && !seen.has(sequence));
-    this.check(absent === undefined, () => `${handle}: ${absent?.sequence} was lost during the shutdown and not counted`);
+    this.check(
+      absent === undefined,
+      () => `${handle}: ${absent?.sequence} was lost during the shutdown and not counted`,
+    );
   }
 }

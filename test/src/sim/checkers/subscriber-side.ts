@@ -15,7 +15,10 @@ export class Answers extends Checker {
 
   override accepted(handle: Handle): void {
     const { losses } = handle;
-    this.check(handle.options.text !== REFUSED_PARAMS.text, () => `${handle}: accepted although the provider refuses these params`);
+    this.check(
+      handle.options.text !== REFUSED_PARAMS.text,
+      () => `${handle}: accepted although the provider refuses these params`,
+    );
     this.check(this.answered.get(handle) !== losses, () => `${handle}: accepted twice in one session`);
     this.check(handle.ended === undefined, () => `${handle}: accepted after its end`);
     this.answered.set(handle, losses);
@@ -280,7 +283,10 @@ export class Sequences extends Checker {
     const entry = ledger?.entries[sequence - 1];
     if (ledger === undefined) return;
     const same = entry?.body.s === body.s && entry.body.n === body.n;
-    this.check(same, () => `${handle}: ${sequence} differs from the response that the dispatcher received: ${JSON.stringify(body)}`);
+    this.check(
+      same,
+      () => `${handle}: ${sequence} differs from the response that the dispatcher received: ${JSON.stringify(body)}`,
+    );
   }
 
   private kept(handle: Handle, segment: Segment, sequence: number): void {
@@ -310,7 +316,8 @@ export class Sequences extends Checker {
       this.groups.set(name, taken);
     }
     // Equal subscriptions of one process count as one group member.
-    if (!segment.shared) this.check(!taken.has(sequence), () => `${handle}: ${sequence} was also delivered to another group member`);
+    if (!segment.shared)
+      this.check(!taken.has(sequence), () => `${handle}: ${sequence} was also delivered to another group member`);
     taken.add(sequence);
   }
 
@@ -367,7 +374,10 @@ export class Sequences extends Checker {
     this.check(lost === undefined, () => `${first}: ${lost?.sequence} reached no group member`);
     const missed = segments.reduce((sum, segment) => sum + segment.missed, 0);
     const right = conflates || absent.length <= missed;
-    this.check(right, () => `${first}: ${absent.length} responses reached no group member, but GAPs reported ${missed}`);
+    this.check(
+      right,
+      () => `${first}: ${absent.length} responses reached no group member, but GAPs reported ${missed}`,
+    );
   }
 
   /** Checks that every response was delivered, filtered, conflated or reported in a GAP, exactly once. */

@@ -1,0 +1,97 @@
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { promisify } from 'node:util';
+import { filesUnder, read, root, section, withoutComments } from '../docs/repository.js';
+import { requires } from '../support/requirements.js';
+import { incompatible, reportLines, subjectOf } from './compatibility.js';
+
+const releases = readdirSync(join(root, 'api')).flatMap((name) => /^([0-9a-f]{7,})\.txt$/.exec(name)?.[1] ?? []);
+const exceptions = reportLines('exceptions.txt');
+const mentions = (text: string, name: string) => new RegExp(`\`[^\`\n]*\\b${name}\\b[^\`\n]*\``).test(text);
+
+test('there is an API report for every release', () => {
+  for (const release of ['2d09149', '974b0e0']) assert.ok(releases.includes(release), release);
+});
+
+for (const release of releases) {
+  test(`every declaration of release ${release} still exists and type-checks`, async () => {
+    const allowed = exceptions.filter((line) => line.startsWith(release)).map((line) => line.slice(release.length + 1));
+    const found = [...(await incompatible(reportLines(`${release}.txt`)))];
+    assert.deepEqual(
+      found.filter(([line]) => !allowed.includes(subjectOf(line))).map(([line, error]) => `${line}\n${error}`),
+      [],
+    );
+    assert.deepEqual(
+      allowed.filter((subject) => !found.some(([line]) => subjectOf(line) === subject)),
+      [],
+      'api/exceptions.txt lists declarations that are compatible',
+    );
+  });
+}
+
+test('the compatibility check reports each kind of breaking change', async () => {
+  const broken = [
+    'value dispatcher.removedFunction: () => void',
+    'value dispatcher.Queue: Function',
+    'value dispatcher.runDaemon: () => Promise<void>',
+    'member dispatcher.Daemon#removedMethod: () => void',
+    'member dispatcher.Daemon#file: string',
+    'member dispatcher.Daemon#stop: () => string',
+    'member dispatcher.Dispatcher#kick: (p0: number | string) => boolean',
+    'field dispatcher.DaemonOptions#removedOption?: string',
+    'field dispatcher.DaemonOptions#log?: string',
+    'field dispatcher.DaemonOptions#file: number',
+    'requires dispatcher.DaemonOptions: never',
+    'alias dispatcher.Overflow: "block" | "removed"',
+    'reexport subscriber.RemovedType: dispatcher.Overflow',
+    'reexport subscriber.removedValue: typeof dispatcher.runDaemon',
+  ];
+  const found = await incompatible(['member dispatcher.Dispatcher#kick: (p0: number) => boolean', ...broken]);
+  assert.deepEqual([...found.keys()].sort(), broken.sort());
+});
+
+test('the upgrade notes mention every exception', () => {
+  const notes = section(read('CHANGELOG.md'), '### Upgrade notes');
+  assert.deepEqual(
+    exceptions.filter((line) => !mentions(notes, /\w+$/.exec(line)![0])),
+    [],
+  );
+});
+
+test('api/current.txt matches the built declarations', requires('typescript-5'), async () => {
+  const { stdout } = await promisify(execFile)(process.execPath, ['scripts/api/report.mjs'], { cwd: root });
+  assert.deepEqual(stdout.split('\n'), read('api/current.txt').split(/\r?\n/), 'the public API changed: npm run api');
+});
+
+test('every export is in the manual or is tagged as internal or deprecated', () => {
+  const pages = [
+    ...filesUnder('docs', '.md').filter((path) => !/internals|architecture/.test(path)),
+    'proto/README.md',
+  ];
+  const manual = pages.map(read).join('\n');
+  const report = read('api/current.txt');
+  const tagged = new Set([...report.matchAll(/^# @\w+ (\S+)/gm)].map(([, name]) => name));
+  const exported = new Set(
+    [...report.matchAll(/^(?!#|reexport)\w+ (\w+\.(?:payload\.)?\w+)/gm)].map(([, name]) => name!),
+  );
+  assert.ok(exported.has('subscriber.connect'));
+  assert.deepEqual(
+    [...exported].filter((name) => !tagged.has(name) && !mentions(manual, /\w+$/.exec(name)![0])),
+    [],
+  );
+});
+
+test('packages list their exports by name', () => {
+  const sources = ['proto', 'dispatcher', 'publisher-sdk', 'subscriber-sdk'].flatMap((name) =>
+    filesUnder(`${name}/src`, '.ts'),
+  );
+  // globals.ts exports nothing: the statement only includes its global declarations.
+  const wildcard = /^export (type )?\* from (?!'\.\/globals\.js')/m;
+  assert.deepEqual(
+    sources.filter((path) => wildcard.test(withoutComments(read(path)))),
+    [],
+  );
+});
