@@ -5,20 +5,20 @@ import { NodeCalls } from './rpc/node-calls.js';
 import { type NodeDialling, NodeType } from './rpc/node-session.js';
 import { Tunnels } from './rpc/tunnels.js';
 
-/** All that goes between this node and the others beside live streams. */
+/** Bundles the traffic between nodes other than live streams: remote queues, RPC calls and AMQP tunnels. */
 export class NodeServices {
   readonly queues: RemoteQueues;
   readonly calls: NodeCalls;
   readonly tunnels: Tunnels;
 
-  /** @param homeOf the other node that has the queue with a code */
+  /** @param homeOf Returns the other node that stores the queue with the given code. */
   constructor(dialling: NodeDialling, homeOf: (code: number) => string | undefined) {
     this.queues = new RemoteQueues(dialling, homeOf);
     this.calls = new NodeCalls(dialling);
     this.tunnels = new Tunnels(dialling);
   }
 
-  /** Handles messages of another node that have a `NodeType`. */
+  /** Handles a run of RPC or tunnel messages from another node. */
   receive({ session }: Peer, batch: Uint8Array, start: number, end: number): void {
     for (let at = start; at < end; at += readU32(batch, at)) {
       const message = batch.subarray(at, at + readU32(batch, at));
@@ -27,14 +27,14 @@ export class NodeServices {
     }
   }
 
-  /** A peer takes more than before, or nothing. */
+  /** Called when the credit or liveness of a peer changes. */
   wake(peer: Peer): void {
     this.queues.wake(peer);
     this.calls.wake(peer.session);
     this.tunnels.wake(peer.session);
   }
 
-  /** @param lost the peer has not said BYE */
+  /** @param lost True if the session ended without BYE. */
   closed(peer: Peer, lost: boolean): void {
     this.queues.closed(peer, lost);
     this.tunnels.closed(peer.session);

@@ -1,107 +1,107 @@
-/** What a node says of itself to the others. It ends unless it is renewed. */
+/** The record that a node publishes to announce its cluster membership. A lease expires unless it is renewed. */
 export interface Lease {
   readonly node: string;
-  /** Another one whenever the node begins anew, as it has nothing of what it had before. */
+  /** Random ID that changes whenever the node rejoins. A new incarnation holds none of the node's earlier streams. */
   readonly incarnation: string;
-  /** How long it holds without a renewal, ms. */
+  /** Time after which the lease expires unless renewed, in ms. */
   readonly duration: number;
-  /** Revision up to which the node has acted on the leases of all: what they took from it, it has let go. */
+  /** Lease store revision up to which the node has released the streams that it no longer owns. */
   readonly acted: number;
-  /** Counts changes of members. Sequences of an owner begin with it. */
+  /** Counter of membership changes. A new stream owner uses the term as the high part of its sequence numbers. */
   readonly term: number;
-  /** Names the history that sequences of the whole cluster belong to (`CommonHistory`). */
+  /** Cluster-wide ID that prefixes all stream epochs. See `HistoryId`. */
   readonly history: string;
-  /** How much it takes of what would be its own, in eighths: a node that joins takes more and more, one that leaves nothing. */
+  /** Portion of its streams that the node accepts, in eighths. Ramps up after joining and is 0 while leaving. */
   readonly share: number;
-  /** Service codes for which it has providers, as pairs of first and last, in ascending order. */
+  /** Service codes for which the node has providers, as ascending pairs of first and last code. */
   readonly codes: readonly number[];
-  /** Those of them whose providers it does not hear at the moment, in the same form. */
+  /** The ranges in `codes` whose providers are currently unreachable. */
   readonly silent: readonly number[];
-  /** Where other nodes reach it, the best address first. */
+  /** Addresses at which other nodes can connect to the node, in order of preference. */
   readonly addresses: readonly string[];
-  /** Token that another node shows it: whoever reads leases is a node. */
+  /** Token that other nodes present to authenticate. Read access to the leases therefore grants node privileges. */
   readonly key: string;
-  /** Identifies the forwarding table, which should be the same everywhere. */
+  /** Fingerprint of the forwarding table, which should be the same on all nodes. */
   readonly table: string;
   readonly version: string;
 }
 
-/** Who hears of leases. All calls are synchronous. */
+/** Receives events from the lease store. All callbacks are synchronous. */
 export interface MemberEvents {
   /**
-   * A lease was written, or removed (undefined). They come in the order of their revisions, own ones included, and none is
-   * left out.
+   * Called when a lease is written, or removed (`lease` is undefined). Every change is reported in revision order,
+   * including this node's own writes.
    */
   onLease(node: string, revision: number, lease: Lease | undefined): void;
-  /** All that there is of leases has been told: now at first, and again after `onReset`. */
+  /** Called when all existing leases have been reported, at startup and again after `onReset`. */
   onComplete(): void;
-  /** Some may have been left out. All are told again. */
+  /** Called when lease changes may have been missed. The store then reports all leases again. */
   onReset(): void;
-  /** The leases are out of reach, and no renewal gets through. */
+  /** Called when the lease store becomes unreachable, so that leases cannot be renewed. */
   onDisconnected(): void;
   onConnected(): void;
-  /** The node is not connected to where leases are kept. Told again and again while that is so. */
+  /** Called repeatedly while another node is disconnected from the lease store. */
   onAbsent(node: string): void;
 }
 
-/** Where the nodes of a cluster keep their leases: one list, one order of changes. */
+/** Shared storage for the leases of all nodes. Every node sees lease changes in the same order. */
 export interface LeaseStore {
-  /** Begins to tell what there is. It goes on trying for as long as it is not closed. */
+  /** Starts reporting leases to `events`. Retries after failures until the store is closed. */
   open(events: MemberEvents): void;
   /**
-   * Writes the lease of this node, if its newest revision is still `previous`; 0: it has none. Resolves with the new revision.
-   * Rejects if the revision is another one, or nobody answered.
+   * Writes this node's lease if its current revision is `previous` (0 for no lease), and resolves with the new
+   * revision. Rejects on a revision conflict or timeout.
    */
   write(lease: Lease, previous: number): Promise<number>;
-  /** Removes a lease if its newest revision is still this one. Resolves in any case: `onLease` tells whether it did. */
+  /** Removes a lease if its current revision is `revision`. Never rejects: `onLease` reports a successful removal. */
   remove(node: string, revision: number): Promise<void>;
   close(): Promise<void>;
 }
 
-/** What a dispatcher needs to be a node of a cluster. */
+/** Settings that make a dispatcher a cluster node. */
 export interface ClusterOptions {
   readonly node: string;
-  /** Of this dispatcher, for operators. */
+  /** Version of this dispatcher, shown in the admin views. */
   readonly version: string;
   readonly members: LeaseStore;
-  /** Further addresses at which the dispatcher listens, for other nodes alone. */
+  /** Additional listen addresses, used only by other nodes. */
   readonly listen: readonly string[];
-  /** Where other nodes reach it, the best address first. */
+  /** Addresses at which other nodes can connect to this node, in order of preference. */
   readonly addresses: readonly string[];
-  /** How long a lease holds without a renewal, ms. */
+  /** Time after which a lease expires unless renewed, in ms. */
   readonly lease: number;
-  /** After so long without a connection to where leases are kept a node is given up, ms. */
+  /** Time after which a node that is disconnected from the lease store is evicted, in ms. */
   readonly grace: number;
-  /** What it owns while it cannot renew its lease: everything, or nothing. */
+  /** Whether the node keeps serving its streams or releases them while it cannot renew its lease. */
   readonly alone: 'keep' | 'stop';
 }
 
-/** Where another node is dialled, and what it is shown. */
+/** The address and token for connecting to another node. */
 export interface NodeRoute {
   readonly address: string;
   readonly token: string;
 }
 
-/** A node as operators see it. */
+/** The state of a cluster node as shown in the admin views. */
 export interface NodeState {
   readonly node: string;
   readonly self: boolean;
   /**
-   * `joining`: it owns nothing yet. `alone`: it cannot renew its lease. `unreachable`: a member, and there is no session with it.
-   * `left` and `lost`: a member no more, with and without a hand-over.
+   * A `joining` node owns no streams yet, and an `alone` node cannot renew its lease. An `unreachable` node is a member
+   * that has no session with this node. A former member has `left` after a handover, or was `lost` without one.
    */
   readonly state: 'up' | 'joining' | 'leaving' | 'alone' | 'unreachable' | 'left' | 'lost';
-  /** Since when this node knows it, or it is gone, by the clock, ms. */
+  /** Time at which the node was first seen or, for a former member, at which it departed, in ms. */
   readonly since: number;
   readonly version: string;
-  /** How much it takes of what would be its own, 0 to 1: a node that joins takes more and more. */
+  /** Portion of its streams that the node accepts, from 0 to 1. Ramps up after the node joins. */
   readonly share: number;
-  /** Address of the session with it; empty: none, or it is this node. */
+  /** Address used for the session with the node. Empty if there is no session, and for the local node. */
   readonly address: string;
-  /** Requests for which this node asks it; for this node itself: those that it asks providers for. */
+  /** Number of upstream subscriptions at the node. For the local node, the number at providers. */
   readonly upstreams: number;
-  /** It has not let go yet what the newest change takes from it. */
+  /** Whether the node has yet to release the streams that it lost in the latest membership change. */
   readonly behind: boolean;
-  /** Its forwarding table is another one. */
+  /** Whether the node's forwarding table differs from the local table. */
   readonly differs: boolean;
 }

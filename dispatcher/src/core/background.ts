@@ -1,29 +1,31 @@
 import type { Clock, Resumable, SessionContext } from '@trunkline/proto';
 
-/** What all of it together gets of the thread between two pauses, ms. */
+/** Total time budget for background work between two pauses, in ms. */
 export const BACKGROUND_TURN = 0.2;
-/** A turn is taken in slices of so long, ms. Looking must not disturb what is looked at: live data waits for no more than one. */
+/** Length of one slice of background work, in ms. Live messages are delayed by at most one slice. */
 export const BACKGROUND_SLICE = 0.025;
-/** Pause behind it in which others have the thread, ms: a timer of the event loop takes no less. */
+/** Pause between two rounds of background work, in ms. This is the minimum delay of an event-loop timer. */
 const PAUSE = 1;
-/** What a pause takes beyond this, ms, is the time of others: late timers and collections of garbage stay below it. */
+/**
+ * Pause length that timer jitter and garbage collection can explain, in ms. A longer pause indicates foreground load.
+ */
 const LONGEST_PAUSE = 5;
-/** After others have kept the thread for long, a slice has this part of their time, up to a bound in ms. */
+/** Under foreground load, a background slice grows to this fraction of the time it waited, up to a maximum. */
 const SHARE = BACKGROUND_TURN / PAUSE;
 export const LONGEST_SLICE = 8;
-/** Most items between two looks at the clock, and how long they take, ms. */
+/** Maximum number of items processed between two clock reads. `STRIDE_TIME` is the target interval, in ms. */
 const MAX_STRIDE = 64;
 const STRIDE_TIME = 0.012;
 
-/** What is done for every item of one list. */
+/** A resumable iteration that runs a callback for each item of a list. */
 class BackgroundWork<Item> implements Resumable {
-  /** Items between two looks at the clock. */
+  /** Number of items processed between two clock reads. */
   private stride = 1;
 
   constructor(
     private readonly clock: Clock,
     private readonly items: Iterator<Item>,
-    /** Returns true to end early. */
+    /** Called for each item. Returns true to stop the iteration. */
     private readonly each: (item: Item) => boolean | undefined,
     private readonly resolve: () => void,
     private readonly reject: (error: unknown) => void,
@@ -58,25 +60,24 @@ class BackgroundWork<Item> implements Resumable {
 }
 
 /**
- * Long work whose last millisecond nobody waits for, such as lists for operators. However much there is of it, it takes short
- * turns beside everything else that the dispatcher does, at most a sixth of the time. It gets that where all else takes long
- * turns, too: a dispatcher under full load is the one that operators ask.
+ * Scheduler for low-priority work, such as building lists for admin views. The work runs in short time slices and uses
+ * at most a sixth of the CPU time. It also gets that share under full load, when operators need the views most.
  */
 export class Background implements Resumable {
   private readonly works = new Set<Resumable>();
-  /** What is left of the turn, ms, and when the next one may begin. */
+  /** Remaining time budget of the current round, in ms. The next round may start at `pausedUntil`. */
   private left = 0;
   private pausedUntil = 0;
-  /** A slice runs, or is about to. */
+  /** Whether a time slice is running or scheduled. */
   private slicing = false;
-  /** Since when others keep the work from its next slice. */
+  /** Time since which background work has been waiting for its next slice, in ms. */
   private waitingSince = 0;
 
   constructor(private readonly context: SessionContext) {}
 
   /**
-   * Calls `each` for every item, the first ones at once if there is time. `each` returns true to end early.
-   * @returns rejects with what the items or `each` throw
+   * Calls `each` for every item, starting synchronously if time budget remains. `each` returns true to stop early. The
+   * promise rejects if the iterator or the callback throws.
    */
   each<Item>(items: Iterator<Item>, each: (item: Item) => boolean | undefined): Promise<void> {
     const { clock, turns } = this.context;
@@ -117,7 +118,7 @@ export class Background implements Resumable {
     const until = began + Math.min(LONGEST_SLICE, Math.max(BACKGROUND_SLICE, (began - this.waitingSince) * SHARE));
     this.slicing = true;
     for (const work of this.works) {
-      // what is not done stands behind what had no slice yet
+      // Round-robin: move unfinished work to the end of the set.
       this.works.delete(work);
       if (work.resume(until)) this.works.add(work);
       if (clock.now() >= until) break;

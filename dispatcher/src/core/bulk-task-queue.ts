@@ -6,24 +6,24 @@ interface MassEvent {
 }
 
 /**
- * What happens to very many streams or subscribers at once: a provider leaves, a session ends, the table changes. It
- * happens at once as far as `LONGEST_TURN` allows, and the rest goes on in later turns (`Turns`). The events keep their
- * order; requests, responses and timers come in between, so each of them has to cope with what is half done.
+ * Runs operations on many streams or subscribers in time slices, for example after a provider disconnects or a reload.
+ * A task starts synchronously and continues in later event-loop iterations if it exceeds the time slice. Tasks run in
+ * order, but requests, responses and timers interleave with them and must tolerate partly applied tasks.
  */
 export class BulkTaskQueue implements Resumable, Flushable {
   private readonly waiting = new Fifo<MassEvent>();
   private working = false;
-  /** When the time of the running step is over, ms: all events of a step share it. 0 before the first one. */
+  /** Deadline shared by all tasks started in the current event-loop iteration, in ms. 0 before the first task. */
   private until = 0;
 
   constructor(private readonly context: SessionContext) {}
 
-  /** Whether something is half done. */
+  /** Whether unfinished tasks are waiting for a later time slice. */
   get behind(): boolean {
     return this.waiting.size > 0 && !this.working;
   }
 
-  /** Calls `run` for each item. The items are read as it goes on, so they may change until their turn comes. */
+  /** Calls `run` for each item. The iterator is consumed lazily, so the collection may change in the meantime. */
   each<Item>(items: Iterator<Item>, run: (item: Item) => void): void {
     this.waiting.push({ items, run });
     if (this.working || this.waiting.size > 1) return;
@@ -35,17 +35,17 @@ export class BulkTaskQueue implements Resumable, Flushable {
     if (this.resume(this.until)) turns.add(this);
   }
 
-  /** Calls `run` when all events before it are done with. */
+  /** Calls `run` after all earlier tasks have finished. */
   after(run: () => void): void {
     this.each([undefined].values(), run);
   }
 
-  /** Resolves when all events so far are done with. */
+  /** Resolves when all tasks queued so far have finished. */
   settled(): Promise<void> {
     return new Promise((resolve) => this.after(resolve));
   }
 
-  /** The step is over. */
+  /** Resets the time budget at the end of the event-loop iteration. */
   flush(): void {
     this.until = 0;
   }
@@ -56,14 +56,14 @@ export class BulkTaskQueue implements Resumable, Flushable {
   }
 
   /**
-   * Goes on at once until `enough`, however long that takes. For what must not be half done: what is gone must not count
-   * against a bound, and a stop leaves nothing behind.
+   * Runs pending tasks synchronously, without a time limit, until `enough` returns true. Used at shutdown, and to
+   * finish cleanup before a limit is enforced.
    */
   runUntil(enough: () => boolean): void {
     if (this.behind && this.work(enough)) this.context.turns.remove(this);
   }
 
-  /** Returns whether everything is done. */
+  /** Runs tasks until `enough` returns true. Returns true if no task remains. */
   private work(enough: () => boolean): boolean {
     this.working = true;
     try {
@@ -77,7 +77,7 @@ export class BulkTaskQueue implements Resumable, Flushable {
     return this.waiting.size === 0;
   }
 
-  /** Returns whether the event is done with. A fault concerns one item only. */
+  /** Processes one item and returns true if the task has finished. An exception affects only the current item. */
   private next({ items, run }: MassEvent): boolean {
     const { done, value } = items.next();
     if (done) return true;

@@ -6,67 +6,69 @@ import { BulkTaskQueue } from './bulk-task-queue.js';
 import { Limits } from './limits.js';
 import { LineTable } from './lines.js';
 
-/** Failures of one kind of handler are logged at most once in this time, ms. */
+/** Minimum interval between log messages about failures of the same kind of handler, in ms. */
 const HANDLER_LOG_PAUSE = 1000;
-/** Smaller arrays are zeroed, as that costs less than asking for memory that is not. Bytes. */
+/** Minimum size for allocating uninitialized memory, in bytes. Smaller arrays are faster to allocate zero-filled. */
 const MIN_UNZEROED = 4096;
 
-/** Totals since the start of the process, for the admin views. */
+/** Counters since process start, shown in the admin views. */
 export class Counters {
   requests = 0;
   refusals = 0;
   accepted = 0;
   resends = 0;
   probes = 0;
-  /** Requests that a provider left without an answer for so long that they do not count in its request window any more. */
+  /** Requests that stayed unanswered for so long that they were removed from the provider's request window. */
   hanging = 0;
-  /** Responses of upstream subscriptions that are not current any more. */
+  /** Responses dropped because their upstream subscription had already ended. */
   outdated = 0;
-  /** Messages whose line id belongs to no stream. */
+  /** Messages whose line ID matches no stream. */
   unknownLine = 0;
   filterErrors = 0;
   handlerErrors = 0;
-  /** Responses of recorded services that the queue refused. */
+  /** Responses of recorded services that the target queue rejected. */
   unrecorded = 0;
-  /** Faults of the dispatcher itself. Each ended at most one session. */
+  /** Internal errors of the dispatcher. Each error closes at most one session. */
   faults = 0;
-  /** Responses that were left out for slow subscribers. A GAP notifies each as soon as it takes something again. */
+  /** Responses dropped for slow subscribers. Each subscriber receives a GAP when it resumes reading. */
   gaps = 0;
-  /** Responses that were replaced by newer ones of the same key. */
+  /** Responses replaced by a newer response with the same key before delivery. */
   conflated = 0;
-  /** Kept keys that had to make way for others. */
+  /** Retained keys evicted because a stream exceeded its retention limit. */
   forgottenKeys = 0;
-  /** Lines of the log that nobody took in time. */
+  /** Log lines dropped because the log's reader was too slow. */
   droppedLogLines = 0;
 }
 
-/** What every room of the dispatcher shares: the injected ports, and the tables that span all services. */
+/**
+ * State shared by all dispatcher modules: the injected clock and timers, the counters, and the cross-service tables.
+ */
 export class Core implements Flushable {
   readonly counters = new Counters();
-  /** Sessions that ended, by the code of the reason. */
+  /** Number of closed sessions, by the error code of the close reason. */
   readonly endedSessions = new Map<string, number>();
   readonly lines = new LineTable<object>();
   readonly filters: FilterCompiler;
   readonly limits: Limits;
   readonly massEvents: BulkTaskQueue;
   readonly background: Background;
-  /** Set during a stop: nothing is sent to providers any more. */
+  /** True during shutdown, when no more requests are sent to providers. */
   stopping = false;
-  /** When a subscriber or consumer last lost something, by the clock. Undefined: nobody has. */
+  /** Time of the last message loss for any subscriber or consumer, in ms. Undefined if nothing has been lost. */
   lostAt: number | undefined = undefined;
-  /** The epoch that is asked for. Its first 8 bytes are random and identify this process. */
+  /** Reusable buffer returned by `epoch`. The first 8 bytes are random and identify this process. */
   private readonly scratch = new Uint8Array(12);
   private generations = 0;
   private births = 0;
-  /** -1: not asked for in this step. */
+  /** Cached result of `roughNow` for the current event-loop iteration, or -1. */
   private stepTime = -1;
-  /** When a failure of each kind of handler was last logged. */
+  /** Time of the last logged failure for each kind of handler, in ms. */
   private readonly handlerLogged = new Map<string, number>();
 
   constructor(
     readonly context: SessionContext,
     readonly log: Log,
-    /** Bound of the outbox of a session, bytes. */
+    /** Size limit of each session's outbox, in bytes. */
     readonly outboxBytes: number,
     readonly audit = new AuditTrail(() => 0),
   ) {
@@ -77,7 +79,7 @@ export class Core implements Flushable {
     this.filters = new FilterCompiler({ onEvaluationError: () => this.counters.filterErrors++ });
   }
 
-  /** Returns memory whose bytes may have any value. */
+  /** Allocates a buffer that may be uninitialized. */
   allocate(bytes: number): Uint8Array {
     if (bytes < MIN_UNZEROED) return new Uint8Array(bytes);
     return this.context.allocate?.(bytes) ?? new Uint8Array(bytes);
@@ -87,7 +89,7 @@ export class Core implements Flushable {
     return this.context.clock.now();
   }
 
-  /** The time in whole milliseconds, read once a step: for what happens to thousands of streams in one. */
+  /** Returns the time in whole ms, cached per event-loop iteration so that bulk operations avoid clock reads. */
   roughNow(): number {
     if (this.stepTime < 0) {
       this.stepTime = Math.floor(this.now());
@@ -100,21 +102,21 @@ export class Core implements Flushable {
     this.stepTime = -1;
   }
 
-  /** Generations grow over all streams, so a stream that was closed and opened again never has an old generation. */
+  /** Returns the next generation number. The counter is global, so a reopened stream never reuses a generation. */
   nextGeneration(): number {
     this.generations = this.generations === 0xffffffff ? 1 : this.generations + 1;
     return this.generations;
   }
 
-  /** Numbers the streams, for `epoch`. */
+  /** Returns the next stream serial number, which becomes part of the stream's epoch. */
   nextBirth(): number {
     this.births = (this.births + 1) >>> 0;
     return this.births;
   }
 
   /**
-   * Identifies one history of one stream by the process and by the stream's `birth`, as a stream may be closed and opened
-   * again. The bytes are valid until the next call.
+   * Returns a stream's epoch: the process ID followed by the stream's serial number, so a reopened stream has a new
+   * epoch. The bytes are valid until the next call.
    */
   epoch(birth: number): Uint8Array {
     const { scratch } = this;
@@ -123,16 +125,16 @@ export class Core implements Flushable {
   }
 
   /**
-   * Ends a session that fell behind, at the end of the step. A member that left its lane during a delivery would make the
-   * lane skip another member.
+   * Disconnects a slow subscriber at the end of the event-loop iteration. Removing a lane member during delivery would
+   * make the lane skip another member.
    */
   disconnect(session: Pick<Session, 'close'>): void {
     this.context.flusher.add({ flush: () => session.close('SLOW_CONSUMER', '', true) });
   }
 
   /**
-   * Runs code of a configured module. An exception, or the rejection of a promise that it returns, is counted and logged,
-   * and does not reach the caller.
+   * Runs code from a user-supplied module. Exceptions and promise rejections are counted and logged instead of reaching
+   * the caller.
    */
   guard<T>(what: string, run: () => T, fallback: T): T {
     try {
@@ -145,7 +147,7 @@ export class Core implements Flushable {
     }
   }
 
-  /** A handler may fail with every message: each is counted, and one in `HANDLER_LOG_PAUSE` is logged. */
+  /** Counts a handler failure. Logging is rate limited, because a handler may fail for every message. */
   private handlerFailed(what: string, error: unknown): void {
     this.counters.handlerErrors++;
     const now = this.now();

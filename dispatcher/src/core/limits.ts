@@ -2,7 +2,7 @@ import { type Clock, type Log, TrunklineError } from '@trunkline/proto';
 import type { AuditSubject, AuditTrail } from '../access/audit.js';
 import { type ClientQuota, ClientQuotas, type RateLimits } from '../access/rate-limits.js';
 
-/** What there can be too much of. */
+/** Names of the per-client limits. */
 export const limitNames = ['sessions', 'requests', 'subscriptions', 'filters'] as const;
 export type LimitName = (typeof limitNames)[number];
 
@@ -10,13 +10,13 @@ const UNLIMITED: RateLimits = {
   sessionsPerSecond: Number.POSITIVE_INFINITY,
   requestsPerSecond: Number.POSITIVE_INFINITY,
 };
-/** Between two entries of the log about one limit, ms: whoever is refused may ask again at once. */
+/** Minimum interval between log messages about the same limit, in ms. Rejected clients may retry immediately. */
 const TELL_AFTER = 1000;
 
-/** Limits against peers that ask for too much. What is refused is counted, and told once in a while. */
+/** Enforces per-client rate limits, and counts and logs the rejections for all per-client limits. */
 export class Limits {
   rates: RateLimits = UNLIMITED;
-  /** How often each was reached since the start. */
+  /** Number of rejections per limit since process start. */
   readonly reached: Record<LimitName, number> = { sessions: 0, requests: 0, subscriptions: 0, filters: 0 };
   private readonly visitors = new ClientQuotas();
   private readonly notified = new Map<LimitName, number>();
@@ -27,7 +27,7 @@ export class Limits {
     private readonly audit: AuditTrail,
   ) {}
 
-  /** Whose sessions and requests are counted together: all from one address, and all with one name. An empty text is nobody. */
+  /** Returns the rate limit quotas for a client's address and authenticated name. An empty string has no quota. */
   whoIs(address: string, name: string): ClientQuota[] {
     const now = this.clock.now();
     return [
@@ -36,7 +36,7 @@ export class Limits {
     ];
   }
 
-  /** Counts one more of them. Returns why it is refused, if it is. */
+  /** Charges one session or request to the quotas. Returns an error if a rate limit is exceeded. */
   count(
     what: 'sessions' | 'requests',
     visitors: readonly ClientQuota[],
@@ -46,19 +46,19 @@ export class Limits {
     const now = this.clock.now();
     for (const visitor of visitors) {
       if (visitor[what].take(max, now)) continue;
-      return this.exceeded(what, by.subject, `more than ${max} ${what} a second of one ${visitor.what}`);
+      return this.exceeded(what, by.subject, `more than ${max} ${what} per second from one ${visitor.what}`);
     }
     return undefined;
   }
 
-  /** Counts and tells that a limit was reached. Returns the refusal. */
+  /** Counts and logs a rejection, and returns the LIMIT_EXCEEDED error for the client. */
   exceeded(limit: LimitName, subject: AuditSubject, message: string): TrunklineError {
     this.reached[limit]++;
     const now = this.clock.now();
     if (now - (this.notified.get(limit) ?? Number.NEGATIVE_INFINITY) >= TELL_AFTER) {
       this.notified.set(limit, now);
       const { session, name, address } = subject;
-      this.log.warn({ limit, session, name, address, refused: this.reached[limit] }, `a limit is reached: ${message}`);
+      this.log.warn({ limit, session, name, address, refused: this.reached[limit] }, `limit exceeded: ${message}`);
       this.audit.note(subject, 'limit', limit, 'LIMIT_EXCEEDED');
     }
     return new TrunklineError('LIMIT_EXCEEDED', message, { retryable: true });

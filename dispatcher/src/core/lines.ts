@@ -1,29 +1,29 @@
 const SLOT_BITS = 24;
 const SLOT_MASK = 2 ** SLOT_BITS - 1;
-/** A slot is used again only while more than so many are free, so that late messages rarely meet a new owner. */
+/** Slots are reused only while more than this many are free, so a delayed message rarely hits a reused slot. */
 const MIN_FREE = 64;
-/** The taken part of the list of free slots is cut off when it has so many places. */
+/** The free list is compacted once this many of its entries have been consumed. */
 const CUT_FROM = 1024;
 
-/** A number that no other line in use has, and that is not much greater than their count. */
+/** Returns the slot of a line ID: a small integer that is unique among the IDs in use. */
 export function slotOf(line: number): number {
   return line & SLOT_MASK;
 }
 
 /**
- * Line ids and their owners. An id consists of a slot and a count of the slot's earlier uses, so that a late message for
- * a line that was released does not reach the slot's next owner.
+ * Allocates line IDs and maps them to their owners. An ID combines a slot with the slot's reuse count, so a delayed
+ * message for a released ID does not reach the slot's next owner.
  */
 export class LineTable<T> {
   private readonly items: (T | undefined)[] = [undefined];
-  /** How often each slot was used. The array grows by doubling. */
+  /** Reuse count of each slot. The array doubles in size when full. */
   private uses = new Uint8Array(1024);
-  /** Free slots, the one that was released first in front. Those before `firstFree` are in use again. */
+  /** Free slots in release order. Entries before `firstFree` have been reused. */
   private free: number[] = [];
   private firstFree = 0;
   size = 0;
 
-  /** Returns a new id, which is never 0. At most 2^24-1 ids are in use at a time. */
+  /** Returns a new line ID, which is never 0. At most 2^24-1 IDs can be in use at once. */
   allocate(item: T): number {
     const reuse = this.free.length - this.firstFree > MIN_FREE || this.items.length > SLOT_MASK;
     const slot = reuse ? this.takeFree() : this.items.length;
@@ -39,7 +39,7 @@ export class LineTable<T> {
     this.uses = uses;
   }
 
-  /** Takes the first free slot without `shift`, which would move all others. */
+  /** Takes the oldest free slot. Avoids `Array.shift`, which would move all other entries. */
   private takeFree(): number {
     const slot = this.free[this.firstFree++]!;
     if (this.firstFree >= CUT_FROM && this.firstFree * 2 >= this.free.length) {
@@ -49,7 +49,7 @@ export class LineTable<T> {
     return slot;
   }
 
-  /** Returns an id that has no owner and is not used again soon. */
+  /** Returns a line ID that has no owner and will not be reused soon. */
   reserve(): number {
     const line = this.allocate(undefined as T);
     this.freeSlot(slotOf(line));

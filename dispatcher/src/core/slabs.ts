@@ -1,9 +1,9 @@
-/** Gives memory whose bytes may have any value. */
+/** Allocates buffers that may be uninitialized. */
 export interface Allocator {
   allocate(bytes: number): Uint8Array;
 }
 
-/** A buffer for several runs of responses, one behind the other. */
+/** A reference-counted buffer that holds several runs of responses. */
 export class Slab {
   used = 0;
   private waiting = 0;
@@ -23,22 +23,22 @@ export class Slab {
 }
 
 /**
- * Buffers for responses that wait for a stalled subscriber and will most likely be dropped. The same buffers are used
- * again and again: if the responses stayed in the batches that brought them, each batch would grow old before it is
- * garbage, and V8 would mark the whole heap several times a second to collect them, which costs 15 ns of each delivery to the others (docs/architecture.md, Written for speed).
+ * Pool of reusable buffers for responses that wait for a stalled subscriber and will probably be dropped. Without the
+ * pool, the received batches would survive into V8's old generation and trigger several full collections per second,
+ * adding 15 ns to every delivery to other subscribers.
  */
 export class Slabs {
   private current: Slab | undefined = undefined;
-  /** Slabs without responses. There are never more than were in use at a time. */
+  /** Empty slabs. The pool never grows beyond the peak number of slabs in use. */
   private readonly spare: Slab[] = [];
 
   constructor(
     private readonly memory: Allocator,
-    /** Bytes of a slab. A slab for a larger run is larger. */
+    /** Default size of a slab, in bytes. A run that does not fit gets a larger slab. */
     private readonly size: number,
   ) {}
 
-  /** Returns a slab with at least so many bytes behind `used`. */
+  /** Returns a slab with at least `bytes` of free space. */
   take(bytes: number): Slab {
     const { current } = this;
     if (current !== undefined && bytes <= current.bytes.length - current.used) return current;
@@ -48,7 +48,7 @@ export class Slabs {
     return this.current;
   }
 
-  /** Called by a slab whose last response left it. */
+  /** Returns a slab to the pool after its last response has been removed. */
   free(slab: Slab): void {
     slab.used = 0;
     if (slab !== this.current) this.spare.push(slab);

@@ -1,13 +1,13 @@
 /**
- * Longest text that is a key of a `Map`. V8 hashes a text of more than 16,383 characters by its length alone, so a `Map`
- * compares all long texts of one length one by one.
+ * Maximum length of a string used directly as a `Map` key. V8 hashes strings above 16,383 characters by length only, so
+ * long keys of equal length would all collide.
  */
 const HASHED = 16_000;
 
-/** A map with keys of any length. Long keys are looked up piece by piece, which is fast even if very many are long. */
+/** A map with string keys of any length. Long keys are split into segments to avoid hash collisions in V8. */
 export class TextMap<T extends object> {
   private readonly short = new Map<string, T>();
-  /** Maps for the rest of long keys, by their first piece. */
+  /** Nested maps for long keys, indexed by the first segment of the key. */
   private long: Map<string, TextMap<T>> | undefined = undefined;
   private longSize = 0;
 
@@ -52,7 +52,7 @@ export class TextMap<T extends object> {
   }
 
   values(): IterableIterator<T> {
-    // nearly always: a generator around it would take three times as long
+    // Fast path for the usual case without long keys. Iterating through a generator takes three times as long.
     return this.long === undefined ? this.short.values() : this.allValues();
   }
 

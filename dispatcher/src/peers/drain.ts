@@ -2,11 +2,11 @@ import { Timer, type TimerOwner } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 import type { Peer } from './peer.js';
 
-/** Pause between two looks at what is under way, ms. */
+/** Interval for polling whether work is still in flight, in ms. */
 const LOOK_AFTER = 10;
-/** The last part of the time is for what providers have sent, whether or not they still owe answers. */
+/** Final fraction of the drain timeout, in which providers get BYE even if they have unanswered requests. */
 const LAST_PART = 0.1;
-/** A subscriber that takes nothing more for so long, ms, has all that was sent to it and is busy with that. */
+/** A subscriber whose credit has not changed for this long is assumed to have received everything sent, in ms. */
 const SETTLED_AFTER = 1000;
 
 interface SeenCredit {
@@ -15,29 +15,29 @@ interface SeenCredit {
 }
 
 /**
- * Lets a dispatcher that stops finish what is under way, for `limit` ms at most. A provider is told BYE before the subscribers, once
- * it owes no answer: what it has sent by then still reaches them. Providers that subscribe, too, come last, as they make
- * their responses from those of others.
+ * Waits up to `limit` ms for in-flight work during graceful shutdown. Each provider gets BYE once it has answered all
+ * requests, and before the subscribers, so its last responses are still delivered. Providers that also subscribe get
+ * BYE after the other providers, because their responses may depend on other streams.
  */
 export class Drain implements TimerOwner {
   private readonly end: number;
   private readonly timer = new Timer(this);
   private readonly seen = new Map<Peer, SeenCredit>();
   private resolve: () => void = () => {};
-  /** Number of sessions that should have got more than they did, and how much. */
+  /** Number of sessions that were closed with undelivered data, and the total size of that data. */
   readonly undelivered = { sessions: 0, bytes: 0 };
 
   constructor(
     private readonly core: Core,
     private readonly peers: ReadonlyMap<number, Peer>,
     private readonly limit: number,
-    /** Whether consumers have messages that they have not acknowledged. */
+    /** Returns true while consumers have unacknowledged messages. */
     private readonly inFlight: () => boolean,
   ) {
     this.end = core.now() + limit;
   }
 
-  /** Resolves when nothing is under way, or the time is over. */
+  /** Resolves when no work is in flight or the drain timeout has expired. */
   async done(): Promise<void> {
     await new Promise<void>((resolve) => {
       this.resolve = resolve;
@@ -46,10 +46,10 @@ export class Drain implements TimerOwner {
     for (const peer of this.peers.values()) this.count(peer);
   }
 
-  /** To be called for each session that was told BYE and has ended, or is about to. */
+  /** Adds a closing session's undelivered bytes to the totals. Call once per session. */
   count(peer: Peer): void {
     const { outbox, waitingBytes, session, requests } = peer;
-    // what the system has taken, and the peer has not, may end with the connection
+    // Bytes still in the socket buffers may be lost when the connection closes.
     const taking = requests.size > 0 && session.state === 'open' && this.isTaking(peer, this.core.now());
     const sent = Math.max(session.link.unsent ?? 0, taking ? session.outstanding : 0);
     const bytes = waitingBytes + outbox.lateBytes + sent;
@@ -72,7 +72,7 @@ export class Drain implements TimerOwner {
     return busy || this.inFlight();
   }
 
-  /** Says BYE to providers that owe nothing. Returns whether some are not done. */
+  /** Sends BYE to providers that have answered all requests. Returns true if any provider has yet to disconnect. */
   private dismiss(late: boolean, subscribing: boolean): boolean {
     let busy = false;
     for (const peer of this.peers.values()) {
@@ -86,14 +86,14 @@ export class Drain implements TimerOwner {
     return busy;
   }
 
-  /** Whether something is on its way to the peer, or from it. */
+  /** Whether any data is in flight to or from the peer. */
   private isUnderWay(peer: Peer, now: number): boolean {
     const { session } = peer;
     if (session.state !== 'open') return session.behind;
     return peer.waiting || session.behind || (session.link.unsent ?? 0) > 0 || this.isTaking(peer, now);
   }
 
-  /** Whether the peer is not done with what it was sent, and may not have all of it. */
+  /** Whether the peer is still reading data that was sent to it, judging by the credit that it returns. */
   private isTaking(peer: Peer, now: number): boolean {
     const { session } = peer;
     if (!session.hasBacklog || session.busy) return false;

@@ -1,12 +1,12 @@
 import { MAX_DELAY, type Session, Timer, type TimerOwner } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 
-/** Ends a session when the token that it showed expires. The peer may come back with a fresh one and resume. */
+/** Closes a session when its token expires. The client can reconnect with a new token and resume. */
 export class Expiry implements TimerOwner {
   private readonly timer = new Timer(this);
   private readonly end: number;
 
-  /** @param after ms from now on */
+  /** @param after Time until the token expires, in ms. */
   constructor(
     private readonly session: Session,
     private readonly core: Core,
@@ -22,7 +22,7 @@ export class Expiry implements TimerOwner {
 
   onTimer(): void {
     if (this.core.now() < this.end) this.wait();
-    // one that was told to go gets nothing more, and what it has sent by then counts
+    // Leave a session that already got BYE open, so that its last messages are still processed.
     else if (this.session.state === 'open') this.session.close('UNAUTHENTICATED', 'the token has expired', true);
   }
 

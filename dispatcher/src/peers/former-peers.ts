@@ -2,29 +2,29 @@ import { paramsKey, Timer, type TimerOwner } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 import type { Peer } from './peer.js';
 
-/** A lost session is remembered so long, ms. */
+/** How long a lost session is remembered, in ms. */
 const REMEMBERED = 60_000;
-/** They are looked through so often, ms. */
+/** Interval for expiring remembered sessions, in ms. */
 const REVIEW = 5000;
-/** Requests of lost sessions that are remembered. Over it the session that was lost first is forgotten. */
+/** Maximum total number of subscriptions in remembered sessions. Above the limit, the oldest session is forgotten. */
 const MAX_REQUESTS = 100_000;
-/** So many sessions before a new one are looked at. */
+/** Maximum number of previous sessions to search when a client reconnects. */
 const MAX_STEPS = 16;
 
 interface Lost {
   readonly peer: Peer;
-  /** Requests it had when it was lost, and one more. */
+  /** Number of subscriptions that the session had when it was lost, plus one for the session itself. */
   readonly requests: number;
   readonly until: number;
 }
 
 /**
- * Finds the session that a subscriber had before. A lost session stays in the lanes that count what they send
- * (PROTOCOL.md §18.4) for a while: whoever comes back is told exactly what it has missed.
+ * Links a reconnecting client to its previous sessions. A lost session stays in lanes that count deliveries
+ * (PROTOCOL.md §18.4) for a while, so that the client can be told exactly how many responses it missed.
  */
 export class FormerPeers implements TimerOwner {
   private readonly byNonce = new Map<string, Peer>();
-  /** In the order in which they were lost. */
+  /** Lost sessions, oldest first. */
   private readonly lost = new Set<Lost>();
   private requests = 0;
   private readonly timer = new Timer(this);
@@ -40,14 +40,17 @@ export class FormerPeers implements TimerOwner {
     peer.untold = this.before(peer)?.untold;
   }
 
-  /** The session before this one, if it is known. */
+  /** Returns the client's previous session, if it is still remembered. */
   before({ id, session }: Peer): Peer | undefined {
     const found = session.previous.length === 0 ? undefined : this.byNonce.get(paramsKey(session.previous));
-    // A peer that invents names must not lead in circles.
+    // Require a lower session ID, so that forged nonces cannot create a cycle.
     return found !== undefined && found.id < id ? found : undefined;
   }
 
-  /** The last sessions before this one, the newest first: one that was soon lost may not have asked for everything. */
+  /**
+   * Yields the client's previous sessions, newest first. A short-lived session may not have restored every
+   * subscription.
+   */
   *allBefore(peer: Peer): Generator<Peer> {
     let former = this.before(peer);
     for (let count = 0; former !== undefined && count < MAX_STEPS; count++) {
@@ -56,7 +59,7 @@ export class FormerPeers implements TimerOwner {
     }
   }
 
-  /** The session ended. `returns`: its process is expected back. */
+  /** Remembers or forgets a closed session. `returns` is true if the client is expected to reconnect. */
   closed(peer: Peer, returns: boolean): void {
     const { massEvents, context } = this.core;
     massEvents.after(() => {
@@ -66,7 +69,7 @@ export class FormerPeers implements TimerOwner {
         this.forget(peer);
         return;
       }
-      // One without requests still leads to the one before.
+      // A session without subscriptions is remembered too, because it links to the session before it.
       this.lost.add({ peer, requests: requests + 1, until: context.clock.now() + REMEMBERED });
       this.requests += requests + 1;
       this.review();
@@ -86,7 +89,7 @@ export class FormerPeers implements TimerOwner {
     const { clock, timers } = this.core.context;
     for (const lost of this.lost) {
       const left = lost.until - clock.now();
-      // Their streams may have ended, or their subscribers are back.
+      // A session is no longer needed once its streams have ended or the client has resumed its subscriptions.
       const needed = lost.peer.requests.size > 0 || hasUntold(lost.peer);
       if (needed && left > 0 && this.requests <= MAX_REQUESTS) {
         if (!this.timer.active) timers.start(this.timer, Math.min(left, REVIEW));
@@ -98,7 +101,7 @@ export class FormerPeers implements TimerOwner {
     }
   }
 
-  /** The dispatcher stops: nobody comes back. */
+  /** Forgets all lost sessions at shutdown. */
   close(): void {
     this.core.context.timers.stop(this.timer);
     for (const { peer } of this.lost) this.forget(peer);
@@ -106,7 +109,7 @@ export class FormerPeers implements TimerOwner {
   }
 }
 
-/** Whether it has lost responses that its process is still to be told of. */
+/** Whether the session lost responses that have not been reported to the client yet. */
 function hasUntold({ untold }: Peer): boolean {
   return untold !== undefined && untold.size > 0;
 }

@@ -6,9 +6,9 @@ import { FormerPeers } from './former-peers.js';
 import type { CreditHold } from './outbox/credit-hold.js';
 import { Peer } from './peer.js';
 
-/** Everybody who has a session, and for a while those who had one. */
+/** Tracks all open sessions and recently lost sessions. */
 export class PeerTable {
-  /** By the id that views, logs and admin calls name. */
+  /** Open sessions by the session ID used in views, logs and admin calls. */
   readonly present = new Map<number, Peer>();
   readonly former: FormerPeers;
   private next = 1;
@@ -16,7 +16,7 @@ export class PeerTable {
   constructor(
     private readonly core: Core,
     private readonly currentHold: () => CreditHold | undefined,
-    /** Milliseconds since 1970. */
+    /** Returns the wall-clock time, in ms since the Unix epoch. */
     private readonly date: () => number,
   ) {
     this.former = new FormerPeers(core);
@@ -28,7 +28,7 @@ export class PeerTable {
     session.owner = peer;
     peer.principal = (session.admission as Principal | undefined) ?? ANYBODY;
     const { expires } = peer.principal;
-    // a node asks for all of its subscribers
+    // Cluster nodes are exempt from rate limits, because a node sends requests on behalf of all its subscribers.
     if (peer.principal.unlimited !== true) {
       peer.countFor(core.limits.whoIs(session.link.remoteAddress ?? '', peer.principal.name));
     }

@@ -24,7 +24,7 @@ import type { ReaderFlow } from './outbox/reader-flow.js';
 import type { Subscriber } from './outbox/recipient.js';
 import { SlowSubscribers } from './outbox/slow-subscribers.js';
 
-/** The fields of a REFUSED. */
+/** The fields of a REFUSED message. */
 export interface Refusal {
   readonly code: ErrorCode;
   readonly message: string;
@@ -34,58 +34,58 @@ export interface Refusal {
 
 const UNREADABLE: Refusal = {
   code: 'REQUEST_INVALID',
-  message: 'the request cannot be decoded: a text in it may have been cut inside of a character',
+  message: 'the request cannot be decoded: check that its strings are valid UTF-8 and were not truncated inside a character',
 };
 
 const NOBODY: readonly ClientQuota[] = [];
 
-/** Pause between two looks at what a busy peer holds up, ms. */
+/** Interval for checking whether an unresponsive peer is blocking providers, in ms. */
 const LOOK_AFTER = 1000;
 
-/** A consumer of a queue, as its session sees it. */
+/** A queue consumer as seen by its session. */
 export interface QueueReader {
   readonly code: number;
-  /** Called when the session has credit again. */
+  /** Called when the session has received credit. */
   wake(): void;
   readonly flow: ReaderFlow;
-  /** Called when the session cancels the request, or is lost. */
+  /** Called when the client cancels the request or the session closes. `lost` is true if the client sent no BYE. */
   leave(lost: boolean): void;
 }
 
-/** The state of one session beside its transport: its requests, its outbox, and the provider that it is. */
+/** The dispatcher's state for one session: its subscriptions, consumers, outbox and provider role. */
 export class Peer implements TimerOwner {
   readonly outbox: Outbox;
-  /** Set once the client said that handlers of one of its subscriptions are behind. */
+  /** Throttled subscribers. Created when the client first sends FLOW for a subscription. */
   slow: SlowSubscribers | undefined = undefined;
-  /** Subscriptions of live services, by request id. */
+  /** Subscriptions to live services, by request ID. */
   readonly requests = new IdMap<Subscriber>();
-  /** Consumers of queues, by request id. */
+  /** Queue consumers, by request ID. */
   readonly consumers = new Map<number, QueueReader>();
-  /** Set if the session OFFERed a code or was dialled at a static address. */
+  /** Set if the session has sent OFFER or belongs to a static provider. */
   provider: Provider | undefined = undefined;
-  /** Responses that the session did not get, over all its subscriptions. */
+  /** Number of responses dropped for this session, across all its subscriptions. */
   lost = 0;
-  /** When it last lost any, by the clock. */
+  /** Time of the session's last dropped response, in ms. */
   lostAt: number | undefined = undefined;
-  /** How many were lost by each running subscription that lost any: few do, so most sessions have no table. */
+  /** Dropped responses per active subscription. Created lazily, because most sessions lose nothing. */
   private losses: Map<Subscriber, number> | undefined = undefined;
   /**
-   * Responses that were counted as lost, and that no GAP told of before the session ended, by code and params. The next session of
-   * the process is told of them, and they are not counted again.
+   * Number of dropped responses that no GAP had reported when the session closed, by service code and params. The
+   * client's next session reports these losses without counting them again.
    */
   untold: Map<string, number> | undefined = undefined;
   readonly since: number;
-  /** Who it is, and what it may do. */
+  /** The authenticated identity and role of the session. */
   principal: Principal = ANYBODY;
-  /** Set if its token expires. */
+  /** Set if the session's token has an expiry time. */
   expiry: Expiry | undefined = undefined;
-  /** Whose requests its own are counted with: those of its address and of its name. */
+  /** The rate limit quotas charged for this session's requests: one for its address and one for its name. */
   private visitors: readonly ClientQuota[] = NOBODY;
-  /** Requests that were refused because of a limit. */
+  /** Number of requests rejected because of a limit. */
   limited = 0;
-  /** The different filters of its subscriptions, each with the number of these. */
+  /** Reference counts of the distinct filters used by the session's subscriptions. */
   private filters: Map<object, number> | undefined = undefined;
-  /** Runs while the session is busy. */
+  /** Runs while the peer is unresponsive. */
   private busyTimer: Timer | undefined = undefined;
 
   constructor(
@@ -99,7 +99,7 @@ export class Peer implements TimerOwner {
     this.since = Math.floor(core.now());
   }
 
-  /** The session is silent, or heard again. */
+  /** Called when the peer becomes unresponsive or responsive again. */
   busyChanged(): void {
     const { timers } = this.core.context;
     if (this.session.busy) {
@@ -108,13 +108,13 @@ export class Peer implements TimerOwner {
     } else if (this.busyTimer !== undefined) timers.stop(this.busyTimer);
   }
 
-  /** One that takes nothing with overflow `block` holds up providers, and has less time than others. */
+  /** Disconnects an unresponsive peer early if its overflow policy `block` is stalling providers. */
   onTimer(): void {
-    if (this.outbox.heldBytes > 0) this.session.giveUp('the peer is silent, and providers wait for it');
+    if (this.outbox.heldBytes > 0) this.session.giveUp('the peer is unresponsive and is blocking providers');
     else this.core.context.timers.start(this.busyTimer!, LOOK_AFTER);
   }
 
-  /** Responses were dropped that a subscriber should have got. */
+  /** Counts responses that were dropped for a subscriber. */
   lose(subscriber: Subscriber, count: number): void {
     this.lost += count;
     this.lostAt = this.core.roughNow();
@@ -130,7 +130,7 @@ export class Peer implements TimerOwner {
     this.untold.set(key, (this.untold.get(key) ?? 0) + untold);
   }
 
-  /** Of `count` responses that a subscriber is told of as lost: how many are counted already. */
+  /** Returns how many of `count` lost responses were already counted in the client's previous session. */
   takeUntold({ code, params }: Subscriber, count: number): number {
     const key = `${code} ${params}`;
     const untold = this.untold?.get(key) ?? 0;
@@ -146,47 +146,49 @@ export class Peer implements TimerOwner {
     return this.session.peer.name;
   }
 
-  /** The session in the audit log. */
+  /** Identifies the session in the audit log. */
   get subject(): AuditSubject {
     const { id, principal, session } = this;
     return { session: id, name: principal.name, role: principal.role.name, address: session.link.label };
   }
 
   /**
-   * Asks before anybody looks whether there is such a service: who may not use a code does not learn that from the answer.
-   * @throws TrunklineError FORBIDDEN
+   * Checks a permission. Call this before looking up the service, so the error does not reveal whether the code exists.
+   * @throws TrunklineError FORBIDDEN if the role lacks the permission.
    */
   demand(verb: Verb, code: number): void {
     if (!this.principal.role.allows(verb, code)) throw this.forbidden(verb, code);
   }
 
-  /** Notes what was refused, and says so in the same words for every verb. */
+  /**
+   * Writes a denied operation to the audit log and returns a FORBIDDEN error, whose text is the same for every verb.
+   */
   forbidden(verb: Verb, code: number): TrunklineError {
     this.core.audit.note(this.subject, verb, `${code}`, 'FORBIDDEN');
     return new TrunklineError('FORBIDDEN', `the role "${this.principal.role.name}" may not use ${code}`);
   }
 
-  /** From now on its requests count for its address and its name. */
+  /** Sets the rate limit quotas that the session's requests are charged to. */
   countFor(visitors: readonly ClientQuota[]): void {
     for (const visitor of this.visitors) visitor.users--;
     for (const visitor of visitors) visitor.users++;
     this.visitors = visitors;
   }
 
-  /** Counts a request. Returns why it is refused, if there are too many. */
+  /** Charges a request to the session's quotas. Returns an error if a rate limit is exceeded. */
   countRequest(): TrunklineError | undefined {
     const refused = this.core.limits.count('requests', this.visitors, this);
     if (refused !== undefined) this.limited++;
     return refused;
   }
 
-  /** Counts and tells that the session reached a limit, and returns the refusal. */
+  /** Counts and logs that the session exceeded a limit, and returns the error for the client. */
   exceeded(limit: LimitName, message: string): TrunklineError {
     this.limited++;
     return this.core.limits.exceeded(limit, this.subject, message);
   }
 
-  /** Notes the filter of a new subscription. */
+  /** Increments the reference count of a subscription's filter. */
   addFilter(filter: object): void {
     this.filters ??= new Map();
     this.filters.set(filter, (this.filters.get(filter) ?? 0) + 1);
@@ -198,53 +200,53 @@ export class Peer implements TimerOwner {
     else this.filters?.delete(filter);
   }
 
-  /** Whether it may have one with this filter, of at most so many different ones. */
+  /** Whether the session can use the filter without exceeding `max` distinct filters. */
   hasRoomFor(filter: object, max: number): boolean {
     return this.filters === undefined || this.filters.size < max || this.filters.has(filter);
   }
 
-  /** Where a subscriber's messages wait for credit. */
+  /** Returns the outbox that buffers a subscriber's messages. */
   outboxOf(subscriber: Subscriber): Outbox {
     return this.slow?.get(subscriber)?.outbox ?? this.outbox;
   }
 
-  /** All places where something waits for credit. */
+  /** Yields the main outbox and the outboxes of slow subscribers. */
   *outboxes(): Generator<Outbox> {
     yield this.outbox;
     for (const [, { outbox }] of this.slow?.entries() ?? []) yield outbox;
   }
 
-  /** Bytes for which providers wait, as a subscriber with overflow `block` has not taken them. */
+  /** Buffered bytes for which provider credit is withheld under the overflow policy `block`. */
   get heldBytes(): number {
     let bytes = 0;
     for (const { heldBytes } of this.outboxes()) bytes += heldBytes;
     return bytes;
   }
 
-  /** Bytes that wait for credit. */
+  /** Bytes buffered in all outboxes of the session. */
   get waitingBytes(): number {
     return this.outbox.bytes + (this.slow?.bytes ?? 0);
   }
 
-  /** Since when bytes wait for credit, by the clock; undefined: none do. */
+  /** Time at which the session's current backlog started, in ms. Undefined if there is no backlog. */
   get behindSince(): number | undefined {
     const { bytes, waitingSince } = this.outbox;
     const since = bytes > 0 ? waitingSince : undefined;
     return this.slow === undefined ? since : this.slow.waitingSince(since);
   }
 
-  /** Whether anything waits for credit. Snapshots that are still to be read have no bytes here. */
+  /** Whether the session has buffered messages or unfinished snapshots. Snapshots do not count in `waitingBytes`. */
   get waiting(): boolean {
     return this.outbox.waiting || this.slow?.waiting === true;
   }
 
-  /** The session has credit again. Slow subscribers come first, as there is little that they may have. */
+  /** Sends buffered messages after new credit arrives. Throttled subscribers go first, because they can take little. */
   drain(): void {
     this.slow?.drain();
     this.outbox.drain();
   }
 
-  /** The client says how much more it takes for one of its requests, as the handlers are behind. */
+  /** Applies a FLOW message, which limits how many more bytes one subscription or consumer may receive. */
   flow(flow: payload.Flow): void {
     const { request } = flow;
     const consumer = this.consumers.get(request);
@@ -254,13 +256,13 @@ export class Peer implements TimerOwner {
       return;
     }
     const subscriber = this.requests.get(request);
-    // its stream has ended meanwhile
+    // The subscription ended while the FLOW was in transit.
     if (subscriber === undefined) return;
     this.slow ??= new SlowSubscribers(this.session, this.core, this.currentHold);
     this.slow.flow(subscriber, flow, this.outbox);
   }
 
-  /** The payload of a REQUEST. One that cannot be decoded is refused: its sender waits for an answer. */
+  /** Decodes a REQUEST. An undecodable request is answered with REFUSED, because the client is waiting for a reply. */
   decodeRequest<T>(kind: payload.Readable<T>, batch: Uint8Array, at: number): T | undefined {
     const fields = this.session.decode(kind, batch, at);
     const request = fields === undefined ? payload.requestId(batch, at) : 0;
@@ -277,12 +279,12 @@ export class Peer implements TimerOwner {
     );
   }
 
-  /** Refuses the requests of a subscriber that were not accepted before its stream ended. */
+  /** Sends REFUSED for each request of a subscriber that had not been accepted when its stream ended. */
   refusePending(subscriber: Subscriber, refusal: Refusal): void {
     for (const request of subscriber.pending()) this.refuse(subscriber.code, request, refusal);
   }
 
-  /** Handles a CANCEL of the session (rule 8). */
+  /** Handles CANCEL (protocol rule 8). */
   cancel(request: number): void {
     this.consumers.get(request)?.leave(false);
     const subscriber = this.requests.get(request);
@@ -299,7 +301,7 @@ export class Peer implements TimerOwner {
     this.outbox.forget(subscriber);
   }
 
-  /** Removes a subscriber, with all its requests, whose stream or session ended. */
+  /** Removes a subscriber and all its requests after its stream or session has ended. */
   detach(subscriber: Subscriber): void {
     for (const request of subscriber.requests()) this.requests.delete(request);
     this.losses?.delete(subscriber);
@@ -308,8 +310,9 @@ export class Peer implements TimerOwner {
   }
 
   /**
-   * Removes everything of the session when it ended (rule 12), many subscribers in later turns: they get nothing more. `lost`:
-   * the peer has not said BYE. `returns`: it is expected back, and told what it missed then.
+   * Releases the state of a closed session (protocol rule 12). Subscriptions are removed in time slices.
+   * @param lost True if the peer did not send BYE.
+   * @param returns True if the client is expected to reconnect, in which case its losses are tracked.
    */
   close(lost: boolean, returns: boolean): void {
     this.expiry?.close();

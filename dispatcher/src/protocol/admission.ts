@@ -8,9 +8,9 @@ import type { Service } from '../streams/services.js';
 import type { Overflow } from '../table/service.js';
 
 export interface SubscriptionLimits {
-  /** Bound of the requests of one session. */
+  /** Maximum number of subscriptions per session. */
   readonly maxSubscriptions: number;
-  /** Bound of their different filters. */
+  /** Maximum number of distinct filters per session. */
   readonly maxFilters?: number;
 }
 
@@ -27,7 +27,7 @@ export interface Admission {
 /** @throws TrunklineError LIMIT_EXCEEDED if the params exceed the service's `maxParams`. */
 export function checkParams({ definition: { limits } }: Service, { key }: payload.KeyedRequest): void {
   if (key.length <= limits.maxParams) return;
-  throw new TrunklineError('LIMIT_EXCEEDED', `params have ${key.length} bytes, at most ${limits.maxParams}`);
+  throw new TrunklineError('LIMIT_EXCEEDED', `params are ${key.length} bytes long, but the service allows at most ${limits.maxParams}`);
 }
 
 /** Returns the requested overflow policy, or the service's default. @throws TrunklineError OVERFLOW_NOT_ALLOWED */
@@ -50,12 +50,12 @@ export class ClientAdmission implements Admission {
     const { limits, name } = service.definition;
     checkParams(service, fields);
     if (service.subscribers >= limits.maxSubscribers && !this.reclaimSubscriber(service)) {
-      throw new TrunklineError('LIMIT_EXCEEDED', `service ${name} has ${limits.maxSubscribers} subscribers`, {
+      throw new TrunklineError('LIMIT_EXCEEDED', `service ${name} has reached its limit of ${limits.maxSubscribers} subscribers`, {
         retryable: true,
       });
     }
     if (peer.requests.size >= this.limits.maxSubscriptions) {
-      throw peer.exceeded('subscriptions', `the session has ${this.limits.maxSubscriptions} subscriptions`);
+      throw peer.exceeded('subscriptions', `the session has reached its limit of ${this.limits.maxSubscriptions} subscriptions`);
     }
     return allowedOverflow(service, fields);
   }
@@ -79,7 +79,7 @@ export class ClientAdmission implements Admission {
     }
     if (returnHandler === BROADCAST && fields.filter === '' && required === '') return PLAIN;
     const handler = service.returnHandler(returnHandler)!;
-    // options that the return handler ignores must not split its lane
+    // Clear the options that the return handler ignores, so that they do not create separate lanes.
     const options = {
       group: returnHandler === 'broadcast' || returnHandler === 'latest' ? '' : fields.group,
       rate: returnHandler === 'broadcast' || returnHandler === 'group' ? 0 : fields.rate || latestRate,
@@ -89,7 +89,7 @@ export class ClientAdmission implements Admission {
     return { filter: this.filter(peer, fields.filter, required), returnHandler, variant: '', ...options };
   }
 
-  /** @param required filter of the subscriber's role; empty: none */
+  /** @param required The filter imposed by the subscriber's role, or an empty string. */
   private filter(peer: Peer, text: string, required: string): Filter | undefined {
     const { filters } = this.core;
     const whole = joinFilters(filters, required, text);
@@ -98,6 +98,6 @@ export class ClientAdmission implements Admission {
     const { maxFilters = Number.POSITIVE_INFINITY } = this.limits;
     if (peer.hasRoomFor(filter, maxFilters)) return filter;
     filters.release(filter);
-    throw peer.exceeded('filters', `the session has ${maxFilters} different filters`);
+    throw peer.exceeded('filters', `the session has reached its limit of ${maxFilters} distinct filters`);
   }
 }

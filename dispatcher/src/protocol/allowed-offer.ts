@@ -8,8 +8,8 @@ export interface OfferedCodes {
 }
 
 /**
- * The part of an OFFER or WITHDRAW that the role of a provider allows. What it may not provide is not offered, and the provider
- * is notified of that. Where the dispatcher dialled, the table says what a provider serves.
+ * Returns the codes of an OFFER or WITHDRAW that the provider's role permits, and sends a NOTICE about the denied
+ * codes. For a static provider, the forwarding table determines the served codes instead.
  */
 export function allowedOffer(peer: Peer, offer: OfferedCodes): OfferedCodes {
   const { role } = peer.principal;
@@ -22,7 +22,7 @@ export function allowedOffer(peer: Peer, offer: OfferedCodes): OfferedCodes {
   }
   if (refused.length === 0) return { codes: offer.codes, ranges };
   const { code, message } = peer.forbidden('provide', refused[0]!.from);
-  const more = refused.length > 1 ? ` and ${refused.length - 1} more of those that it offers` : '';
+  const more = refused.length > 1 ? ` and ${refused.length - 1} more of the offered codes` : '';
   if (peer.session.peerFeatures.includes('notice')) {
     const fields = { ranges: refused.flatMap(({ from, to }) => [from, to]), code, message: message + more };
     peer.session.send({ type: Type.NOTICE }, payload.notice.encode(fields));

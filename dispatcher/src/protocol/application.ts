@@ -13,7 +13,7 @@ import type { Peer } from '../peers/peer.js';
 import type { Registry } from '../streams/registry.js';
 import { bodyOf, messageEnd } from './provider-messages.js';
 
-/** Hands the application's own messages (type 128..255) to the configured handlers. */
+/** Dispatches application-defined messages (types 128 to 255) to the configured handlers. */
 export class ApplicationMessages {
   constructor(
     private readonly core: Core,
@@ -29,7 +29,7 @@ export class ApplicationMessages {
     }
     const code = readU32(batch, at + OFFSET.code);
     if (code !== 0 && !peer.principal.role.allows('publish', code)) {
-      // nothing answers an application message but its handler
+      // Audit the denial without replying, because only handlers reply to application messages.
       peer.forbidden('publish', code);
       return;
     }
@@ -38,7 +38,7 @@ export class ApplicationMessages {
   }
 }
 
-/** Decodes an application message, and makes the functions that its handler answers with. */
+/** Decodes an application message and builds the context through which its handler can reply or forward. */
 function applicationMessage(
   registry: Registry,
   peer: Peer,
@@ -63,7 +63,7 @@ function answer(peer: Peer, type: number, code: number, line: number, body: Uint
   if (!Number.isInteger(type) || type < FIRST_APPLICATION_TYPE || type > 255) {
     throw new TrunklineError(
       'OPTION_INVALID',
-      `${type} is no type of an application message, ${FIRST_APPLICATION_TYPE}..255`,
+      `${type} is not an application message type: use ${FIRST_APPLICATION_TYPE} to 255`,
     );
   }
   const bytes = new Uint8Array(HEADER_BYTES + body.length);
@@ -72,7 +72,7 @@ function answer(peer: Peer, type: number, code: number, line: number, body: Uint
   return sendIfRoom(peer.session, bytes);
 }
 
-/** Sends an application message if its receiver has credit for it. They are never queued (PROTOCOL.md M-82). */
+/** Sends an application message if the receiver has credit. Such messages are never buffered (PROTOCOL.md M-82). */
 function sendIfRoom(session: Session, message: Uint8Array): boolean {
   if (session.state !== 'open' || session.credit <= 0 || message.length > session.peerMaxMessage) return false;
   session.sendData(message, 0, message.length, 1);

@@ -4,12 +4,12 @@ import type { Peer } from '../peers/peer.js';
 import { StreamMember } from '../streams/member.js';
 
 /**
- * Looks again at what a session may do, after a reload. Subscriptions that are not allowed any more end for this session alone. A
- * session that provides or consumes, or that gets another filter, begins anew, and so does one whose token counts no more: its
- * peer comes back by itself and is asked at the doors.
+ * Rechecks a session's permissions after a reload, and ends the subscriptions that its role no longer permits. The
+ * session is closed instead if its token is no longer valid, if its role's filter changed, or if it is a provider or
+ * consumer whose role changed. The client then reconnects and authenticates again.
  */
 export function applyAccess(peer: Peer, authenticator: Authenticator): void {
-  // the dispatcher itself chose whom it dialled
+  // Static providers come from the configuration and are trusted.
   if (peer.provider?.address !== undefined) return;
   const before = peer.principal.role;
   const now = authenticator.identifyAgain(peer.principal);

@@ -2,12 +2,12 @@ import { type Flushable, payload, type Session, Type } from '@trunkline/proto';
 import type { Peer } from '../peers/peer.js';
 import type { Confirm, PublishRefusal } from '../queues/index.js';
 
-/** One PUBLISHED has at most so many numbers, three for each stored range. */
+/** Maximum length of the `stored` array in one PUBLISHED message. Each stored range takes three numbers. */
 const MAX_STORED = 3 * 256;
-/** One PUBLISHED has at most so many refusals. */
+/** Maximum number of rejections in one PUBLISHED message. */
 const MAX_REFUSED = 64;
 
-/** Collects the confirmations of one publisher for a code, and sends those of one step in one PUBLISHED. */
+/** Batches the confirmations for one publisher and queue into one PUBLISHED message per event-loop iteration. */
 export class Confirmations implements Flushable, Confirm {
   private stores: number[] = [];
   private refusals: (PublishRefusal & { first: number; count: number })[] = [];
@@ -55,7 +55,7 @@ export class Confirmations implements Flushable, Confirm {
     const { stores, refusals, code, line } = this;
     this.stores = [];
     this.refusals = [];
-    // many confirmations are split, so that no message is longer than the peer takes
+    // Split large batches so that no message exceeds the peer's size limit.
     for (let at = 0, from = 0; at < stores.length || from < refusals.length; at += MAX_STORED, from += MAX_REFUSED) {
       const stored = stores.slice(at, at + MAX_STORED);
       const refused = refusals.slice(from, from + MAX_REFUSED);
@@ -64,7 +64,7 @@ export class Confirmations implements Flushable, Confirm {
   }
 }
 
-/** Withholds a publisher's credit until its messages are stored or refused. That bounds what waits for the store. */
+/** Withholds a publisher's credit until its messages are stored or rejected, which limits the store's write backlog. */
 export class PublishCreditHold implements Confirm {
   constructor(
     private readonly to: Confirm,

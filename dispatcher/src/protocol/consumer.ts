@@ -5,17 +5,17 @@ import type { DeliveryTerms, Member, MemberPort } from '../queues/groups/member.
 import type { Range } from '../queues/ranges.js';
 import { deliveryCopy } from '../queues/storage/stored-message.js';
 
-/** One RECALL names at most so many ranges. */
+/** Maximum number of ranges in one RECALL message. */
 const MAX_RECALLED = 512;
 
-/** A request of a session that reads a queue. It passes the queue's messages on to the session. */
+/** Connects a consumer group member to a client session, and sends the queue's messages to that session. */
 export class Consumer implements MemberPort, QueueReader {
   readonly line: number;
-  /** Set right after the constructor. */
+  /** Assigned immediately after construction. */
   member!: Member;
-  /** Set when ACCEPTED was sent. Nothing is delivered before. */
+  /** True once ACCEPTED has been sent. Deliveries start only after ACCEPTED. */
   accepted = false;
-  /** Messages that were lost before ACCEPTED was sent. The session does not know the line before that. */
+  /** Losses that occurred before ACCEPTED. The GAP is deferred because the client does not know the line ID yet. */
   private early: Partial<payload.Gap> & { count: number } = { count: 0 };
   readonly flow = new ReaderFlow();
 
@@ -23,15 +23,18 @@ export class Consumer implements MemberPort, QueueReader {
     readonly peer: Peer,
     readonly code: number,
     readonly request: number,
-    /** The history that its positions belong to. Without a group it ends with bytes of the consumer's own. */
+    /**
+     * The epoch to which the consumer's positions refer. For a consumer without a group, it ends in a random consumer
+     * ID.
+     */
     readonly epoch: Uint8Array,
   ) {
     this.line = peer.core.lines.allocate(this);
   }
 
   /**
-   * Any number of messages, or none. They spend the session's credit, and what waits in its outbox comes first. A queue takes
-   * at most half of the credit: a consumer may wait for the answer of a service before it acknowledges anything.
+   * Number of messages that can be delivered now: either unlimited or 0. Messages in the outbox have priority. Queues
+   * use at most half of the session's credit, because a handler may need a service response before it acknowledges.
    */
   get room(): number {
     const { session, outbox, core } = this.peer;
@@ -53,7 +56,7 @@ export class Consumer implements MemberPort, QueueReader {
     this.peer.session.sendData(copy, 0, copy.length, count);
   }
 
-  /** Starts deliveries after ACCEPTED, and first sends the GAP that had to wait for it. */
+  /** Starts deliveries after ACCEPTED, first sending any deferred GAP. */
   begin(): void {
     this.accepted = true;
     const { count, first = 0, last = 0, reason = '' } = this.early;
@@ -72,7 +75,7 @@ export class Consumer implements MemberPort, QueueReader {
   }
 
   lost(count: number, first: number, last: number, reason: string): void {
-    // only a newer client knows a gap in which nothing is lost
+    // Clients without the `recall` feature do not understand a GAP with a count of 0.
     if (count === 0 && !this.peer.session.peerFeatures.includes('recall')) return;
     if (!this.accepted) {
       const { early } = this;
@@ -103,7 +106,7 @@ export class Consumer implements MemberPort, QueueReader {
     this.peer.core.lines.release(this.line);
   }
 
-  /** The session cancelled the request or is gone. Its messages in flight go to other consumers at once. */
+  /** Removes the consumer after CANCEL or session close. Its in-flight messages are redelivered to other consumers. */
   leave(lost: boolean): void {
     this.forget();
     this.member.leave(lost);

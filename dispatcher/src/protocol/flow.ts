@@ -6,7 +6,7 @@ import type { Lane } from '../streams/lane.js';
 import { StreamMember } from '../streams/member.js';
 import { StreamSnapshot } from '../streams/snapshot.js';
 
-/** Handles FLOW: a client says how much more it takes for one of its requests, as the handlers are behind (§20). */
+/** Handles FLOW, with which a client throttles one request whose handlers are slow (PROTOCOL.md §20). */
 export function receiveFlow(peer: Peer, batch: Uint8Array, at: number): void {
   const flow = peer.session.decode(payload.flow, batch, at);
   if (flow === undefined) return;
@@ -16,9 +16,8 @@ export function receiveFlow(peer: Peer, batch: Uint8Array, at: number): void {
 }
 
 /**
- * Equal requests of a session share a lane, and get each response once. One whose handlers are behind leaves the others: it
- * gets a lane of its own, and what waits for it comes there. Members of a group stay together, as a second lane would be
- * a second group.
+ * Moves a slow request and a copy of its backlog to a dedicated lane, so that throttling does not affect identical
+ * requests of the same session. Group members are not moved, because a second lane would form a second group.
  */
 function separate(peer: Peer, member: StreamMember, request: number): void {
   const { stream, options } = member.lane;
@@ -35,9 +34,9 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
   peer.requests.set(request, alone);
   const waiting = entriesOf(member);
   accept(alone, request, waiting);
-  // what waits has numbers on the new line, too (§18.4)
+  // The backlog also counts as deliveries on the new lane (PROTOCOL.md §18.4).
   if (tally !== undefined) tally.count += liveCount(waiting);
-  // nothing is sent before the client says how much it takes
+  // Block the new lane until the caller applies the client's actual limit.
   peer.flow({ request, room: 0, held: 0, open: false });
   for (const entry of waiting) {
     if (entry instanceof SnapshotEntry) {
@@ -51,7 +50,7 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
       continue;
     }
     const { buffer, start, end, count } = entry;
-    // the answers that wait are for its equals
+    // Buffered ACCEPTED messages belong to the requests that stay in the old lane.
     if (count === 0 && buffer[start + OFFSET.type] === Type.ACCEPTED) continue;
     const copy = onLine(buffer.subarray(start, end), lane);
     if (count === 0) alone.sendControl(copy);
@@ -59,13 +58,13 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
   }
 }
 
-/** Whether it is a snapshot for the request, of which some is still to come. */
+/** Whether the entry is an unfinished snapshot for the given request. */
 function isUnread(entry: OutboxEntry, request: number): boolean {
   if (!(entry instanceof SnapshotEntry) || entry.isRead) return false;
   return entry.snapshot instanceof StreamSnapshot && entry.snapshot.request === request;
 }
 
-/** The variant of a lane for one request alone. */
+/** Returns the lane variant that dedicates a lane to a single request. */
 export function aloneIn(request: number): string {
   return `request ${request}`;
 }
@@ -76,7 +75,7 @@ function entriesOf(member: StreamMember): OutboxEntry[] {
   return entries.reverse();
 }
 
-/** Says on which line the request goes on, and behind which response. */
+/** Sends ACCEPTED with the request's new line ID and the sequence number after which delivery continues. */
 function accept(
   { peer, lane, tally, takesPositions }: StreamMember,
   request: number,
@@ -102,12 +101,12 @@ function firstSequence(entry: OutboxEntry): number {
   return entry instanceof GapEntry ? entry.missed.first : readU53(entry.buffer, entry.start + OFFSET.sequence);
 }
 
-/** The responses that have numbers, whether or not they were dropped. */
+/** Counts the live responses in the entries, including dropped responses. */
 function liveCount(entries: readonly OutboxEntry[]): number {
   return entries.reduce((sum, entry) => sum + (entry instanceof GapEntry ? entry.missed.count : entry.count), 0);
 }
 
-/** A copy of messages, for another line. */
+/** Returns a copy of the messages with their line ID replaced by that of the given lane. */
 function onLine(messages: Uint8Array, { line }: Lane): Uint8Array {
   const copy = messages.slice();
   for (let at = 0; at < copy.length; at += readU32(copy, at)) writeU32(copy, at + OFFSET.line, line);

@@ -3,14 +3,14 @@ import type { AuditSubject } from '../access/audit.js';
 import type { Authenticator, AuthResult } from '../access/authenticator.js';
 import type { Limits } from '../core/limits.js';
 
-/** Somebody who has no session yet, in the audit log. */
+/** Returns the audit log subject for a peer that has not authenticated yet. */
 export function strangerAt({ label }: Link): AuditSubject {
   return { session: 0, name: '', role: '', address: label };
 }
 
 /**
- * Decides on a HELLO. Its address is looked at before its token, whose signature may be expensive to check; the name is known
- * only after that.
+ * Rate limits and authenticates a HELLO. The limit per address is checked first, because verifying a token's signature
+ * can be expensive. The limit per name is checked after authentication.
  */
 export function admit(
   authenticator: Authenticator,
@@ -27,7 +27,7 @@ export function admit(
     const subject = { ...by.subject, name: found.name, role: found.role.name };
     return limits.count('sessions', limits.whoIs('', found.name), { subject }) ?? found;
   };
-  // elsewhere somebody may have listened, and shows what he has heard
+  // Accept a key proof only on an encrypted link. On a plaintext link, an eavesdropper could replay the proof.
   const shown = link.encrypted === true && key.length > 0 ? hello : undefined;
   const found = authenticator.identify(token, name, link.label, shown);
   return found instanceof Promise ? found.then(counted) : counted(found);

@@ -8,23 +8,23 @@ import { allowedOffer, type OfferedCodes } from './allowed-offer.js';
 import { rangesOf } from './provider-messages.js';
 import { type CodeUse, noticeUnusedOffers } from './unused-offers.js';
 
-/** Longer OFFERs and WITHDRAWs are refused without decoding them. The allowed codes and ranges need less. Bytes. */
+/** Maximum size of an OFFER or WITHDRAW, in bytes. Larger messages are rejected without being decoded. */
 const MAX_OFFER_BYTES = 2 ** 20;
 
-/** Handles what sessions say of the codes that they provide: OFFER and WITHDRAW. */
+/** Handles OFFER and WITHDRAW, with which providers announce the service codes that they serve. */
 export class OfferMessages {
   constructor(
     private readonly core: Core,
     private readonly registry: Registry,
     private readonly isQueue: (code: number) => boolean,
-    /** Called when a session offers something for the first time: it is a provider from then on. */
+    /** Called on a session's first OFFER, which makes the session a provider. */
     private readonly onUp: (provider: Provider, session: Session) => void,
   ) {}
 
   offer(peer: Peer, batch: Uint8Array, at: number): void {
     if (this.core.stopping) return;
     const offer = this.readOffer(peer, batch, at);
-    // a withdrawal before it may be half done
+    // Wait for earlier bulk tasks, because a previous WITHDRAW may still be in progress.
     if (offer !== undefined) this.core.massEvents.after(() => this.takeOffer(peer, allowedOffer(peer, offer)));
   }
 
@@ -32,7 +32,7 @@ export class OfferMessages {
     if (this.core.stopping || peer.session.state !== 'open') return;
     const { codes, ranges } = offer;
     const provider = peer.provider ?? new Provider(this.core, `session:${peer.id}`, peer.name);
-    // the table says what a static provider serves; its offers only say that its handlers are ready
+    // The forwarding table defines the codes of a static provider. Its OFFER only signals that its handlers are ready.
     if (provider.address === undefined && !this.registry.offers.add(provider, codes, ranges)) {
       this.refuseOffer(peer);
       return;
@@ -45,7 +45,7 @@ export class OfferMessages {
     noticeUnusedOffers(peer, provider, offer, this.codeUse);
   }
 
-  /** What codes are used for, as the forwarding table is now. */
+  /** The current assignment of codes to services and queues. */
   get codeUse(): CodeUse {
     return { table: this.registry.table, isQueue: this.isQueue };
   }
@@ -72,7 +72,7 @@ export class OfferMessages {
   }
 
   private refuseOffer(peer: Peer): void {
-    const message = `an offer of more than ${MAX_OFFERED_CODES} codes or ${MAX_OFFERED_RANGES} ranges`;
+    const message = `a provider may offer at most ${MAX_OFFERED_CODES} codes and ${MAX_OFFERED_RANGES} ranges`;
     peer.refuse(0, 0, { code: 'LIMIT_EXCEEDED', message });
   }
 }

@@ -15,13 +15,13 @@ import type { Peer } from '../peers/peer.js';
 import type { Upstream } from '../providers/upstream.js';
 import { Stream } from '../streams/stream.js';
 
-/** Handles what providers send: responses, answers to requests, and probes. */
+/** Handles messages from providers: responses, replies to requests, and probes. */
 export class ProviderMessages {
   private run: { session: CreditTaker; hold: CreditHold | undefined } | undefined = undefined;
 
   constructor(private readonly core: Core) {}
 
-  /** The credit hold of the run that is being delivered. It is created when an outbox first has to block. */
+  /** Returns the credit hold for the run being delivered. The hold is created only when an outbox has to block. */
   readonly currentHold = (): CreditHold | undefined => {
     const { run } = this;
     if (run === undefined) return undefined;
@@ -29,7 +29,7 @@ export class ProviderMessages {
     return run.hold;
   };
 
-  /** Passes a run of responses to its stream, if they belong to a current upstream subscription. */
+  /** Passes a run of responses to its stream, or drops the run if its upstream subscription has ended. */
   responses(peer: Peer, batch: Uint8Array, start: number, end: number, count: number): void {
     const { session } = peer;
     const upstream = this.find(peer, batch, start);
@@ -38,7 +38,7 @@ export class ProviderMessages {
       session.consume(end - start);
       return;
     }
-    // the clock is not read again for each run, as a batch may have runs of many streams
+    // Reuse the batch's receive time instead of reading the clock for each of its runs.
     upstream.answerReceived(session.lastReceived);
     if (batch[start + OFFSET.flags]! & Flag.SNAPSHOT_END && session.peerFeatures.includes('keys')) {
       upstream.stream.upstreamLoaded(upstream);
@@ -48,7 +48,7 @@ export class ProviderMessages {
     this.pass(session, upstream, batch, start, end, count);
   }
 
-  /** Passes a run of responses on, and gives their credit back once everybody has taken them who may hold up the provider. */
+  /** Delivers a run of responses, and returns the provider's credit once no subscriber or queue withholds it. */
   pass(
     session: CreditTaker,
     upstream: Upstream,
@@ -72,19 +72,19 @@ export class ProviderMessages {
     }
   }
 
-  /** Finds the current upstream that a message belongs to. A provider that serves an ended one gets a CANCEL. */
+  /** Returns the active upstream subscription that a message belongs to. Sends CANCEL if the subscription has ended. */
   private find(peer: Peer, batch: Uint8Array, at: number): Upstream | undefined {
     const line = readU32(batch, at + OFFSET.line);
     const generation = readU32(batch, at + OFFSET.generation);
     const owner = this.core.lines.get(line);
     const stream = owner instanceof Stream && owner.line === line ? owner : undefined;
-    // a static provider may be back before its streams have lost their upstreams of the session before
+    // A static provider can reconnect before the upstream subscriptions of its previous session have been closed.
     const provider = peer.provider?.session === peer.session ? peer.provider : undefined;
     const upstream = provider && stream?.upstreamOf(provider);
     if (upstream?.generation === generation) return upstream;
     this.core.counters.unknownLine++;
     const type = batch[at + OFFSET.type];
-    // it has ended by itself, which crossed with a CANCEL
+    // The provider has already ended the subscription, so no CANCEL is needed.
     if (type === Type.REFUSED || type === Type.END) return undefined;
     if (peer.provider !== undefined && (upstream === undefined || isNewerGeneration(upstream.generation, generation))) {
       const code = readU32(batch, at + OFFSET.code);
@@ -93,7 +93,7 @@ export class ProviderMessages {
     return undefined;
   }
 
-  /** Handles every message of a provider that is not data. */
+  /** Handles a control message from a provider. */
   control(peer: Peer, type: number, batch: Uint8Array, at: number): void {
     switch (type) {
       case Type.ACCEPTED:
@@ -118,7 +118,7 @@ export class ProviderMessages {
     }
   }
 
-  /** Handles a PROBE or a PROBE_REPLY: the provider is alive, and the service may have a listener for that. */
+  /** Handles PROBE or PROBE_REPLY: marks the upstream subscription as alive and calls the service's probe listener. */
   private probe(peer: Peer, type: number, batch: Uint8Array, at: number): void {
     const upstream = this.find(peer, batch, at);
     if (upstream === undefined) return;
@@ -151,26 +151,26 @@ export class ProviderMessages {
     const upstream = this.find(peer, batch, at);
     const fields = upstream && peer.session.decode(payload.end, batch, at);
     if (upstream === undefined || fields === undefined) return;
-    // an END is an answer, too, if none came before
+    // END also counts as the provider's reply to a request that had not been accepted yet.
     upstream.answerReceived(peer.session.lastReceived);
     const { message, exit } = fields;
-    // PROTOCOL.md M-62: a code of a newer provider must not read as a good end
+    // An unknown code from a newer provider must not look like a successful completion (PROTOCOL.md M-62).
     const code = fields.code === '' ? 'COMPLETED' : knownCode(fields.code, 'REFUSED');
     upstream.stream.upstreamEnded(upstream, { code, message, exit });
   }
 }
 
-/** Offset at which a message ends. */
+/** Returns the end offset of the message that starts at `at`. */
 export function messageEnd(batch: Uint8Array, at: number): number {
   return at + readU32(batch, at);
 }
 
-/** The body of the message at `at`, as a view. */
+/** Returns the body of the message at `at`, without copying. */
 export function bodyOf(batch: Uint8Array, at: number): Uint8Array {
   return batch.subarray(bodyStart(batch, at), messageEnd(batch, at));
 }
 
-/** Ranges of an OFFER or WITHDRAW. */
+/** Converts the flat pairs in an OFFER or WITHDRAW to ranges. */
 export function rangesOf(pairs: readonly number[]): { from: number; to: number }[] {
   const ranges: { from: number; to: number }[] = [];
   for (let index = 0; index + 1 < pairs.length; index += 2) ranges.push({ from: pairs[index]!, to: pairs[index + 1]! });

@@ -14,36 +14,36 @@ import type { Configuration } from '../table/configuration.js';
 import type { Relay } from './relay/relay.js';
 import type { Relays } from './relay/relays.js';
 
-/** What dialling a provider needs. */
+/** Dependencies for connecting to providers. */
 export interface Dialling {
   readonly transport: Transport;
-  /** Shows another dispatcher which key this one has. */
+  /** Proves to another dispatcher that this dispatcher holds its private key. */
   readonly prove?: ConnectionOptions['prove'];
-  /** What its sessions cause, as those of everybody else. */
+  /** The session event handlers, which are the same as for incoming sessions. */
   readonly events: SessionEvents;
   configuration(): Configuration;
 }
 
-/** Whom to dial, and how. */
+/** Options for an outgoing connection to a provider, relay or cluster node. */
 export interface DialledPeer {
   readonly addresses: readonly string[];
   readonly order?: 'ways';
   token(): string;
-  /** Set if it is another dispatcher. */
+  /** Set if the peer is another dispatcher. */
   readonly relay: Relay | undefined;
   readonly prove?: NonNullable<ConnectionOptions['prove']>;
   readonly seeks: string;
-  /** What this end says of itself, if not the same as to everybody. */
+  /** Overrides the dispatcher's identity and limits for this connection. */
   readonly context?: ConnectionOptions['context'];
-  /** Its streams have lost their upstreams of the session before, and may ask. */
+  /** Called when the provider is connected and the upstream subscriptions of its previous session have been closed. */
   onUp(): void;
-  /** With `final` it is not dialled any more. */
+  /** Called when the session is lost. If `final` is true, there will be no reconnect. */
   onLost(final: boolean, reason: TrunklineError): void;
 }
 
-/** Sessions of those who answer: they are dialled, and their streams follow when one comes, is silent or goes. */
+/** Connects to providers, and updates their streams when a provider connects, stops responding or disconnects. */
 export class ProviderSessions {
-  /** Those that are up. */
+  /** The connected providers. */
   readonly providers = new Set<Provider>();
 
   constructor(
@@ -53,9 +53,7 @@ export class ProviderSessions {
     readonly dialling: Dialling,
   ) {}
 
-  /**
-   * A static provider, or another dispatcher: this one is the dialling end, and the peer is a provider from the start.
-   */
+  /** Connects to a static provider or relay. The peer counts as a provider without sending OFFER. */
   dial(provider: Provider): Connection {
     const { prove, configuration } = this.dialling;
     const relay = this.relays.at(provider);
@@ -70,7 +68,7 @@ export class ProviderSessions {
       onLost: (final, reason) => {
         if (final && !this.core.stopping) {
           // A non-retryable BYE stops reconnection until the next reload.
-          this.core.log.warn({ provider: provider.label, reason: reason.message }, 'provider is not dialled any more');
+          this.core.log.warn({ provider: provider.label, reason: reason.message }, 'provider disconnected permanently: not reconnecting until the next reload');
         }
         if (relay !== undefined) this.relays.lost(relay, final);
       },
@@ -89,7 +87,7 @@ export class ProviderSessions {
         const peer = session.owner as Peer;
         peer.provider = provider;
         relay?.opened(peer);
-        // it is down until all of its streams have lost their upstreams of the session before
+        // The provider stays down until the upstream subscriptions of its previous session have been closed.
         this.core.massEvents.after(() => {
           if (session.state !== 'open') return;
           this.up(provider, session);
@@ -108,7 +106,7 @@ export class ProviderSessions {
       },
       onCredit: (session) => events.onCredit(session),
       onBusy: (session) => events.onBusy?.(session),
-      onRefused: (error) => log.error({ provider: provider.label, error: error.message }, 'provider refuses us'),
+      onRefused: (error) => log.error({ provider: provider.label, error: error.message }, 'provider rejected the connection'),
       onLost: (reason, final) => {
         const session = current;
         current = undefined;
@@ -123,17 +121,19 @@ export class ProviderSessions {
   up(provider: Provider, session: Session): void {
     provider.session = session;
     this.providers.add(provider);
-    // a dispatcher that stands still for a moment does not lose it, and with it the answers to all its streams
+    // Send heartbeats more often, so that a brief dispatcher pause does not make the provider drop all its streams.
     session.beatOften();
     provider.starts++;
     provider.pacer.paused = this.core.stopping;
     this.core.log.info({ provider: provider.label }, 'provider up');
   }
 
-  /** A busy provider keeps its session and what it finishes; what others can do goes to them meanwhile. */
+  /**
+   * Fails an unresponsive provider's streams over to other providers, or resumes them. The provider keeps its session.
+   */
   busyChanged(provider: Provider, busy: boolean): void {
     provider.pacer.paused = busy;
-    // others may come and go while there are turns, and the provider may be heard again
+    // Iterate over a copy and recheck the state, because both can change between time slices.
     this.core.massEvents.each([...provider.upstreams].values(), (upstream) => {
       if (provider.busy !== busy) return;
       if (busy) upstream.providerBusy();
@@ -148,7 +148,7 @@ export class ProviderSessions {
     this.providers.delete(provider);
     provider.pacer.paused = true;
     provider.prober.close();
-    // its streams end with the others
+    // During shutdown, all streams are closed together later.
     if (this.core.stopping) return;
     this.core.log.warn({ provider: provider.label, streams: provider.upstreams.size, reason }, 'provider down');
     this.core.massEvents.each(provider.upstreams.untilEmpty(), (upstream) => {

@@ -10,12 +10,14 @@ import type { Stream } from '../streams/stream.js';
 import { type Admission, ClientAdmission, type SubscriptionLimits } from './admission.js';
 import { aloneIn } from './flow.js';
 
-/** The dispatcher keeps the epoch of a waiting REQUEST, so its length is bounded. Bytes. */
+/**
+ * Maximum length of the epoch in a REQUEST, in bytes. Limited because the epoch is stored while the request is pending.
+ */
 const MAX_EPOCH = 64;
-/** The same for the name of a group, characters. */
+/** Maximum length of a group name, in characters. */
 const MAX_GROUP = 256;
 
-/** Handles REQUEST and CANCEL of subscribers. */
+/** Handles REQUEST and CANCEL from subscribers. */
 export class Subscriptions {
   private readonly clients: ClientAdmission;
 
@@ -29,7 +31,7 @@ export class Subscriptions {
   }
 
   /**
-   * Handles a REQUEST. It is answered once: REFUSED at once, or ACCEPTED when the stream has a provider's answer (rule
+   * Handles a REQUEST. Replies with REFUSED immediately, or with ACCEPTED once a provider has answered (protocol rule
    * 2).
    */
   request(peer: Peer, batch: Uint8Array, at: number, admission: Admission = this.clients): void {
@@ -55,19 +57,19 @@ export class Subscriptions {
 
   private subscribe(peer: Peer, code: number, fields: payload.KeyedRequest, admission: Admission): void {
     const { request, start } = fields;
-    if (request === 0) throw new TrunklineError('REQUEST_INVALID', 'a request id must not be 0');
-    if (start.epoch.length > MAX_EPOCH) throw new TrunklineError('REQUEST_INVALID', 'no epoch is that long');
+    if (request === 0) throw new TrunklineError('REQUEST_INVALID', 'the request ID must not be 0');
+    if (start.epoch.length > MAX_EPOCH) throw new TrunklineError('REQUEST_INVALID', 'the epoch is too long');
     if (fields.group.length > MAX_GROUP)
-      throw new TrunklineError('REQUEST_INVALID', 'the name of the group is too long');
+      throw new TrunklineError('REQUEST_INVALID', 'the group name is too long');
     const known = peer.requests.get(request);
     if (known?.repeat(request, code, fields.key)) return;
     if (known !== undefined || peer.consumers.has(request)) {
-      throw new TrunklineError('REQUEST_INVALID', `request id ${request} is in use`);
+      throw new TrunklineError('REQUEST_INVALID', `request ID ${request} is already in use`);
     }
     peer.demand('subscribe', code);
     const service = this.registry.service(code);
     if (service === undefined) throw new TrunklineError('UNKNOWN_SERVICE', `no service has the code ${code}`);
-    // A consumer would wait for deliveries here that never come.
+    // Reject a queue consumer, which would otherwise wait forever for deliveries from a live service.
     if (fields.window > 0 && peer.session.peerFeatures.includes('verbs')) {
       throw new TrunklineError(
         'OPTION_INVALID',
@@ -99,23 +101,24 @@ export class Subscriptions {
     const options = admission.laneOptions(peer, service, fields);
     const stream = this.stream(service, code, fields.key, options);
     const other = stream.findLane(options)?.find(peer);
-    // a lane sends each response once to a session, so a second overflow policy of the session needs a second lane
+    // A lane sends each response once per session, so a different overflow policy in the same session needs its own
+    // lane.
     const clash = other !== undefined && other.overflow !== overflow;
     const isGroup = service.returnHandler(options.returnHandler)?.snapshots === false;
     if (clash && isGroup) {
-      // a second lane would be a second group, and responses would go to two of its members
+      // A second lane would form a second group, and each response would reach two members.
       if (options.filter) this.core.filters.release(options.filter);
-      const message = `the session is in the group ${options.group} with overflow ${other.overflow}`;
+      const message = `the session is already in group ${options.group} with overflow ${other.overflow}`;
       throw new TrunklineError('OVERFLOW_NOT_ALLOWED', message);
     }
     const { request, start } = fields;
     if (service.placement !== undefined && start.sequence > stream.sequence && sameBytes(start.epoch, stream.epoch)) {
       service.placement.history.reached(stream, start.sequence);
     }
-    // a request for which another node is asked counts there: the owner knows whether it shares
+    // A stream owned by another node is counted there, because only the owner knows whether the stream is shared.
     if (stream.members > 0 || stream.served) service.totals.shared++;
     else if (service.placement?.isHere(code, fields.key) !== false) service.totals.opened++;
-    // one whose handlers are behind must not hold up its equal
+    // Do not join a throttled subscription of the same session, which would slow down the new request.
     const isSlow = other !== undefined && !isGroup && peer.slow?.get(other) !== undefined;
     const variant = isSlow ? aloneIn(request) : clash ? overflow : '';
     const lane = this.lane(stream, variant === '' ? options : { ...options, variant });
@@ -133,7 +136,7 @@ export class Subscriptions {
     else if (stream.lastNotice !== '') this.registry.notices.join(stream, member, request);
   }
 
-  /** The member goes on where its process was in the lane before. That session may not be known to be lost yet. */
+  /** Lets the member take over the delivery count from the client's previous session, which may still appear open. */
   private follow(member: StreamMember): void {
     const { peer, lane } = member;
     for (const former of this.formerPeers.allBefore(peer)) {
@@ -148,14 +151,14 @@ export class Subscriptions {
     try {
       return stream.lane(options);
     } catch (error) {
-      // the stream was opened for this request alone
+      // Close the stream if it was opened only for this request.
       if (stream.members === 0 && !stream.served) stream.close();
       throw error;
     }
   }
 
   private stream(service: Service, code: number, params: string, options: LaneOptions): Stream {
-    // A stream whose turn is still to come gets responses of the owner before, which the one who asks may have had elsewhere.
+    // Move the stream to its new owner first. The new subscriber may already have the previous owner's responses.
     if (service.placement !== undefined && this.core.massEvents.behind) {
       const late = this.registry.find(code, params);
       if (late !== undefined) service.placement.follow(late);
@@ -174,7 +177,7 @@ export class Subscriptions {
   }
 }
 
-/** Copies the epoch, which is a view of a batch that is not kept. */
+/** Copies the epoch, so that a pending request does not reference the batch in which it arrived. */
 function lasting(start: payload.Start): payload.Start {
   return start.epoch.length === 0 ? start : { ...start, epoch: start.epoch.slice() };
 }

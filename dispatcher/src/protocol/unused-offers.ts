@@ -4,11 +4,11 @@ import type { OfferedRange } from '../providers/offers.js';
 import type { Provider } from '../providers/provider.js';
 import type { ForwardingTable } from '../table/forwarding-table.js';
 
-/** Codes and ranges that a message for people names; what is more is counted. */
+/** Maximum number of codes and ranges listed in the text of a NOTICE. */
 const MAX_NAMED = 5;
 
 interface Reason {
-  /** Empty: it is no reason, as the codes are asked for. */
+  /** Error code of the NOTICE. Empty if the offered codes are in use. */
   readonly code: ErrorCode | '';
   readonly text: string;
 }
@@ -18,7 +18,7 @@ const QUEUE: Reason = { code: 'REQUEST_INVALID', text: 'the dispatcher itself ke
 const ELSEWHERE: Reason = { code: 'REQUEST_INVALID', text: 'the forwarding table names other providers for' };
 const USED: Reason = { code: '', text: 'the forwarding table has a service for' };
 
-/** What codes are used for. */
+/** Looks up whether a code belongs to a service or a queue. */
 export interface CodeUse {
   readonly table: ForwardingTable;
   isQueue(code: number): boolean;
@@ -30,8 +30,8 @@ interface OfferedList {
 }
 
 /**
- * Notifies a provider of the codes in its OFFER for which it will never be asked, so that `provide(9999)` does not look as
- * if it worked (PROTOCOL.md §18.1). Offers stay noted all the same: a reload may add the service.
+ * Sends a NOTICE about offered codes that will never be requested, so that a wrong code does not fail silently
+ * (PROTOCOL.md §18.1). The offers stay registered, because a reload may add the service.
  */
 export function noticeUnusedOffers({ session }: Peer, provider: Provider, offer: OfferedList, use: CodeUse): void {
   if (!session.peerFeatures.includes('notice')) return;
@@ -42,7 +42,7 @@ export function noticeUnusedOffers({ session }: Peer, provider: Provider, offer:
   notify(session, found);
 }
 
-/** After a reload: notifies a provider of the codes that are asked for now and were not before, or the other way round. */
+/** Notifies a provider of offered codes that became used or unused through a reload. */
 export function noticeChangedOffers(
   { session }: Peer,
   provider: Provider,
@@ -76,7 +76,7 @@ function useWithin({ from, to }: OfferedRange, { table }: CodeUse): Reason {
   return table.hasWithin(from, to) ? USED : UNKNOWN;
 }
 
-/** What is to be told of codes and ranges, in the order in which it is told. */
+/** Returns an empty list of code ranges for each reason, in the order in which notices are sent. */
 function nothingFound(): Map<Reason, OfferedRange[]> {
   return new Map([UNKNOWN, QUEUE, ELSEWHERE, USED].map((reason) => [reason, []]));
 }

@@ -5,30 +5,32 @@ export interface OfferedRange {
   readonly to: number;
 }
 
-/** One provider may offer at most so many codes and ranges. */
+/** Maximum number of individual codes that one provider may offer. */
 export const MAX_OFFERED_CODES = 100_000;
 export const MAX_OFFERED_RANGES = 1000;
 
 interface ProviderOffers {
   readonly codes: Set<number>;
-  /** Ranges by their text `from-to`. */
+  /** Offered ranges, keyed by the string `from-to`. */
   readonly ranges: Map<string, OfferedRange>;
 }
 
-/** The codes that each dynamic provider OFFERed, in the order of the offers. */
+/** Index of the service codes that each dynamic provider has offered, in the order of the offers. */
 export class Offers {
   private readonly providers = new Map<Provider, ProviderOffers>();
   private readonly codes = new Map<number, Set<Provider>>();
-  /** Providers that offered ranges. */
+  /** Providers that have offered at least one code range. */
   private readonly wide = new Set<Provider>();
 
-  /** Called after each change. */
+  /** Called whenever the offers change. */
   onChange: () => void = () => {};
-  /** The last result of `of`, as a storm of requests mostly has one code. 0 after a change of the offers. */
+  /**
+   * Caches the last result of `of`, because a burst of requests usually has one service code. 0 invalidates the cache.
+   */
   private lastCode = 0;
   private lastFound: readonly Provider[] = [];
 
-  /** Adds offers of a provider. Returns false, and adds nothing, if it would have more than a provider may offer. */
+  /** Adds a provider's offers. Returns false and adds nothing if the provider would exceed the offer limits. */
   add(provider: Provider, codes: readonly number[], ranges: readonly OfferedRange[]): boolean {
     const offered = this.providers.get(provider) ?? { codes: new Set(), ranges: new Map() };
     const more = new Set(codes.filter((code) => !offered.codes.has(code)));
@@ -58,7 +60,7 @@ export class Offers {
     if (offered.ranges.size === 0) this.wide.delete(provider);
   }
 
-  /** Removes a provider that is gone, with all its offers. */
+  /** Removes all offers of a disconnected provider. */
   forget(provider: Provider): void {
     const offered = this.providers.get(provider);
     if (offered === undefined) return;
@@ -79,7 +81,7 @@ export class Offers {
     if (list?.delete(provider) && list.size === 0) this.codes.delete(code);
   }
 
-  /** The providers of a code. Those that offered the code itself come before those that offered a range with it. */
+  /** Returns the providers of a code. Providers that offered the exact code come before those that offered a range. */
   of(code: number): readonly Provider[] {
     if (code !== this.lastCode) {
       this.lastFound = this.find(code);
@@ -95,13 +97,13 @@ export class Offers {
     return found;
   }
 
-  /** All codes and ranges that somebody offers. */
+  /** Yields the offered codes and ranges of all providers. */
   *all(): Generator<OfferedRange> {
     for (const code of this.codes.keys()) yield { from: code, to: code };
     for (const provider of this.wide) yield* this.providers.get(provider)!.ranges.values();
   }
 
-  /** What a provider offers. */
+  /** Returns the codes and ranges offered by one provider. */
   by(provider: Provider): { readonly codes: Iterable<number>; readonly ranges: Iterable<OfferedRange> } {
     const offered = this.providers.get(provider);
     return { codes: offered?.codes ?? [], ranges: offered?.ranges.values() ?? [] };

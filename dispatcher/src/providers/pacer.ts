@@ -2,47 +2,47 @@ import { Fifo, Timer, type TimerOwner } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 import { NO_PLACE, type Upstream } from './upstream.js';
 
-/** Withdrawn requests are removed from the queue when there are at least so many. */
+/** Minimum number of withdrawn requests that triggers a sweep of the queue. */
 const SWEEP_FROM = 64;
 
 /**
- * A provider may have so many unanswered requests at first, and never fewer. Fast answers raise the allowance up to
- * `requestWindow`, and slow ones lower it, so a slow provider does not get a long queue.
+ * Initial and minimum allowance of unanswered requests per provider. Fast replies raise the allowance up to
+ * `requestWindow` and slow replies lower it, so a slow provider does not build up a long backlog.
  */
 const FIRST_ALLOWANCE = 64;
-/** An answer within this part of `resendAfter` is fast and adds one to the allowance. */
+/** A reply within this fraction of `resendAfter` raises the allowance by one. */
 const FAST = 1 / 8;
-/** An answer after this part of `resendAfter` is slow and takes one from the allowance. */
+/** A reply later than this fraction of `resendAfter` lowers the allowance by one. */
 const SLOW = 1 / 2;
-/** A request may hang that has no answer for so many times `resendAfter`. */
+/** A request is overdue after this multiple of `resendAfter` without a reply. */
 const OVERDUE = 2;
-/** What such a request adds to the allowance: with 1 thousands that hang would hold up the others for minutes. */
+/** Allowance added per overdue request. With 1, thousands of stuck requests would block other requests for minutes. */
 const MORE = 2;
 
 /**
- * Limits the unanswered requests of one provider to `requestWindow`; the others wait for their turn (rule 4). A request
- * that is sent again for want of an answer keeps its place in the window while its turn at the provider may still come. One
- * that hangs gives it back after `resendCap`, and no earlier than others wait for a busy peer, so that handlers which never end stop nobody else.
+ * Limits a provider's unanswered requests to `requestWindow` and queues the rest (protocol rule 4). A resent request
+ * keeps its slot while the provider may still reach it. A stuck request frees its slot after `resendCap` or the timeout
+ * for unresponsive peers, whichever is longer, so that stuck handlers cannot block other requests.
  */
 export class Pacer {
-  /** Set while the upstreams of a provider that went down are closed: no request is sent meanwhile. */
+  /** While true, no requests are sent. Set while the provider is down or unresponsive, and during shutdown. */
   paused = false;
-  /** Requests that have had no answer for so long that they gave their place back. */
+  /** Stuck requests, which have been unanswered for so long that they no longer occupy a slot in the window. */
   readonly hanging = new Set<Upstream>();
-  /** Set for another dispatcher, which does this itself: what waits for its providers must not hold up the rest. */
+  /** Disables pacing for a relay. The upstream dispatcher paces its own providers individually. */
   unlimited = false;
   private readonly waiting = new Fifo<Upstream>();
   private inWindow = 0;
   private allowance = FIRST_ALLOWANCE;
-  /** When a request was last answered, and when the newest of those that were answered was asked, ms. */
+  /** Time of the last reply, in ms. `newestAnswered` is the latest send time of any answered request. */
   private lastAnswer = 0;
   private newestAnswered = 0;
-  /** Number of waiting requests that were closed. Some of them may have left the queue since. */
+  /** Number of queued requests closed since the last sweep. Some of them may already have left the queue. */
   private withdrawn = 0;
 
   constructor(private readonly core: Core) {}
 
-  /** Number of requests that wait for their turn, withdrawn ones included. */
+  /** Number of queued requests, including withdrawn requests. */
   get size(): number {
     return this.waiting.size;
   }
@@ -59,7 +59,7 @@ export class Pacer {
     this.advance();
   }
 
-  /** A waiting request was closed. Closed requests must not pile up behind a provider that answers nothing. */
+  /** Counts a queued request as closed. Closed requests are swept so that they do not pile up at a stalled provider. */
   withdraw(): void {
     this.withdrawn++;
     if (this.withdrawn < SWEEP_FROM || this.withdrawn * 2 < this.waiting.size) return;
@@ -67,7 +67,7 @@ export class Pacer {
     this.waiting.retain(({ state }) => state !== 'closed');
   }
 
-  /** A request is answered at `now`: how long that took adjusts the allowance. */
+  /** Adjusts the allowance according to the latency of a request that was answered at `now`. */
   measure({ askedAt, stream }: Upstream, now: number): void {
     const { resendAfter, requestWindow } = stream.service.definition;
     const wait = now - askedAt;
@@ -81,8 +81,8 @@ export class Pacer {
   }
 
   /**
-   * A request is about to be sent again. It hangs if later ones were answered before it, or none since it was last sent.
-   * Otherwise the provider is slow, and must not get a longer queue.
+   * Checks a request before it is resent. The request is stuck if later requests were answered first, or if no request
+   * was answered since its last send. Otherwise the provider is merely slow and the allowance must not grow.
    */
   review(upstream: Upstream, now: number): void {
     const { askedAt, lastActivity, provider, stream } = upstream;
@@ -94,7 +94,7 @@ export class Pacer {
         const what = { provider: provider.label, code: stream.code };
         this.core.log.warn(
           what,
-          'a request has no answer for long: others take its turn; trunkline providers names it',
+          'a request is stuck and no longer counts against the request window: run "trunkline providers" for details',
         );
       }
       this.hanging.add(upstream);
@@ -106,20 +106,20 @@ export class Pacer {
     this.advance();
   }
 
-  /** The provider goes on after a silence: it may be at work on what it was asked before. */
+  /** Called when an unresponsive provider recovers. Its earlier requests are assumed to be in progress, not stuck. */
   providerResumed(): void {
     this.lastAnswer = Math.ceil(this.core.now());
     this.advance();
   }
 
-  /** A request was answered, refused or closed. */
+  /** Frees the window slot of a request that was answered, refused or closed. */
   leave(upstream: Upstream): void {
     upstream.askedAt = NO_PLACE;
     if (!this.hanging.delete(upstream)) this.inWindow--;
     this.advance();
   }
 
-  /** Sends what waits, as far as the window has room. */
+  /** Sends queued requests until the window is full. */
   advance(): void {
     if (this.paused) return;
     for (let next = this.waiting.peek(); next !== undefined; next = this.waiting.peek()) {
@@ -136,14 +136,14 @@ export class Pacer {
   }
 }
 
-/** Probes that one provider gets at a time. */
+/** Maximum number of probes sent to one provider in one burst. */
 const BURST = 256;
-/** Time between two bursts of probes, ms. */
+/** Interval between bursts of probes, in ms. */
 const PAUSE = 5;
 
 /**
- * Sends the probes for one provider in bursts with pauses, so that 100,000 silent streams do not stall live traffic
- * (rule 5).
+ * Sends probes to one provider in spaced bursts, so that probing 100,000 idle streams does not stall live traffic
+ * (protocol rule 5).
  */
 export class Prober implements TimerOwner {
   private readonly waiting = new Fifo<Upstream>();
@@ -175,7 +175,7 @@ export class Prober implements TimerOwner {
     this.advance();
   }
 
-  /** Forgets all waiting probes, as the provider is gone. */
+  /** Discards the queued probes after the provider has disconnected. */
   close(): void {
     this.waiting.retain(() => false);
     this.sent = 0;

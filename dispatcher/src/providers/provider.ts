@@ -5,33 +5,33 @@ import { Pacer, Prober } from './pacer.js';
 import type { Ending, Upstream } from './upstream.js';
 import { UpstreamList } from './upstream-list.js';
 
-/** How another dispatcher is asked: as its subscribers ask it. It watches its providers itself. */
+/** Sends upstream subscriptions to another dispatcher, using the subscriber protocol. */
 export interface RelayPort {
-  /** Asks for the stream, unless it is asked for already. */
+  /** Subscribes to the stream, unless a request is already active. */
   request(upstream: Upstream): void;
-  /** Answers at once, as the other dispatcher says by itself when its source is silent. */
+  /** Answers a probe locally, because the upstream dispatcher reports stale streams without being probed. */
   probe(upstream: Upstream): void;
-  /** The upstream subscription is over. With `cancel` the other dispatcher does not know it yet. */
+  /** Called when the upstream subscription closes. If `cancel` is true, the relay must send CANCEL. */
   closed(upstream: Upstream, cancel: boolean): void;
-  /** Why a code cannot come from there. */
+  /** Returns the reason why the relay cannot serve a service code, or undefined if it can. */
   refusalOf(code: number): Ending | undefined;
 }
 
-/** A process that answers requests. It is known by its static address, or by the session in which it OFFERed codes. */
+/** A process that serves requests. Identified by its static address, or by the session in which it sent OFFER. */
 export class Provider implements ProviderView {
-  /** Set while the provider is connected. */
+  /** The provider's session, or undefined while the provider is disconnected. */
   session: Session | undefined = undefined;
   readonly upstreams = new UpstreamList();
   readonly pacer: Pacer;
   readonly prober: Prober;
-  /** Set if it is another dispatcher. */
+  /** Set if the provider is another dispatcher. */
   relay: RelayPort | undefined = undefined;
-  /** How often the provider connected. */
+  /** Number of times the provider has connected. */
   starts = 0;
-  /** Probes that it was sent, and those that it did not answer in time. */
+  /** Number of probes sent to the provider. */
   probes = 0;
   unansweredProbes = 0;
-  /** CANCELs that it was sent, and those that it is known to have read. */
+  /** Number of CANCEL messages sent. `cancelsRead` is the number that the provider has confirmed. */
   cancels = 0;
   cancelsRead = 0;
 
@@ -39,7 +39,7 @@ export class Provider implements ProviderView {
     core: Core,
     readonly id: string,
     readonly label: string,
-    /** Set for a static provider. */
+    /** The address of a static provider. Undefined for a dynamic provider. */
     readonly address?: string,
   ) {
     this.pacer = new Pacer(core);
@@ -50,12 +50,12 @@ export class Provider implements ProviderView {
     return this.session !== undefined;
   }
 
-  /** It is silent, so that another one is chosen if there is one. */
+  /** Whether the provider is connected but unresponsive, in which case other providers are preferred. */
   get busy(): boolean {
     return this.session?.busy === true;
   }
 
-  /** Whether it was sent a request that stands, so that it may have sent responses. */
+  /** Whether the provider has been sent any request that is still active, so responses may be in flight. */
   get isAsked(): boolean {
     for (const { state } of this.upstreams) if (state !== 'queued') return true;
     return false;

@@ -4,7 +4,7 @@ import { placeOf } from '../table/relay-name.js';
 import type { ServiceDefinition } from '../table/service.js';
 import { Provider } from './provider.js';
 
-/** Providers at static addresses. Each address is dialled once, however many services name it. */
+/** Manages the connections to static providers. Services that list the same address share one connection. */
 export class StaticProviders {
   private readonly providers = new Map<string, { provider: Provider; connection: Connection | undefined }>();
 
@@ -13,7 +13,7 @@ export class StaticProviders {
     private readonly dial: (provider: Provider) => Connection,
   ) {}
 
-  /** Returns the provider that the table names so. It is dialled by `update`. */
+  /** Returns the provider for a name in the forwarding table, creating it if necessary. `update` connects to it. */
   get(name: string): Provider {
     let entry = this.providers.get(name);
     if (entry === undefined) {
@@ -24,14 +24,12 @@ export class StaticProviders {
     return entry.provider;
   }
 
-  /**
-   * Dials every address that the services name and that has no connection, and closes connections to all others.
-   */
+  /** Connects to every provider address listed by the services, and closes the connections to all other addresses. */
   update(services: readonly ServiceDefinition[]): void {
     const named = new Set(services.flatMap(({ providers }) => (providers === 'dynamic' ? [] : providers)));
     for (const [address, entry] of this.providers) {
       if (named.has(address)) {
-        // a provider that refused the session for good is dialled again, as the reload may have changed the token
+        // Retry a provider that rejected the session permanently, because the reload may have changed the token.
         if (entry.connection?.state === 'closed') entry.connection = undefined;
         entry.connection ??= this.dial(entry.provider);
       } else {

@@ -1,6 +1,6 @@
 import type { Upstream } from './upstream.js';
 
-/** The upstreams of one provider as a linked list, in the order in which they began. */
+/** Intrusive linked list of one provider's upstream subscriptions, oldest first. */
 export class UpstreamList implements Iterable<Upstream> {
   size = 0;
   private first: Upstream | undefined = undefined;
@@ -14,7 +14,7 @@ export class UpstreamList implements Iterable<Upstream> {
     this.size++;
   }
 
-  /** Removes an upstream that is in the list. */
+  /** Removes an upstream subscription, which must be in the list. */
   remove(upstream: Upstream): void {
     const { before, after } = upstream;
     if (before === undefined) this.first = after;
@@ -26,12 +26,12 @@ export class UpstreamList implements Iterable<Upstream> {
     this.size--;
   }
 
-  /** Visits the first upstream until none is left. Whoever is visited must leave the list. */
+  /** Yields the first upstream subscription until the list is empty. The caller must remove each yielded item. */
   *untilEmpty(): Generator<Upstream> {
     while (this.first !== undefined) yield this.first;
   }
 
-  /** Visits the upstreams. The list must not change meanwhile. */
+  /** Iterates over the upstream subscriptions. The list must not be modified during the iteration. */
   *[Symbol.iterator](): Generator<Upstream> {
     for (let each = this.first; each !== undefined; each = each.after) yield each;
   }

@@ -16,7 +16,7 @@ import type { Provider } from './provider.js';
 
 export type UpstreamState = 'queued' | 'requested' | 'waiting' | 'live' | 'stale' | 'closed';
 
-/** Why a stream ends for all its subscribers. */
+/** The reason why a stream ends, as sent to its subscribers. */
 export interface Ending {
   readonly code: ErrorCode;
   readonly message: string;
@@ -24,43 +24,41 @@ export interface Ending {
   readonly exit?: number | undefined;
 }
 
-/**
- * The stream that an upstream subscription is for: it says what to ask, and is notified of what the provider answers.
- */
+/** A stream as seen by its upstream subscriptions: it supplies the request and receives the provider's events. */
 export interface UpstreamOwner {
   readonly core: Core;
   readonly code: number;
   readonly line: number;
-  /** The params bytes, one character per byte. */
+  /** The stream's params, with one character per byte. */
   readonly params: string;
   readonly service: {
     readonly definition: ServiceDefinition;
     readonly probeListener: ProbeListener | undefined;
     readonly totals: { readonly upstreams: UpstreamCounts; readonly atNodes: UpstreamCounts; unansweredProbes: number };
   };
-  /** Takes a run of responses of a current upstream. */
+  /** Receives a run of responses from an active upstream subscription. */
   receive(buffer: Uint8Array, start: number, end: number, count: number): void;
-  /** The provider answered, for the first time or after a silence. */
+  /** Called when the provider answers for the first time, or again after the subscription was stale. */
   upstreamLive(upstream: Upstream): void;
   upstreamStale(upstream: Upstream, reason: string): void;
-  /** The provider is up and has no handler for the code (yet). */
+  /** Called when the provider is connected but has no handler for the service code yet. */
   upstreamWaits(): void;
-  /** The provider is gone, or does not serve the code any more. */
+  /** Called when the provider has disconnected or has withdrawn the service code. */
   upstreamLost(upstream: Upstream, reason: string): void;
-  /** The provider has sent all that it has of the stream (PROTOCOL.md §18.5). */
+  /** Called when the provider has sent the stream's complete initial state (PROTOCOL.md §18.5). */
   upstreamLoaded(upstream: Upstream): void;
-  /** The provider ended the subscription. If that is `final`, the stream ends even if other providers serve it. */
+  /** Called when the provider ends the subscription. With `final`, the stream ends even if other providers serve it. */
   upstreamEnded(upstream: Upstream, ending: Ending, final?: boolean): void;
 }
 
 /**
- * The life of an upstream subscription (PROTOCOL.md §7).
+ * Allowed state transitions of an upstream subscription (PROTOCOL.md §7).
  *
- * - queued: waits its turn in the provider's request window (rule 4)
- * - requested: sent and not answered; sent again after `resendAfter` (rule 3), in its place of the window unless it hangs (rule 4)
- * - waiting: the provider is up but has no handler for the code yet
- * - live: answered; probed when silent (rule 5)
- * - stale: `probeMisses` probes went unanswered; probing goes on
+ * - queued: waiting for a slot in the provider's request window (rule 4).
+ * - requested: sent but not answered, and resent after `resendAfter` (rule 3).
+ * - waiting: the provider is connected but has no handler for the code yet.
+ * - live: answered, and probed when idle (rule 5).
+ * - stale: `probeMisses` probes went unanswered. Probing continues.
  */
 const moves: Record<UpstreamState, readonly UpstreamState[]> = {
   queued: ['requested', 'live', 'closed'],
@@ -71,37 +69,41 @@ const moves: Record<UpstreamState, readonly UpstreamState[]> = {
   closed: [],
 };
 
-/** How many upstreams of a service are in each state. */
+/** Number of a service's upstream subscriptions in each state. */
 export type UpstreamCounts = Record<UpstreamState, number>;
 
-/** `askedAt` of an upstream without an unanswered request. */
+/** Value of `askedAt` while an upstream subscription has no unanswered request. */
 export const NO_PLACE = -1;
 
-/** Encoding adds at most so many bytes to the params of a request, and to those of one to another dispatcher. */
+/** Maximum encoding overhead on top of the params in a REQUEST to a provider or to a relay, in bytes. */
 const PARAMS_OVERHEAD = 6;
 const RELAY_OVERHEAD = 128;
 
-/** All upstreams share this owner. Each is its own timer, as there may be a million of them. */
+/** Shared timer callback. Each `Upstream` is itself a timer, which saves memory with a million subscriptions. */
 const owner: TimerOwner = { onTimer: (timer) => (timer as Upstream).onTimer() };
 
-/** The subscription of one stream at one provider. Only this class sends REQUEST, PROBE and CANCEL. */
+/**
+ * The subscription of one stream at one provider. Sends REQUEST, PROBE and CANCEL, and tracks the provider's replies.
+ */
 export class Upstream extends Timer {
   state: UpstreamState = 'queued';
   readonly generation: number;
-  /** Whether it waits in the provider's pacer. */
+  /** Whether the subscription is queued in the provider's `Pacer`. */
   queued = false;
-  /** Whether it waits in the provider's prober. */
+  /** Whether the subscription is queued in the provider's `Prober`. */
   probing = false;
-  /** Since when its request has had no answer, ms; the provider's pacer counts it until then. */
+  /**
+   * Time at which the unanswered request was first sent, in ms. The request counts in the window until it is answered.
+   */
   askedAt = NO_PLACE;
   private sent = false;
-  /** Number of REQUESTs, or after an answer of PROBEs, since the provider last answered. */
+  /** Number of REQUEST or PROBE messages sent since the provider last answered. */
   private attempts = 0;
-  /** When a REQUEST was last sent or answered. V8 stores whole milliseconds without an object of their own. */
+  /** Time of the last REQUEST or reply, in whole ms, because V8 stores small integers without a heap allocation. */
   lastActivity = 0;
-  /** The next upstream of the same stream. */
+  /** The next upstream subscription of the same stream. */
   sibling: Upstream | undefined = undefined;
-  /** Neighbours in the provider's list. */
+  /** Links in the provider's `UpstreamList`. */
   before: Upstream | undefined = undefined;
   after: Upstream | undefined = undefined;
 
@@ -120,7 +122,7 @@ export class Upstream extends Timer {
     return this.stream.core;
   }
 
-  /** Moves to another state. A move that is not in the table changes nothing and returns false. */
+  /** Changes the state. An invalid transition is reported as an internal error and returns false. */
   private move(next: UpstreamState): boolean {
     if (moves[this.state].includes(next)) {
       const upstreams = this.provider.countsIn(this.stream.service.totals);
@@ -129,12 +131,12 @@ export class Upstream extends Timer {
       this.state = next;
       return true;
     }
-    const error = new TrunklineError('STATE_INVALID', `upstream: ${this.state} to ${next}`);
+    const error = new TrunklineError('STATE_INVALID', `invalid upstream state transition from ${this.state} to ${next}`);
     reportFault(this.core.context.onFault, error);
     return false;
   }
 
-  /** Called by the provider's pacer when the request window has room. */
+  /** Sends the request. Called by the provider's `Pacer` when the request window has a free slot. */
   request(): void {
     if (!this.move('requested')) {
       this.leaveWindow();
@@ -145,7 +147,7 @@ export class Upstream extends Timer {
 
   private sendRequest(): void {
     if (this.obstacle !== undefined) {
-      // the timer refuses the request, as the stream that is creating this upstream does not know it yet
+      // Refuse the request from a timer, because the stream is still constructing this upstream subscription.
       this.core.context.timers.start(this, 0);
       return;
     }
@@ -153,23 +155,21 @@ export class Upstream extends Timer {
     this.lastActivity = Math.ceil(this.core.now());
     this.send(Type.REQUEST);
     this.sent = true;
-    // another dispatcher answers once it can, and loses no request without ending the session
+    // Relays need no resends: another dispatcher never drops a request without closing the session.
     if (this.provider.relay === undefined) this.core.context.timers.start(this, this.resendDelay());
   }
 
-  /** Why the provider cannot be asked. */
+  /** The reason why the request cannot be sent to the provider, or undefined if it can be sent. */
   private get obstacle(): Ending | undefined {
     const { label, relay, session } = this.provider;
     const overhead = relay === undefined ? PARAMS_OVERHEAD : RELAY_OVERHEAD;
     if (HEADER_BYTES + overhead + this.stream.params.length > (session?.peerMaxMessage ?? 0)) {
-      return { code: 'MESSAGE_TOO_LARGE', message: `the request is larger than ${label} takes` };
+      return { code: 'MESSAGE_TOO_LARGE', message: `the request exceeds the maximum message size of ${label}` };
     }
     return relay?.refusalOf(this.stream.code);
   }
 
-  /**
-   * Called by the provider's prober. A provider that lost the subscription registers it again with the PROBE (rule 5).
-   */
+  /** Sends a PROBE. A provider that has lost the subscription recreates it from the PROBE (protocol rule 5). */
   probe(): void {
     this.attempts++;
     this.core.counters.probes++;
@@ -192,14 +192,14 @@ export class Upstream extends Timer {
     );
   }
 
-  /** The wait before a resend: `resendAfter`, doubled with every attempt up to the cap, and up to a fifth more. */
+  /** Returns the resend delay: exponential backoff from `resendAfter` to `resendCap`, plus up to 20% jitter. */
   private resendDelay(): number {
     const { resendAfter, resendCap } = this.stream.service.definition;
     const wait = Math.min(resendCap, resendAfter * 2 ** Math.min(this.attempts++, 30));
     return Math.min(MAX_DELAY, wait * (1 + this.core.context.random.next() / 5));
   }
 
-  /** ACCEPTED, a response, a PROBE_REPLY or a PROBE of this generation came, at `at` of the clock, ms. */
+  /** Records that ACCEPTED, a response, PROBE or PROBE_REPLY arrived for this subscription at time `at`, in ms. */
   answerReceived(at: number): void {
     const now = Math.ceil(at);
     if (this.askedAt !== NO_PLACE) this.provider.pacer.measure(this, now);
@@ -217,7 +217,7 @@ export class Upstream extends Timer {
     this.stream.upstreamLive(this);
   }
 
-  /** The provider has no handler for the code yet: asked again later, and at once when it OFFERs. */
+  /** Handles NOT_PROVIDED. The request is retried with backoff, or immediately when the provider offers the code. */
   notProvided(): void {
     if (this.state === 'queued' || this.state === 'waiting') return;
     const was = this.state;
@@ -229,7 +229,7 @@ export class Upstream extends Timer {
     else this.stream.upstreamStale(this, 'provider has no handler');
   }
 
-  /** The provider OFFERed the code. */
+  /** Retries a waiting request because the provider has offered the service code. */
   offered(): void {
     if (this.state === 'waiting') this.enqueueAgain();
   }
@@ -240,7 +240,7 @@ export class Upstream extends Timer {
   }
 
   onTimer(): void {
-    // the stream is about to lose it: the provider left, and had many. A stopping dispatcher asks nobody else
+    // Do nothing during shutdown, or if the provider is down and a bulk task is about to close this subscription.
     if (!this.provider.up || this.core.stopping) return;
     if (this.state === 'requested') this.resend();
     else if (this.state === 'waiting') this.enqueueAgain();
@@ -249,13 +249,13 @@ export class Upstream extends Timer {
 
   private resend(): void {
     if (this.provider.busy) {
-      // now another provider has the request, if there is one, though this one may be at work on it
+      // Fail over to another provider if there is one, although the unresponsive provider may still be working.
       this.stream.upstreamStale(this, 'provider silent');
       if (!this.closed) this.core.context.timers.start(this, this.stream.service.definition.resendAfter);
       return;
     }
     if (this.provider.session?.behind) {
-      // the answer may be in a received batch that waits to be handled
+      // The reply may be in a batch that has been received but not processed yet.
       this.core.context.timers.start(this, this.stream.service.definition.resendAfter);
       return;
     }
@@ -268,9 +268,7 @@ export class Upstream extends Timer {
     this.sendRequest();
   }
 
-  /**
-   * Looks how long the provider has been silent. Responses do not restart the timer, which would cost for each of them.
-   */
+  /** Probes the provider if the stream has been idle. Responses do not reset the timer, which would be too costly. */
   private checkSilence(): void {
     const { probeAfter, probeMisses } = this.stream.service.definition;
     const { timers } = this.core.context;
@@ -281,9 +279,9 @@ export class Upstream extends Timer {
       return;
     }
     timers.start(this, probeAfter);
-    // received batches wait to be handled, so the provider may not be silent at all
+    // Received batches are still waiting to be processed, so the stream may not be idle.
     if (this.provider.session?.behind) return;
-    // the probe before this one was not answered
+    // The previous probe went unanswered.
     if (this.attempts > 0) {
       this.stream.service.totals.unansweredProbes++;
       this.provider.unansweredProbes++;
@@ -295,14 +293,14 @@ export class Upstream extends Timer {
     this.provider.prober.add(this);
   }
 
-  /** The provider is another dispatcher, and says that its source is silent or gone. */
+  /** Marks the subscription stale because the upstream dispatcher reports its own stream as stale. */
   sourceLost(reason: string): void {
     if (this.state === 'live' && this.move('stale')) this.stream.upstreamStale(this, reason);
   }
 
   /**
-   * The provider is silent on all of its session: another one takes over, or the stream is stale. What may be at work on the
-   * answer keeps the request for a while, as it would be done twice.
+   * Fails over or marks the stream stale because the provider's session is unresponsive. An unanswered request stays
+   * with the provider for a while, to avoid executing the request twice.
    */
   providerBusy(): void {
     if (this.closed) return;
@@ -314,7 +312,7 @@ export class Upstream extends Timer {
     this.stream.upstreamStale(this, 'provider silent');
   }
 
-  /** The provider is heard again: it is asked for what went stale meanwhile. */
+  /** Called when an unresponsive provider recovers. Probes a stale subscription, or restarts the resend timer. */
   providerBack(): void {
     if (this.state === 'stale') this.provider.prober.add(this);
     else if (this.state === 'requested') {
@@ -322,7 +320,9 @@ export class Upstream extends Timer {
     }
   }
 
-  /** Applies changed times of the service. A running timer keeps its phase, and an idle one starts. */
+  /**
+   * Applies changed timing options after a reload. Starts the probe timer if needed, and leaves a running timer alone.
+   */
   retime(): void {
     const watched = this.state === 'live' || this.state === 'stale';
     const { probeAfter } = this.stream.service.definition;
@@ -337,7 +337,7 @@ export class Upstream extends Timer {
     if (this.askedAt !== NO_PLACE) this.provider.pacer.leave(this);
   }
 
-  /** Ends the subscription. With `cancel` a provider that may know of it gets a CANCEL (rule 8). */
+  /** Closes the subscription. With `cancel`, sends CANCEL if the provider was sent the request (protocol rule 8). */
   close(cancel: boolean): void {
     if (this.closed || !this.move('closed')) return;
     this.core.context.timers.stop(this);

@@ -3,8 +3,8 @@ import type { Service } from './services.js';
 import type { Stream } from './stream.js';
 
 /**
- * Takes over the stream's service after a reload. Returns whether an upstream had to be closed for it.
- * @param rehandled services whose send handler changed
+ * Attaches a stream to its service after a reload. Returns true if an upstream subscription had to be closed.
+ * @param rehandled The services whose send handler changed.
  */
 export function adoptService(stream: Stream, service: Service, rehandled: ReadonlySet<Service>): boolean {
   const previous = stream.service;
@@ -23,7 +23,7 @@ export function adoptService(stream: Stream, service: Service, rehandled: Readon
     }
   }
   const { keep, limits } = service.definition;
-  // the new history begins here, so a subscriber that resumes at an earlier response gets a GAP
+  // The new history starts empty, so a subscriber that resumes at an earlier position gets a GAP.
   if (!isHistoryOf(stream.history, keep, limits.maxKept))
     stream.history = createHistory(keep, limits.maxKept, stream.sequence);
   const changed = rehandled.has(service) || rehandled.has(previous) || previous.sendHandler !== service.sendHandler;
@@ -38,9 +38,7 @@ export function adoptService(stream: Stream, service: Service, rehandled: Readon
   return outdated.length > 0;
 }
 
-/**
- * Closes all upstreams but the one of the current generation, as one provider is chosen instead of several (rule 1).
- */
+/** Closes all upstream subscriptions except the current one, because the new send handler uses a single provider. */
 function keepOneUpstream(stream: Stream): void {
   const { upstreams } = stream;
   const current = upstreams.find(({ generation }) => generation === stream.generation) ?? upstreams[0];

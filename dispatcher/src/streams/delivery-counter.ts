@@ -1,26 +1,26 @@
-/** Numbers what a subscriber is sent on a line, so that a loss is told exactly (PROTOCOL.md §18.4). */
+/** Counts the responses sent to one subscriber, so that gaps can be reported with exact counts (PROTOCOL.md §18.4). */
 export class DeliveryCounter {
-  /** Number of the last response. */
+  /** Delivery count of the last response. */
   count: number;
   /**
-   * The stream's sequence when the member joined. A return handler may deliver earlier responses later, which the member
-   * must not get again (rule 9). -1 before it joined, and 0 if the lane delays no responses.
+   * The stream's sequence number when the member joined. Delayed responses up to this number are skipped, because the
+   * snapshot covers them (protocol rule 9). -1 before joining, and 0 if the lane never delays responses.
    */
   joinedAt = -1;
-  /** The session was lost: nothing is sent, and all is counted. */
+  /** True while the session is lost. Responses are then counted but not sent. */
   away = false;
 
-  /** @param base above all numbers that earlier tallies of the stream can have reached */
+  /** @param base Initial count, higher than any count that earlier counters of the stream can have reached. */
   constructor(private readonly base: number) {
     this.count = base;
   }
 
-  /** Responses since it joined. */
+  /** Number of responses since the member joined. */
   get total(): number {
     return this.count - this.base;
   }
 
-  /** Responses since the one with this number; undefined: it is not from here. */
+  /** Returns the number of responses after the given count, or undefined if the count came from an earlier counter. */
   since(count: number): number | undefined {
     return count < this.base ? undefined : this.count - count;
   }

@@ -2,40 +2,42 @@ import { Fifo } from '@trunkline/proto';
 import type { History } from './history.js';
 import type { KeptResponse } from './kept-response.js';
 
-/** As many responses are passed over in one go that the reader does not get. */
+/** Maximum number of filtered-out responses skipped in one call. */
 const PASSED_OVER = 256;
 
-/** Reads what a history kept when the reading began, in the order of sequences, however long that takes. */
+/** Cursor over the responses that a stream had retained when the cursor was created, in sequence order. */
 export class HistoryReader {
-  /** Set when there is nothing more to read. */
+  /** True once all responses have been read. */
   isOver = false;
-  /** Set when some of it was gone before it was read, because too much would have had to be held. */
+  /**
+   * True if unread responses were evicted because holding them for this reader would have exceeded the memory limit.
+   */
   isIncomplete = false;
-  /** Tells the readers that are held from those that began before. While it is not held nothing changes. */
+  /** Serial number assigned when the reader is registered with `hold`. Infinity for an unregistered reader. */
   number = Number.POSITIVE_INFINITY;
-  /** The last response that was read or left out. */
+  /** The last response that was read or skipped. */
   private last: KeptResponse | undefined = undefined;
   private found: KeptResponse | undefined = undefined;
-  /** Its neighbours among those who are held. */
+  /** Links in the list of registered readers. */
   before: HistoryReader | undefined = undefined;
   behind: HistoryReader | undefined = undefined;
 
   constructor(
     private readonly history: History,
-    /** Sequence of the last response that was read or left out. */
+    /** Sequence number of the last response that was read or skipped. */
     private after: number,
-    /** Sequence of the newest response that it reads. */
+    /** Sequence number of the last response to read. */
     readonly until: number,
     private readonly readsRemovals: boolean,
   ) {}
 
   /**
-   * The next response that `wanted` lets pass. It stays the next one until `advance`. Without one the reading is over, or
-   * very many were left out: ask again when there is time.
+   * Returns the next response that passes `wanted`, without consuming it. Undefined if the reader is finished, or if
+   * many responses were skipped and the caller should retry in a later time slice.
    */
   look(wanted: (message: Uint8Array) => boolean): Uint8Array | undefined {
     const { last, until } = this;
-    // a response that is not kept for this reader may have left the history since
+    // The last response is a valid starting point only if it is still linked into the history.
     const isThere = last !== undefined && (last.isKept || last.lastReader >= this.number);
     let next = isThere ? last.newer : this.history.firstAbove(this.after);
     for (let count = 0; next !== undefined && next.sequence <= until; next = next.newer) {
@@ -54,7 +56,7 @@ export class HistoryReader {
     return this.readsRemovals || !response.isRemoval;
   }
 
-  /** Goes on behind the response that `look` has found. */
+  /** Consumes the current response. */
   advance(): void {
     this.last = this.found!;
     this.after = this.last.sequence;
@@ -68,7 +70,7 @@ export class HistoryReader {
     this.history.release(this);
   }
 
-  /** What it has not read yet may vanish. */
+  /** Stops protecting this reader's unread responses from eviction, and marks the snapshot as incomplete. */
   letGo(): void {
     this.isIncomplete = true;
     this.number = Number.POSITIVE_INFINITY;
@@ -77,7 +79,7 @@ export class HistoryReader {
   }
 }
 
-/** Those who read a history while it changes, and what is there for them only. */
+/** Tracks the active readers of a history, and the evicted responses that those readers still need. */
 export class HistoryReaders {
   heldBytes = 0;
   private first: HistoryReader | undefined = undefined;
@@ -112,8 +114,8 @@ export class HistoryReaders {
   }
 
   /**
-   * A response is not kept any more. Returns whether it stays for readers. When that would be more than `maxBytes` the one
-   * that has read for the longest time does without.
+   * Holds an evicted response if a reader still needs it, and returns true in that case. If the held responses exceed
+   * `maxBytes`, the oldest readers lose their protection.
    */
   keepFor(response: KeptResponse, maxBytes: number): boolean {
     if (this.last === undefined || response.sequence > this.last.until) return false;
@@ -129,7 +131,7 @@ export class HistoryReaders {
     return true;
   }
 
-  /** Lets go what no reader gets any more. */
+  /** Frees the held responses that no reader needs any more. */
   private forget(): void {
     const { held } = this;
     const number = this.first?.number ?? Number.POSITIVE_INFINITY;
@@ -142,6 +144,6 @@ export class HistoryReaders {
 }
 
 interface HistoryOwner {
-  /** Nobody gets the response any more. */
+  /** Removes a response that no reader needs from the history's list. */
   unlink(response: KeptResponse): void;
 }

@@ -4,53 +4,53 @@ import { HistoryReader, HistoryReaders } from './history-reader.js';
 import { KeptResponse } from './kept-response.js';
 
 /**
- * Responses that a stream keeps for late joiners (rule 9), in the order of their sequences. Joiners read them one by one as
- * their credit allows; what is replaced meanwhile stays for those who began before.
+ * The responses that a stream retains for late subscribers (protocol rule 9), in sequence order. Subscribers read them
+ * incrementally. A response that is replaced stays available to readers that started earlier.
  */
 export abstract class History {
   private oldest: KeptResponse | undefined = undefined;
   private newest: KeptResponse | undefined = undefined;
-  /** No response before this one is kept. */
+  /** Starting point of the search for the oldest retained response. All earlier responses have been evicted. */
   private firstKept: KeptResponse | undefined = undefined;
   protected size = 0;
   protected bytes = 0;
   private readers: HistoryReaders | undefined = undefined;
 
   constructor(
-    /** The option of the service that the history was created for. */
+    /** The service's `keep` option at the time the history was created. */
     readonly keep: Keep,
     readonly maxBytes: number,
-    /** The highest sequence that is missing and that no newer response replaces; 0 if none is missing. */
+    /** Highest sequence number that was evicted without being replaced by a newer response, or 0 if there is none. */
     public dropped: number,
   ) {}
 
-  /** Takes a run. Returns how many keys it forgot, as there were more than it may keep. */
+  /** Retains a run of responses. Returns the number of keys evicted to stay within the limits. */
   abstract add(buffer: Uint8Array, start: number, end: number): number;
 
-  /** Whether a new subscriber gets responses that take a key back, as each response is one of its own. */
+  /** Whether snapshots for new subscribers include tombstones (responses that delete a key). */
   get showsRemovals(): boolean {
     return false;
   }
 
-  /** Whether keys are missing because there were more than it may keep. */
+  /** Whether keys are missing because the retention limit was exceeded. */
   get isOutgrown(): boolean {
     return false;
   }
 
   /**
-   * Reads what is kept with a sequence above `after`. What comes later is not part of it.
-   * @param resumes the reader knows what was kept up to `after`, and has to get what took keys back since
+   * Returns a reader for the currently retained responses with a sequence number above `after`.
+   * @param resumes True if the subscriber already has the state up to `after`, and so needs the tombstones too.
    */
   read(after: number, resumes: boolean): HistoryReader {
     return new HistoryReader(this, after, this.newest?.sequence ?? 0, resumes || this.showsRemovals);
   }
 
-  /** Visits what is kept with a sequence above `after`. */
+  /** Calls `each` for every retained response with a sequence number above `after`. */
   visit(after: number, each: (message: Uint8Array) => void): void {
     for (let next = this.firstAbove(after); next !== undefined; next = next.newer) if (next.isKept) each(next.message);
   }
 
-  /** How many are kept between two sequences, the second one included. */
+  /** Counts the retained responses with a sequence number above `after` and up to `last`. */
   countKept(after: number, last: number): number {
     let count = 0;
     for (let next = this.firstAbove(after); next !== undefined && next.sequence <= last; next = next.newer) {
@@ -59,17 +59,17 @@ export abstract class History {
     return count;
   }
 
-  /** The first response above a sequence, whether or not it is kept. */
+  /** Returns the first response above a sequence number, including evicted responses that are held for readers. */
   firstAbove(sequence: number): KeptResponse | undefined {
     const { oldest } = this;
     if (oldest === undefined || oldest.sequence > sequence) return oldest;
-    // most come back soon, and miss little
+    // Search backwards from the newest response, because a resuming subscriber has usually missed only a few.
     let above: KeptResponse | undefined;
     for (let each = this.newest; each !== undefined && each.sequence > sequence; each = each.older) above = each;
     return above;
   }
 
-  /** From now on nothing vanishes that the reader has to get. */
+  /** Registers a reader, so that responses it has yet to read stay available after eviction. */
   hold(reader: HistoryReader): void {
     this.readers ??= new HistoryReaders(this);
     this.readers.add(reader);
@@ -81,7 +81,7 @@ export abstract class History {
     if (this.readers.isEmpty) this.readers = undefined;
   }
 
-  /** Bytes of responses that are there for readers only. At most as many as are kept. */
+  /** Size of the evicted responses that are held for readers, in bytes. At most `maxBytes`. */
   get heldBytes(): number {
     return this.readers?.heldBytes ?? 0;
   }
@@ -98,7 +98,7 @@ export abstract class History {
     return response;
   }
 
-  /** The response is not kept any more. */
+  /** Evicts a response. The response stays in the list while a reader still needs it. */
   protected drop(response: KeptResponse): void {
     this.size--;
     this.bytes -= response.message.length;
@@ -117,15 +117,15 @@ export abstract class History {
     response.newer = undefined;
   }
 
-  /** The oldest response that is kept. */
+  /** The oldest retained response. */
   protected get oldestKept(): KeptResponse | undefined {
     while (this.firstKept !== undefined && !this.firstKept.isKept) this.firstKept = this.firstKept.newer;
     return this.firstKept;
   }
 
   /**
-   * A provider that began anew has sent all that it has. Forgets the keys of generations before that it did not send again.
-   * Returns how many those are, if `forget`, or would be.
+   * Counts the retained keys that the provider of the given generation has not sent again. Deletes those keys if
+   * `forget` is true.
    */
   outdated(_generation: number, _forget: boolean): number {
     return 0;
@@ -133,8 +133,9 @@ export abstract class History {
 }
 
 /**
- * @param maxBytes bound of the history; `last` keeps one message, however large
- * @param since the history begins after this sequence: earlier responses are missing
+ * Creates the history for a `keep` option, or returns undefined for mode `none`.
+ * @param maxBytes Size limit of the history. Mode `last` retains one message of any size.
+ * @param since Sequence number after which the history starts. Earlier responses count as missing.
  */
 export function createHistory(keep: Keep, maxBytes: number, since: number): History | undefined {
   switch (keep.mode) {
@@ -149,13 +150,13 @@ export function createHistory(keep: Keep, maxBytes: number, since: number): Hist
   }
 }
 
-/** Whether a history has these options. */
+/** Whether a history was created with the given options. */
 export function isHistoryOf(kept: History | undefined, keep: Keep, maxBytes: number): boolean {
   if (kept === undefined) return keep.mode === 'none';
   return kept.maxBytes === maxBytes && JSON.stringify(kept.keep) === JSON.stringify(keep);
 }
 
-/** Keeps the newest response. It replaces all earlier ones, so none is missing once there is one. */
+/** Retains only the latest response, which supersedes all earlier responses. */
 class LastHistory extends History {
   override add(buffer: Uint8Array, start: number, end: number): number {
     let at = start;
@@ -168,12 +169,12 @@ class LastHistory extends History {
   }
 }
 
-/** Keeps the newest response of each key. */
+/** Retains the latest response for each key. */
 class LastPerKeyHistory extends History {
   private readonly byKey = new Map<string, KeptResponse>();
-  /** Responses that took their keys back, for those who were away. They make way before anything that is still true. */
+  /** Tombstones, retained for resuming subscribers. Tombstones are evicted before any live key. */
   private removals: Fifo<KeptResponse> | undefined = undefined;
-  /** Sequence at which a key last had to make way, 0: never. */
+  /** Sequence number at which a live key was last evicted, or 0 if none was. */
   private outgrownAt = 0;
 
   constructor(
@@ -213,7 +214,7 @@ class LastPerKeyHistory extends History {
     return forgotten;
   }
 
-  /** Forgets one key. Returns whether it had a value. */
+  /** Evicts the oldest tombstone, or else the oldest key. Returns true if a live key was evicted. */
   private makeWay(sequence: number): boolean {
     const removal = this.oldestRemoval();
     const response = removal ?? this.oldestKept!;
@@ -244,13 +245,13 @@ class LastPerKeyHistory extends History {
         if (forget) this.forget(response);
       }
     }
-    // everything that there is was sent since, and nothing had to make way for it
+    // The history is complete again if no key was evicted since the new generation started.
     if (forget && this.outgrownAt < first) this.outgrownAt = 0;
     return count;
   }
 }
 
-/** Keeps the newest responses, whatever their keys. */
+/** Retains a fixed number of the latest responses, regardless of their keys. */
 class RingHistory extends History {
   constructor(
     keep: Keep,

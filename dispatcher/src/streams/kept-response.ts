@@ -1,10 +1,12 @@
 import { Flag, OFFSET, readU32, readU53 } from '@trunkline/proto';
 
-/** A response of a history, between its neighbours in the order of sequences. */
+/** A retained response: a node in the history's linked list, which is ordered by sequence number. */
 export class KeptResponse {
   older: KeptResponse | undefined = undefined;
   newer: KeptResponse | undefined = undefined;
-  /** -1 while it is kept. Afterwards the number of the newest reader that still gets it. */
+  /**
+   * Serial number of the newest reader that still needs this evicted response, or -1 while the response is retained.
+   */
   lastReader = -1;
 
   constructor(readonly message: Uint8Array) {}
@@ -21,7 +23,7 @@ export class KeptResponse {
     return this.lastReader < 0;
   }
 
-  /** Whether it took its key back. */
+  /** Whether the response is a tombstone that deletes its key. */
   get isRemoval(): boolean {
     return (this.message[OFFSET.flags]! & Flag.REMOVED) !== 0;
   }

@@ -9,23 +9,25 @@ import type { Stream } from './stream.js';
 export interface LaneOptions extends ReturnOptions {
   readonly filter: Filter | undefined;
   readonly returnHandler: string;
-  /** Tells two lanes of otherwise equal options apart, if one session needs both; otherwise empty. */
+  /** Distinguishes lanes with otherwise equal options when one session needs more than one. Usually empty. */
   readonly variant: string;
 }
 
-/** The part of a group's responses that is for one node: of `all` members it has `members`, and the nodes in front of it `before`. */
+/**
+ * One node's share of a group's responses: the node has `members` of `all` members, and preceding nodes have `before`.
+ */
 export interface GroupShare {
   readonly before: number;
   readonly members: number;
   readonly all: number;
 }
 
-/** 2³² divided by the golden ratio: its multiples spread evenly, also where a filter lets every second sequence through. */
+/** Fibonacci hashing multiplier (2³² / golden ratio). Spreads sequence numbers evenly even if a filter skips some. */
 const SPREAD = 0x9e3779b9;
 
 export const BROADCAST = 'broadcast';
 
-/** The options of nearly all subscriptions, which share this object. */
+/** Shared options object for the common case: no filter and the `broadcast` return handler. */
 export const PLAIN: LaneOptions = Object.freeze({
   filter: undefined,
   returnHandler: BROADCAST,
@@ -34,7 +36,7 @@ export const PLAIN: LaneOptions = Object.freeze({
   rate: 0,
 });
 
-/** Two subscriptions of a stream share a lane exactly if their keys are equal. */
+/** Returns the key of a lane. Subscriptions to a stream share a lane if and only if their keys are equal. */
 export function laneKey(options: LaneOptions): string {
   return JSON.stringify([
     options.filter?.text ?? '',
@@ -46,11 +48,12 @@ export function laneKey(options: LaneOptions): string {
 }
 
 /**
- * Subscribers of one stream with the same filter and the same return handler options. This class is the plain lane, which
- * has neither. It has the stream's line id, and is small, as there may be a million of them.
+ * The subscribers of one stream that have the same filter and return handler options. This base class is the plain
+ * lane, which broadcasts every response under the stream's line ID. It has few fields, because there can be a million
+ * lanes.
  */
 export class Lane {
-  /** The only member, which needs no list. Most lanes have one member. */
+  /** The single member of the lane. Avoids allocating a list in the common case. */
   private only: StreamMember | undefined = undefined;
   protected list: MemberList | undefined = undefined;
 
@@ -59,12 +62,12 @@ export class Lane {
     readonly options: LaneOptions,
   ) {}
 
-  /** Line id of the lane's messages. */
+  /** Line ID in the lane's messages. */
   get line(): number {
     return this.stream.line;
   }
 
-  // ---- members ----
+  // ---- Members ----
 
   get members(): readonly StreamMember[] {
     if (this.list !== undefined) return this.list.items;
@@ -101,50 +104,50 @@ export class Lane {
     member.index = -1;
   }
 
-  /** Answers the requests that waited for the stream's first provider. */
+  /** Accepts the requests that were waiting for the provider's first reply. */
   answerPending(): void {
     if (this.list === undefined) this.only?.answerPending();
     else for (const member of [...this.list.items]) member.answerPending();
   }
 
-  /** Whether the lane gets every response, so that the sequences of a run have no gaps. */
+  /** Whether the lane receives every response, so that sequence numbers in a run are consecutive. */
   get consecutive(): boolean {
     return true;
   }
 
-  /** Whether responses may come behind newer ones. */
+  /** Whether a response can be delivered after a newer response. */
   get late(): boolean {
     return false;
   }
 
-  /** Whether each response goes to one member only. */
+  /** Whether the lane is a subscriber group, in which each response goes to only one member. */
   get isGroup(): boolean {
     return false;
   }
 
-  /** Up to here every response was handed to the members, or is not for them. */
+  /** Returns the sequence number up to which every response has been delivered or filtered out. */
   findPosition(): number {
     return this.stream.sequence;
   }
 
-  /** Whether it counts what its members are sent, as the sequences do not say it. */
+  /** Whether the lane counts deliveries per member, because sequence numbers do not reveal how many were sent. */
   get counts(): boolean {
     return false;
   }
 
-  /** Whether its return handler decides when a response is delivered. */
+  /** Whether the lane's return handler can delay responses. */
   get delaysResponses(): boolean {
     return false;
   }
 
-  /** Whether a newer response replaces an older one of the same key. */
+  /** Whether the lane conflates responses, replacing an older response with a newer one that has the same key. */
   get replaces(): boolean {
     return false;
   }
 
-  // ---- delivery ----
+  // ---- Delivery ----
 
-  /** Delivers a run whose messages have this lane's line id. */
+  /** Delivers a run of messages that already carry this lane's line ID. */
   deliver(buffer: Uint8Array, start: number, end: number, count: number): void {
     if (this.list === undefined) {
       this.only?.send(buffer, start, end, count);
@@ -154,31 +157,33 @@ export class Lane {
     for (let index = 0; index < items.length; index++) items[index]!.send(buffer, start, end, count);
   }
 
-  /** Delivers what the return handler delays, as a message follows that must not overtake it. */
+  /** Delivers any delayed responses now, so that the control message that follows does not overtake them. */
   flush(): void {}
 
   close(): void {}
 }
 
 /**
- * A lane with a filter, a return handler of its own, or both. It has a line id of its own, so each response is evaluated
- * and copied once for it, however many subscribers it has.
+ * A lane with a filter, a return handler other than `broadcast`, or both. The lane has its own line ID, so each
+ * response is filtered and copied once per lane instead of once per subscriber.
  */
 export class SpecialLane extends Lane implements LaneView, TimerOwner {
-  /** Set if the return handler is not `broadcast`, which needs no call of a handler. */
+  /** The return handler's state for this lane. Undefined for `broadcast`, which needs no handler call. */
   private readonly delivery: LaneDelivery | undefined = undefined;
-  /** Whether each response goes to one member only. */
+  /** Whether each response goes to only one member. */
   private readonly exclusive: boolean = false;
   private timer: Timer | undefined = undefined;
   private closed = false;
-  /** Set while other nodes have members of its group. */
+  /** This node's share of the responses. Set while the group also has members on other nodes. */
   share: GroupShare | undefined = undefined;
-  /** The position that its members were last notified of. */
+  /** The last position sent to the members in a POSITION message. */
   notedPosition = 0;
-  /** Where the first message of the current run begins that passed the filter. */
+  /** Offset of the first message in the current run that matched the filter. */
   firstHit = 0;
   private hitEnd = 0;
-  /** Borders between groups of neighbours that passed the filter: the end of one group, then the start of the next. */
+  /**
+   * Boundaries between spans of matching messages, as pairs of one span's end offset and the next span's start offset.
+   */
   private breaks: number[] | undefined = undefined;
   private hits = 0;
   hitBytes = 0;
@@ -198,7 +203,8 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
   }
 
   /**
-   * @throws TrunklineError HANDLER_FAILED, as the lane would send every response to every member without its handler
+   * Opens the return handler for this lane.
+   * @throws TrunklineError HANDLER_FAILED if the handler fails, since the lane would otherwise broadcast.
    */
   private open(handler: ReturnHandler): LaneDelivery {
     const { core } = this.stream;
@@ -236,7 +242,7 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
     if (this.timer !== undefined) this.stream.core.context.timers.stop(this.timer);
   }
 
-  // ---- delivery ----
+  // ---- Delivery ----
 
   override deliver(buffer: Uint8Array, start: number, end: number, count: number): void {
     const { delivery } = this;
@@ -256,14 +262,14 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
     this.stream.core.guard('return handler', deliver, undefined);
   }
 
-  /** Delivers a copy of a run whose messages have the stream's line id. */
+  /** Copies a run, replaces the stream's line ID with the lane's line ID, and delivers the copy. */
   deliverCopy(buffer: Uint8Array, start: number, end: number, count: number): void {
     const copy = buffer.slice(start, end);
     for (let at = 0; at < copy.length; at += readU32(copy, at)) writeU32(copy, at + OFFSET.line, this.line);
     this.deliver(copy, 0, copy.length, count);
   }
 
-  /** Notes that a message of the current run passed the filter. Returns true for the first one of the run. */
+  /** Records that a message of the current run matched the filter. Returns true for the run's first match. */
   hit(at: number, length: number): boolean {
     const first = this.hitBytes === 0;
     if (first) this.firstHit = at;
@@ -277,7 +283,9 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
     return first;
   }
 
-  /** Delivers the only message that was noted, whose copy is at `at` of `target`. Returns where the copy ends. */
+  /**
+   * Delivers the run's only matching message, already copied to offset `at` in `target`. Returns the copy's end offset.
+   */
   deliverHit(target: Uint8Array, at: number): number {
     const end = at + this.hitBytes;
     this.hitBytes = 0;
@@ -287,7 +295,7 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
     return end;
   }
 
-  /** Copies the noted messages to `at` of `target`, which has room for `hitBytes`, and delivers them. */
+  /** Copies the matching messages to offset `at` in `target` and delivers them. `target` must have `hitBytes` free. */
   deliverHits(buffer: Uint8Array, target: Uint8Array, at: number): void {
     const { breaks, hits, hitBytes, line } = this;
     let from = this.firstHit;
@@ -300,14 +308,13 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
     target.set(buffer.subarray(from, this.hitEnd), to);
     const end = at + hitBytes;
     for (let each = at; each < end; each += readU32(target, each)) writeU32(target, each + OFFSET.line, line);
-    // not kept: the next run may have one hit for each of 10,000 lanes
+    // Drop the array instead of reusing it, because 10,000 lanes with one match each do not need it.
     this.breaks = undefined;
     this.hitBytes = 0;
     this.hits = 0;
     this.deliver(target, at, end, hits);
   }
 
-  /** Whether responses may come behind newer ones. */
   override get late(): boolean {
     return this.delivery?.firstDelayed !== undefined;
   }
@@ -323,7 +330,7 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
     if (delivery?.flush) this.stream.core.guard('return handler', () => delivery.flush!(), undefined);
   }
 
-  // ---- what a return handler may use ----
+  // ---- API for return handlers ----
 
   now(): number {
     return this.stream.core.now();

@@ -1,10 +1,10 @@
 import type { Peer } from '../peers/peer.js';
 import type { StreamMember } from './member.js';
 
-/** Longer lists find their members in a map instead of looking at each. */
+/** List size from which members are looked up in a map instead of by linear search. */
 const INDEX_FROM = 16;
 
-/** The members of a lane that has more than one, or whose return handler reads the list with every response. */
+/** The members of a lane. Used when the lane has several members or a return handler that reads the list. */
 export class MemberList {
   readonly items: StreamMember[] = [];
   private index: Map<Peer, StreamMember> | undefined = undefined;

@@ -8,26 +8,26 @@ import type { Overflow } from '../table/service.js';
 import { DeliveryCounter } from './delivery-counter.js';
 import type { Lane } from './lane.js';
 
-/** More than any session has to do: a member whose handlers are behind comes last. */
+/** Load penalty for a throttled member. Exceeds any real load, so that groups choose throttled members last. */
 const SLOW_LOAD = 2 ** 50;
 
-/** A session's place in a lane, for one or several of its requests. */
+/** A session's membership in a lane, shared by one or more identical requests of that session. */
 export class StreamMember implements LaneMember, Subscriber {
-  /** Index in the lane's list; -1 after it left. */
+  /** Index in the lane's member list, or -1 after the member has left. */
   index = -1;
-  /** Set when the session cancelled the subscription: nothing is sent for it any more. */
+  /** True once the client has cancelled the subscription. No further messages are sent. */
   left = false;
-  /** Set if the lane has a line of its own: there the sequences do not say how many responses were for the member. */
+  /** Counts deliveries in lanes with a filter or return handler, where sequence numbers do not reveal the count. */
   tally: DeliveryCounter | undefined = undefined;
-  /** Responses that are counted as missed, and of which no GAP has told. */
+  /** Number of dropped responses that have not been reported in a GAP yet. */
   untold = 0;
-  /** The newest of its entries in the outbox, which links to the older ones. */
+  /** The member's newest outbox entry, which links to its older entries. */
   newestEntry: OutboxEntry | undefined = undefined;
-  /** The first request, or 0. Most members have no other. */
+  /** ID of the first request, or 0. Stored inline because most members have only one request. */
   private first: number;
-  /** Where the first request wants to start, as long as it is not answered. */
+  /** Start position of the first request. Undefined once the request has been accepted. */
   private start: payload.Start | undefined = undefined;
-  /** Further requests, each with its start as long as it is not answered. */
+  /** Additional request IDs, each with its start position until the request is accepted. */
   private others: Map<number, payload.Start | undefined> | undefined = undefined;
 
   constructor(
@@ -44,7 +44,7 @@ export class StreamMember implements LaneMember, Subscriber {
     if (lane.counts) this.tally = new DeliveryCounter(lane.stream.sequence + 1);
   }
 
-  /** Adds a request. `start` is given if it is not answered yet. */
+  /** Adds a request to the member. Pass `start` only if the request has not been accepted yet. */
   addRequest(request: number, start: payload.Start | undefined): void {
     if (this.first === 0) {
       this.first = request;
@@ -55,7 +55,7 @@ export class StreamMember implements LaneMember, Subscriber {
     }
   }
 
-  /** Returns whether the member has another request. */
+  /** Removes a request. Returns true if the member has other requests. */
   removeRequest(request: number): boolean {
     if (this.first === request) {
       this.first = 0;
@@ -73,7 +73,7 @@ export class StreamMember implements LaneMember, Subscriber {
     if (this.others !== undefined) yield* this.others.keys();
   }
 
-  /** Requests that are not answered yet. */
+  /** Yields the IDs of the requests that have not been accepted yet. */
   *pending(): Generator<number> {
     if (this.start !== undefined) yield this.first;
     for (const [request, start] of this.others ?? []) if (start !== undefined) yield request;
@@ -83,7 +83,7 @@ export class StreamMember implements LaneMember, Subscriber {
     return (this.first === request ? this.start : this.others?.get(request)) !== undefined;
   }
 
-  /** Answers the requests that waited for the provider. */
+  /** Accepts the requests that were waiting for the provider's first reply. */
   answerPending(): void {
     const { start, lane } = this;
     if (start !== undefined) {
@@ -110,7 +110,7 @@ export class StreamMember implements LaneMember, Subscriber {
     return this.lane.consecutive;
   }
 
-  /** Handles a repeated REQUEST. It is answered again, unless its first answer is still to come. */
+  /** Handles a duplicate REQUEST by sending ACCEPTED again, unless the original request is still pending. */
   repeat(request: number, code: number, params: string): boolean {
     const { stream } = this.lane;
     if (stream.code !== code || stream.params !== params) return false;
@@ -126,7 +126,7 @@ export class StreamMember implements LaneMember, Subscriber {
     stream.leave(this);
   }
 
-  /** Whether any of its requests was answered, so that the session knows the lane's line id. */
+  /** Whether any request of the member has been accepted, so that the client knows the lane's line ID. */
   get answered(): boolean {
     if (this.first !== 0 && this.start === undefined) return true;
     for (const start of this.others?.values() ?? []) if (start === undefined) return true;
@@ -137,12 +137,12 @@ export class StreamMember implements LaneMember, Subscriber {
     const { session, outbox, slow } = this.peer;
     const own = slow?.get(this);
     if (own !== undefined) return SLOW_LOAD + own.port.held + own.outbox.bytes;
-    // a session that is about to end takes nothing, and must not look idle
+    // A closing session has an empty outbox, but must not be chosen as the least loaded member.
     return outbox.ending ? Number.POSITIVE_INFINITY : session.outstanding + outbox.bytes;
   }
 
   send(buffer: Uint8Array, start: number, end: number, count: number): void {
-    // a return handler may still know a member that left
+    // A return handler may still hold a reference to a member that has left.
     if (this.index < 0) return;
     const { tally } = this;
     if (tally !== undefined) {
@@ -156,7 +156,7 @@ export class StreamMember implements LaneMember, Subscriber {
     this.sendDirect(buffer, start, end, count);
   }
 
-  /** Sends the responses that came after the member joined. The snapshot has the others. */
+  /** Sends only the responses that arrived after the member joined. The snapshot covers the earlier responses. */
   private sendNewer(tally: DeliveryCounter, buffer: Uint8Array, start: number, end: number): void {
     for (let at = start; at < end; ) {
       const next = at + readU32(buffer, at);
@@ -169,20 +169,20 @@ export class StreamMember implements LaneMember, Subscriber {
   }
 
   /**
-   * The session was lost and its process may come back: what it misses is counted. Returns false where that is not possible,
-   * or the sequences say it.
+   * Keeps counting missed responses after the session was lost, until the client reconnects. Returns false if counting
+   * is impossible, or unnecessary because the sequence numbers are consecutive.
    */
   keepCounting(): boolean {
     const { tally, lane } = this;
     if (tally === undefined || !this.takesPositions || !this.answered) return false;
-    // It is called for each of the requests.
+    // This method is called once per request of the member.
     if (tally.away) return true;
     tally.away = true;
     lane.stream.left(this);
     return true;
   }
 
-  /** Goes on in the place of the same process's session before. */
+  /** Takes over the delivery counter from the same client's previous session, and cancels the old requests. */
   follow(former: StreamMember): void {
     const { tally, peer } = former;
     for (const request of [...former.requests()]) peer.cancel(request);
@@ -191,7 +191,7 @@ export class StreamMember implements LaneMember, Subscriber {
     this.tally = tally;
   }
 
-  /** Sends responses without looking whether they came before the member joined. */
+  /** Sends responses without checking whether they predate the member. */
   sendDirect(buffer: Uint8Array, start: number, end: number, count: number): void {
     this.countSent(count, end - start);
     this.peer.outboxOf(this).deliver(this, buffer, start, end, count);
@@ -206,33 +206,35 @@ export class StreamMember implements LaneMember, Subscriber {
     totals.deliveredBytes += bytes;
   }
 
-  /** Sends a control message. It keeps its place among the responses and is never dropped. */
+  /** Sends a control message in order with the member's responses. Control messages are never dropped. */
   sendControl(message: Uint8Array): void {
     this.peer.outboxOf(this).sendControl(this, message);
   }
 
-  /** Answers one of its requests. The answer waits only for what was sent to the member before. */
+  /** Sends the reply to a request. The reply waits only for earlier messages to this member. */
   sendAnswer(header: Header, written: payload.Written): void {
     this.peer.outboxOf(this).sendAnswer(this, header, written);
   }
 
-  /** Lets the member read what is kept. What comes meanwhile waits behind it. */
+  /** Sends a snapshot. Live responses for the member are queued until the snapshot is complete. */
   sendSnapshot(snapshot: KeptSnapshot): void {
     this.peer.outboxOf(this).sendSnapshot(this, snapshot);
   }
 
-  /** A newer response of the same key replaced one that waited, which has no number then: the subscriber never hears of it. */
+  /** Records that a buffered response was conflated. The client never sees that response, so it is not a delivery. */
   conflate(): void {
     if (this.tally !== undefined) this.tally.count--;
     this.lane.stream.service.totals.conflated++;
   }
 
-  /** Whether the session understands POSITION, and GAPs that name a request. */
+  /** Whether the client supports POSITION messages and GAP messages addressed to a single request. */
   get takesPositions(): boolean {
     return this.peer.session.peerFeatures.includes('position');
   }
 
-  /** Returns false where responses for it still wait: they are part of the position. */
+  /**
+   * Sends a POSITION message. Returns false, without sending, if responses covered by the position are still buffered.
+   */
   notifyPosition(header: Header): boolean {
     const { session } = this.peer;
     if (!this.takesPositions || !this.answered || session.state !== 'open') return true;
@@ -249,8 +251,8 @@ export class StreamMember implements LaneMember, Subscriber {
   }
 
   /**
-   * Sends a GAP for responses that were counted as missed. `isAll`: nothing waits behind it. The subscriber is told so, as nothing
-   * may follow for long, and a session that breaks meanwhile would have it ask for them again.
+   * Sends a GAP for dropped responses. If nothing else is buffered (`isAll`), also sends POSITION, so that the client
+   * does not request the dropped responses again after a reconnect.
    */
   sendGap(missed: Missed, isAll: boolean): void {
     this.untold -= missed.count;

@@ -4,38 +4,38 @@ import type { StreamMember } from './member.js';
 import type { Stream } from './stream.js';
 
 /**
- * Between two looks at what waits, ms. A stream is looked at from the second one on, so that a provider which comes a
- * moment after its subscribers causes no word.
+ * Interval for checking pending streams, in ms. A stream is skipped in its first interval, so a provider that connects
+ * just after its subscribers triggers no NOTICE.
  */
 const PERIOD = 400;
-/** Streams that are looked at in one turn. */
+/** Maximum number of streams checked per event-loop iteration. */
 const STREAMS_A_TURN = 5000;
-/** Numbers of one NOTICE, two for each range of request ids. */
+/** Maximum length of the `ranges` array in one NOTICE. Each range of request IDs takes two numbers. */
 const MAX_NUMBERS = 2048;
 
-/** Request ids of one session, by service code: pairs of a first and a last one. */
+/** One session's pending request IDs by service code, as pairs of first and last ID. */
 type WaitingRequests = Map<number, number[]>;
 
 /**
- * Notifies subscribers of requests that wait because nobody provides their code, and of a provider that came then and
- * does not answer (PROTOCOL.md §18.1). Requests of one session and code share a message, and a stream is looked at once
- * for each change: 100,000 that wait cost a few messages and no timer of their own.
+ * Sends NOTICE for requests that are pending because their service has no provider, or because the provider that then
+ * connected has not answered (PROTOCOL.md §18.1). Notices are batched per session and service code, so 100,000 pending
+ * requests need only a few messages and one timer.
  */
 export class Notices implements TimerOwner {
   private readonly waiting = new Fifo<Stream>();
-  /** Of the streams that wait, those that were there at the last look. */
+  /** Number of queued streams that have already waited for a full interval. */
   private due = 0;
   private readonly timer = new Timer(this);
 
   constructor(private readonly core: Core) {}
 
-  /** The stream has no answer yet, and just got a provider or lost it. */
+  /** Schedules a check of a pending stream that has just gained or lost its provider. */
   add(stream: Stream): void {
     this.waiting.push(stream);
     if (!this.timer.active) this.core.context.timers.start(this.timer, PERIOD);
   }
 
-  /** A request joined a stream whose other subscribers were notified already. */
+  /** Repeats the stream's last notice for a request that joined after the notice was sent. */
   join(stream: Stream, { peer }: StreamMember, request: number): void {
     if (stream.lastNotice === '' || !takesNotices(peer.session)) return;
     send(peer.session, stream.code, stream.lastNotice, [request, request]);
@@ -78,7 +78,7 @@ function takesNotices(session: Session): boolean {
   return session.peerFeatures.includes('notice');
 }
 
-/** Adds the requests of the stream that have no answer. */
+/** Adds the stream's pending request IDs to `sessions`. */
 function collect(stream: Stream, sessions: Map<Session, WaitingRequests>): void {
   for (const lane of stream.allLanes()) {
     for (const member of lane.members) {

@@ -1,12 +1,12 @@
 import { Timer, type TimerOwner } from '@trunkline/proto';
 import type { Stream } from './stream.js';
 
-/** Keys are forgotten when for so long none of them was sent again, ms. */
+/** Outdated keys are deleted after the provider has resent none of them for this long, in ms. */
 const SETTLED_AFTER = 200;
 
 /**
- * Forgets the kept keys that a provider no longer has after it began anew. That counts once the provider has said that it has
- * sent all there is, and no earlier than a moment after the last of the old keys came again: some of them may be under way.
+ * Deletes retained keys that a restarted provider did not send again. Deletion starts after the provider reports that
+ * its initial state is complete, plus a quiet period for keys that are still in flight.
  */
 export class OutdatedKeys implements TimerOwner {
   private readonly timer = new Timer(this);
@@ -15,7 +15,7 @@ export class OutdatedKeys implements TimerOwner {
 
   constructor(private readonly stream: Stream) {}
 
-  /** The provider of this generation has sent all there is. */
+  /** Called when the provider of the given generation has sent its complete initial state. */
   loaded(generation: number): void {
     this.generation = generation;
     this.left = this.count(false);
@@ -36,7 +36,7 @@ export class OutdatedKeys implements TimerOwner {
   }
 
   onTimer(): void {
-    // another one took over, and has yet to say what there is
+    // Another provider has taken over and has not finished sending its initial state.
     if (this.stream.generation !== this.generation) return;
     const left = this.count(false);
     if (left < this.left) {

@@ -1,25 +1,25 @@
 import { Timer, type TimerOwner, Type } from '@trunkline/proto';
 import type { SpecialLanes } from './special-lanes.js';
 
-/** Subscribers are notified so long after a response, ms, for all of that time together. */
+/** Delay between a response and the POSITION message that covers it, in ms. Later responses share that message. */
 const PAUSE = 100;
-/** Where there are many subscribers each of them is notified so much later, ms: 5,000 messages a second at most. */
+/** Additional delay per subscriber, in ms. Limits a stream to 5,000 POSITION messages per second. */
 const PAUSE_EACH = 0.2;
-/** Who could not be notified is looked at again after that, ms. */
+/** Delay before retrying subscribers that could not be sent their position, in ms. */
 const RETRY = 1000;
 
 /**
- * Notifies subscribers up to where they have everything (PROTOCOL.md §18.4). One that gets every response in order knows
- * it by itself; one with a filter, in a group or with delayed responses cannot.
+ * Sends POSITION messages, which tell subscribers where to resume after a reconnect (PROTOCOL.md §18.4). A subscriber
+ * with a filter, a group or delayed responses cannot derive its position from the sequence numbers that it receives.
  */
 export class Positions implements TimerOwner {
   private readonly timer = new Timer(this);
-  /** Subscribers that were notified last time. */
+  /** Number of subscribers notified in the previous round. */
   private notified = 0;
 
   constructor(private readonly lanes: SpecialLanes) {}
 
-  /** Whether the subscribers will be notified of what comes now, too. */
+  /** Whether a round of POSITION messages is already scheduled. */
   get due(): boolean {
     return this.timer.active;
   }

@@ -13,7 +13,7 @@ import type { Placement } from './placement.js';
 import { Service, type ServiceOwner } from './services.js';
 import { Stream } from './stream.js';
 
-/** What a reload did to the services. Both numbers grow until `massEvents` is done with all streams. */
+/** The effect of a reload on services and streams. The counts are final only after the bulk task has finished. */
 export interface AppliedChange {
   readonly removed: readonly string[];
   /** Number of streams that ended because their service was removed. */
@@ -22,19 +22,19 @@ export interface AppliedChange {
   readonly moved: number;
 }
 
-/** All services by code, and all streams by service code and params (rule 1). */
+/** Registry of all services by code, and of all streams by service code and params (protocol rule 1). */
 export class Registry implements ServiceOwner {
   readonly offers = new Offers();
-  /** Called for every stream that closed. */
+  /** Called after a stream has closed. */
   onStreamClosed: (stream: Stream) => void = () => {};
-  /** Set by the recorder. */
+  /** Receives the responses of recorded services. Assigned by `Recorder`. */
   record: ServiceOwner['record'] = () => {};
   placement: Placement | undefined = undefined;
   readonly notices: Notices;
-  /** The table that counts. A reload puts another one in its place. */
+  /** The current forwarding table, which is replaced on reload. */
   table: ForwardingTable;
   private readonly services = new Map<string, Service>();
-  /** The same services by their table entries, which every request looks up. */
+  /** Services by their forwarding table entry, for the lookup on every request. */
   private byDefinition = new Map<ServiceDefinition, Service>();
   private readonly streams = new Map<number, TextMap<Stream>>();
 
@@ -84,7 +84,7 @@ export class Registry implements ServiceOwner {
     return this.streams.get(code)?.get(params);
   }
 
-  /** Creates a stream. The caller gives it its first member, and has it assigned to a provider. */
+  /** Creates a stream. The caller must add the first member and call `assign`. */
   open(service: Service, code: number, params: string): Stream {
     const stream = new Stream(service, code, params);
     let byParams = this.streams.get(code);
@@ -113,7 +113,7 @@ export class Registry implements ServiceOwner {
     return new AllStreams(this.streams.values());
   }
 
-  /** Closes all streams (rule 12). */
+  /** Closes all streams (protocol rule 12). */
   close(): void {
     this.notices.close();
     for (const stream of [...this.allStreams()]) stream.close();
@@ -125,7 +125,7 @@ export class Registry implements ServiceOwner {
     return count;
   }
 
-  /** Assigns waiting streams to a static provider that came up. */
+  /** Assigns waiting streams to a static provider that has just connected. */
   providerUp(provider: Provider): void {
     for (const service of this.services.values()) {
       if (!service.isStaticFor(provider)) continue;
@@ -142,7 +142,7 @@ export class Registry implements ServiceOwner {
     }
   }
 
-  /** Assigns waiting streams to a provider that OFFERed their codes. */
+  /** Assigns waiting streams to a provider that has offered their service codes. */
   offered(provider: Provider, codes: readonly number[], ranges: readonly OfferedRange[]): void {
     this.core.massEvents.each(this.streamsIn(codes, ranges), (stream) => {
       const { service } = stream;
@@ -153,19 +153,19 @@ export class Registry implements ServiceOwner {
     });
   }
 
-  /** Moves streams away from a provider that WITHDREW their codes. */
+  /** Moves streams away from a provider that has withdrawn their service codes. */
   withdrawn(provider: Provider, codes: readonly number[], ranges: readonly OfferedRange[]): void {
     this.core.massEvents.each(this.streamsIn(codes, ranges), (stream) => {
       const upstream = stream.upstreamOf(provider);
       if (upstream === undefined) return;
-      // a static provider keeps the stream and may offer the code again; so does a dynamic one with another offer for
-      // it
+      // A static provider keeps the stream, because it may offer the code again. A dynamic provider keeps the stream if
+      // another of its offers covers the code.
       if (!stream.service.serves(stream.code, provider)) stream.upstreamLost(upstream, 'provider withdrew');
       else if (provider.address !== undefined) upstream.notProvided();
     });
   }
 
-  /** The streams of one service code. */
+  /** Returns the streams of one service code. */
   streamsOf(code: number): IterableIterator<Stream> {
     return this.streamsIn([code], []);
   }
@@ -179,13 +179,13 @@ export class Registry implements ServiceOwner {
     }
   }
 
-  /** Ends the streams of a code that is a queue's from now on, though a range of live services has it, too. */
+  /** Ends the streams of a code that now belongs to a queue. A queue takes precedence over a service's code range. */
   giveUp(code: number): void {
-    const message = `${code} is a queue now: read it with consume() or trunkline consume`;
+    const message = `${code} is now a queue: read it with consume() or trunkline consume`;
     this.core.massEvents.each(this.streamsIn([code], []), (stream) => stream.end({ code: 'SERVICE_REMOVED', message }));
   }
 
-  /** How many streams would end with this table, and how many move, as their provider is not one of the service any more. */
+  /** Dry run of `replace`: counts the streams that the new table would end or move to another provider. */
   moving(definitions: readonly ServiceDefinition[]): { readonly ended: number; readonly moved: number } {
     const table = new ForwardingTable(definitions);
     let ended = 0;
@@ -207,7 +207,7 @@ export class Registry implements ServiceOwner {
     return { ended, moved };
   }
 
-  /** Applies a new table as a whole. Streams whose service did not change are not affected. */
+  /** Replaces the forwarding table. Streams of unchanged services are not affected. */
   replace(definitions: readonly ServiceDefinition[], handlers: Handlers): AppliedChange {
     this.table = new ForwardingTable(definitions);
     this.handlers = handlers;
@@ -239,7 +239,9 @@ function nameOf(definition: ServiceDefinition): string {
   return definition.from === definition.to ? `${definition.from}` : `${definition.from}-${definition.to}`;
 }
 
-/** Operators' lists go through all streams every second. A generator would make one more object for each of them. */
+/**
+ * Iterator over all streams, which admin views use every second. A generator would allocate an extra object per stream.
+ */
 class AllStreams implements IterableIterator<Stream> {
   private current: Iterator<Stream, undefined> = [].values();
 

@@ -16,29 +16,29 @@ import type { Placement } from './placement.js';
 import { ServiceTotals } from './service-totals.js';
 import type { Stream } from './stream.js';
 
-/** The owner of the services, which is notified of what happens to their streams. */
+/** The registry as seen by a service. Receives events about the service's streams. */
 export interface ServiceOwner {
-  /** Set in a cluster. */
+  /** Assigns streams to cluster nodes. Undefined in a standalone dispatcher. */
   readonly placement: Placement | undefined;
-  /** The stream closed. */
+  /** Called after a stream has closed. */
   streamClosed(stream: Stream): void;
-  /** The stream waits for its first answer, and lost its provider or got one after its subscribers were notified. */
+  /** Called when a pending stream has no provider, or gains a provider after its subscribers were sent a NOTICE. */
   streamWaits(stream: Stream): void;
-  /** Takes responses of a service that is recorded. */
+  /** Receives a run of responses from a recorded service. */
   record(stream: Stream, buffer: Uint8Array, start: number, end: number): void;
 }
 
-/** The runtime state of one entry of the forwarding table. */
+/** The runtime state of one service in the forwarding table. */
 export class Service {
   sendHandler: SendHandler;
-  /** Streams without an upstream, as no provider is up for them. */
+  /** Streams that have no upstream subscription because no provider is available. */
   readonly unserved = new Set<Stream>();
   readonly totals = new ServiceTotals();
   streams = 0;
   subscribers = 0;
-  /** Name of the provider for which a stream was last told to be stale. */
+  /** Label of the provider that most recently caused a stream of this service to become stale. */
   silent = '';
-  /** Static providers in the order of the configuration. */
+  /** The service's static providers, in configuration order. */
   private staticProviders: readonly Provider[] = [];
 
   constructor(
@@ -53,7 +53,7 @@ export class Service {
     this.findProviders(provider);
   }
 
-  /** Applies a changed definition. Streams stay. Returns whether the send handler changed. */
+  /** Applies a changed definition without closing streams. Returns true if the send handler changed. */
   update(definition: ServiceDefinition, handlers: Handlers, provider: (address: string) => Provider): boolean {
     this.handlers = handlers;
     const changed = definition.sendHandler !== this.definition.sendHandler;
@@ -73,19 +73,21 @@ export class Service {
     this.staticProviders = providers === 'dynamic' ? [] : providers.map(provider);
   }
 
-  /** A stream has more keys than it may keep. Late joiners are notified each time, the operator once for the service. */
+  /** Counts keys that a stream evicted from its retained responses. Logs a warning only once per service. */
   keysForgotten({ code }: Stream, count: number): void {
     const { core, definition } = this;
     core.counters.forgottenKeys += count;
     if (this.totals.forgottenKeys === 0) {
       const { keep, limits } = definition;
       const what = { service: code, keep, maxKept: limits.maxKept };
-      core.log.warn(what, 'more keys than are kept: late subscribers do not get those that were dropped');
+      core.log.warn(what, 'retention limit exceeded: late subscribers will not receive the evicted keys');
     }
     this.totals.forgottenKeys += count;
   }
 
-  /** Set where its requests have one owner among the nodes of a cluster. */
+  /**
+   * The cluster placement of the service's streams. Undefined when standalone, or if each node subscribes separately.
+   */
   get placement(): Placement | undefined {
     return this.definition.upstream === 'each' ? undefined : this.owner.placement;
   }
@@ -98,7 +100,7 @@ export class Service {
     return this.handlers.probe.get(this.definition.onProbe);
   }
 
-  /** Providers of a code that are up, in order of preference. */
+  /** Returns the connected providers of a service code, in order of preference. */
   candidates(code: number, without?: Provider): readonly Provider[] {
     const all = this.definition.providers === 'dynamic' ? this.offers.of(code) : this.staticProviders;
     const [first] = all;
@@ -106,7 +108,7 @@ export class Service {
     return all.filter((provider) => provider.up && provider !== without);
   }
 
-  /** Whether the provider may serve the code, whether or not it is up. */
+  /** Whether the provider is eligible to serve the code, regardless of its connection state. */
   serves(code: number, provider: Provider): boolean {
     if (this.placement?.isRemote(provider)) return true;
     return this.definition.providers === 'dynamic'
@@ -114,17 +116,17 @@ export class Service {
       : this.staticProviders.includes(provider);
   }
 
-  /** Whether the configuration names the provider for this service. */
+  /** Whether the configuration lists the provider for this service. */
   isStaticFor(provider: Provider): boolean {
     return this.staticProviders.includes(provider);
   }
 
-  /** Whether the configuration names providers, and none of them is heard. */
+  /** Whether the service has static providers and all of them are disconnected or unresponsive. */
   get isCutOff(): boolean {
     return this.staticProviders.length > 0 && !this.staticProviders.some(({ up, busy }) => up && !busy);
   }
 
-  /** Whether a static provider of the service is silent. */
+  /** Whether any static provider of the service is unresponsive. */
   get hasBusy(): boolean {
     return this.staticProviders.some(({ busy }) => busy);
   }
@@ -135,8 +137,7 @@ export class Service {
   }
 
   /**
-   * Chooses the provider(s) for a request. If the send handler fails or returns no valid provider, the first one is
-   * chosen.
+   * Chooses the providers for a request. Falls back to the first provider if the send handler fails or chooses none.
    */
   choose(request: RequestView, without?: Provider): readonly Provider[] {
     let up = this.candidates(request.code, without);
@@ -145,7 +146,7 @@ export class Service {
       const ready = up.filter(({ busy }) => !busy);
       if (ready.length > 0) up = ready;
     }
-    // the handler is not asked if there is nothing to choose
+    // Skip the send handler when there is no choice to make.
     if (up.length <= 1) return up;
     const views: readonly ProviderView[] = up;
     const chosen = this.core.guard('send handler', () => this.sendHandler.choose(request, views), views.slice(0, 1));

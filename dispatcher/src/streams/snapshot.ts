@@ -9,8 +9,8 @@ import type { StreamMember } from './member.js';
 import type { Stream } from './stream.js';
 
 /**
- * Sends ACCEPTED for one request, and lets it read the history that it asked for (rule 9). The history is that of this
- * moment, and what comes from now on waits behind it, so no response is lost or repeated between the two.
+ * Accepts a request and sends the retained responses that it asked for (protocol rule 9). Live responses are queued
+ * behind the snapshot, so no response is lost or duplicated at the transition.
  */
 export function sendSnapshot(stream: Stream, member: StreamMember, request: number, start: payload.Start): void {
   const { lane, tally, takesPositions: exact } = member;
@@ -18,11 +18,11 @@ export function sendSnapshot(stream: Stream, member: StreamMember, request: numb
   const live = start.from === payload.StartFrom.LIVE;
   const shared = isShared(member);
   const history = live || shared ? undefined : stream.history;
-  // a request without an epoch means the current history
+  // A request without an epoch refers to the current epoch.
   const known = start.epoch.length === 0 ? !live : sameBytes(start.epoch, epoch);
   const resuming = known && (start.from === payload.StartFrom.AFTER || (live && exact));
   const after = resuming ? start.sequence : 0;
-  // the last response that a resuming subscriber cannot get: the newest one, or the newest one that the history dropped
+  // The highest sequence number that can no longer be replayed to a resuming subscriber.
   const last = history === undefined ? sequence : history.dropped;
   let lost = resuming && last > after ? last - after - (history?.countKept(after, last) ?? 0) : 0;
   if (lost > 0 && exact) lost = countLost(member, start, history, shared, lost);
@@ -47,14 +47,14 @@ export function sendSnapshot(stream: Stream, member: StreamMember, request: numb
     sendHistoryGap(member, { ...NOWHERE, request: named });
   }
   if (history === undefined) return;
-  // with a count it was in the lane before, and may have had newer ones than the position says
+  // A delivery count means that the subscriber was in this lane before and may have responses beyond its position.
   const newest = resuming && lane.replaces && (start.count ?? 0) > 0 ? newestOf(lane, history, after) : undefined;
   member.sendSnapshot(new StreamSnapshot(member, history.read(after, after > 0), request, late, newest));
 }
 
-/** Something was lost, and nobody knows how much. */
+/** Marks a loss of an unknown number of responses. */
 const UNKNOWN = Number.POSITIVE_INFINITY;
-/** A loss of which nobody knows how much it is and where: keys had to make way for others. */
+/** GAP fields for a loss whose size and position are both unknown, such as evicted keys. */
 const NOWHERE = { count: 0, first: 0, last: 0 };
 
 function sendHistoryGap(member: StreamMember, gap: Omit<payload.Gap, 'reason'>): void {
@@ -63,8 +63,8 @@ function sendHistoryGap(member: StreamMember, gap: Omit<payload.Gap, 'reason'>):
 }
 
 /**
- * How many responses a subscriber has missed that it cannot get any more. Some of those after its position were not for it: a
- * filter, the others of its group or a newer response of the same key took them.
+ * Counts the responses that a resuming subscriber has irrecoverably missed. Excludes responses that were filtered out,
+ * sent to other group members, or conflated.
  */
 function countLost(
   { lane, tally }: StreamMember,
@@ -76,7 +76,7 @@ function countLost(
   const replaces = history?.keep.mode === 'lastPerKey';
   if (tally === undefined) return replaces ? UNKNOWN : lost;
   const missed = tally.since(count);
-  // the others of its group got nearly all of it
+  // In a group with other members, the responses went to those members and were not lost.
   if (missed === undefined) return shared ? 0 : UNKNOWN;
   if (history === undefined || missed === 0) return missed;
   if (replaces || lane.delaysResponses) return UNKNOWN;
@@ -87,10 +87,7 @@ function countLost(
   return Math.max(0, missed - kept);
 }
 
-/**
- * Whether each response goes to one member of the lane only, and there are others. Then the member gets no history.
- * Members whose session ended may not have left yet, and do not count.
- */
+/** Whether the member is in a group that has other connected members. Such a member receives no snapshot. */
 function isShared(member: StreamMember): boolean {
   const { lane } = member;
   if (!lane.isGroup) return false;
@@ -104,7 +101,7 @@ function isFor({ options: { filter } }: Lane, message: Uint8Array): boolean {
   return input !== undefined && filter.matches(input);
 }
 
-/** Sequences of the responses behind `after` that no newer one of the same key replaces. */
+/** Returns the sequence number of the latest response for each key, among the responses after `after`. */
 function newestOf(lane: Lane, history: History, after: number): ReadonlySet<number> | undefined {
   if (history.keep.mode === 'lastPerKey') return undefined;
   const newest = new Map<string, number>();
@@ -114,10 +111,10 @@ function newestOf(lane: Lane, history: History, after: number): ReadonlySet<numb
   return new Set(newest.values());
 }
 
-/** What one request gets of the history. */
+/** The snapshot of retained responses for one request. */
 export class StreamSnapshot implements KeptSnapshot {
   line: number;
-  /** SNAPSHOT_END has the generation and the sequence that ACCEPTED had. */
+  /** The generation and sequence number sent in ACCEPTED, which SNAPSHOT_END must repeat. */
   private readonly generation: number;
   private readonly sequence: number;
   private readonly position: number;
@@ -129,9 +126,9 @@ export class StreamSnapshot implements KeptSnapshot {
     private member: StreamMember,
     private readonly reader: HistoryReader,
     readonly request: number,
-    /** Whether the subscriber is notified where it stands, as older responses may still come. */
+    /** Whether to send POSITION after the snapshot, because delayed older responses may still follow. */
     private readonly late: boolean,
-    /** Sequences of the responses that it gets. Without it: what passes the filter. */
+    /** Sequence numbers of the responses to send. If omitted, all responses that match the lane's filter are sent. */
     private readonly only?: ReadonlySet<number>,
   ) {
     const { lane } = member;
@@ -141,7 +138,7 @@ export class StreamSnapshot implements KeptSnapshot {
     this.position = late ? lane.findPosition() : 0;
   }
 
-  /** The request has left its equals: it gets the rest as another member, on another line. */
+  /** Continues the snapshot for another member, after the request was moved to a dedicated lane. */
   goOnAs(member: StreamMember): this {
     this.member = member;
     this.line = member.lane.line;
@@ -177,7 +174,7 @@ export class StreamSnapshot implements KeptSnapshot {
     return this.gap({ ...missed, reason: 'overflow' });
   }
 
-  /** A GAP that does not concern others on the line. */
+  /** Encodes a GAP that applies only to this request, not to other requests in the same lane. */
   private gap(gap: Omit<payload.Gap, 'request'>): Uint8Array {
     const { line, member } = this;
     const request = member.takesPositions ? this.request : 0;

@@ -7,24 +7,24 @@ import { Positions } from './positions.js';
 import type { Stream } from './stream.js';
 
 /**
- * Copies for many lanes are made back to back in buffers of this size, which is that of the largest batch. So a session
- * that is in many lanes gets them as one range.
+ * Size of the shared buffers for per-lane copies, equal to the maximum batch size. Copies are adjacent, so a session
+ * with many lanes can send them as one range.
  */
 const CHUNK_BYTES = 256 * 1024;
 
-/** The message that is being matched. One object is enough, as matching is synchronous. */
+/** Reusable filter input for the message being matched. One instance suffices because matching is synchronous. */
 const input = new MessageInput();
 
-/** The lanes of a stream that have a filter or a return handler of their own. */
+/** The lanes of a stream that have a filter or a return handler other than `broadcast`. */
 export class SpecialLanes {
   private readonly byKey = new Map<string, SpecialLane>();
   private filtered: FilterIndex<SpecialLane> | undefined = undefined;
   private readonly unfiltered = new Set<SpecialLane>();
-  /** Lanes that get messages of the current run. */
+  /** Lanes that matched at least one message of the current run. */
   private readonly touched: SpecialLane[] = [];
-  /** Bytes of the copies that all these lanes need. */
+  /** Total size of the copies needed for the current run, in bytes. */
   private hitBytes = 0;
-  /** Whether no lane gets two messages of the current run, and no message goes to two lanes. */
+  /** True if, in the current run, each lane matched at most one message and each message matched at most one lane. */
   private single = true;
   private readonly positions = new Positions(this);
   private at = 0;
@@ -54,9 +54,9 @@ export class SpecialLanes {
   }
 
   /**
-   * Returns the lane for these options, and creates it if need be. The lane takes over the filter; if the lane exists
-   * already, the filter is released.
-   * @throws TrunklineError HANDLER_FAILED: the return handler does not open the lane; the filter is released
+   * Returns the lane for the options, creating it if necessary. Takes ownership of the filter reference, and releases
+   * it if the lane already exists or creation fails.
+   * @throws TrunklineError HANDLER_FAILED if the return handler fails to open the lane.
    */
   get(options: LaneOptions): SpecialLane {
     const key = laneKey(options);
@@ -90,7 +90,7 @@ export class SpecialLanes {
     }
   }
 
-  /** The stream closes: members whose session was lost may still be there. */
+  /** Detaches the remaining members when the stream closes. These belong to lost sessions. */
   close(): void {
     for (const lane of [...this.byKey.values()]) {
       for (const member of [...lane.members]) member.peer.detach(member);
@@ -113,7 +113,7 @@ export class SpecialLanes {
     core.filters.release(filter);
   }
 
-  /** Delivers a run whose messages have the stream's line id. */
+  /** Delivers a run of messages that carry the stream's line ID to all matching lanes. */
   deliver(buffer: Uint8Array, start: number, end: number, count: number): void {
     if (this.byKey.size === 0) return;
     if (!this.positions.due) this.positions.start();
@@ -140,7 +140,7 @@ export class SpecialLanes {
   }
 }
 
-/** Delivers one message to each lane. Neighbours in the run are copied together. */
+/** Delivers exactly one message to each lane. Adjacent messages are copied in one operation. */
 function deliverEach(core: Core, touched: readonly SpecialLane[], buffer: Uint8Array, bytes: number): void {
   let left = bytes;
   let target: Uint8Array = NOTHING;
@@ -164,7 +164,7 @@ function deliverEach(core: Core, touched: readonly SpecialLane[], buffer: Uint8A
   }
 }
 
-/** Delivers several messages to each lane. */
+/** Delivers any number of matching messages to each lane. */
 function deliverAll(core: Core, touched: readonly SpecialLane[], buffer: Uint8Array, bytes: number): void {
   let left = bytes;
   let target: Uint8Array = NOTHING;

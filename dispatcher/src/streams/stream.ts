@@ -11,52 +11,54 @@ import type { Service } from './services.js';
 import { sendSnapshot } from './snapshot.js';
 import { SpecialLanes } from './special-lanes.js';
 
-/** A code of what requests wait for; empty: nothing that a subscriber need be told. */
+/** The NOTICE code that explains why a stream's requests are pending. Empty if there is nothing to report. */
 export type Missing = '' | 'NOT_PROVIDED' | 'TIMEOUT';
 export type StreamStatus = 'pending' | 'live' | 'stale';
 
-/** A stream is kept for so long after the last node has left it, ms: a link that breaks must not cost the source a request. */
+/**
+ * Linger time after the last other node unsubscribes, in ms. Avoids resubscribing at the provider after a link failure.
+ */
 const NODE_LINGER = 10_000;
 
-/** What few streams have, so that each of many is smaller. */
+/** Rarely used stream state, allocated lazily to keep typical streams small. */
 class StreamExtras {
-  /** What its subscribers were last notified that they wait for. */
+  /** Code of the last NOTICE sent to the stream's pending subscribers. */
   lastNotice: Missing = '';
-  /** Set while the stream is recorded, and lives without subscribers therefore. */
+  /** True while the stream is recorded, which keeps it open without subscribers. */
   pinned = false;
   special: SpecialLanes | undefined = undefined;
   lingerTimer: Timer | undefined = undefined;
   outdatedKeys: OutdatedKeys | undefined = undefined;
-  /** `messagesIn` at the last STATUS, if nobody has joined since. */
+  /** Value of `messagesIn` when the last STATUS was sent, or -1 if a subscriber has joined since. */
   statusAt = -1;
   cluster: StreamClusterState | undefined = undefined;
 }
 
-/** One distinct request (service code and params) with its subscribers and its upstream subscriptions (rule 1). */
+/** One distinct request (service code and params) with its subscribers and upstream subscriptions (protocol rule 1). */
 export class Stream implements TimerOwner, UpstreamOwner {
   readonly line: number;
   status: StreamStatus = 'pending';
-  /** When its status began, and why it is stale. Milliseconds of the clock, whole ones, as V8 stores them for nothing. */
+  /** Time of the last status change, in whole ms, because V8 stores small integers without a heap allocation. */
   since: number;
   reason = '';
-  /** Sequence of the last response. It goes on through generations. */
+  /** Sequence number of the last response. Numbering continues across generations. */
   sequence = 0;
-  /** Generation of the upstream that answered first most recently. */
+  /** Generation of the upstream subscription that most recently became live. */
   generation = 0;
   messagesOut = 0;
   members = 0;
   history: History | undefined = undefined;
-  /** The first upstream, which links to the next. Most streams have one. */
+  /** Head of the linked list of upstream subscriptions. Most streams have exactly one. */
   private upstream: Upstream | undefined = undefined;
   private readonly birth: number;
-  /** The lane without a filter and with the return handler `broadcast`. It has the stream's line id. */
+  /** The lane for subscribers with no filter and the `broadcast` return handler. Uses the stream's line ID. */
   private plain: Lane | undefined = undefined;
   private extras: StreamExtras | undefined = undefined;
 
   constructor(
     public service: Service,
     readonly code: number,
-    /** The params bytes, one character per byte. */
+    /** The stream's params, with one character per byte. */
     readonly params: string,
   ) {
     const { core, definition } = service;
@@ -70,7 +72,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return this.service.core;
   }
 
-  /** Identifies the stream's history. The bytes are valid until the next epoch is asked for. */
+  /** The epoch to which the stream's sequence numbers belong. The bytes are valid until any epoch is read again. */
   get epoch(): Uint8Array {
     return this.service.placement?.history.epochOf(this) ?? this.core.epoch(this.birth);
   }
@@ -87,7 +89,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return this.extras?.pinned === true;
   }
 
-  /** Keeps the stream while it is recorded. */
+  /** Keeps the stream open without subscribers, for recording. */
   pin(): void {
     this.allocatedExtras.pinned = true;
   }
@@ -113,9 +115,9 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return this.sequence - (this.extras?.cluster?.skipped ?? 0);
   }
 
-  // ---- lanes and members ----
+  // ---- Lanes and members ----
 
-  /** The lane for these options, if there is one. */
+  /** Returns the existing lane for the options, if any. */
   findLane(options: LaneOptions): Lane | undefined {
     return isPlain(options) ? this.plain : this.laneByKey(laneKey(options));
   }
@@ -125,9 +127,9 @@ export class Stream implements TimerOwner, UpstreamOwner {
   }
 
   /**
-   * Returns the lane for these options, and creates it if need be. The lane takes over the filter; if the lane exists
-   * already, the filter is released.
-   * @throws TrunklineError HANDLER_FAILED: the return handler does not open the lane; the filter is released
+   * Returns the lane for the options, creating it if necessary. Takes ownership of the filter reference, and releases
+   * it if the lane already exists or creation fails.
+   * @throws TrunklineError HANDLER_FAILED if the return handler fails to open the lane.
    */
   lane(options: LaneOptions): Lane {
     if (isPlain(options)) {
@@ -162,21 +164,21 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return false;
   }
 
-  /** Removes a member. With the last one `linger` begins (rule 8). */
+  /** Removes a member. The `linger` period starts when the last member leaves (protocol rule 8). */
   leave(member: StreamMember): void {
     const { lane } = member;
-    // The stream has closed the lanes of those who may come back.
+    // A member from a lost session may already have been removed when the stream closed.
     if (member.index < 0) return;
     lane.remove(member);
     if (lane.size === 0) this.closeLane(lane);
     if (member.tally?.away !== true) this.left(member);
   }
 
-  /** It has a member less. */
+  /** Decrements the member count. Closes the stream or starts the `linger` timer if no member remains. */
   left(member: StreamMember): void {
     const remote = this.count(member, -1);
     if (this.members > 0 || this.pinned) return;
-    // the subscriber of a node may have gone to another one
+    // Linger longer after a node leaves, because its subscribers may be reconnecting through another node.
     const linger = Math.max(this.service.definition.linger, remote && this.served ? NODE_LINGER : 0);
     if (linger === 0 || this.status === 'pending') {
       this.close();
@@ -193,30 +195,30 @@ export class Stream implements TimerOwner, UpstreamOwner {
     else this.extras!.special!.remove(lane as SpecialLane);
   }
 
-  /** `linger` is over, as it may be for many streams in one moment. */
+  /** Closes the stream when `linger` expires. Runs as a bulk task, because many streams can expire at once. */
   onTimer(): void {
     this.core.massEvents.after(() => {
       if (this.members === 0 && !this.pinned && !this.extras!.lingerTimer!.active) this.close();
     });
   }
 
-  /** The stream is not recorded any more, and ends if it has no subscriber. */
+  /** Ends recording, and closes the stream if it has no subscribers. */
   unpin(): void {
     this.allocatedExtras.pinned = false;
     if (this.members === 0) this.close();
   }
 
-  /** Accepts one request of a member, with what it gets of the history (rules 2 and 9). */
+  /** Accepts one request of a member and sends its snapshot (protocol rules 2 and 9). */
   answer(member: StreamMember, request: number, start: payload.Start): void {
     this.core.counters.accepted++;
     if (this.extras !== undefined) this.extras.statusAt = -1;
     sendSnapshot(this, member, request, start);
   }
 
-  // ---- upstreams ----
+  // ---- Upstream subscriptions ----
 
   /**
-   * Subscribes at the chosen provider(s), or lets the stream wait for one. `without` is chosen only if no other is up.
+   * Subscribes at the chosen providers, or marks the stream as waiting for a provider. `without` is the last resort.
    */
   assign(without?: Provider): void {
     for (const provider of this.service.placement?.remoteProviders(this) ?? this.service.choose(this, without)) {
@@ -229,14 +231,14 @@ export class Stream implements TimerOwner, UpstreamOwner {
     } else if (unserved.size > 0 && unserved.delete(this) && this.lastNotice !== '') owner.streamWaits(this);
   }
 
-  /** The provider is up and has no handler for the code. */
+  /** Called when the provider is connected but has no handler for the service code. */
   upstreamWaits(): void {
     if (this.status === 'pending') this.service.owner.streamWaits(this);
   }
 
   /**
-   * What its requests wait for: somebody who provides the code, or, once they were told that there is nobody, an answer
-   * of the provider that came then. That a provider takes its time is nothing to talk about otherwise.
+   * The reason to report for pending requests: NOT_PROVIDED if there is no provider, or TIMEOUT if a provider has
+   * connected since that notice and has not answered. A provider that is merely slow is not reported.
    */
   get missing(): Missing {
     if (this.status !== 'pending' || this.members === 0) return '';
@@ -253,14 +255,14 @@ export class Stream implements TimerOwner, UpstreamOwner {
     else last.sibling = upstream;
   }
 
-  /** The upstreams in the order in which they were chosen. */
+  /** The stream's upstream subscriptions, oldest first. */
   get upstreams(): Upstream[] {
     const list: Upstream[] = [];
     for (let each = this.upstream; each !== undefined; each = each.sibling) list.push(each);
     return list;
   }
 
-  /** Whether the stream has an upstream. */
+  /** Whether the stream has an upstream subscription. */
   get served(): boolean {
     return this.upstream !== undefined;
   }
@@ -275,7 +277,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return upstream;
   }
 
-  /** Closes an upstream, and tells subscribers nothing. */
+  /** Closes an upstream subscription without notifying subscribers. */
   leaveUpstream(upstream: Upstream, cancel: boolean): void {
     if (this.upstream === upstream) this.upstream = upstream.sibling;
     for (let each = this.upstream; each !== undefined; each = each.sibling) {
@@ -285,7 +287,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     upstream.close(cancel);
   }
 
-  /** The provider of an upstream answered, for the first time or after a silence. */
+  /** Called when a provider answers for the first time, or again after the subscription was stale. */
   upstreamLive(upstream: Upstream): void {
     const first = this.status === 'pending';
     const boundary = this.generation !== upstream.generation;
@@ -293,11 +295,11 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.setStatus('live', '');
     this.generation = upstream.generation;
     if (first) this.answerPending();
-    // rule 7: a new generation begins with a marked boundary
+    // A STATUS message marks the start of each new generation (protocol rule 7).
     else if (boundary || wasStale) this.sendStatus(boundary ? 'new generation' : 'provider answers');
   }
 
-  /** Rule 7 where the upstream stays: another dispatcher has a new generation, or the sequences are another owner's. */
+  /** Sends a generation boundary (protocol rule 7) when a relay reports a new generation or the owner node changes. */
   markBoundary(): void {
     if (this.status !== 'live' || !this.hasLiveUpstream || this.extras?.statusAt === this.messagesIn) return;
     this.sendStatus('new generation');
@@ -310,13 +312,13 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   upstreamStale(upstream: Upstream, reason: string): void {
     if (!this.hasLiveUpstream) this.becomeStale(reason, upstream.provider.label);
-    // another provider replaces a silent one
+    // Fail over from the unresponsive provider if another provider is available.
     if (this.service.sendHandler.joins || !this.service.hasOther(this, upstream.provider)) return;
     this.leaveUpstream(upstream, true);
     this.assign(upstream.provider);
   }
 
-  /** Another provider has come: it takes over from those that are silent. */
+  /** Fails over from unresponsive providers after a new provider has connected. */
   leaveBusy(): void {
     for (let each = this.upstream; each !== undefined; ) {
       const next = each.sibling;
@@ -325,7 +327,9 @@ export class Stream implements TimerOwner, UpstreamOwner {
     }
   }
 
-  /** Nobody answers. @param provider who did: his label */
+  /**
+   * Marks the stream stale and notifies its subscribers. `provider` is the label of the provider that was serving it.
+   */
   becomeStale(reason: string, provider: string): void {
     if (this.status !== 'live') return;
     this.service.silent = provider;
@@ -356,25 +360,25 @@ export class Stream implements TimerOwner, UpstreamOwner {
     }
   }
 
-  /** The provider is gone or does not serve the code any more. Another one is chosen, or the stream waits for one. */
+  /** Handles a provider that disconnected or withdrew the code. The stream fails over or waits for another provider. */
   upstreamLost(upstream: Upstream, reason: string): void {
-    // one that withdrew the code may still have handlers that serve it; one that is gone gets nothing
+    // Send CANCEL, because a provider that withdrew the code may still be running the handler.
     this.leaveUpstream(upstream, true);
     if (this.upstream === undefined) this.becomeStale(reason, upstream.provider.label);
     this.assign(upstream.provider.up ? upstream.provider : undefined);
   }
 
-  /** A provider ended its subscription. The stream ends with the last one, and with any final response (rule 10). */
+  /**
+   * Handles the end of an upstream subscription. The last one, or a final response, ends the stream (protocol rule 10).
+   */
   upstreamEnded(upstream: Upstream, ending: Ending, final = false): void {
     this.leaveUpstream(upstream, false);
     if (final || this.upstream === undefined) this.end(ending);
   }
 
-  // ---- responses ----
+  // ---- Responses ----
 
-  /**
-   * Takes a run of responses of a current upstream: writes their sequences in place, and delivers them to all lanes.
-   */
+  /** Receives a run of responses from a provider, writes their sequence numbers in place, and delivers them. */
   receive(buffer: Uint8Array, start: number, end: number, count: number): void {
     for (let at = start; at < end; at += readU32(buffer, at)) writeU53(buffer, at + OFFSET.sequence, ++this.sequence);
     const { totals, definition, owner } = this.service;
@@ -390,15 +394,17 @@ export class Stream implements TimerOwner, UpstreamOwner {
       const forgotten = this.history.add(buffer, start, end);
       if (forgotten > 0) this.service.keysForgotten(this, forgotten);
     }
-    // another dispatcher sends what it keeps before the requests are answered: they read it from the history
+    // A relay sends its snapshot while the stream is still pending. Subscribers later read it from the history.
     if (this.status === 'pending') return;
     this.plain?.deliver(buffer, start, end, count);
     this.extras?.special?.deliver(buffer, start, end, count);
   }
 
   /**
-   * Responses were lost on their way from another dispatcher. They count as responses that nobody got, so that those who are
-   * away hear of them when they resume. @param count 0: nobody knows how many @param last sequence of the last one
+   * Reports responses that were lost between an upstream dispatcher and this dispatcher. The sequence number advances,
+   * so that disconnected subscribers also see the gap when they resume.
+   * @param count Number of lost responses, or 0 if unknown.
+   * @param last Sequence number of the last lost response.
    */
   upstreamMissed(count: number, last = this.sequence + Math.max(1, count)): void {
     const { code } = this;
@@ -408,7 +414,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.service.totals.forgotten += count;
     for (const lane of this.allLanes()) {
       lane.flush();
-      // how many of them a filter would have let through is not known
+      // For a filtered lane, the number of lost responses that would have matched is unknown.
       const gap = { count: lane.consecutive ? count : 0, first, last, reason: 'history' };
       const message = singleMessage({ type: Type.GAP, code, line: lane.line }, payload.gap.encode(gap));
       for (const member of lane.members) {
@@ -419,8 +425,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
   }
 
   /**
-   * The provider has sent all that it has of the stream, so the other keys are those of a provider before it. Where several
-   * answer, nobody knows whose they are, and they stay.
+   * Called when the provider has sent its complete initial state. Retained keys from earlier generations are then
+   * deleted, unless several providers serve the stream at once.
    */
   upstreamLoaded({ generation }: Upstream): void {
     if (this.history === undefined || this.service.sendHandler.joins || generation !== this.generation) return;
@@ -429,16 +435,16 @@ export class Stream implements TimerOwner, UpstreamOwner {
     allocatedExtras.outdatedKeys.loaded(generation);
   }
 
-  // ---- the end ----
+  // ---- Ending ----
 
-  /** Ends the stream and notifies all its subscribers (rules 2 and 10). */
+  /** Ends the stream and notifies all its subscribers (protocol rules 2 and 10). */
   end(ending: Ending): void {
     for (const lane of [...this.allLanes()]) {
       lane.flush();
       const message = this.endMessage(lane, ending);
       for (const member of [...lane.members]) this.remove(member, ending, message);
     }
-    // without members the stream may still linger
+    // Close explicitly, because a stream without members would otherwise linger.
     this.close();
   }
 
@@ -459,7 +465,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     member.peer.detach(member);
   }
 
-  /** Removes the stream, its line and its upstreams (rule 12). */
+  /** Closes the stream, releasing its line ID and its upstream subscriptions (protocol rule 12). */
   close(): void {
     if (this.core.lines.get(this.line) !== this) return;
     this.core.lines.release(this.line);

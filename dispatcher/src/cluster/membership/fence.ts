@@ -1,19 +1,19 @@
 import type { ClusterOptions } from '../ports.js';
 
-/** A node gives up what it owns after this part of the time in which nobody takes it over: clocks differ. */
+/** Fraction of the lease and grace periods after which a node fences itself. The margin allows for clock drift. */
 const EARLY = 0.8;
 
 /**
- * Whether the others may think that this node is gone. Then it owns nothing, unless it is to keep everything while leases are
- * out of reach (`alone`).
+ * Decides whether this node is fenced because other nodes may consider it dead. A fenced node owns no streams. With
+ * `alone: "keep"`, an unreachable lease store is not enough to fence the node.
  */
 export class Fence {
-  /** When the renewal was sent that was last confirmed. */
+  /** Send time of the last confirmed lease renewal, in ms. */
   private renewedAt = Number.NEGATIVE_INFINITY;
   private disconnectedAt: number | undefined = undefined;
-  /** Only a renewal that was sent since then shows that nobody has given up this node. */
+  /** Reconnect time after a long outage. Only a renewal sent after this time proves that the node was not evicted. */
   private doubtedAt: number | undefined = undefined;
-  /** When this process last looked at the clock, and when it last went on after it had stood still. */
+  /** Time of the last tick, in ms. `wokeAt` is the time at which the process last resumed after a pause. */
   private lookedAt: number;
   private wokeAt = Number.NEGATIVE_INFINITY;
 
@@ -24,7 +24,7 @@ export class Fence {
     this.lookedAt = now;
   }
 
-  /** The process is at work. Called often. Returns whether it had stood still for long. */
+  /** Records that the process is running. Returns true if the process was paused for long since the previous tick. */
   tick(now: number): boolean {
     const stood = this.wasPaused(now);
     if (stood) this.wokeAt = now;
@@ -49,23 +49,25 @@ export class Fence {
     return this.disconnectedAt !== undefined && now - this.disconnectedAt > this.cluster.grace * EARLY;
   }
 
-  /** A renewal was confirmed: nobody had given up this node by then. */
+  /** Records a confirmed lease renewal, which proves that this node had not been evicted at `sentAt`. */
   renewed(sentAt: number): void {
     this.renewedAt = Math.max(this.renewedAt, sentAt);
     if (this.doubtedAt !== undefined && sentAt >= this.doubtedAt) this.doubtedAt = undefined;
   }
 
-  /** Whether the lease could not be renewed for so long that it may be over. */
+  /** Whether the last lease renewal is so old that the lease may have expired. */
   isOver(now: number): boolean {
     return now - this.renewedAt > this.cluster.lease * EARLY;
   }
 
-  /** It looks at the clock each time: a process that stood still must not go on as if nothing was. */
+  /**
+   * Whether this node is fenced. Evaluated on every call, so a process that resumes after a pause is fenced at once.
+   */
   isFenced(now: number): boolean {
     const { alone, grace } = this.cluster;
     const isOver = this.isOver(now);
     if (alone === 'stop') return isOver || this.doubtedAt !== undefined || this.isCut(now);
-    // leases may be out of reach, which stops nothing; but while this process stood still the others went on
+    // An unreachable lease store does not fence the node. A paused process does, because other nodes kept running.
     return isOver && (this.wasPaused(now) || now - this.wokeAt < grace);
   }
 }

@@ -1,14 +1,14 @@
 import type { Lease, NodeState } from '../ports.js';
 
-/** Operators see a node for so long after it has gone, ms, and at most so many. */
+/** How long a departed node stays in the admin views, in ms. */
 const SHOWN_FOR = 3_600_000;
 const MAX_SHOWN = 100;
 
-/** Nodes that are members no more: whoever comes to look sees what has happened. */
+/** Remembers nodes that left the cluster or were evicted, so that operators can see them in the admin views. */
 export class FormerNodes {
   private readonly gone = new Map<string, NodeState>();
 
-  /** @param before the last lease of the node; `after`: its next one */
+  /** Records a membership change. `before` is the node's previous lease and `after` its new lease, if any. */
   changed(before: Lease | undefined, after: Lease | undefined, since: number): void {
     const { node, version, share } = (after ?? before)!;
     this.gone.delete(node);

@@ -1,25 +1,25 @@
 import type { Lease } from '../ports.js';
 
-/** Stands behind the name of a history that the first node has proposed, and that is not used yet. */
+/** Suffix that marks a history ID as proposed but not yet committed. */
 const PROPOSED = '?';
 
 /**
- * The name of the history that all nodes share. The first node of an empty cluster chooses it, and everybody who comes later
- * takes it over. Of several that begin together the one counts whose lease was written first.
+ * The random ID that all nodes use as the prefix of stream epochs. The first node of an empty cluster chooses the ID
+ * and later nodes adopt it. If several nodes start together, the lease that was written first wins.
  */
 export class HistoryId {
   onRenamed: () => void = () => {};
   private isFixed = false;
 
-  /** @param name 8 bytes in hexadecimal digits, used if this node is the first */
+  /** @param name The ID to propose if this node is the first: 8 bytes in hexadecimal. */
   constructor(public name: string) {}
 
-  /** As the own lease says it. */
+  /** The history ID as written in this node's lease. */
   get text(): string {
     return this.isFixed ? this.name : this.name + PROPOSED;
   }
 
-  /** Looks what the others have, as long as this node has not joined. */
+  /** Adopts the history ID from the leases of other nodes. Does nothing once this node has joined. */
   learn(others: Iterable<{ readonly lease: Lease; readonly revision: number }>): void {
     if (this.isFixed) return;
     let first: string | undefined;
@@ -36,12 +36,12 @@ export class HistoryId {
     this.onRenamed();
   }
 
-  /** This node has joined. */
+  /** Fixes the history ID once this node has joined the cluster. */
   commit(): void {
     this.isFixed = true;
   }
 
-  /** It joins again: meanwhile no node may have been left, and the next one has begun another history. */
+  /** Unfixes the history ID before a rejoin, because the cluster may have restarted with a new ID in the meantime. */
   invalidate(): void {
     this.isFixed = false;
   }

@@ -1,21 +1,21 @@
 import type { ClusterOptions, Lease } from '../ports.js';
 
-/** A node with a lease. */
+/** A cluster node that holds a lease. */
 export interface KnownNode {
   readonly lease: Lease;
   readonly revision: number;
-  /** Since when it is there, by the clock, ms. */
+  /** Time at which this incarnation of the node was first seen, in ms. */
   readonly since: number;
-  /** When its lease was last written. */
+  /** Time at which the node's last lease renewal was received, in ms. */
   receivedAt: number;
-  /** Since when it has no connection, and when that was last told. */
+  /** Time of the first report that the node is disconnected from the lease store. `absentAt` is the latest report. */
   absentSince: number | undefined;
   absentAt: number;
-  /** Its lease is being removed. */
+  /** Whether a request to remove the node's lease is in flight. */
   removing: boolean;
 }
 
-/** The leases that there are. Finds nodes that are gone and removes their leases, unless they were renewed meanwhile. */
+/** Tracks the leases of all nodes. Evicts a dead node by removing its lease, unless the lease was renewed meanwhile. */
 export class KnownNodes {
   private readonly nodes = new Map<string, KnownNode>();
 
@@ -36,7 +36,7 @@ export class KnownNodes {
     return this.nodes.values();
   }
 
-  /** The leases of the others. */
+  /** Yields the leases of all other nodes. */
   *others(): Generator<Lease> {
     for (const { lease } of this.nodes.values()) if (lease.node !== this.cluster.node) yield lease;
   }
@@ -64,7 +64,7 @@ export class KnownNodes {
     });
   }
 
-  /** Nobody could renew, or nobody was heard here: everybody has the whole time again. */
+  /** Restarts the eviction timeouts of all nodes after a period in which lease renewals could not be received. */
   restartWaits(): void {
     for (const known of this.nodes.values()) {
       known.receivedAt = this.now();
@@ -72,19 +72,19 @@ export class KnownNodes {
     }
   }
 
-  /** A node has no connection. */
+  /** Records that a node is disconnected from the lease store, and evicts the node after the grace period. */
   absent(node: string): void {
     const known = this.nodes.get(node);
     if (known === undefined) return;
     const { grace } = this.cluster;
     const now = this.now();
-    // it was there in between
+    // A long gap between two reports means that the node reconnected in between.
     if (known.absentSince === undefined || now - known.absentAt > grace / 2) known.absentSince = now;
     known.absentAt = now;
     if (now - known.absentSince >= grace) this.remove(known);
   }
 
-  /** Gives up those whose lease is over. @param own incarnation of this node, which does not judge itself */
+  /** Evicts nodes whose lease has expired. This node, identified by the incarnation `own`, is skipped. */
   tick(own: string): void {
     const now = this.now();
     for (const known of this.nodes.values()) {

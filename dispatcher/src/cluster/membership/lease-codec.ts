@@ -1,6 +1,6 @@
 import type { Lease } from '../ports.js';
 
-/** What each field of a lease has to be. */
+/** Validators for the fields of a lease. */
 const fields: Readonly<Record<keyof Lease, (value: unknown) => boolean>> = {
   node: isText,
   incarnation: isText,
@@ -29,12 +29,12 @@ function isCount(value: unknown): boolean {
   return Number.isSafeInteger(value) && (value as number) >= 0;
 }
 
-/** A lease as it is stored: JSON, so that people can read it with the tools of NATS. */
+/** Encodes a lease as JSON, so that operators can read it with the NATS command-line tools. */
 export function writeLease(lease: Lease): Uint8Array {
   return new TextEncoder().encode(JSON.stringify(lease));
 }
 
-/** Returns undefined for what is no lease of this node. Fields of later versions are left out. */
+/** Decodes a lease and ignores unknown fields. Returns undefined if the bytes are not a valid lease for `node`. */
 export function readLease(node: string, bytes: Uint8Array): Lease | undefined {
   try {
     const found = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes)) as Record<string, unknown>;

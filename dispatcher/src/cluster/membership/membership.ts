@@ -8,12 +8,12 @@ import { OwnLease, type SelfDescription } from './own-lease.js';
 import { type Candidate, isSameMember, OwnerTable } from './owner-table.js';
 import { PastOwners } from './past-owners.js';
 
-/** So often this node looks at the clock in `grace`. */
+/** Number of membership timer ticks per grace period. */
 const LOOKS = 10;
 
 /**
- * `joining`: it has no lease, and owns nothing. `member`: it has one. `leaving`: it hands over what it owns. `left`: it has
- * handed over, or was given up.
+ * Membership state of this node. A `joining` node has no lease and owns no streams. A `member` holds a lease. A
+ * `leaving` node is handing its streams over, and a node that has `left` has finished or abandoned the handover.
  */
 export type MembershipState = 'joining' | 'member' | 'leaving' | 'left';
 
@@ -30,21 +30,21 @@ export interface MembershipOptions {
   readonly log: Log;
   readonly describe: () => SelfDescription;
   /**
-   * Owners have changed, for the nth time. What this node does not own any more has to be let go; `letGo` is called with that
-   * number when it is done.
+   * Called with a change counter when stream ownership changes. The callback must release the streams that this node no
+   * longer owns, then pass the counter to `confirmRelease`.
    */
   readonly onOwners: (change: number) => void;
-  /** Other nodes have let something go: what waits for that may be asked for. */
+  /** Called when other nodes have released streams, so that this node can request those streams from providers. */
   readonly onReleased: () => void;
 }
 
 /**
- * The members of the cluster as this node sees them. It decides who owns a request, when a new owner may ask a provider, and
- * whether this node owns anything.
+ * This node's view of the cluster membership. Decides which node owns a stream, when a new owner may subscribe at a
+ * provider, and whether this node is fenced.
  */
 export class Membership implements MemberEvents, TimerOwner {
   state: MembershipState = 'joining';
-  /** Counts changes of members, on all nodes alike. */
+  /** Cluster-wide counter of membership changes. */
   term = 0;
   readonly history: HistoryId;
   readonly nodes: KnownNodes;
@@ -52,19 +52,19 @@ export class Membership implements MemberEvents, TimerOwner {
   private readonly own: OwnLease;
   private readonly fence: Fence;
   private readonly past: PastOwners;
-  /** The newest revision, and the one up to which this node has acted. */
+  /** Latest revision of the lease store. `acted` is the revision up to which this node has released lost streams. */
   private revision = 0;
   private acted = 0;
-  /** Counts changes of owners. The newest one is pending until this node has acted on it. */
+  /** Number of ownership changes. `pending` is true until this node has acted on the latest change. */
   private changes = 0;
   private pending = false;
-  /** All leases are known. */
+  /** Whether all existing leases have been loaded. */
   private complete = false;
   private connected = false;
-  /** Another process has the name of this node. */
+  /** Whether another process holds a lease under this node's name. */
   private displaced = false;
   private wasFenced = false;
-  /** Revision since which this node owns nothing, as it leaves, and until when it waits for that. */
+  /** Revision at which this node gave up its share in order to leave. `leavesUntil` is the handover deadline. */
   private leavingSince = Number.POSITIVE_INFINITY;
   private leavesUntil = Number.POSITIVE_INFINITY;
   private onLeft: () => void = () => {};
@@ -91,7 +91,7 @@ export class Membership implements MemberEvents, TimerOwner {
   }
 
   private move(next: MembershipState): void {
-    if (!moves[this.state].includes(next)) throw new TrunklineError('STATE_INVALID', `node: ${this.state} to ${next}`);
+    if (!moves[this.state].includes(next)) throw new TrunklineError('STATE_INVALID', `invalid node state transition from ${this.state} to ${next}`);
     this.state = next;
   }
 
@@ -104,34 +104,34 @@ export class Membership implements MemberEvents, TimerOwner {
     return lease?.incarnation === incarnation ? lease.acted : Number.POSITIVE_INFINITY;
   }
 
-  // ---- who owns what ----
+  // ---- Ownership ----
 
-  /** The node that owns a request; undefined: nobody. */
+  /** Returns the owner node of a stream, or undefined if the cluster has no active nodes. */
   ownerOf(code: number, params: string): string | undefined {
     return this.past.table?.ownerOf(code, params)?.node;
   }
 
-  /** Whether this node may have upstream subscriptions at providers, for what it owns. */
+  /** Whether this node may subscribe at providers for the streams that it owns. */
   get mayOwn(): boolean {
     return (this.state === 'member' || this.state === 'leaving') && !this.fence.isFenced(this.now());
   }
 
-  /** Whether it cannot renew its lease, whatever it does then. */
+  /** Whether this node's lease may have expired, regardless of the `alone` setting. */
   get isAlone(): boolean {
     return this.fence.isOver(this.now());
   }
 
-  /** Whether another node may still have what this one owns. */
+  /** Whether a previous owner node may still hold an upstream subscription for the stream. */
   mayBeHeld(code: number, params: string): boolean {
     return this.past.waiting && this.past.mayBeHeld(code, params);
   }
 
-  /** Whether a node may still have what it does not own any more. */
+  /** Whether a node has yet to release the streams that it lost in the latest membership change. */
   isBehind(lease: Lease): boolean {
     return lease.acted < this.past.newest;
   }
 
-  /** Everything is let go that this change, and those before it, take from this node. */
+  /** Confirms that this node has released all streams that it lost up to and including the given change. */
   letGo(change: number): void {
     if (!this.pending || change < this.changes) return;
     this.pending = false;
@@ -140,14 +140,14 @@ export class Membership implements MemberEvents, TimerOwner {
     else this.own.write();
   }
 
-  /** Sequences of this term are given here: the next owner has to begin behind them. */
+  /** Publishes a higher term in the lease, so that the next owner of a stream starts at higher sequence numbers. */
   raiseTerm(term: number): void {
     if (term <= this.term) return;
     this.term = term;
     this.own.write();
   }
 
-  /** What the own lease says has changed. */
+  /** Rewrites the lease after this node's description has changed. */
   describeAgain(): void {
     this.own.write();
   }
@@ -159,7 +159,7 @@ export class Membership implements MemberEvents, TimerOwner {
     this.options.onOwners(this.changes);
   }
 
-  // ---- leases ----
+  // ---- Leases ----
 
   onLease(node: string, revision: number, lease: Lease | undefined): void {
     if (this.state === 'left') return;
@@ -181,7 +181,7 @@ export class Membership implements MemberEvents, TimerOwner {
     if (isOwn && lease !== undefined && lease.acted >= this.leavingSince) this.leftNow();
   }
 
-  /** @param isNew nobody has told this node who owned what before */
+  /** @param isNew True if this node has just joined and does not know the previous owners of streams. */
   private memberChanged(before: Lease | undefined, after: Lease | undefined, isNew: boolean): void {
     const { log, cluster } = this.options;
     const { node, version } = (after ?? before)!;
@@ -200,7 +200,7 @@ export class Membership implements MemberEvents, TimerOwner {
     return new OwnerTable([...this.nodes.all()].map(({ lease }) => lease));
   }
 
-  /** Another node has acted on something. */
+  /** Called when another node reports in its lease that it has released streams. */
   private released(): void {
     if (!this.past.waiting) return;
     this.past.forget();
@@ -219,15 +219,18 @@ export class Membership implements MemberEvents, TimerOwner {
     if (this.state === 'leaving') this.leftNow();
     if (this.state !== 'member') return;
     const { log, cluster } = this.options;
-    if (lease === undefined) log.warn({ node: cluster.node }, 'the other nodes gave this one up: it joins again');
+    if (lease === undefined) log.warn({ node: cluster.node }, 'evicted from the cluster: the other nodes gave this one up as dead, so it is rejoining');
     else {
       this.displaced = true;
-      log.error({ node: cluster.node }, 'another dispatcher has the name of this node: this one owns nothing');
+      log.error({ node: cluster.node }, 'another dispatcher uses this node name, so this node owns no streams: give each node a unique name');
     }
     this.beginAgain();
   }
 
-  /** Everything is let go before the node asks for another lease: nobody waits for what it had. */
+  /**
+   * Prepares to rejoin. All streams are released before the new lease is written, because no other node waits for the
+   * old incarnation.
+   */
   private beginAgain(): void {
     this.own.end();
     this.history.invalidate();
@@ -256,16 +259,16 @@ export class Membership implements MemberEvents, TimerOwner {
     this.complete = false;
     this.nodes.clear();
     this.own.received(0, false);
-    // where leases are kept may have been made anew, and counts from 1 again
+    // The lease store may have been recreated, in which case revisions restart at 1.
     this.revision = 0;
     this.acted = 0;
     if (this.state === 'leaving') this.leftNow();
-    // what was left out may have taken something from this node and given it back
+    // Missed changes may have moved streams to another node and back, so release everything.
     this.beginAgain();
     this.ownersChanged();
   }
 
-  // ---- connection and time ----
+  // ---- Connection and timeouts ----
 
   onConnected(): void {
     this.connected = true;
@@ -287,13 +290,13 @@ export class Membership implements MemberEvents, TimerOwner {
     if (this.state === 'left') return;
     const { cluster, context, log } = this.options;
     const now = this.now();
-    // what the others said meanwhile is still to be read
+    // After a process pause, the lease renewals of other nodes are still unread. Do not evict those nodes.
     if (this.fence.tick(now)) this.nodes.restartWaits();
     const isFenced = this.state === 'member' && this.fence.isFenced(now);
     if (isFenced !== this.wasFenced) {
       this.wasFenced = isFenced;
-      if (isFenced) log.warn({ node: cluster.node }, 'the lease cannot be renewed: this node owns nothing');
-      else if (this.state === 'member') log.info({ node: cluster.node }, 'the lease is renewed again');
+      if (isFenced) log.warn({ node: cluster.node }, 'cannot renew the lease: this node is fenced and owns no streams');
+      else if (this.state === 'member') log.info({ node: cluster.node }, 'lease renewed: this node is no longer fenced');
       this.ownersChanged();
     }
     this.join();
@@ -303,9 +306,9 @@ export class Membership implements MemberEvents, TimerOwner {
     context.timers.start(this.timer, Math.max(1, cluster.grace / LOOKS));
   }
 
-  // ---- leaving ----
+  // ---- Leaving ----
 
-  /** Hands over what it owns. Resolves when all of it is let go and the others know, or when a lease would be over. */
+  /** Hands over this node's streams. Resolves when the handover is published, or after one lease duration. */
   leave(): Promise<void> {
     return new Promise((resolve) => {
       this.onLeft = resolve;
@@ -327,14 +330,14 @@ export class Membership implements MemberEvents, TimerOwner {
     void this.own.remove().then(this.onLeft);
   }
 
-  /** Tells nobody anything any more. */
+  /** Leaves the cluster without a handover and closes the lease store. */
   close(): Promise<void> {
     if (this.state !== 'left') this.leftNow();
     return this.options.cluster.members.close();
   }
 }
 
-/** The bytes of hexadecimal digits. */
+/** Decodes a hexadecimal string. */
 export const bytesOf = (digits: string): Uint8Array =>
   Uint8Array.from({ length: digits.length / 2 }, (_, index) =>
     Number.parseInt(digits.slice(2 * index, 2 * index + 2), 16),

@@ -2,27 +2,27 @@ import type { ClusterOptions, Lease } from '../ports.js';
 import type { Fence } from './fence.js';
 import { WHOLE_SHARE } from './owner-table.js';
 
-/** So often a lease is renewed while it holds. */
+/** Number of renewals per lease duration. */
 const RENEWALS = 4;
-/** A lease that could not be written is tried again after this part of the time between renewals. */
+/** Delay before retrying a failed lease write, as a fraction of the renewal interval. */
 const RETRY = 1 / 5;
-/** Time between the steps in which a node that joins takes its share, ms. */
+/** Interval at which a joining node doubles its share of the streams, in ms. */
 const STEP = 500;
 
-/** What the lease says of this dispatcher. */
+/** The lease fields that describe this dispatcher. */
 export type SelfDescription = Pick<Lease, 'codes' | 'silent' | 'table' | 'version' | 'key'>;
 
-/** What the lease says of how far this node is. */
+/** The lease fields that report which membership changes this node has processed. */
 export type NodeProgress = Pick<Lease, 'acted' | 'term' | 'history'>;
 
-/** The lease of this node: one write at a time, each on top of the one before. */
+/** Writes and renews this node's lease. One compare-and-set write is in flight at a time. */
 export class OwnLease {
-  /** Empty: it has none, and asks for none. */
+  /** Random ID of the current membership. Empty if the node neither holds nor requests a lease. */
   incarnation = '';
   share = 0;
-  /** Newest revision of the lease. */
+  /** Latest revision of the lease. */
   private revision = 0;
-  /** Newest revision at which something was heard of it, its removal included. */
+  /** Latest revision at which the store reported a write or removal of this lease. */
   private receivedRevision = 0;
   private writing = false;
   private changed = false;
@@ -38,7 +38,7 @@ export class OwnLease {
     private readonly progress: () => NodeProgress,
   ) {}
 
-  /** Begins as a new node. @param alone there is nobody to take anything from */
+  /** Requests a lease for a new incarnation. If `alone` is true, the node takes its full share at once. */
   begin(incarnation: string, alone: boolean): void {
     this.incarnation = incarnation;
     this.share = alone ? WHOLE_SHARE : 1;
@@ -47,37 +47,37 @@ export class OwnLease {
     this.write();
   }
 
-  /** The first lease is there. */
+  /** Called when the store reports the first lease of this incarnation. */
   joined(): void {
     this.fence.renewed(this.begunAt);
   }
 
-  /** There is no lease any more. */
+  /** Stops renewing the lease. */
   end(): void {
     this.incarnation = '';
     this.share = 0;
   }
 
-  /** The node takes nothing new, and hands over what it has. */
+  /** Sets this node's share to zero, which moves all of its streams to other nodes. */
   leave(): void {
     this.share = 0;
     this.write();
   }
 
-  /** Removes it, so that nobody waits for it. */
+  /** Removes the lease, so that other nodes need not wait for it to expire. */
   async remove(): Promise<void> {
     const { members, node } = this.cluster;
     this.incarnation = '';
     if (this.revision > 0) await members.remove(node, this.revision);
   }
 
-  /** It was written or removed, by whomever. */
+  /** Records that the lease was written or removed, by this node or by another node. */
   received(revision: number, isThere: boolean): void {
     this.receivedRevision = revision;
     this.revision = isThere ? Math.max(this.revision, revision) : 0;
   }
 
-  /** A while has passed. @param isSettled everybody has acted on what changed before */
+  /** Renews the lease when due. The share grows only if `isSettled`: all nodes have acted on earlier changes. */
   tick(isSettled: boolean): void {
     if (this.incarnation === '') return;
     if (this.share > 0 && this.share < WHOLE_SHARE && isSettled && this.now() >= this.nextStep) {
@@ -87,7 +87,7 @@ export class OwnLease {
     } else if (this.now() >= this.nextWrite) this.write();
   }
 
-  /** Says what is new, as soon as what is being said has arrived. */
+  /** Writes the lease, or schedules another write if a write is already in flight. */
   write(): void {
     if (this.incarnation === '') return;
     if (this.writing) {
@@ -109,7 +109,7 @@ export class OwnLease {
 
   private written(revision: number, sentAt: number, incarnation: string): void {
     this.writing = false;
-    // it may have been removed since, which was heard already
+    // The store may already have reported a later removal of the lease.
     if (revision > this.receivedRevision) this.revision = Math.max(this.revision, revision);
     if (incarnation === this.incarnation) this.fence.renewed(sentAt);
     if (this.changed) this.write();

@@ -1,26 +1,26 @@
 import type { Lease } from '../ports.js';
 
-/** A node that joins takes its share in so many steps at most (`Lease.share`). */
+/** Value of `Lease.share` for a node that has taken its full share of the streams. */
 export const WHOLE_SHARE = 8;
 
-/** What decides about owners: leases that differ in nothing of this are the same member. */
+/** The lease fields that determine stream ownership. */
 export type Candidate = Pick<Lease, 'node' | 'incarnation' | 'share' | 'codes'>;
 
-/** Whether it is the same member, which owns the same. */
+/** Whether two leases belong to the same incarnation and result in the same stream ownership. */
 export function isSameMember(one: Candidate | undefined, other: Candidate | undefined): boolean {
   if (one === undefined || other === undefined) return one === other;
   const { incarnation, share, codes } = one;
   return incarnation === other.incarnation && share === other.share && codes.join() === other.codes.join();
 }
 
-/** FNV-1a of a text. Equal texts have equal numbers on every machine. */
+/** Returns the 32-bit FNV-1a hash of a string, which is the same on every machine. */
 export function hashOf(text: string): number {
   let hash = 0x811c9dc5;
   for (let index = 0; index < text.length; index++) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);
   return hash >>> 0;
 }
 
-/** Spreads what differs in a few bits over all 32 (the end of MurmurHash3). */
+/** The MurmurHash3 finalizer, which spreads small input differences over all 32 bits. */
 function mix(hash: number): number {
   let mixed = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   mixed = Math.imul(mixed ^ (mixed >>> 13), 0xc2b2ae35);
@@ -28,15 +28,15 @@ function mix(hash: number): number {
 }
 
 /**
- * Who owns which request, by the leases of one moment. It is computed from them alone, so all nodes that see the same leases
- * agree, and a node that comes or leaves moves its own share only (rendezvous hashing).
+ * Assigns streams to owner nodes by rendezvous hashing. The result depends only on the leases, so all nodes agree, and
+ * a node that joins or leaves moves only its own share of the streams.
  */
 export class OwnerTable {
   private readonly members: readonly { readonly candidate: Candidate; readonly hash: number }[];
-  /** The last result of `serving`, as many requests mostly have one code. */
+  /** Caches the last result of `serving`, because consecutive lookups usually have the same service code. */
   private lastCode = -1;
   private lastServing: OwnerTable['members'] = [];
-  /** The last request and its owner: it is asked for several times in a row. */
+  /** Caches the last owner lookup, because the same stream is looked up several times in a row. */
   private lastParams: string | undefined = undefined;
   private lastOwner: Candidate | undefined = undefined;
 
@@ -47,8 +47,8 @@ export class OwnerTable {
   }
 
   /**
-   * The owner of a request: one of the nodes with providers for the code. If none has one it is any node, so that requests wait
-   * together. Undefined without nodes.
+   * Returns the owner of a stream, chosen among the nodes that have a provider for the service code. If no node has a
+   * provider, all nodes are candidates, so that requests wait in one place. Returns undefined if there are no nodes.
    */
   ownerOf(code: number, params: string): Candidate | undefined {
     if (code !== this.lastCode || params !== this.lastParams) {
@@ -66,7 +66,7 @@ export class OwnerTable {
     let max = -1;
     for (const { candidate, hash } of serving) {
       const score = mix(request ^ hash);
-      // the part of a share that a node has not taken yet goes to others, as long as there are any
+      // Streams outside a joining node's current share go to other nodes, if there are any.
       const isTaken = mix(score) % WHOLE_SHARE < candidate.share;
       const rank = isTaken ? score + 2 ** 32 : score;
       if (rank <= max) continue;
@@ -86,7 +86,7 @@ export class OwnerTable {
   }
 }
 
-/** Whether one of the ranges, pairs in ascending order, has the code. */
+/** Whether `code` lies in one of the ranges, given as ascending pairs of first and last code. */
 export function spans(ranges: readonly number[], code: number): boolean {
   let low = 0;
   let high = ranges.length >>> 1;

@@ -1,27 +1,31 @@
 import type { Candidate, OwnerTable } from './owner-table.js';
 
-/** Older changes are not told apart above so many that not everybody has acted on: then a new owner waits for all nodes. */
+/**
+ * Maximum number of unfinished ownership changes to track. Beyond this limit, a new owner waits for all nodes instead
+ * of only the previous owner.
+ */
 const MAX_CHANGES = 64;
 
 /**
- * Who may still have what he owned before. A new owner asks a provider only when nobody has the request any more, so that no
- * request is asked for twice.
+ * Tracks which nodes may still hold streams that they used to own. A new owner subscribes at a provider only after the
+ * previous owner has released the stream, so a provider never serves a stream twice.
  */
 export class PastOwners {
-  /** The tables since the oldest change that not everybody has acted on; the last one counts. */
+  /** The owner tables that some node may still be using, oldest first. The last table is current. */
   private changes: { readonly revision: number; readonly table: OwnerTable }[] = [];
-  /** This node knows nothing of what was before: until all others have acted on this revision, anybody may have anything. */
+  /**
+   * Until all other nodes have acted on this revision, previous owners are unknown and any node may hold any stream.
+   */
   private unknownUntil = 0;
 
   constructor(
     private readonly self: string,
-    /** Up to which revision somebody has acted; Infinity if he is gone, and has nothing therefore. */
+    /** Returns the revision that a node has acted on, or Infinity if the node is gone and so holds no streams. */
     private readonly actedOn: (member: Candidate) => number,
-    /** The other nodes. */
     private readonly others: () => Iterable<Candidate>,
   ) {}
 
-  /** Whether some may have what is not theirs any more. */
+  /** Whether any node may still hold streams that it no longer owns. */
   get waiting(): boolean {
     return this.changes.length > 1 || this.unknownUntil > 0;
   }
@@ -30,12 +34,12 @@ export class PastOwners {
     return this.changes.at(-1)?.table;
   }
 
-  /** Revision of the newest change. */
+  /** Revision of the latest ownership change. */
   get newest(): number {
     return this.changes.at(-1)?.revision ?? 0;
   }
 
-  /** This node begins, or begins anew. */
+  /** Resets the tracking when this node joins or rejoins the cluster. */
   begin(revision: number, table: OwnerTable): void {
     this.changes = [{ revision, table }];
     this.unknownUntil = revision;
@@ -51,7 +55,7 @@ export class PastOwners {
     this.forget();
   }
 
-  /** Forgets what everybody has acted on. */
+  /** Discards the ownership changes that all nodes have acted on. */
   forget(): void {
     if (this.unknownUntil > 0 && !this.isBehind(this.unknownUntil)) this.unknownUntil = 0;
     while (this.changes.length > 1 && !this.isBehind(this.changes[1]!.revision)) this.changes.shift();
@@ -62,7 +66,7 @@ export class PastOwners {
     return false;
   }
 
-  /** Whether another node may have an upstream subscription for the request. */
+  /** Whether another node may still hold an upstream subscription for the stream. */
   mayBeHeld(code: number, params: string): boolean {
     if (this.unknownUntil > 0) return true;
     for (let index = 0; index + 1 < this.changes.length; index++) {

@@ -2,7 +2,7 @@ import type { Log } from '@trunkline/proto';
 import type { Lease } from '../ports.js';
 import { spans } from './owner-table.js';
 
-/** A node tells the others of at most so many ranges of codes. */
+/** Maximum number of service code ranges that a node advertises in its lease. */
 const MAX_RANGES = 1000;
 
 export interface ServedRange {
@@ -10,20 +10,20 @@ export interface ServedRange {
   readonly to: number;
 }
 
-/** A service of the table whose providers have addresses. */
+/** A configured service whose providers have static addresses. */
 export interface StaticService {
   readonly definition: ServedRange;
-  /** None of its providers is heard. */
+  /** Whether all providers of the service are unreachable. */
   readonly isCutOff: boolean;
 }
 
-/** Finds for which service codes this node can ask providers, so that it owns no others. */
+/** Computes the service codes for which this node has providers. The lease advertises these codes. */
 export class ServedCodes {
-  /** Ranges, as pairs of first and last in ascending order. */
+  /** Served code ranges, as ascending pairs of first and last code. */
   ranges: readonly number[] = [];
-  /** Those of them whose providers are not heard. */
+  /** The served code ranges whose providers are currently unreachable. */
   silent: readonly number[] = [];
-  /** Services without a provider that is heard, and since when, ms. */
+  /** Maps each service without a reachable provider to the time at which the outage began, in ms. */
   private cutOff = new Map<StaticService, number>();
   private connected = new Set<StaticService>();
   private tooMany = false;
@@ -31,11 +31,11 @@ export class ServedCodes {
   constructor(
     private readonly log: Log,
     private readonly now: () => number,
-    /** How long providers may be away before others take over, ms: all nodes lose one that restarts. */
+    /** Delay before other nodes take over a service, in ms. Allows for provider restarts, which affect every node. */
     private readonly patience: number,
   ) {}
 
-  /** Looks at everything again. Returns whether the codes are others. */
+  /** Recomputes the served codes. Returns true if they changed. */
   update(services: Iterable<StaticService>, offers: Iterable<ServedRange>, others: readonly Lease[]): boolean {
     const { cutOff, connected } = this;
     this.cutOff = new Map();
@@ -44,11 +44,11 @@ export class ServedCodes {
     const unheard: ServedRange[] = [];
     for (const service of services) {
       if (service.isCutOff) {
-        // one that never had a provider takes nothing from those who have
+        // A service that never connected to a provider gets no grace period on this node.
         const since = cutOff.get(service) ?? (connected.has(service) ? this.now() : Number.NEGATIVE_INFINITY);
         this.cutOff.set(service, since);
         const { from } = service.definition;
-        // a provider that is silent for all nodes may be busy, and keeps what it is at work on
+        // A provider that no node can reach may only be busy, so its streams stay where they are.
         const isReached = others.some(({ codes, silent }) => spans(codes, from) && !spans(silent, from));
         if (this.now() - since >= this.patience && isReached) continue;
         unheard.push(service.definition);
@@ -67,14 +67,14 @@ export class ServedCodes {
     const isTooMuch = ranges.length > 2 * MAX_RANGES;
     if (isTooMuch && !this.tooMany) {
       const what = { ranges: ranges.length / 2, most: MAX_RANGES };
-      this.log.warn(what, 'too many ranges of codes: other nodes do not hear of the last ones');
+      this.log.warn(what, 'too many service code ranges: the highest ranges are not advertised to other nodes');
     }
     this.tooMany = isTooMuch;
     return isTooMuch ? ranges.slice(0, 2 * MAX_RANGES) : ranges;
   }
 }
 
-/** Puts ranges in order, and joins those that overlap or touch. */
+/** Sorts ranges and merges overlapping or adjacent ranges. */
 function joinedRanges(ranges: readonly ServedRange[]): number[] {
   const joined: number[] = [];
   for (const { from, to } of [...ranges].sort((a, b) => a.from - b.from)) {

@@ -1,17 +1,17 @@
-/** Where a message of a stream stands, as its reply subject says. */
+/** Metadata of a JetStream message, parsed from its reply subject. */
 export interface StoredPlace {
-  /** The consumer that it was sent for. */
+  /** Name of the JetStream consumer that delivered the message. */
   readonly consumer: string;
   readonly revision: number;
-  /** Counts what was sent for the consumer, from 1. */
+  /** Sequence number of the delivery within the JetStream consumer, starting at 1. */
   readonly delivery: number;
-  /** Messages that are there and come next. */
+  /** Number of stored messages that follow this message. */
   readonly pending: number;
 }
 
 /**
- * Reads `$JS.ACK.<stream>.<consumer>.<tries>.<revision>.<delivery>.<time>.<pending>`; newer servers have domain and account before the
- * stream, and a random word at the end.
+ * Parses the reply subject `$JS.ACK.<stream>.<consumer>.<tries>.<revision>.<delivery>.<time>.<pending>`. Newer NATS
+ * servers add the domain and account before the stream, and a random token at the end.
  */
 export function placeIn(reply: string): StoredPlace | undefined {
   const words = reply.split('.');
@@ -20,22 +20,22 @@ export function placeIn(reply: string): StoredPlace | undefined {
   return { consumer: consumer!, revision: Number(revision), delivery: Number(delivery), pending: Number(pending) };
 }
 
-/** What to do with an entry of the bucket. */
-export type ReadingStep = 'tell' | 'ignore' | 'resume' | 'begin anew';
+/** How the watcher handles an entry received from the key-value bucket. */
+export type ReadingStep = 'report' | 'ignore' | 'resume' | 'restart';
 
 /**
- * The reading of a bucket, which tells every change once and in its order. It goes on where it was after a disturbance; where something is
- * missing for good, everything is read anew.
+ * Tracks the read position in a key-value bucket, so that each change is reported once and in order. The watch resumes
+ * after a missed delivery, and restarts from scratch if a revision is no longer stored.
  */
 export class BucketReading {
-  /** Everything up to this revision was told; 0: nothing yet. */
+  /** Last revision reported, or 0 before the first entry. */
   revision = 0;
-  /** All that there was at the beginning has been told. */
+  /** Whether the initial contents of the bucket have been reported. */
   complete = false;
   private consumer = '';
   private delivery = 0;
 
-  /** A consumer with this name sends from now on. */
+  /** Switches to the JetStream consumer with the given name. */
   begin(consumer: string): void {
     this.consumer = consumer;
     this.delivery = 0;
@@ -50,9 +50,9 @@ export class BucketReading {
   next({ consumer, revision, delivery }: StoredPlace): ReadingStep {
     if (consumer !== this.consumer) return 'ignore';
     if (delivery !== this.delivery + 1) return 'resume';
-    if (this.complete && revision !== this.revision + 1) return 'begin anew';
+    if (this.complete && revision !== this.revision + 1) return 'restart';
     this.delivery = delivery;
     this.revision = revision;
-    return 'tell';
+    return 'report';
   }
 }

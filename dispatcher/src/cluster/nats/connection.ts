@@ -3,44 +3,44 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { ConnectionOptions, Msg, NatsConnection as NatsClient } from '@nats-io/transport-node';
 import type { Log } from '@trunkline/proto';
 
-/** How NATS is reached, and what it is shown. */
+/** Server addresses and credentials for the NATS connection. */
 export interface NatsOptions {
-  /** `nats://` or `tls://`, with a user and a password or a token before the host if NATS wants them. */
+  /** `nats://` or `tls://` URLs, optionally with `user:password@` or `token@` before the host. */
   readonly servers: readonly string[];
   readonly credentialsFile?: string | undefined;
   readonly tls?: NatsTls | undefined;
 }
 
-/** Paths of PEM files. */
+/** Paths of the PEM files for a TLS connection to NATS. */
 export interface NatsTls {
   readonly caFile?: string | undefined;
   readonly certificateFile?: string | undefined;
   readonly keyFile?: string | undefined;
 }
 
-/** Takes what comes for one kind of subject. `rest` is the subject behind the kind. */
+/** Handles NATS messages whose subject has a given kind token. `rest` is the part of the subject after that token. */
 export type NatsReceiver = (rest: string, message: Msg) => void;
 
-/** Who wants to know whether there is a connection. */
+/** A component that is notified when the NATS connection goes up or down. */
 export interface NatsUser {
   connected(client: NatsClient): void;
   disconnected(reason: string): void;
 }
 
-/** Pause between two attempts to connect, ms. */
+/** Delay between connection attempts, in ms. */
 const RETRY = 250;
-/** An attempt to connect to one server may take so long, ms. */
+/** Timeout for connecting to one NATS server, in ms. */
 const ATTEMPT = 3000;
-/** A server that answers none of so many pings with this pause, ms, is gone. The client's default notices after minutes. */
+/** Interval between pings to the NATS server, in ms. The client's default takes minutes to detect a dead server. */
 const PING = 2000;
 const MAX_PINGS = 2;
 
 /**
- * The one connection of a node to NATS. It has one subscription for everything that is sent to the node, made before anybody hears of
- * the connection, so nothing is sent into a void. A server that goes is replaced by another one; without any it tries for ever.
+ * A node's connection to NATS, which fails over between servers and reconnects indefinitely. One wildcard subscription
+ * receives all messages for the node. It is created before the connection is reported as up, so no reply is missed.
  */
 export class NatsConnection {
-  /** The present client; undefined while there is no connection. */
+  /** The NATS client, or undefined while disconnected. */
   client: NatsClient | undefined = undefined;
   private current: NatsClient | undefined = undefined;
   private readonly users: NatsUser[] = [];
@@ -48,7 +48,7 @@ export class NatsConnection {
   private readonly prefix: string;
   private readonly closing = new AbortController();
   private readonly run: Promise<void>;
-  /** What was last logged, so that a server that stays away fills no log. */
+  /** The last error logged, used to suppress repeats during an outage. */
   private trouble = '';
 
   constructor(
@@ -61,7 +61,7 @@ export class NatsConnection {
     this.run = this.keep();
   }
 
-  /** What is sent to a node has its name in the subject. */
+  /** Returns a NATS subject that is addressed to the given node. */
   subjectOf(node: string, rest: string): string {
     return `trunkline.${this.cluster}.${node}.${rest}`;
   }
@@ -75,29 +75,29 @@ export class NatsConnection {
     if (this.client !== undefined) user.connected(this.client);
   }
 
-  /** Largest payload that the server takes, bytes. */
+  /** Maximum payload that the NATS server accepts, in bytes. */
   get maxPayload(): number {
     return this.client?.info?.max_payload ?? 1024 * 1024;
   }
 
-  /** Sends without waiting. Returns whether there is a connection. */
+  /** Publishes without waiting for the server. Returns false if disconnected or if the client rejects the message. */
   publish(subject: string, data: Uint8Array, reply?: string): boolean {
     if (this.client === undefined) return false;
     try {
       this.client.publish(subject, data, reply === undefined ? {} : { reply });
       return true;
     } catch (error) {
-      this.log.error({ err: error }, 'NATS takes no message');
+      this.log.error({ err: error }, 'failed to publish to NATS');
       return false;
     }
   }
 
-  /** Goes to another server, if there is one. */
+  /** Reconnects to a different NATS server, if more than one server is known. */
   changeServer(): void {
     const { client } = this;
     if (client === undefined || Math.max(this.options.servers.length, client.info?.connect_urls?.length ?? 0) < 2)
       return;
-    this.log.warn({ server: client.getServer() }, 'the NATS server keeps no leases: another one is tried');
+    this.log.warn({ server: client.getServer() }, 'the lease store is unavailable on this NATS server: trying another server');
     client.reconnect().catch((error: Error) => this.note(error.message));
   }
 
@@ -112,7 +112,7 @@ export class NatsConnection {
     }
   }
 
-  /** Resolves when the client has given up. It looks for other servers by itself. */
+  /** Runs one NATS client, which reconnects automatically. Resolves when the client closes. */
   private async connectOnce(): Promise<void> {
     const { connect } = await import('@nats-io/transport-node');
     const client = await connect(await this.clientOptions());
@@ -156,7 +156,7 @@ export class NatsConnection {
       maxReconnectAttempts: -1,
       reconnectTimeWait: RETRY,
       ignoreAuthErrorAbort: true,
-      // read anew for each connection, as credentials are replaced before they expire
+      // The file is reread on every connection, because credentials are rotated before they expire.
       ...(credentialsFile && { authenticator: credsAuthenticator(() => readFileSync(credentialsFile)) }),
       ...(user === undefined ? {} : { user, pass: pass ?? '' }),
       ...(token === undefined ? {} : { token }),
@@ -194,12 +194,12 @@ export class NatsConnection {
     if (receiver !== undefined) this.guard(() => receiver(dot < 0 ? '' : subject.slice(dot + 1), message));
   }
 
-  /** The client ends its connection when a receiver throws. */
+  /** Logs exceptions from `action`. The NATS client would close its connection if a callback threw. */
   guard(action: () => void): void {
     try {
       action();
     } catch (error) {
-      this.log.error({ err: error }, 'a fault at what came from NATS');
+      this.log.error({ err: error }, 'failed to handle a NATS event');
     }
   }
 
@@ -218,7 +218,7 @@ interface NatsPlace {
   readonly token?: string;
 }
 
-/** The client takes addresses without the credentials that a URL of NATS may have. */
+/** Splits a NATS URL into address and credentials, because the client does not accept credentials in the address. */
 function placeOf(text: string): NatsPlace {
   const { protocol, host, username, password } = new URL(text);
   const place = { server: host, secure: protocol === 'tls:' };

@@ -6,16 +6,19 @@ import { NatsConnection } from './connection.js';
 import { NatsLeaseStore } from './lease-store.js';
 import { NATS, NatsTransport } from './transport.js';
 
-/** What makes a dispatcher a node of a cluster, over NATS. */
+/** The NATS-based lease store and transport that a dispatcher needs to join a cluster. */
 export interface ClusterRuntime {
   readonly options: ClusterOptions;
-  /** The transport of the dispatcher, with the addresses of nodes. */
+  /** The dispatcher's transport, extended with `nats:` node addresses. */
   readonly transport: Transport;
-  /** When the dispatcher has stopped. */
+  /** Closes the NATS connection. Call after the dispatcher has stopped. */
   close(): Promise<void>;
 }
 
-/** Connects to NATS in the background. @throws TrunklineError CONFIG_INVALID: the client for NATS is not installed */
+/**
+ * Starts connecting to NATS in the background.
+ * @throws TrunklineError CONFIG_INVALID if the NATS client packages are not installed.
+ */
 export async function openCluster(definition: ClusterDefinition, others: Transport, log: Log): Promise<ClusterRuntime> {
   await loadClient();
   const { name, node, servers, credentialsFile, tls, replicas, address, lease, grace, alone } = definition;
@@ -41,7 +44,7 @@ export async function openCluster(definition: ClusterDefinition, others: Transpo
   };
 }
 
-/** An installation may have left out what is optional. */
+/** Loads the NATS client, which is an optional dependency and may not be installed. */
 async function loadClient(): Promise<void> {
   try {
     await Promise.all([import('@nats-io/transport-node'), import('@nats-io/jetstream')]);
@@ -51,7 +54,7 @@ async function loadClient(): Promise<void> {
   }
 }
 
-/** Addresses of nodes go to one transport, all others to the other one. */
+/** Combines two transports: `nodes` handles `nats:` addresses and `others` handles the rest. */
 function bothOf(nodes: Transport, others: Transport): Transport {
   const transportOf = (address: string) => (address.startsWith(NATS) ? nodes : others);
   return {

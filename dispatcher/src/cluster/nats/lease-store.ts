@@ -6,28 +6,28 @@ import type { Lease, LeaseStore, MemberEvents } from '../ports.js';
 import { BucketReading, placeIn } from './bucket-watch.js';
 import type { NatsConnection } from './connection.js';
 
-/** A write that has no answer for so long has failed, ms. */
+/** Timeout for a write to the bucket, in ms. */
 const TIMEOUT = 1000;
-/** What was written has to come back within this time, ms, or the reading begins anew. */
+/** The watch restarts if it does not report a confirmed write within this time, in ms. */
 const ECHO = 1000;
-/** First and longest pause before the reading begins anew once more, ms. */
+/** Initial backoff before restarting a failed watch, in ms. */
 const FIRST_RETRY = 100;
 const LONGEST_RETRY = 5000;
-/** A server that has given no leases for so long is cut off from the others, ms. Their election of a leader takes less. */
+/** After failing for this long, a NATS server is considered partitioned, in ms. A leader election takes less time. */
 const SERVER_CUT_OFF = 10_000;
-/** Pause between two looks at whether the other nodes are there, ms, and while one is not. */
+/** Interval between pings to other nodes, in ms. The shorter interval applies while a node is absent. */
 const PING = 250;
 const PING_ABSENT = 100;
-/** A server forgets a reader that is gone after this time, nanoseconds. */
+/** Inactivity timeout after which NATS deletes the watch's consumer, in nanoseconds. */
 const READER_LEFT = 30_000_000_000;
-/** So many changes of one lease are kept: whoever was away for a moment gets all of them. It is the most that a bucket keeps. */
+/** Revisions retained per lease, so that a node can catch up after a short outage. 64 is the maximum for a bucket. */
 const HISTORY = 64;
 const OPERATION = 'KV-Operation';
 const NOTHING = new Uint8Array(0);
 
 /**
- * Leases in a key-value bucket of JetStream, one key a node: `nats kv ls trunkline_<cluster>`. Its revisions put the changes of all nodes
- * into one order, and every write names the revision that it replaces.
+ * Stores leases in a JetStream key-value bucket with one key per node (`nats kv ls trunkline_<cluster>`). Bucket
+ * revisions order the changes of all nodes, and every write is a compare-and-set on the previous revision.
  */
 export class NatsLeaseStore implements LeaseStore {
   private events: MemberEvents | undefined = undefined;
@@ -35,13 +35,13 @@ export class NatsLeaseStore implements LeaseStore {
   private writer: JetStreamClient | undefined = undefined;
   private manager: JetStreamManager | undefined = undefined;
   private readonly reading = new BucketReading();
-  /** Revisions of the removals of leases. Who has none names the newest of them. */
+  /** Revision of the delete marker of each removed lease. Recreating the lease must name this revision. */
   private readonly removals = new Map<string, number>();
   private readonly nodes = new Set<string>();
   private readonly absent = new Set<string>();
   private readonly stream: string;
   private readonly subjects: string;
-  /** Number of the present reader, what it sends, and the pause before the next one. */
+  /** Counter that identifies the current JetStream consumer. */
   private reader = 0;
   private subscription: Subscription | undefined = undefined;
   private pause = FIRST_RETRY;
@@ -50,7 +50,7 @@ export class NatsLeaseStore implements LeaseStore {
   private pingTimer: NodeJS.Timeout | undefined = undefined;
   private closed = false;
   private trouble = '';
-  /** Since when this server has confirmed no write. */
+  /** Time since which every operation on the current NATS server has failed, in ms. */
   private failingSince: number | undefined = undefined;
   private readonly run = Math.floor(performance.timeOrigin + performance.now()).toString(36);
 
@@ -89,9 +89,9 @@ export class NatsLeaseStore implements LeaseStore {
     if (!this.closed) this.events?.onDisconnected();
   }
 
-  // ---- reading ----
+  // ---- Watching ----
 
-  /** Begins to read, or goes on where it was. */
+  /** Starts watching the bucket, or resumes after the last revision received. */
   private async read(): Promise<void> {
     this.forgetReader();
     const { client, reader } = this;
@@ -138,10 +138,10 @@ export class NatsLeaseStore implements LeaseStore {
     };
   }
 
-  /** Reads again after a while that grows for as long as it is in vain. */
+  /** Restarts the watch with exponential backoff. */
   private readAgain(reason: string): void {
     if (this.closed || this.retryTimer !== undefined) return;
-    if (reason !== this.trouble) this.log.warn({ bucket: this.stream, reason }, 'leases are read again');
+    if (reason !== this.trouble) this.log.warn({ bucket: this.stream, reason }, 'restarting the lease watch');
     this.trouble = reason;
     this.retryTimer = setTimeout(() => void this.read(), this.pause);
     this.pause = Math.min(LONGEST_RETRY, this.pause * 2);
@@ -155,7 +155,7 @@ export class NatsLeaseStore implements LeaseStore {
     if (this.subscription !== undefined) {
       this.subscription.unsubscribe();
       this.subscription = undefined;
-      // a server that is not asked forgets it by itself, as nobody takes what it sends
+      // Deletion is best effort: the server also removes an inactive consumer automatically.
       if (this.client !== undefined) {
         this.manager?.consumers.delete(this.stream, this.nameOf(this.reader)).catch(() => {});
       }
@@ -163,14 +163,14 @@ export class NatsLeaseStore implements LeaseStore {
     this.reader++;
   }
 
-  /** Makes the bucket if there is none. Returns the newest revision in it, too. */
+  /** Opens the bucket, creating it if necessary. `last` in the result is the bucket's latest revision. */
   private async openBucket(client: NatsClient): Promise<{ manager: JetStreamManager; last: number }> {
     const { jetstreamManager } = await import('@nats-io/jetstream');
     const manager = await jetstreamManager(client, { timeout: TIMEOUT * 2, checkAPI: false });
     const { config, state } = await this.findBucket(manager);
     if (config.num_replicas < this.replicas) {
       await manager.streams.update(this.stream, { num_replicas: this.replicas });
-      this.log.info({ bucket: this.stream, replicas: this.replicas }, 'the bucket has more replicas');
+      this.log.info({ bucket: this.stream, replicas: this.replicas }, 'increased the replica count of the lease bucket');
     }
     this.manager = manager;
     this.writer = manager.jetstream();
@@ -200,7 +200,7 @@ export class NatsLeaseStore implements LeaseStore {
       num_replicas: this.replicas,
       allow_rollup_hdrs: true,
       deny_delete: true,
-      // answers must come from whoever decides about writes
+      // Reads must be served by the stream leader, because a replica could be out of date.
       allow_direct: false,
     };
   }
@@ -211,19 +211,19 @@ export class NatsLeaseStore implements LeaseStore {
     const step = this.reading.next(place);
     if (step === 'ignore') return;
     if (step === 'resume') {
-      this.readAgain('a change did not arrive');
+      this.readAgain('a lease update was not delivered');
       return;
     }
-    if (step === 'begin anew') {
+    if (step === 'restart') {
       this.reset();
-      this.readAgain('changes were missed');
+      this.readAgain('lease updates were missed');
       return;
     }
     const node = message.subject.slice(this.subjects.length);
     const isRemoved = message.headers?.has(OPERATION) || message.headers?.has('Nats-Marker-Reason');
     const lease = isRemoved ? undefined : readLease(node, message.data);
     if (lease === undefined && !isRemoved)
-      this.log.warn({ node, revision: place.revision }, 'this is no lease of a node');
+      this.log.warn({ node, revision: place.revision }, 'ignoring an invalid lease');
     if (isRemoved) this.removals.set(node, place.revision);
     else this.removals.delete(node);
     if (lease === undefined) this.nodes.delete(node);
@@ -240,7 +240,7 @@ export class NatsLeaseStore implements LeaseStore {
     this.events?.onComplete();
   }
 
-  /** What was told so far counts no more: everything is told anew. */
+  /** Discards all known leases, so that the next watch loads the bucket from scratch. */
   private reset(): void {
     this.reading.forget();
     this.removals.clear();
@@ -248,7 +248,7 @@ export class NatsLeaseStore implements LeaseStore {
     this.events?.onReset();
   }
 
-  // ---- writing ----
+  // ---- Writing ----
 
   write(lease: Lease, previous: number): Promise<number> {
     return this.put(lease.node, writeLease(lease), previous, false);
@@ -273,25 +273,25 @@ export class NatsLeaseStore implements LeaseStore {
       return seq;
     } catch (error) {
       const found = /wrong last sequence: (\d+)/.exec((error as Error).message);
-      // the newest revision is on its way, or the bucket is not the one that it was
+      // A higher revision should soon arrive through the watch. A lower revision means that the bucket was recreated.
       if (found !== null && Number(found[1]) >= lastSubjectSequence) this.expect(Number(found[1]));
       else if (this.client === client) this.readAgain((error as Error).message);
       throw error;
     }
   }
 
-  /** A reader can fall silent without a word, as after a restart of its server: then this revision does not come. */
+  /** Restarts the watch if `revision` does not arrive in time. A watch can stall silently after a server restart. */
   private expect(revision: number): void {
     if (revision <= this.reading.revision || this.echoTimer !== undefined) return;
     this.echoTimer = setTimeout(() => {
       this.echoTimer = undefined;
-      if (this.client !== undefined && this.reading.revision < revision) this.readAgain('the server tells no changes');
+      if (this.client !== undefined && this.reading.revision < revision) this.readAgain('the lease watch has stalled');
     }, ECHO);
   }
 
-  // ---- who is there ----
+  // ---- Presence ----
 
-  /** A server says at once that nobody receives what is sent to a node. */
+  /** Pings the other nodes. NATS replies at once with "no responders" for a node that is disconnected. */
   private ping(): void {
     if (this.closed) return;
     const { connection } = this;

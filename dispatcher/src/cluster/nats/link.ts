@@ -1,21 +1,21 @@
 import { joinBytes, type Link, type LinkEvents } from '@trunkline/proto';
 import type { NatsPort } from './transport.js';
 
-/** What a link needs of its transport. */
+/** The part of `NatsTransport` that a link uses. */
 export interface NatsLinkOwner {
   readonly port: NatsPort;
   readonly maxBatch: number;
   forget(link: NatsLink): void;
 }
 
-/** First and longest pause before a dialled link looks again for a node that was not there, ms. */
+/** Initial backoff before an outgoing link retries an unreachable node, in ms. */
 const FIRST_RETRY = 100;
 const LONGEST_RETRY = 2000;
 
-/** One peer over NATS. What gets lost breaks the link, as with a socket. */
+/** A link to another node over NATS. A lost message breaks the link, as it would break a socket. */
 export class NatsLink implements Link {
   readonly label: string;
-  /** Identifies it by what comes: the peer, which end the peer is, and the id that the dialling end chose. */
+  /** Subject suffix of this link's incoming messages: the peer's name, the peer's end (`d` or `a`) and the link ID. */
   readonly key: string;
   private readonly subject: string;
   private readonly reply: string;
@@ -24,7 +24,7 @@ export class NatsLink implements Link {
   private retry: NodeJS.Timeout | undefined = undefined;
   private pause = FIRST_RETRY;
   trouble = '';
-  /** What has come of a long batch, and the number of the batch. */
+  /** Fragments received so far of a batch that exceeds the NATS payload limit. `partsOf` is the batch's number. */
   private parts: Uint8Array[] = [];
   private partsOf = 0;
   private lastPart = Number.NEGATIVE_INFINITY;
@@ -45,7 +45,7 @@ export class NatsLink implements Link {
     this.up = end === 'a';
   }
 
-  /** There is a connection to NATS: a dialled link that is down tries its peer. */
+  /** Brings an outgoing link up, provided that NATS is connected. */
   connected(): void {
     if (this.closed || this.up || this.owner.port.client === undefined) return;
     clearTimeout(this.retry);
@@ -71,18 +71,18 @@ export class NatsLink implements Link {
 
   private publish(subject: string, data: Uint8Array): void {
     if (this.owner.port.publish(subject, data, this.reply)) return;
-    // whoever sends expects no event before that is done
+    // Report the failure asynchronously, because callers of `send` do not expect reentrant events.
     queueMicrotask(() => this.lost('no connection to NATS'));
   }
 
-  /** Takes a part of a long batch. Returns the batch once it is complete. */
+  /** Adds a fragment of a large batch. Returns the batch once it is complete. */
   joined(number: number, index: number, count: number, data: Uint8Array): Uint8Array | undefined {
     const { parts } = this;
     if (index === 0) {
       parts.length = 0;
       this.partsOf = number;
     }
-    // a part is missing, or it is longer than a batch may be: the session finds out that something did not come
+    // Drop the batch if a fragment is missing or the batch is too large. The session detects the loss.
     if (number !== this.partsOf || index !== parts.length || count * data.length > this.owner.maxBatch + data.length) {
       parts.length = 0;
       this.partsOf = 0;
@@ -97,12 +97,12 @@ export class NatsLink implements Link {
     return this.parts.length === 0 ? Number.POSITIVE_INFINITY : performance.now() - this.lastPart;
   }
 
-  /** The peer is there. */
+  /** Resets the reconnect backoff after a message from the peer. */
   arrived(): void {
     this.pause = FIRST_RETRY;
   }
 
-  /** Something that was sent has not arrived. */
+  /** Takes the link down because a message could not be delivered. */
   lost(reason: string): void {
     if (!this.up || this.closed) return;
     this.up = false;

@@ -2,10 +2,10 @@ import { type Link, type LinkEvents, type Listener, type Transport, TrunklineErr
 import { SocketStep, settingsOf, type TransportOptions } from '@trunkline/proto/transport';
 import { NatsLink, type NatsLinkOwner } from './link.js';
 
-/** Scheme of addresses that name a node of the cluster: `nats:b`. */
+/** Scheme of addresses that name a cluster node, as in `nats:b`. */
 export const NATS = 'nats:';
 
-/** What the transport needs of the connection to NATS. */
+/** The part of the NATS connection that the transport uses. */
 export interface NatsPort {
   readonly node: string;
   readonly maxPayload: number;
@@ -17,9 +17,9 @@ export interface NatsPort {
 }
 
 /**
- * Links between the nodes of a cluster over subjects of NATS: `…link.<from>.<end>.<id>`, where the end is `d` for the one that dialled
- * and `a` for the other one. A batch is one message; one that is longer than the server takes is sent in parts. The server tells
- * the sender when nobody takes a message, so a link to a node that is gone breaks at once.
+ * Transport between cluster nodes over NATS subjects of the form `…link.<from>.<end>.<id>`. The end is `d` for the
+ * connecting side and `a` for the accepting side. Each batch is one NATS message, or several if it exceeds the payload
+ * limit. A "no responders" reply breaks the link to a dead node immediately.
  */
 export class NatsTransport implements Transport, NatsLinkOwner {
   private readonly links = new Map<string, NatsLink>();
@@ -27,7 +27,7 @@ export class NatsTransport implements Transport, NatsLinkOwner {
   private readonly touched = new Set<LinkEvents>();
   private readonly step: SocketStep;
   private nextLink = 1;
-  /** Links of a node that began anew are other ones. */
+  /** Prefix that keeps link IDs unique across restarts of the node. */
   private readonly run = Math.floor(performance.timeOrigin + performance.now()).toString(36);
   readonly maxBatch: number;
 
@@ -48,9 +48,9 @@ export class NatsTransport implements Transport, NatsLinkOwner {
     });
   }
 
-  /** @throws TrunklineError ADDRESS_INVALID, ADDRESS_IN_USE */
+  /** @throws TrunklineError ADDRESS_INVALID if the address names another node, ADDRESS_IN_USE if already listening. */
   async listen(address: string, events: LinkEvents): Promise<Listener> {
-    if (nodeOf(address) !== this.port.node) throw new TrunklineError('ADDRESS_INVALID', `${address} is another node`);
+    if (nodeOf(address) !== this.port.node) throw new TrunklineError('ADDRESS_INVALID', `cannot listen on ${address}: the address names another node`);
     if (this.listener !== undefined) throw new TrunklineError('ADDRESS_IN_USE', `${address} is in use`);
     this.listener = events;
     const close = async () => {
@@ -59,7 +59,7 @@ export class NatsTransport implements Transport, NatsLinkOwner {
     return { address, close };
   }
 
-  /** @throws TrunklineError ADDRESS_INVALID */
+  /** @throws TrunklineError ADDRESS_INVALID if the address does not name a node. */
   dial(address: string, events: LinkEvents): Link {
     const link = new NatsLink(this, nodeOf(address), 'd', `${this.run}-${this.nextLink++}`, events);
     this.links.set(link.key, link);
@@ -88,7 +88,7 @@ export class NatsTransport implements Transport, NatsLinkOwner {
     link.arrived();
     this.step.begin();
     this.touched.add(link.events);
-    // the client hands over a Buffer, whose `slice` is a view
+    // Convert the client's Buffer to a plain Uint8Array, because `Buffer.slice` returns a view instead of a copy.
     link.events.onBatch(link, new Uint8Array(batch.buffer, batch.byteOffset, batch.length));
     this.step.took(batch.length);
   }
@@ -99,15 +99,18 @@ export class NatsTransport implements Transport, NatsLinkOwner {
     for (const events of touched) events.onStepEnd?.();
   }
 
-  /** Forgets all links, without a word to anybody. */
+  /** Closes all links without notifying the peers. */
   close(): void {
     for (const link of [...this.links.values()]) link.close();
   }
 }
 
-/** @throws TrunklineError ADDRESS_INVALID */
+/**
+ * Returns the node name in a `nats:` address.
+ * @throws TrunklineError ADDRESS_INVALID if the address is malformed.
+ */
 function nodeOf(address: string): string {
   const node = address.slice(NATS.length);
   if (address.startsWith(NATS) && /^[\w-]+$/.test(node)) return node;
-  throw new TrunklineError('ADDRESS_INVALID', `${address} names no node`);
+  throw new TrunklineError('ADDRESS_INVALID', `${address} is not a node address: expected nats:<node>`);
 }

@@ -15,22 +15,23 @@ import { SendQueue } from '../rpc/send-queue.js';
 import { RemoteConsumer } from './remote-consumer.js';
 import { awayText, RemotePublishers, sendAgain } from './remote-publishers.js';
 
-/** The smallest window that a session may have, bytes. */
+/** Minimum receive window of a session, in bytes. */
 const MIN_WINDOW = 1024;
 
 /**
- * Stands for one client at the home of queues. It has the client's instance there, so the home knows a publisher, or a consumer
- * without a group, at whichever node it comes back; and credit of its own, so a slow client holds up no other one.
+ * Proxy session for one client at the home node, which stores the client's queues. The session uses the client's
+ * instance ID, so the home node recognizes a client that reconnects through any node. Each proxy has separate credit,
+ * so a slow client does not block other clients.
  */
 export class HomeSession implements NodeSessionEvents {
   readonly publishers: RemotePublishers;
   private readonly home: NodeSession;
-  /** By their request ids at the home, and by their lines there. */
+  /** Consumers by their request ID at the home node. `lines` indexes them by their line ID at the home node. */
   private readonly consumers = new Map<number, RemoteConsumer>();
   private readonly lines = new Map<number, RemoteConsumer>();
-  /** Deliveries that came when the client had no credit left. */
+  /** Deliveries that are waiting for credit from the client. */
   private readonly waiting = new SendQueue();
-  /** Bytes of deliveries for which the home has no new credit yet. */
+  /** Bytes received from the home node for which credit has not been returned yet. */
   private owed = 0;
   private paused = false;
 
@@ -40,7 +41,7 @@ export class HomeSession implements NodeSessionEvents {
     node: string,
   ) {
     const { session, core } = peer;
-    // what is under way when the client has used half of its window fits into the other half
+    // Use half of the client's window, so that deliveries in flight still fit when the client has used the other half.
     const half = Math.floor(Math.min(session.peerWindow, core.context.limits.receiveWindow) / 2);
     this.home = new NodeSession(dialling, node, this, {
       instance: session.peer.instance,
@@ -75,7 +76,10 @@ export class HomeSession implements NodeSessionEvents {
     session.send({ type: Type.NOTICE, code }, payload.notice.encode(notice));
   }
 
-  /** Passes on what the client has room for, and lets the home send as much again. As a local queue it takes half of the window. */
+  /**
+   * Forwards buffered deliveries to the client and returns credit to the home node. Like a local queue, a remote queue
+   * uses at most half of the client's window.
+   */
   wake(): void {
     const { session, core } = this.peer;
     this.waiting.drain(session);
@@ -89,12 +93,12 @@ export class HomeSession implements NodeSessionEvents {
     } else session.awaitHalf();
   }
 
-  /** @param lost the client has not said BYE */
+  /** @param lost True if the client's session ended without BYE. */
   close(lost: boolean): void {
     this.home.close(lost ? 'SESSION_LOST' : 'CLOSED');
   }
 
-  // ---- the home ----
+  // ---- Events from the home node ----
 
   onOpen(): void {
     for (const consumer of this.consumers.values()) consumer.ask();
@@ -169,7 +173,7 @@ export class HomeSession implements NodeSessionEvents {
       const settled = type === Type.SETTLED ? home.decode(payload.settled, message, 0) : undefined;
       if (settled !== undefined) consumer.answered(settled);
       if (type === Type.END) consumer.forget();
-      // never behind deliveries: a handler may wait for it before it takes the next one
+      // Send ahead of buffered deliveries, because a handler may await this reply before it accepts the next message.
       session.sendEncoded(message);
       return;
     }

@@ -5,13 +5,16 @@ import type { NodeSession } from '../rpc/node-session.js';
 
 const OPEN = { room: 0, held: 0, open: true };
 
-/** A consumer of a queue that another node has. The home decides everything; this passes it on under the line that it has here. */
+/** Proxy for a consumer whose queue is stored on another node. The home node holds all delivery state. */
 export class RemoteConsumer extends ReaderFlow implements QueueReader {
-  /** Towards the client. It is the request id at the home, too: the client may use its own again before an answer is here. */
+  /**
+   * Line ID used with the client. Also serves as the request ID at the home node, because the client may reuse its own
+   * request ID before the home node has replied.
+   */
   readonly line: number;
-  /** Its line at the home; 0 until it is accepted. */
+  /** The consumer's line ID at the home node, or 0 until the home node accepts the request. */
   homeLine = 0;
-  /** Deliveries that are not settled, and settlements that are not answered: a stop waits for both. */
+  /** Number of unacknowledged deliveries. Graceful shutdown waits for these and for `unanswered` acknowledgements. */
   private unsettled = 0;
   private unanswered = 0;
   private wanted: Omit<payload.Flow, 'request'> = OPEN;
@@ -36,7 +39,7 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
     return this.unsettled + this.unanswered;
   }
 
-  /** Asks the home, if there is a session with it. */
+  /** Sends the consumer's REQUEST to the home node, if connected. */
   ask(): void {
     const bytes = payload.request.encode({ ...this.fields, request: this.line });
     this.home.session?.send({ type: Type.REQUEST, code: this.code }, bytes);
@@ -49,7 +52,10 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
     this.tellFlow();
   }
 
-  /** While its session takes nothing the home gives it nothing: the time of a message would run out here, unseen. */
+  /**
+   * Pauses deliveries at the home node while the client is not reading. Otherwise buffered messages would reach their
+   * acknowledgement timeout before the client sees them.
+   */
   pause(paused: boolean): void {
     if (this.paused === paused) return;
     this.paused = paused;
@@ -61,7 +67,7 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
     this.home.session?.send({ type: Type.FLOW, code: this.code }, payload.flow.encode(flow));
   }
 
-  /** Passes on ACK, NACK or EXTEND. */
+  /** Forwards ACK, NACK or EXTEND to the home node. */
   settle(type: number, { call, ranges }: payload.Settle, batch: Uint8Array, at: number): void {
     if (call !== 0) this.unanswered++;
     if (type !== Type.EXTEND) this.over(ranges);
@@ -78,7 +84,7 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
     if (call !== 0) this.unanswered--;
   }
 
-  /** These messages are not in flight any more. @param ranges pairs of a first and a last sequence */
+  /** Counts messages as no longer in flight. `ranges` holds pairs of first and last sequence numbers. */
   over(ranges: readonly number[]): void {
     let count = 0;
     for (let index = 0; index + 1 < ranges.length; index += 2) {
@@ -87,10 +93,12 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
     this.unsettled = Math.max(0, this.unsettled - count);
   }
 
-  /** Credit is the business of its session with the home. */
+  /** Does nothing, because `HomeSession` manages the credit. */
   wake(): void {}
 
-  /** One that is lost sends no CANCEL: the home counts what its handlers may have begun with. */
+  /**
+   * Removes the consumer. A lost consumer sends no CANCEL, so the home node counts its deliveries as failed attempts.
+   */
   leave(lost: boolean): void {
     const bytes = payload.cancel.encode({ request: this.line });
     if (!lost) this.home.session?.send({ type: Type.CANCEL, code: this.code }, bytes);

@@ -2,24 +2,24 @@ import { OFFSET, payload, readU32, Type } from '@trunkline/proto';
 import type { Peer } from '../../peers/peer.js';
 import type { NodeSession } from '../rpc/node-session.js';
 
-/** One session publishes with at most so many pairs of a code and a publisher at one home. Beyond that it begins anew. */
+/** Maximum number of (queue, publisher) pairs per session and home node. A session that exceeds the limit is closed. */
 const MAX_PUBLISHERS = 65_536;
 
 interface RemotePublisher {
   readonly code: number;
   readonly line: number;
   /**
-   * `missed`: some of its messages may not have reached the home. `asked`: it was sent AGAIN. Until it has answered that, all that it
-   * sends is dropped, as it would overtake them.
+   * `missed` means that some messages may not have reached the home node. `asked` means that AGAIN was sent to request
+   * a resend. Until the publisher answers AGAIN, its messages are dropped to preserve ordering.
    */
   state: 'passing' | 'missed' | 'asked';
-  /** It knows that the home is away. */
+  /** Whether the publisher has been notified that the home node is unavailable. */
   notified: boolean;
 }
 
 /**
- * Passes what one session publishes on to a home. Nothing is kept for a home that is away: that would take the credit of
- * everything else that the session sends, and publishers keep what is not confirmed anyway.
+ * Forwards one session's published messages to the node that stores the queue. Messages are not buffered while that
+ * node is unavailable: buffering would use up the session's credit, and publishers resend unconfirmed messages anyway.
  */
 export class RemotePublishers {
   private readonly publishers = new Map<string, RemotePublisher>();
@@ -29,7 +29,7 @@ export class RemotePublishers {
     private readonly home: NodeSession,
   ) {}
 
-  /** @param bytes messages of one code and publisher */
+  /** @param bytes A run of messages from one publisher to one queue. */
   publish(bytes: Uint8Array, count: number): void {
     const { session } = this.peer;
     const publisher = this.find(readU32(bytes, OFFSET.code), readU32(bytes, OFFSET.line));
@@ -38,7 +38,7 @@ export class RemotePublishers {
     if (publisher.state === 'passing') this.home.send({ bytes, count, done });
     else done();
     if (this.publishers.size > MAX_PUBLISHERS) {
-      session.close('LIMIT_EXCEEDED', `the session publishes into more than ${MAX_PUBLISHERS} queues`, true);
+      session.close('LIMIT_EXCEEDED', `the session publishes to more than ${MAX_PUBLISHERS} queues`, true);
     }
   }
 
@@ -74,7 +74,7 @@ export class RemotePublishers {
     }
   }
 
-  /** The publisher has answered AGAIN: behind that it sends all that is not confirmed. */
+  /** Handles the publisher's reply to AGAIN, after which the publisher resends all unconfirmed messages. */
   again(code: number, line: number): void {
     const publisher = this.publishers.get(`${code} ${line}`);
     if (publisher?.state === 'asked') publisher.state = 'passing';
@@ -82,14 +82,14 @@ export class RemotePublishers {
 }
 
 export const awayText = (node: string, code: number): string =>
-  `the node ${node}, which has the queue ${code}, is away`;
+  `node ${node}, which stores queue ${code}, is unavailable`;
 
 /**
- * Lets a consumer or publisher do what it does in a new session. A client that cannot be told so gets a new session.
- * @param request of a consumer; 0: it is a publisher
+ * Sends AGAIN, which makes a consumer resubscribe or a publisher resend. Disconnects clients that do not support AGAIN.
+ * @param request The consumer's request ID, or 0 for a publisher.
  */
 export function sendAgain({ session }: Peer, { code, line }: { code: number; line: number }, request: number): void {
   if (session.peerFeatures.includes('again'))
     session.send({ type: Type.AGAIN, code, line }, payload.again.encode({ request }));
-  else session.close('SESSION_LOST', `the session with the home of the queue ${code} was lost`, true);
+  else session.close('SESSION_LOST', `lost the session with the home node of queue ${code}`, true);
 }

@@ -13,7 +13,7 @@ import {
 import { awayError, type NodeDialling, NodeSession, type NodeSessionEvents, NodeType } from './node-session.js';
 import { SendQueue } from './send-queue.js';
 
-/** What a node may be called for, by the code in the header. */
+/** Maps each kind of RPC call to the code in its message header. */
 const callCodes = { admin: 1, metrics: 2, management: 3, record: 4 } as const;
 export type CallKind = keyof typeof callCodes;
 type CallHandler = (question: Uint8Array) => Promise<Uint8Array>;
@@ -21,7 +21,7 @@ type CallHandler = (question: Uint8Array) => Promise<Uint8Array>;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** Questions to other nodes with one answer each, in both directions. Questions to one node arrive in their order. */
+/** Request-reply RPC between nodes, both client and server side. Calls to the same node arrive in order. */
 export class NodeCalls {
   private readonly called = new Map<string, CalledNode>();
   private readonly handlers = new Map<number, CallHandler>();
@@ -30,14 +30,18 @@ export class NodeCalls {
 
   constructor(private readonly dialling: NodeDialling) {}
 
-  /** @throws TrunklineError DISCONNECTED: it may have been done; MESSAGE_TOO_LARGE; what the handler throws */
+  /**
+   * Calls another node and resolves with the reply. Errors from the remote handler are rethrown.
+   * @throws TrunklineError DISCONNECTED if the node is unavailable. The call may still have been executed.
+   * @throws TrunklineError MESSAGE_TOO_LARGE if the request or reply exceeds the message size limit.
+   */
   async call(node: string, kind: CallKind, question: Uint8Array): Promise<Uint8Array> {
     if (this.closed) throw awayError(node);
     if (!this.called.has(node)) this.called.set(node, new CalledNode(this.dialling, node));
     return this.called.get(node)!.call(callCodes[kind], question);
   }
 
-  /** As `call`. */
+  /** Like `call`, but with UTF-8 strings as request and reply. */
   async callWithText(node: string, kind: CallKind, question: string): Promise<string> {
     return decoder.decode(await this.call(node, kind, encoder.encode(question)));
   }
@@ -50,14 +54,16 @@ export class NodeCalls {
     this.serve(kind, async (question) => encoder.encode(await handler(decoder.decode(question))));
   }
 
-  /** Handles CALL. Its credit is withheld until the answer has left, which bounds what waits here. */
+  /**
+   * Handles CALL. The caller's credit is withheld until the reply is sent, which limits the number of pending calls.
+   */
   async receive(session: Session, message: Uint8Array): Promise<void> {
     const sequence = readU53(message, OFFSET.sequence);
     let bytes: Uint8Array;
     try {
       const handler = this.handlers.get(readU32(message, OFFSET.code));
       if (handler === undefined)
-        throw new TrunklineError('UNKNOWN_SERVICE', `the node ${this.dialling.self} has nothing of the kind`);
+        throw new TrunklineError('UNKNOWN_SERVICE', `node ${this.dialling.self} does not support this call`);
       bytes = singleMessage(
         { type: NodeType.ANSWER, sequence },
         await handler(message.subarray(bodyStart(message, 0))),
@@ -73,7 +79,7 @@ export class NodeCalls {
     this.answers.get(session)!.send(session, { bytes, count: 1, done: () => session.consume(message.length) });
   }
 
-  /** A session that calls has credit again. */
+  /** Sends buffered replies after the calling node has granted more credit. */
   wake(session: Session): void {
     this.answers.get(session)?.drain(session);
   }
@@ -84,13 +90,13 @@ export class NodeCalls {
   }
 }
 
-/** @throws TrunklineError MESSAGE_TOO_LARGE */
+/** @throws TrunklineError MESSAGE_TOO_LARGE if the message is longer than `max` bytes. */
 function checkLength({ length }: Uint8Array, max: number): void {
   if (length > max)
-    throw new TrunklineError('MESSAGE_TOO_LARGE', `${length} bytes for another node, which takes ${max}`);
+    throw new TrunklineError('MESSAGE_TOO_LARGE', `a message of ${length} bytes exceeds the other node's limit of ${max} bytes`);
 }
 
-/** The calls that one node has not answered yet. */
+/** RPC client for one other node. Tracks the calls that are awaiting a reply. */
 class CalledNode implements NodeSessionEvents {
   private readonly link: NodeSession;
   private readonly open = new Map<number, { resolve(answer: Uint8Array): void; reject(error: Error): void }>();

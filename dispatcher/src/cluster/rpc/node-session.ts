@@ -15,16 +15,16 @@ import type { Core } from '../../core/core.js';
 import type { NodeRoute } from '../ports.js';
 import { type QueuedRun, SendQueue } from './send-queue.js';
 
-/** Without a session it is looked so often for a way to the node, ms. */
+/** Interval for polling the route to the node while there is no session, in ms. */
 const LOOK = 100;
-/** A node is away when there has been no way to it for so long, or no session by a way that there is, ms. */
+/** Timeouts after which a node is considered unavailable, in ms: without a route, and with a route but no session. */
 const WITHOUT_WAY = 1000;
 const WITHOUT_SESSION = 5000;
 
-/** Between nodes the application's message types are those of the cluster (PROTOCOL.md §23.2). */
+/** Message types between nodes. They reuse the range of application-defined types (PROTOCOL.md §23.2). */
 export const NodeType = { CALL: 128, ANSWER: 129, FAILED: 130, OPEN: 131, BYTES: 132, STOP: 133 } as const;
 
-/** What it takes to reach the other nodes. */
+/** Dependencies for connecting to other nodes. */
 export interface NodeDialling {
   readonly core: Core;
   readonly transport: Transport;
@@ -38,19 +38,19 @@ export interface NodeSessionEvents {
   onControl?(session: Session, type: number, batch: Uint8Array, at: number): void;
   onData(session: Session, batch: Uint8Array, start: number, end: number, count: number): void;
   onCredit?(session: Session): void;
-  /** The session is lost, or there has been none for a while. What waited is dropped. Once until there is one again. */
+  /** Called once per outage, when the session is lost or cannot be opened in time. Buffered messages are dropped. */
   onAway(reason: TrunklineError): void;
 }
 
-/** What this node says of itself in HELLO, where that is not what it says to everybody. */
+/** Overrides for the identity and limits that this node sends in HELLO. */
 export type NodeGreeting = Partial<Identity> & { readonly limits?: Partial<SessionLimits> };
 
 export const awayError = (node: string): TrunklineError =>
-  new TrunklineError('DISCONNECTED', `the node ${node} is away`, { retryable: true });
+  new TrunklineError('DISCONNECTED', `node ${node} is unavailable`, { retryable: true });
 
 /**
- * A session with another node beside the one for live streams, with credit of its own. It goes the way that works for that one,
- * and is dialled again until it is closed.
+ * An additional session with another node, with separate credit from the session for live streams. Connects over the
+ * same route as the stream session, and reconnects until closed.
  */
 export class NodeSession implements TimerOwner {
   session: Session | undefined = undefined;
@@ -72,19 +72,19 @@ export class NodeSession implements TimerOwner {
     this.context = {
       ...context,
       identity: { ...context.identity, ...identity },
-      // a dispatcher that is silent is not busy
+      // Treat an unresponsive node as dead, not as busy.
       limits: { ...context.limits, patience: 0, ...limits },
     };
     this.began = context.clock.now();
     context.timers.start(this.timer, 0);
   }
 
-  /** Sends as soon as there is a session with credit. */
+  /** Sends the messages as soon as the session is open and has credit. */
   send(run: QueuedRun): void {
     this.waiting.send(this.session, run);
   }
 
-  /** Whether a session is there or may be expected. A node that is back is waited for as at first. */
+  /** Whether a session is open or expected soon. Restarts the connect timeout if the node is reachable again. */
   expect(): boolean {
     if (this.isAway && this.dialling.routeTo(this.node) !== undefined) {
       this.isAway = false;
@@ -139,7 +139,7 @@ export class NodeSession implements TimerOwner {
       },
       onLost: (reason) => {
         if (this.connection !== connection) return;
-        // the next process of the node has another token
+        // Do not reconnect with the same token, because a restarted node has a new token.
         this.hangUp('CLOSED');
         context.timers.start(this.timer, LOOK);
         this.becomeAway(reason);
@@ -163,7 +163,7 @@ export class NodeSession implements TimerOwner {
     void connection?.close();
   }
 
-  /** @param code of the BYE */
+  /** @param code The error code to send in BYE. */
   close(code: ErrorCode = 'CLOSED'): void {
     this.context.timers.stop(this.timer);
     this.hangUp(code);

@@ -1,15 +1,15 @@
 import { Fifo, type Session } from '@trunkline/proto';
 
-/** Messages back to back that wait for a session. */
+/** Consecutive messages in one buffer that are waiting to be sent. */
 export interface QueuedRun {
   readonly bytes: Uint8Array;
-  /** How many data messages they are; 0: one control message, which keeps its place among them. */
+  /** Number of data messages. 0 marks a single control message, which needs no credit but stays in order. */
   readonly count: number;
-  /** Called when they were sent or dropped. */
+  /** Called after the messages have been sent or dropped. */
   readonly done?: () => void;
 }
 
-/** What waits for the credit of a session, in order. Whoever fills it bounds it, by withholding credit until `done`. */
+/** FIFO of messages that wait for a session's credit. Callers limit its size by withholding credit until `done`. */
 export class SendQueue {
   private readonly runs = new Fifo<QueuedRun>();
 
@@ -17,7 +17,7 @@ export class SendQueue {
     return this.runs.size === 0;
   }
 
-  /** Sends at once where there is a session with credit. */
+  /** Enqueues the messages, and sends them immediately if the session has credit. */
   send(session: Session | undefined, run: QueuedRun): void {
     this.runs.push(run);
     if (session !== undefined) this.drain(session);

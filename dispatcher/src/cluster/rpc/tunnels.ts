@@ -2,30 +2,30 @@ import { bodyStart, HEADER_BYTES, OFFSET, readU32, type Session, singleMessage }
 import { type NodeDialling, NodeSession, NodeType } from './node-session.js';
 import { SendQueue } from './send-queue.js';
 
-/** What may be under way to the end that dialled, bytes. */
+/** Receive window of the node that opens a tunnel, in bytes. */
 const WINDOW = 1024 * 1024;
-/** What is written goes in messages of at most so many bytes. */
+/** Maximum payload of one tunnel message, in bytes. */
 const PIECE = 64 * 1024;
 
 export interface TunnelEvents {
-  /** Returns whether more is wanted; otherwise no more than a window comes until `resume`. */
+  /** Receives tunnel data. Return false for backpressure: at most one more window arrives until `resume` is called. */
   onBytes(bytes: Uint8Array): boolean;
-  /** The other node stops, and wants the connection ended in good order. */
+  /** Called when the other node is shutting down and requests a graceful close of the connection. */
   onStop(): void;
-  /** Nothing more comes or goes. */
+  /** Called when the tunnel has closed. */
   onEnd(): void;
 }
 
-/** The bytes of one connection between two nodes, in both directions. It has a session of its own, and ends with it. */
+/** A bidirectional byte stream between two nodes. Each tunnel has a dedicated session and closes with that session. */
 export class Tunnel {
   events: TunnelEvents | undefined = undefined;
   private readonly waiting = new SendQueue();
-  /** Bytes that came while no more were wanted. */
+  /** Bytes received under backpressure, for which credit has not been returned yet. */
   private owed = 0;
 
   constructor(private readonly session: Session) {}
 
-  /** The bytes are copied. @param done called when they have left, or never will */
+  /** Copies and sends the bytes. Calls `done` after they have been sent or dropped. */
   write(bytes: Uint8Array, done: () => void): void {
     const { session } = this;
     if (session.state !== 'open' || bytes.length === 0) {
@@ -52,7 +52,7 @@ export class Tunnel {
     this.session.close();
   }
 
-  // ---- from its session ----
+  // ---- Session events ----
 
   receive(message: Uint8Array): void {
     this.owed += message.length;
@@ -70,15 +70,18 @@ export class Tunnel {
   }
 }
 
-/** Connections of AMQP clients that come in at one node and are served at another one. */
+/** Tunnels AMQP connections from the node that accepted them to the node that runs the broker. */
 export class Tunnels {
-  /** Takes those of other nodes, with what they say of the client. Undefined: there is no broker here. */
+  /** Accepts a tunnel from another node. `about` describes the client. Undefined if this node runs no AMQP broker. */
   accept: ((tunnel: Tunnel, about: string) => void) | undefined = undefined;
   private readonly accepted = new WeakMap<Session, Tunnel>();
 
   constructor(private readonly dialling: NodeDialling) {}
 
-  /** @param opened called once; without a tunnel if the node is away @returns gives it up */
+  /**
+   * Opens a tunnel to a node and returns a function that closes the tunnel.
+   * @param opened Called once, with undefined if the node is unavailable.
+   */
   open(node: string, about: string, opened: (tunnel: Tunnel | undefined) => void): () => void {
     let tunnel: Tunnel | undefined;
     const link: NodeSession = new NodeSession(
@@ -106,12 +109,12 @@ export class Tunnels {
     return () => (tunnel ?? link).close();
   }
 
-  /** Handles OPEN, BYTES and STOP of another node. */
+  /** Handles OPEN, BYTES and STOP from another node. */
   receive(session: Session, message: Uint8Array): void {
     const known = this.accepted.get(session);
     if (known !== undefined) known.receive(message);
     else if (this.accept === undefined || message[OFFSET.type] !== NodeType.OPEN) {
-      session.close('UNKNOWN_SERVICE', 'there is no broker for AMQP clients');
+      session.close('UNKNOWN_SERVICE', 'this node does not run the AMQP broker');
     } else {
       const tunnel = new Tunnel(session);
       this.accepted.set(session, tunnel);

@@ -8,16 +8,18 @@ import { hashOf } from '../membership/owner-table.js';
 import { clustered, isOtherTerm, TERM } from './clustered-stream.js';
 import { NodeRelay } from './node-relay.js';
 
-/** No part of a cluster is so many terms ahead of another one. A sequence that says so is a mistake, and would use them up. */
+/**
+ * A sequence number more than this many terms ahead is ignored as invalid, because adopting it could exhaust the terms.
+ */
 const MAX_TERMS_AHEAD = 10_000;
 
-/** The epochs and sequences of streams, which are the same on all nodes and never fall (PROTOCOL.md M-134). */
+/** Keeps stream epochs and sequence numbers identical on all nodes and never decreasing (PROTOCOL.md M-134). */
 export class ClusterHistory implements SharedHistory {
   readonly isOtherTerm = isOtherTerm;
-  /** Streams for which this node asks providers. */
+  /** Streams that this node owns and requests from providers. */
   private readonly taken = new WeakSet<Stream>();
   private readonly ahead = new WeakMap<Stream, number>();
-  /** Highest sequence of the streams that were closed. */
+  /** Highest sequence number of any closed stream. */
   private highest = 0;
   private readonly epoch = new Uint8Array(12);
 
@@ -41,7 +43,7 @@ export class ClusterHistory implements SharedHistory {
     return sameBytes(epoch, this.epochOf(stream));
   }
 
-  /** The stream is asked for here from now on: its sequences begin behind all that another owner gave. */
+  /** Takes ownership of a stream. Its sequence numbers continue above those of all previous owners. */
   take(stream: Stream): void {
     if (this.taken.has(stream)) return;
     this.taken.add(stream);
@@ -54,7 +56,7 @@ export class ClusterHistory implements SharedHistory {
     this.taken.delete(stream);
   }
 
-  /** Who opens the stream again must not get a sequence twice. */
+  /** Remembers the sequence number of a closed stream, so that reopening the stream never reuses a number. */
   closed({ sequence }: Stream): void {
     if (sequence > this.highest) this.highest = sequence;
   }
@@ -63,7 +65,9 @@ export class ClusterHistory implements SharedHistory {
     return this.ahead.get(stream) ?? 0;
   }
 
-  /** Another part of the cluster may have gone on while this one did: the owner goes on behind both. */
+  /**
+   * Records a sequence number that a subscriber has seen. After a partition, the owner must continue above both sides.
+   */
   reached(stream: Stream, sequence: number): void {
     if (sequence <= stream.sequence) return;
     const term = Math.floor(sequence / TERM) + 1;
@@ -80,14 +84,16 @@ export class ClusterHistory implements SharedHistory {
     }
   }
 
-  /** The cluster has begun anew while this node was out of it. */
+  /** Adopts a new history ID because the cluster restarted while this node was not a member. */
   private renamed(): void {
     this.endOutdated();
     this.highest = 0;
     this.epoch.set(bytesOf(this.membership.history.name));
   }
 
-  /** Its streams belong to no history any more, and subscribers learn of another epoch only in another session. */
+  /**
+   * Closes streams of the old epoch and disconnects their subscribers, which only learn a new epoch by reconnecting.
+   */
   private endOutdated(): void {
     const outdated = [...this.registry.allStreams()].filter(
       (stream) => stream.service.placement !== undefined && (stream.sequence > 0 || stream.status !== 'pending'),
@@ -95,7 +101,7 @@ export class ClusterHistory implements SharedHistory {
     const peers = new Set(
       outdated.flatMap((stream) => [...stream.allLanes()].flatMap(({ members }) => members.map(({ peer }) => peer))),
     );
-    for (const { session } of peers) session.close('SESSION_LOST', 'the cluster has begun anew', true);
+    for (const { session } of peers) session.close('SESSION_LOST', 'the cluster has restarted with a new epoch', true);
     this.core.massEvents.runUntil(() => false);
     for (const stream of outdated) stream.close();
   }

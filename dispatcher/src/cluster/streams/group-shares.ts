@@ -8,16 +8,20 @@ import { NodeProvider } from './node-provider.js';
 import type { NodeRelay } from './node-relay.js';
 
 /**
- * The groups of one stream, whose members may be at several nodes. Every node gets all responses. The owner hears how many members
- * each has, and tells them between two responses which part is theirs from there on: so each response goes to one member.
+ * Divides a stream's responses among subscriber groups that span several nodes. Every node receives all responses. The
+ * owner node collects the member counts and assigns each node a share, in order with the responses, so that each
+ * response reaches exactly one group member.
  */
 export class GroupShares {
-  /** At the owner, by the key of the lane: how many members each other node has. */
+  /** Number of group members on each other node, by lane key. Used only on the owner node. */
   private readonly counts = new Map<string, Map<StreamMember, number>>();
-  /** The part of this node, also of groups that have no member here: who joins one gets nothing until the owner knows. */
+  /**
+   * This node's share of each group. Groups without local members are included, so that a new member receives nothing
+   * until the owner node has counted it.
+   */
   private readonly own = new Map<string, GroupShare>();
 
-  /** Towards the owner; undefined: that is this node. */
+  /** The upstream subscription at the owner node, or undefined if this node is the owner. */
   private upstream: Upstream | undefined = undefined;
 
   constructor(
@@ -27,7 +31,7 @@ export class GroupShares {
     this.upstream = stream.upstreams.find(({ provider }) => provider instanceof NodeProvider);
   }
 
-  /** The stream is asked for anew, here or at another node. What was said before holds no more. */
+  /** Discards all shares and reports the member counts again after the stream's owner has changed. */
   begin(upstream: Upstream | undefined): void {
     this.upstream = upstream;
     this.own.clear();
@@ -36,7 +40,7 @@ export class GroupShares {
     for (const key of this.counts.keys()) this.divide(key);
   }
 
-  /** A member has come or gone here. */
+  /** Updates the shares after a local group member has joined or left. */
   membersChanged(lane: SpecialLane): void {
     const { upstream } = this;
     lane.share = this.own.get(lane.key);
@@ -44,7 +48,7 @@ export class GroupShares {
     else (upstream.provider.relay as NodeRelay).tellMembers(upstream, lane.key, presentIn(lane));
   }
 
-  /** The owner says which part is that of this node. */
+  /** Applies the share of a group that the owner node has assigned to this node. */
   take(key: string, share: GroupShare): void {
     if (share.all === share.members) this.own.delete(key);
     else this.own.set(key, share);
@@ -52,9 +56,9 @@ export class GroupShares {
     if (lane !== undefined) lane.share = this.own.get(key);
   }
 
-  // ---- at the owner ----
+  // ---- On the owner node ----
 
-  /** Another node says how many members it has. */
+  /** Records the number of group members that another node has reported. */
   count(node: StreamMember, key: string, members: number): void {
     const counts = this.counts.get(key) ?? new Map<StreamMember, number>();
     this.counts.set(key, counts.set(node, members));

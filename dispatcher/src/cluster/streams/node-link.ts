@@ -7,7 +7,7 @@ import type { Lease, NodeRoute } from '../ports.js';
 import { NodeProvider } from './node-provider.js';
 import { NodeRelay } from './node-relay.js';
 
-/** What the links to all other nodes have in common. */
+/** Dependencies shared by the links to all other nodes. */
 export interface NodeLinking {
   readonly core: Core;
   readonly messages: ProviderMessages;
@@ -19,13 +19,13 @@ export interface NodeLinking {
   onUp(): void;
 }
 
-/** Another node, as a provider of what it owns. */
+/** The connection to another node, which acts as the provider of the streams that it owns. */
 export class NodeLink {
   readonly provider: NodeProvider;
   readonly relay: NodeRelay;
   private readonly context: SessionContext;
   private connection: Connection;
-  /** Tries the direct address while the link goes by way of NATS. */
+  /** Test connection to the node's direct address, used while the link is routed through NATS. */
   private trial: Connection | undefined = undefined;
 
   constructor(
@@ -35,7 +35,7 @@ export class NodeLink {
     const { core, messages, ways, self } = linking;
     const { identity, limits } = core.context;
     const name = `node ${lease.node}`;
-    // a dispatcher that is silent is not busy
+    // Treat an unresponsive node as dead, not as busy.
     this.context = {
       ...core.context,
       identity: { ...identity, name: `node ${self}` },
@@ -48,7 +48,7 @@ export class NodeLink {
     this.connection = this.connect();
   }
 
-  /** Undefined without a session. */
+  /** The address and token of the current session, or undefined while disconnected. */
   get way(): NodeRoute | undefined {
     return this.provider.up ? { address: this.connection.address, token: this.lease.key } : undefined;
   }
@@ -67,7 +67,9 @@ export class NodeLink {
     });
   }
 
-  /** Called now and then. A member is dialled again whatever it has said, and at its best address as soon as that works. */
+  /**
+   * Runs periodically. Reconnects a closed link, and switches to the preferred address once that address is reachable.
+   */
   tick(): void {
     const { lease, context, linking, way } = this;
     const [best = ''] = lease.addresses;

@@ -5,21 +5,23 @@ import type { Upstream } from '../../providers/upstream.js';
 import type { Stream } from '../../streams/stream.js';
 import { type ClusteredStream, clustered, isOtherTerm } from './clustered-stream.js';
 
-/** Another node of the cluster, as the provider of what it owns. All nodes have one history of each stream. */
+/** Relays streams from the node that owns them. Epochs and sequence numbers are passed through unchanged. */
 export class NodeRelay extends Relay {
-  /** Bytes of responses that subscribers with overflow `block` have not taken. */
+  /** Bytes of responses that are waiting for subscribers with the overflow policy `block`. */
   held = 0;
 
   protected override newRequest(upstream: Upstream): RelayRequest {
     return new NodeRequest(upstream, upstream.stream as Stream, this);
   }
 
-  /** Each subscriber's own policy is applied here. The owner must neither conflate for all of them nor end the link. */
+  /**
+   * Subscribers' overflow policies apply on this node. The owner node must not conflate or disconnect the shared link.
+   */
   protected override overflowOf(allowed: readonly string[]): string {
     return allowed.includes('block') ? 'block' : 'dropOldest';
   }
 
-  /** A new owner accepts a request before it has a provider, which must not make a stale stream live. */
+  /** A new owner node accepts a request before it has a provider, so its ACCEPTED must not make a stale stream live. */
   protected override staysStale({ stale, stream }: NodeRequest): boolean {
     return stale && stream.status === 'stale';
   }
@@ -31,7 +33,7 @@ export class NodeRelay extends Relay {
     this.tellFurthest(upstream);
   }
 
-  /** A subscriber takes no sequence below one that it has had, so the owner has to know of it. */
+  /** Reports the highest sequence number seen by local subscribers to the owner, because they discard lower numbers. */
   tellFurthest(upstream: Upstream): void {
     const stream = upstream.stream as Stream;
     const sequence = stream.service.placement?.history.furthest(stream) ?? 0;
@@ -43,7 +45,7 @@ export class NodeRelay extends Relay {
     this.send(upstream, Type.SHARE, payload.share.encode({ request: upstream.generation, lane, members }));
   }
 
-  /** Sends something about a request, while it stands. */
+  /** Sends a control message about an upstream subscription, unless the subscription has ended. */
   send({ generation, stream }: Upstream, type: number, bytes: Uint8Array): void {
     if (this.requests.has(generation)) this.peer?.session.send({ type, code: stream.code }, bytes);
   }
@@ -54,7 +56,10 @@ export class NodeRelay extends Relay {
     else (this.requests.get(share.request) as NodeRequest | undefined)?.state.shares.take(share.lane, share);
   }
 
-  /** The link is for all services, so its credit comes back at once. A subscriber that blocks stops its own request, by FLOW. */
+  /**
+   * Returns credit immediately, because all services share the link. A blocking subscriber pauses only its own stream,
+   * with FLOW.
+   */
   protected override pass(
     session: Session,
     request: NodeRequest,
@@ -70,7 +75,7 @@ export class NodeRelay extends Relay {
   }
 }
 
-/** One request at the owner. Sequences are the owner's, so the stream itself says where it is. */
+/** A subscription at the owner node. The position is the stream's own sequence number, which the owner assigns. */
 class NodeRequest extends RelayRequest {
   readonly state: ClusteredStream;
   private held = 0;
@@ -112,7 +117,7 @@ class NodeRequest extends RelayRequest {
   override begin({ snapshot, status }: payload.KeyedAccepted, joined: number): boolean {
     this.reading = snapshot;
     this.stale = status === 'stale';
-    // who waits here is answered at once
+    // Pending subscribers are accepted next, so the stream must be at the owner's position first.
     if (!snapshot && this.stream.status === 'pending') this.state.skipTo(joined);
     return false;
   }
@@ -125,9 +130,9 @@ class NodeRequest extends RelayRequest {
     const { stream } = this;
     if (last <= stream.sequence) return;
     if (count > 0 && !isOtherTerm(stream.sequence, last)) stream.upstreamMissed(count, last);
-    // what came between two owners nobody knows: subscribers hear of the new one
+    // The number of responses lost between two owners is unknown. Subscribers are notified of the owner change instead.
     else if (!this.reading) this.state.skipTo(last);
-    // some of what is kept may be older, and comes now
+    // Do not advance the stream, because the snapshot that follows may contain older responses.
     else if (stream.history !== undefined) stream.history.dropped = last;
   }
 

@@ -2,9 +2,9 @@ import { type Session, Timer, type TimerOwner, Type } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 import type { Provider } from '../../providers/provider.js';
 
-/** A provider without the feature `sync` cannot say that it has read CANCEL. It has so much time for that, ms. */
+/** Time to wait for a provider that cannot confirm CANCEL because it lacks the `sync` feature, in ms. */
 const BLIND_WAIT = 50;
-/** It is looked so often who has answered, ms. */
+/** Interval for polling the providers' confirmations, in ms. */
 const LOOK = 5;
 
 interface Awaited {
@@ -15,21 +15,21 @@ interface Awaited {
 }
 
 /**
- * Waits until providers have read the CANCELs that they were sent (PROTOCOL.md M-133). They read those of one node and the
- * REQUESTs of the next one from two connections, in any order.
+ * Waits until providers have processed this node's CANCEL messages (PROTOCOL.md M-133). Otherwise the next owner's
+ * REQUEST, which uses another connection, could overtake the CANCEL.
  */
 export class PendingCancels implements TimerOwner {
   private awaited: Awaited[] = [];
   private onRead: () => void = () => {};
   private readonly timer = new Timer(this);
 
-  /** @param limit one provider holds up the others for so long at most, ms */
+  /** @param limit Maximum time to wait for a provider's confirmation, in ms. */
   constructor(
     private readonly core: Core,
     private readonly limit: number,
   ) {}
 
-  /** Takes the place of a wait that is not over. */
+  /** Calls `onRead` once the providers have confirmed or timed out. Replaces any wait in progress. */
   wait(providers: Iterable<Provider>, onRead: () => void): void {
     this.onRead = onRead;
     this.awaited = [];

@@ -21,13 +21,13 @@ import { NodeProvider } from './node-provider.js';
 import { followOwner, missOwner } from './owner-change.js';
 import { PendingCancels } from './pending-cancels.js';
 
-/** A change of the owner is told to subscribers if nobody has answered so long after it, ms. */
+/** After an owner change, a stream becomes stale unless the new owner accepts it within this time, in ms. */
 const QUIET = 1000;
-/** It is looked so often which providers are up, ms. */
+/** Interval for checking provider availability and node links, in ms. */
 const LOOK = 1000;
 const NOBODY: readonly Provider[] = [];
 
-/** The other nodes of the cluster: each stream is asked for where its owner is. */
+/** Routes each stream's upstream subscription to its owner node, and maintains the links to the other nodes. */
 export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flushable {
   readonly membership: Membership;
   readonly history: ClusterHistory;
@@ -36,12 +36,12 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   private readonly messages: ProviderMessages;
   private readonly sessions: ProviderSessions;
   private readonly links = new Map<string, NodeLink>();
-  /** Live streams that nobody has answered since their owner changed, and since when: the longest first. */
+  /** Live streams that their new owner has not accepted yet, with the time of the owner change, oldest first. */
   private readonly unanswered = new Map<Stream, number>();
-  /** Runs while there are such streams. */
+  /** Fires when the oldest stream in `unanswered` is due to become stale. */
   private readonly quiet = new Timer(this);
   private readonly cancels: PendingCancels;
-  /** Looks at providers, which come and go. */
+  /** Periodically refreshes the served codes and the node links. */
   private readonly look = new Timer(this);
   private readonly served: ServedCodes;
   private table = '';
@@ -84,7 +84,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     this.core.context.timers.start(this.look, LOOK);
   }
 
-  /** Hands over what this node owns, while it still answers. */
+  /** Hands this node's streams over to other nodes. The node keeps serving during the handover. */
   leave(): Promise<void> {
     return this.membership.leave();
   }
@@ -98,9 +98,9 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     await this.membership.close();
   }
 
-  // ---- what this node says of itself ----
+  // ---- Lease contents ----
 
-  /** The forwarding table is another one. @param homes says where queues are */
+  /** Publishes the fingerprint of a new forwarding table. `homes` describes the assignment of queues to nodes. */
   tableChanged(homes: string): void {
     const services = [...this.registry.allServices()].map(({ definition }) => definition);
     this.table = hashOf(JSON.stringify([services, homes])).toString(16);
@@ -108,18 +108,18 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     this.membership.describeAgain();
   }
 
-  /** Providers may have come or gone. */
+  /** Rewrites the lease if the set of served service codes has changed. */
   flush(): void {
     if (this.lookAtProviders()) this.membership.describeAgain();
   }
 
-  /** Looks for which codes there are providers. Returns whether that has changed. */
+  /** Recomputes the service codes that have providers on this node. Returns true if they changed. */
   private lookAtProviders(): boolean {
     const statics = [...this.registry.allServices()].filter(({ definition }) => definition.providers !== 'dynamic');
     return this.served.update(statics, this.registry.offers.all(), [...this.membership.nodes.others()]);
   }
 
-  // ---- where a stream is asked for ----
+  // ---- Stream placement ----
 
   get self(): string {
     return this.cluster.node;
@@ -149,7 +149,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
       this.history.take(stream);
       return undefined;
     }
-    // its turn to follow is still to come: until then other nodes would get from here what they have had from the owner
+    // The stream has not been moved to its new owner yet. Subscribing now would send duplicates to other nodes.
     if (clustered(stream).nodes.length > 0) return NOBODY;
     this.history.giveUp(stream);
     const provider = owner === undefined ? undefined : this.links.get(owner)?.provider;
@@ -170,11 +170,11 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     const { massEvents } = this.core;
     massEvents.each(this.registry.allStreams(), (stream) => this.follow(stream));
     massEvents.after(() => this.cancels.wait(this.sessions.providers, () => this.membership.letGo(change)));
-    // nobody waits for a node without a lease, however many streams it has
+    // Other nodes do not wait for a node without a lease, so release all streams synchronously.
     if (!this.membership.mayOwn) massEvents.runUntil(() => false);
   }
 
-  /** From now on nobody answers for the stream. */
+  /** Starts the timeout after which a stream without an accepted upstream subscription becomes stale. */
   private watch(stream: Stream): void {
     this.unanswered.delete(stream);
     this.unanswered.set(stream, this.core.now());
@@ -206,7 +206,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     this.missOwners();
   }
 
-  /** What waited for another node may be asked for. */
+  /** Retries the streams that were waiting for their previous owner to release them. */
   private released(): void {
     for (const { relay, provider } of this.links.values()) {
       if (!relay.hasRefused) continue;
@@ -222,14 +222,14 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     }
   }
 
-  // ---- node links ----
+  // ---- Node links ----
 
-  /** How a further session reaches another node; undefined while this one has none with it. */
+  /** Returns the route for additional sessions with a node, or undefined while the node's link is down. */
   routeTo(node: string): NodeRoute | undefined {
     return this.links.get(node)?.way;
   }
 
-  /** Dials who has come, and leaves who has gone. */
+  /** Opens links to new nodes and closes the links to departed nodes. */
   private dial(): void {
     const { nodes } = this.membership;
     for (const [node, link] of this.links) {
@@ -256,7 +256,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     });
   }
 
-  /** What runs through other nodes is no way of its own: a node asks providers alone for others. */
+  /** Loop detection is not needed between nodes, because a node serves other nodes only from providers. */
   received(): void {}
 
   refusalOf(): undefined {
@@ -272,9 +272,9 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     }
   }
 
-  // ---- for operators ----
+  // ---- Admin views ----
 
-  /** The nodes that this one knows, itself first. */
+  /** Returns the state of all known nodes, starting with the local node. */
   nodes(): NodeState[] {
     const { node: self } = this.cluster;
     const known = [...this.membership.nodes.all()].sort((a, b) => (a.lease.node < b.lease.node ? -1 : 1));

@@ -1,12 +1,12 @@
 import type { Session } from '@trunkline/proto';
 
-/** Who is told that bytes are done with. */
+/** The session to which credit is returned. */
 export type CreditTaker = Pick<Session, 'consume'>;
 
 /**
- * Withholds the credit for a run of responses until every subscriber with overflow `block` has taken it, or a queue has
- * stored it. So the provider slows to their pace, and the dispatcher keeps no more than the provider's window. Only data
- * spends credit: requests, cancels and probes always pass, and nothing can wait for itself.
+ * Applies backpressure to a provider by withholding the credit for a run of responses. The credit is returned once the
+ * run has been sent to all subscribers with overflow `block` and stored by any recording queue. Control messages need
+ * no credit, so this cannot deadlock.
  */
 export class CreditHold {
   private references = 0;
@@ -22,7 +22,9 @@ export class CreditHold {
     if (--this.references === 0) this.session.consume(this.bytes);
   }
 
-  /** The run was handed to all subscribers. Returns its credit now, or when the last reference is released. */
+  /**
+   * Called after the run was handed to all subscribers. Returns the credit now, or when the last reference is released.
+   */
   settle(bytes: number): void {
     if (this.references === 0) this.session.consume(bytes);
     else this.bytes = bytes;

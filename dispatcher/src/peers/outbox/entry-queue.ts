@@ -3,76 +3,76 @@ import type { Core } from '../../core/core.js';
 import type { Slabs } from '../../core/slabs.js';
 import { compactEntries, type OutboxEntry } from './outbox-entry.js';
 
-/** Discarded entries are removed from the queue when there are at least so many. */
+/** Minimum number of discarded entries that triggers a sweep of the queue. */
 const SWEEP_FROM = 256;
 
 /**
- * What waits in an outbox, in order. The queue stays in proportion to what waits, however much is dropped, and an entry that outlives
- * its step keeps no large buffer in memory.
+ * The FIFO storage of an outbox. Sweeps discarded entries, and copies waiting entries out of large buffers, so that
+ * memory use stays proportional to the backlog.
  */
 export abstract class EntryQueue implements Flushable {
   private entries: OutboxEntry[] = [];
   private head = 0;
-  /** Index of the next entry to send. Those before it are discarded, or wait behind a snapshot of their subscriber. */
+  /** Index of the next entry to send. Earlier entries are discarded or are waiting for their subscriber's snapshot. */
   private next = 0;
-  /** Number of discarded entries from `head` on. */
+  /** Number of discarded entries at or after `head`. */
   private discardedCount = 0;
-  /** Index of the first entry that may be droppable. Entries before it are not. */
+  /** Index at which the search for a droppable entry starts. */
   private firstDroppable = 0;
-  /** Index of the first entry since the last flush: it may keep a large buffer in memory. -1 if there is none. */
+  /** Index of the first entry that may still reference a large buffer, or -1 if there is none. */
   private firstRecent = -1;
   /**
-   * Set while the subscriber is stalled. Slabs are given up with the first response that is sent, as the transport may
-   * still have to read it from there.
+   * Buffer pool, used only while the subscriber is stalled. The pool is abandoned as soon as a response is sent,
+   * because the transport may still be reading from a slab.
    */
   protected slabs: Slabs | undefined = undefined;
 
   constructor(protected readonly core: Core) {}
 
-  /** Length of the queue, discarded entries included. */
+  /** Number of entries in the queue, including discarded entries. */
   get length(): number {
     return this.entries.length - this.head;
   }
 
-  /** Whether anything waits, for credit or behind a snapshot, or a snapshot itself. */
+  /** Whether the queue holds any entry that has not been discarded, including snapshots. */
   get waiting(): boolean {
     return this.length > this.discardedCount;
   }
 
-  /** Whether responses wait for credit, and all others have to wait, too. */
+  /** Whether entries are waiting for credit, in which case new messages must be queued too. */
   get congested(): boolean {
     return this.next < this.entries.length;
   }
 
-  /** @param isServed it waits for a snapshot of its subscriber, and holds up nobody else */
+  /** @param isServed True if the entry waits for its subscriber's snapshot and so does not block other subscribers. */
   protected append(entry: OutboxEntry, isServed: boolean): void {
     if (this.discardedCount >= SWEEP_FROM && this.discardedCount * 2 > this.length) this.sweep();
     if (isServed && !this.congested) this.next++;
     this.entries.push(entry);
   }
 
-  /** The next entry to send. Ask `congested` before. */
+  /** Returns the next entry to send. Requires `congested` to be true. */
   protected peek(): OutboxEntry {
     return this.entries[this.next]!;
   }
 
-  /** The next entry was sent, or something else sends it. */
+  /** Advances past the next entry, which was sent or is left to the snapshot queue. */
   protected pass(): void {
     this.next++;
   }
 
-  /** All that waits is served behind snapshots. */
+  /** Advances past all entries, leaving them to the snapshot queue. */
   protected passAll(): void {
     this.next = this.entries.length;
   }
 
-  /** Frees an entry's memory. Its place is freed when the queue comes to it, or with the next sweep. */
+  /** Releases an entry's buffer. The array slot is reclaimed later by `compact` or `sweep`. */
   protected remove(entry: OutboxEntry): void {
     entry.discard();
     this.discardedCount++;
   }
 
-  /** Index of the oldest response that may be dropped, or -1. None is found twice. */
+  /** Returns the index of the oldest droppable entry, or -1. Each entry is returned only once. */
   protected findDroppable(): number {
     const { entries } = this;
     for (let index = Math.max(this.firstDroppable, this.head); index < entries.length; index++) {
@@ -89,23 +89,23 @@ export abstract class EntryQueue implements Flushable {
     return this.entries[index]!;
   }
 
-  /** Puts an entry in the place of another one, which is about to be removed. */
+  /** Puts `entry` in the slot of an entry that the caller is about to remove. */
   protected replace(index: number, entry: OutboxEntry): void {
     this.entries[index] = entry;
     this.discardedCount--;
   }
 
-  /** The newest entry may keep a large buffer in memory. */
+  /** Schedules the newest entry to be copied out of its buffer if that buffer is mostly unused. */
   protected reviewNewest(): void {
     this.reviewFrom(this.entries.length - 1);
   }
 
-  /** Other entries may share buffers with discarded ones, and keep them in memory. */
+  /** Schedules a memory check of all entries, which may share buffers with entries that were discarded. */
   protected reviewAll(): void {
     this.reviewFrom(this.head);
   }
 
-  /** Reviews the memory of the entries from an index on, at the end of the step. */
+  /** Schedules a memory check of the entries from index `from`, at the end of the event-loop iteration. */
   private reviewFrom(from: number): void {
     if (this.firstRecent < 0) this.core.context.flusher.add(this);
     this.firstRecent = this.firstRecent < 0 ? from : Math.min(this.firstRecent, from);
@@ -120,7 +120,7 @@ export abstract class EntryQueue implements Flushable {
     compactEntries(this.entries, Math.max(this.firstRecent, this.head), this.core, this.slabs);
   }
 
-  /** Removes discarded entries, which would make the queue of a stalled subscriber grow without bound. */
+  /** Removes discarded entries, which would otherwise accumulate without limit for a stalled subscriber. */
   private sweep(): void {
     if (this.firstRecent >= 0) this.copyRecent();
     const entries: OutboxEntry[] = [];
@@ -138,7 +138,7 @@ export abstract class EntryQueue implements Flushable {
     this.firstDroppable = 0;
   }
 
-  /** Frees the places of discarded entries before the next one. */
+  /** Reclaims the slots of discarded entries at the front of the queue. */
   protected compact(): void {
     while (this.head < this.next && this.entries[this.head]!.discarded) {
       this.head++;
@@ -152,7 +152,7 @@ export abstract class EntryQueue implements Flushable {
     this.head = 0;
   }
 
-  /** Frees everything that waits. */
+  /** Discards all entries. */
   protected empty(): void {
     for (let index = this.head; index < this.entries.length; index++) {
       const entry = this.entries[index]!;

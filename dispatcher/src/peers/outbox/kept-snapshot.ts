@@ -1,25 +1,28 @@
-/** What is kept for a subscriber that joined. An outbox reads it, from the oldest response on, as its session has credit. */
+/** The retained responses for a new subscriber. The outbox reads them oldest first, as the session's credit allows. */
 export interface KeptSnapshot {
-  /** Line id of its messages. */
+  /** Line ID to write into the snapshot's messages. */
   readonly line: number;
-  /** Set when every response was read. */
+  /** True once all responses have been read. */
   readonly isOver: boolean;
-  /** The next response, until `advance`. Without one it is over, or very many were left out: ask again when there is time. */
+  /**
+   * Returns the next response without consuming it. Undefined if the snapshot is finished, or if many responses were
+   * filtered out and the caller should retry in a later time slice.
+   */
   look(): Uint8Array | undefined;
-  /** Goes on behind the response, of so many bytes, that `look` has found. */
+  /** Consumes the current response, whose size is `bytes`. */
   advance(bytes: number): void;
-  /** Notes that the response, which `look` has found, is longer than the subscriber takes. */
+  /** Records that the current response is skipped because it exceeds the subscriber's maximum message size. */
   miss(message: Uint8Array): void;
-  /** A GAP for what was noted as missed, to be sent before what follows. */
+  /** Returns a GAP for the skipped responses, if any. The GAP must be sent before the next response. */
   takeGap(): Uint8Array | undefined;
-  /** What the subscriber is told when it has everything: control messages and SNAPSHOT_END, one by one. */
+  /** Returns the messages that conclude the snapshot: SNAPSHOT_END and any control messages. */
   end(): readonly Uint8Array[];
-  /** The reading goes on later: until `close` nothing may vanish that the subscriber has to get. Once is enough. */
+  /** Protects the unread responses from eviction until `close`. Repeated calls have no effect. */
   hold(): void;
   close(): void;
 }
 
-/** Stands where a snapshot was that another entry has taken over. */
+/** Placeholder for a snapshot that was moved to another outbox entry. */
 export const NOTHING_KEPT: KeptSnapshot = {
   line: 0,
   isOver: true,

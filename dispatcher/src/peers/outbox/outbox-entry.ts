@@ -4,17 +4,17 @@ import type { CreditHold } from './credit-hold.js';
 import type { Missed, Recipient } from './recipient.js';
 
 export const NOTHING = new Uint8Array(0);
-/** Memory that even a small received batch may occupy, bytes: ZeroMQ's library receives into blocks of 8 KiB. */
+/** Memory that even a small received batch may pin, in bytes. The ZeroMQ library receives into 8 KiB blocks. */
 const RECEIVE_BLOCK = 16 * 1024;
 
-/** A run of responses that waits for credit in an outbox, or a control message that waits behind them (`count` 0). */
+/** An outbox entry: a run of responses waiting for credit, or a control message (`count` 0) queued after such a run. */
 export class OutboxEntry {
-  /** Whether the entry was sent, dropped, or replaced by a newer one of its key. */
+  /** Whether the entry was sent, dropped, or replaced by a newer entry with the same key. */
   discarded = false;
-  /** The neighbours among the entries of the same member. */
+  /** Links in the list of entries for the same subscriber. */
   older: OutboxEntry | undefined = undefined;
   newer: OutboxEntry | undefined = undefined;
-  /** The slab that contains its bytes. */
+  /** The slab that holds the entry's bytes, if any. */
   private slab: Slab | undefined = undefined;
 
   constructor(
@@ -23,9 +23,9 @@ export class OutboxEntry {
     public start: number,
     public end: number,
     readonly count: number,
-    /** Withholds the provider's credit until the entry is sent (overflow `block`). */
+    /** Withholds the provider's credit until the entry is sent. Used for the overflow policy `block`. */
     readonly hold: CreditHold | undefined,
-    /** Set if only the newest response of its key waits (overflow `latest`). */
+    /** The message key used for conflation. Set only for the overflow policy `latest`. */
     readonly key: string | undefined,
   ) {
     this.older = member.newestEntry;
@@ -41,7 +41,7 @@ export class OutboxEntry {
     return this.slab !== undefined;
   }
 
-  /** The entry's bytes were copied to `buffer`, at an offset that is higher by `by`. */
+  /** Points the entry at a copy of its bytes in `buffer`, shifted by `by` bytes. */
   moveTo(buffer: Uint8Array, by: number, slab: Slab | undefined): void {
     this.buffer = buffer;
     this.start += by;
@@ -51,7 +51,7 @@ export class OutboxEntry {
     this.slab = slab;
   }
 
-  /** Frees the entry's memory and unlinks it from its member. */
+  /** Releases the entry's buffer and unlinks the entry from its subscriber's list. */
   discard(): void {
     const { older, newer, member } = this;
     this.discarded = true;
@@ -65,7 +65,7 @@ export class OutboxEntry {
     this.newer = undefined;
   }
 
-  /** The newest entry takes a place before another one of the same member. */
+  /** Moves this entry, which must be the subscriber's newest, in front of another entry of the same subscriber. */
   protected moveBefore(entry: OutboxEntry): void {
     const { older } = entry;
     this.older!.newer = undefined;
@@ -76,15 +76,15 @@ export class OutboxEntry {
     entry.older = this;
   }
 
-  /** Whether it accepts a request. */
+  /** Whether the entry is an ACCEPTED message. */
   get isAnswer(): boolean {
     return this.count === 0 && this.buffer[this.start + OFFSET.type] === Type.ACCEPTED;
   }
 }
 
 /**
- * Stands where responses were dropped. The subscriber is notified of them in their place: what waits before it was not lost, and who is
- * accepted behind it is not concerned.
+ * Marks the position of dropped responses in the outbox. The GAP is sent in order, so it does not affect earlier
+ * responses or requests that are accepted later.
  */
 export class GapEntry extends OutboxEntry {
   constructor(
@@ -94,14 +94,14 @@ export class GapEntry extends OutboxEntry {
     super(member, NOTHING, 0, 0, 0, undefined, undefined);
   }
 
-  /** The gap of a response that waits and is about to be dropped. */
+  /** Creates a gap entry in front of an entry that is about to be dropped. */
   static before(entry: OutboxEntry): GapEntry {
     const gap = new GapEntry(entry.member);
     gap.moveBefore(entry);
     return gap;
   }
 
-  /** Adds a run of `count` responses. */
+  /** Adds a run of `count` dropped responses to the gap. */
   add(buffer: Uint8Array, start: number, end: number, count: number): void {
     const { missed } = this;
     const first = readU53(buffer, start + OFFSET.sequence);
@@ -119,10 +119,9 @@ function lastSequence(buffer: Uint8Array, start: number, end: number): number {
 }
 
 /**
- * Copies entries out of buffers that are more than twice as large as what waits in them. Entries refer to received
- * batches or to copies for many lanes, and would keep all of such a buffer in memory. Neighbours that share a buffer share
- * a new one afterwards.
- * @param slabs given while the subscriber is stalled: entries that will be dropped are copied there
+ * Copies entries out of buffers that they fill less than half, so that a small entry does not pin a whole received
+ * batch. Adjacent entries that share a buffer also share the copy.
+ * @param slabs Buffer pool for droppable entries, passed while the subscriber is stalled.
  */
 export function compactEntries(entries: readonly OutboxEntry[], from: number, memory: Allocator, slabs?: Slabs): void {
   for (let first = from; first < entries.length; ) {
@@ -130,7 +129,7 @@ export function compactEntries(entries: readonly OutboxEntry[], from: number, me
     const { overflow } = member;
     let next = first + 1;
     let bytes = entries[first]!.bytes;
-    // with overflow `latest` a single entry may wait for a long time, so each gets a buffer of its own
+    // With overflow `latest`, a single entry can outlive its neighbours by far, so each entry gets a separate buffer.
     if (overflow !== 'latest') {
       for (; next < entries.length; next++) {
         const entry = entries[next]!;
@@ -149,7 +148,7 @@ export function compactEntries(entries: readonly OutboxEntry[], from: number, me
   }
 }
 
-/** Copies the bytes of entries from one buffer to another. Neighbours are copied together. */
+/** Copies a range of entries into `target`. Contiguous entries are copied in one operation. */
 function copyOut(entries: readonly OutboxEntry[], first: number, next: number, target: Uint8Array, slab?: Slab): void {
   const { buffer } = entries[first]!;
   let at = slab?.used ?? 0;

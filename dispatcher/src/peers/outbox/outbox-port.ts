@@ -1,6 +1,6 @@
 import type { Header, payload, Session } from '@trunkline/proto';
 
-/** Where an outbox sends to: its session, or what one slow subscriber may have of the session's credit. */
+/** The destination of an outbox: a session, or a session throttled for one slow subscriber. */
 export type OutboxPort = Pick<
   Session,
   | 'state'
@@ -15,17 +15,17 @@ export type OutboxPort = Pick<
 >;
 
 /**
- * The part of a session's credit that a slow subscriber may have: its client says how many bytes more it takes (FLOW), so
- * that what waits for its handlers leaves the rest of the window to all others.
+ * Limits a slow subscriber to the number of bytes that its client allows with FLOW. The rest of the session's credit
+ * stays available to the client's other subscriptions.
  */
 export class SlowPort implements OutboxPort {
-  /** Bytes that may still be sent; may end below zero by one run. */
+  /** Bytes that may still be sent. The last run sent can make the value negative. */
   room = 0;
-  /** What its handlers were not done with when the client last said so, bytes. */
+  /** Bytes that the client's handlers were still processing at the last FLOW. */
   held = 0;
-  /** Bytes of all data messages that it was sent. */
+  /** Total bytes of data messages sent through this port. */
   dataOut = 0;
-  /** What `dataOut` may reach for each of its requests that are slow. */
+  /** Upper limit on `dataOut` for each throttled request, by request ID. */
   private readonly limits = new Map<number, number>();
 
   constructor(private readonly session: Session) {}
@@ -57,13 +57,13 @@ export class SlowPort implements OutboxPort {
     this.session.sendData(buffer, start, end, count);
   }
 
-  /** The client takes so many bytes more for a request. */
+  /** Allows the given number of additional bytes for a request. */
   limit(request: number, room: number): void {
     this.limits.set(request, this.dataOut + room);
     this.review();
   }
 
-  /** The request has no bound any more, or has left. */
+  /** Removes the limit of a request that has caught up or was cancelled. */
   open(request: number): void {
     this.limits.delete(request);
     this.review();

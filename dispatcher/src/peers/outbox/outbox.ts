@@ -9,60 +9,60 @@ import type { OutboxPort } from './outbox-port.js';
 import type { Missed, Recipient } from './recipient.js';
 import { isNews, SnapshotEntry, type SnapshotOutbox, SnapshotQueue } from './snapshot-queue.js';
 
-/** A subscriber counts as stalled when so many times the outbox's bound was dropped since it last took a response. */
+/** A subscriber counts as stalled once this multiple of the outbox limit has been dropped since the last send. */
 const STALLED = 16;
-/** Responses for a stalled subscriber wait in slabs of this part of the outbox's bound. */
+/** The slab size for a stalled subscriber is the outbox limit divided by this number. */
 const SLABS = 4;
 
-/** How many bytes may wait in an outbox. */
+/** Supplies the size limit of an outbox, in bytes. */
 export interface OutboxBound {
   readonly outboxBytes: number;
 }
 
 /**
- * Messages that wait for a session's credit, in order, within a bound of bytes. Over the bound each subscriber's `overflow`
- * decides what happens. While there is credit everything goes straight to the session, and nothing is queued, but for what
- * comes while its subscriber still reads what was kept.
+ * Buffers a session's outgoing messages, in order, while the session has no credit. When the size limit is reached,
+ * each subscriber's overflow policy applies. With credit available, messages bypass the buffer unless their subscriber
+ * is still reading a snapshot.
  */
 export class Outbox extends EntryQueue implements SnapshotOutbox {
-  /** Bytes of everything that waits. */
+  /** Total size of the buffered messages, in bytes. */
   bytes = 0;
-  /** Since when something waits, by the clock. It says nothing while nothing does. */
+  /** Time at which the outbox became non-empty, in ms. Meaningless while the outbox is empty. */
   waitingSince = 0;
-  /** The part of `bytes` that is not responses. */
+  /** Size of the buffered control messages, in bytes. Included in `bytes`. */
   controlBytes = 0;
-  /** The part of `bytes` that has overflow `block` and withholds no provider's credit. */
+  /** Buffered bytes with overflow `block` for which no provider credit is withheld. */
   private unheldBytes = 0;
-  /** The part of `bytes` that withholds credit from providers. */
+  /** Buffered bytes for which provider credit is withheld. */
   heldBytes = 0;
-  /** Set when the session ended, or fell behind and ends with this step: the outbox takes nothing any more. */
+  /** True once the session has closed or is about to be disconnected. The outbox then discards new messages. */
   ending = false;
-  /** Bytes of responses for a session that was told BYE already, as the dispatcher stops. */
+  /** Bytes of responses dropped during shutdown because the session had already been sent BYE. */
   lateBytes = 0;
   private readonly snapshots: SnapshotQueue;
-  /** Snapshots and what waits for credit take turns in being first. */
+  /** Alternates on each drain, so that snapshots and buffered responses share the credit fairly. */
   private snapshotsFirst = false;
-  /** Bytes of entries whose subscriber left, since the memory of all entries was last reviewed. */
+  /** Bytes discarded for cancelled subscriptions since the last memory check of all entries. */
   private forgottenBytes = 0;
-  /** The waiting entries with overflow `latest`, by subscriber and key. */
+  /** Buffered entries with overflow `latest`, by subscriber and message key. */
   private readonly latest = new Map<Recipient, Map<string, OutboxEntry>>();
-  /** Bytes dropped since a response was last sent. */
+  /** Bytes dropped since the last response was sent. */
   private droppedBytes = 0;
 
   constructor(
     private readonly session: OutboxPort,
     core: Core,
-    /** Returns the credit hold of the run that is being delivered, and creates it if need be. */
+    /** Returns the credit hold for the run being delivered, creating it if necessary. */
     private readonly currentHold: () => CreditHold | undefined,
     private readonly bound: OutboxBound = core,
-    /** Called when a subscriber has all that waited for it behind a snapshot. */
+    /** Called when a subscriber has received its snapshot and all messages queued after the snapshot. */
     private readonly onCaughtUp: () => void = () => {},
   ) {
     super(core);
     this.snapshots = new SnapshotQueue(session, core, this);
   }
 
-  /** Number of keys of which the newest response waits (overflow `latest`). */
+  /** Number of keys with a buffered response under the overflow policy `latest`. */
   get latestKeys(): number {
     let count = 0;
     for (const keys of this.latest.values()) count += keys.size;
@@ -85,7 +85,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     this.queue(member, buffer, start, end, count);
   }
 
-  /** Delivers a long run message by message. A message that is larger than the peer takes becomes a gap. */
+  /** Delivers a large run message by message. A message above the peer's size limit is reported as a gap. */
   private deliverFitting(member: Recipient, buffer: Uint8Array, start: number, end: number): void {
     for (let at = start; at < end; ) {
       const next = at + readU32(buffer, at);
@@ -95,7 +95,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     }
   }
 
-  /** Sends a control message of a subscription. It keeps its place among the responses and is never dropped. */
+  /** Sends a subscription's control message in order with its responses. Control messages are never dropped. */
   sendControl(member: Recipient, message: Uint8Array): void {
     if (this.ending || this.session.state !== 'open') return;
     const before = member.newestEntry;
@@ -104,16 +104,16 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
       return;
     }
     if (before instanceof SnapshotEntry && !before.isRead && isNews(message)) {
-      // a client that reads 100,000 snapshots needs no room for the news of each
+      // Store the status on the snapshot entry, so that 100,000 pending snapshots do not need 100,000 more entries.
       before.news = message;
       return;
     }
     this.push(new OutboxEntry(member, message, 0, message.length, 0, undefined, undefined));
-    // a peer that takes nothing must not make the outbox grow by control messages
+    // Limit control messages too, or a peer that stops reading would make the outbox grow forever.
     if (this.controlBytes > this.core.outboxBytes) this.disconnect();
   }
 
-  /** Sends an answer to a request. It waits for nothing but what comes before it for the same subscriber. */
+  /** Sends the reply to a request. The reply waits only for earlier messages to the same subscriber. */
   sendAnswer(member: Recipient, header: Header, written: payload.Written): void {
     const { newestEntry } = member;
     if (newestEntry instanceof GapEntry && newestEntry.older === undefined) this.sendEntry(newestEntry);
@@ -125,7 +125,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     this.session.sendWritten(header, written);
   }
 
-  /** Sends what is kept for a subscriber as the session has credit. What comes for it meanwhile waits behind it. */
+  /** Sends a snapshot as credit allows. Live responses for the subscriber are queued until the snapshot is complete. */
   sendSnapshot(member: Recipient, snapshot: KeptSnapshot): void {
     if (this.ending || this.session.state !== 'open') {
       snapshot.close();
@@ -160,8 +160,8 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
   }
 
   /**
-   * Queues a run and withholds its provider's credit. A run that a return handler's timer sends has no provider to slow
-   * down, so the outbox's bound ends the session.
+   * Queues a run and withholds its provider's credit. Runs sent from a return handler's timer have no provider to slow
+   * down, so exceeding the outbox limit with such runs disconnects the session.
    */
   private pushBlocking(member: Recipient, buffer: Uint8Array, start: number, end: number, count: number): void {
     const hold = this.currentHold();
@@ -175,7 +175,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     this.core.disconnect(this.session);
   }
 
-  /** Queues a response in place of an older one of the same key. */
+  /** Queues a response, replacing any buffered response with the same key. */
   private queueLatest(member: Recipient, buffer: Uint8Array, at: number): void {
     const end = at + readU32(buffer, at);
     const key = messageKey(buffer, at);
@@ -206,7 +206,9 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     if (keys.size === 0) this.latest.delete(member);
   }
 
-  /** Drops the oldest droppable responses until `bytes` fit. Returns whether they do. */
+  /**
+   * Drops the oldest droppable responses until `bytes` more fit in the outbox. Returns false if that is not possible.
+   */
   private makeRoom(bytes: number): boolean {
     const bound = this.bound.outboxBytes;
     while (this.bytes + bytes > bound) {
@@ -218,7 +220,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     return this.bytes + bytes <= bound;
   }
 
-  /** Drops what waits, and leaves a gap in its place. */
+  /** Drops a buffered entry and records a gap at its position. */
   private drop(index: number): void {
     const entry = this.at(index);
     const { member, older, count } = entry;
@@ -230,7 +232,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     this.discard(entry);
   }
 
-  /** A subscriber does not get what comes now. It is notified behind everything that waits for it. */
+  /** Drops an incoming run, and queues a GAP after the subscriber's buffered messages. */
   private miss(member: Recipient, buffer: Uint8Array, start: number, end: number, count: number): void {
     member.miss(count);
     const { newestEntry } = member;
@@ -243,12 +245,14 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     } else this.push(gap);
   }
 
-  /** Sends a GAP, in its place, for what is counted as missed already. */
+  /** Queues a GAP for responses that have already been counted as missed. */
   sendGap(member: Recipient, missed: Missed): void {
     this.push(new GapEntry(member, missed));
   }
 
-  /** Queues a run by reference to its buffer. What still waits at the end of the step may be copied out of it then. */
+  /**
+   * Queues a run without copying it. A run that is still buffered after this event-loop iteration may be copied then.
+   */
   private enqueue(
     member: Recipient,
     buffer: Uint8Array,
@@ -269,7 +273,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     if (!this.waiting) this.waitingSince = this.core.roughNow();
     this.append(entry, this.snapshots.has(entry.member));
     this.account(entry, entry.bytes);
-    // what waits before an answer is part of the number that the answer says, so nothing behind it replaces that
+    // The count in ACCEPTED includes the responses queued before it, so later responses must not replace those.
     if (entry.isAnswer) this.latest.delete(entry.member);
   }
 
@@ -280,7 +284,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     else if (member.overflow === 'block') this.unheldBytes += bytes;
   }
 
-  /** Frees the bytes of an entry. Its place is freed when the queue comes to it, or with the next sweep. */
+  /** Removes an entry and releases its buffer and credit hold. The array slot is reclaimed later. */
   discard(entry: OutboxEntry): void {
     const { member, key } = entry;
     this.remove(entry);
@@ -289,7 +293,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     entry.hold?.release();
   }
 
-  /** Sends what waits, as far as the session's new credit allows. */
+  /** Sends buffered messages as far as the session's credit allows. */
   drain(): void {
     const { snapshots } = this;
     if (snapshots.size > 0 && this.congested) {
@@ -335,7 +339,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     this.onCaughtUp();
   }
 
-  /** Discards the entries of a subscriber that left. */
+  /** Discards the buffered entries of a cancelled subscription. */
   forget(member: Recipient): void {
     this.snapshots.forget(member);
     while (member.newestEntry !== undefined) {
@@ -347,7 +351,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     this.reviewAll();
   }
 
-  /** Hands what waits for a subscriber over to another outbox, in order. */
+  /** Moves a subscriber's buffered entries to another outbox, preserving their order. */
   handOver(member: Recipient, other: Outbox): void {
     const entries: OutboxEntry[] = [];
     for (let entry = member.newestEntry; entry !== undefined; entry = entry.older) entries.push(entry);
@@ -357,7 +361,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
         const { isRead, news } = entry;
         const snapshot = entry.take();
         this.discard(entry);
-        // it begins when the other outbox is drained; behind one that was read nothing has to wait
+        // An unfinished snapshot resumes when the other outbox is drained. A finished snapshot needs no entry.
         if (!isRead) other.push(new SnapshotEntry(member, snapshot, news));
         continue;
       }
@@ -368,7 +372,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
       }
       const { start, end, isInSlab, hold } = entry;
       const buffer = isInSlab ? entry.buffer.slice(start, end) : entry.buffer;
-      // retained for the other outbox, before `discard` releases it here
+      // Retain the hold for the other outbox before `discard` releases it here.
       hold?.retain();
       this.discard(entry);
       other.adopt(entry, buffer, isInSlab ? 0 : start);
@@ -376,7 +380,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     other.trim();
   }
 
-  /** Queues what an entry of another outbox was about; its bytes are at `start` of `buffer`. */
+  /** Queues an entry taken from another outbox. The entry's bytes begin at `start` in `buffer`. */
   private adopt({ member, bytes, count, hold, key }: OutboxEntry, buffer: Uint8Array, start: number): void {
     const entry = new OutboxEntry(member, buffer, start, start + bytes, count, hold, key);
     this.push(entry);
@@ -384,12 +388,12 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     if (key !== undefined) this.rememberKey(member, key, entry);
   }
 
-  /** The bound has become lower. */
+  /** Drops responses as needed after the size limit has been lowered. */
   trim(): void {
     if (this.bytes > this.bound.outboxBytes) this.makeRoom(0);
   }
 
-  /** The session is gone: discards everything, and takes nothing any more. */
+  /** Discards all buffered messages and ignores further messages. Called when the session has closed. */
   close(): void {
     this.ending = true;
     this.clear();

@@ -1,12 +1,12 @@
 import type { payload } from '@trunkline/proto';
 
-/** How much one reader of a session may get: no bound, unless its client has said that its handlers are behind (FLOW). */
+/** Flow control for one queue consumer. Unlimited until the client reports with FLOW that its handlers are slow. */
 export class ReaderFlow {
-  /** Bytes that it may still get. */
+  /** Bytes that may still be sent to the consumer. */
   private room = Number.POSITIVE_INFINITY;
-  /** What its handlers were not done with when the client last said so, bytes. */
+  /** Bytes that the client's handlers were still processing at the last FLOW. */
   held = 0;
-  /** Since when its handlers are behind, ms of the clock; undefined: they are not. */
+  /** Time at which throttling started, in ms. Undefined if the consumer is not throttled. */
   since: number | undefined = undefined;
 
   get hasRoom(): boolean {

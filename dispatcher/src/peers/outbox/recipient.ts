@@ -1,49 +1,51 @@
 import type { Overflow } from '../../table/service.js';
 import type { OutboxEntry } from './outbox-entry.js';
 
-/** Responses that a subscriber does not get. */
+/** A range of responses that were dropped for a subscriber. */
 export interface Missed {
   count: number;
-  /** Sequences. */
+  /** Sequence number of the first dropped response. */
   first: number;
   last: number;
 }
 
-/** The subscriber that a response in an outbox is for. */
+/** A subscriber as seen by the outbox. */
 export interface Recipient {
-  /** What the outbox does with responses for it while the session has no credit. */
+  /** The overflow policy, which applies to this subscriber's responses while the session has no credit. */
   readonly overflow: Overflow;
-  /** Whether it gets every response of its stream, so that the sequences of a run have no gaps. */
+  /**
+   * Whether the subscriber receives every response of its stream, so that sequence numbers in a run are consecutive.
+   */
   readonly consecutive: boolean;
-  /** Set when the session cancelled the subscription: nothing is sent for it any more. */
+  /** True once the client has cancelled the subscription. No further messages are sent. */
   left: boolean;
-  /** The newest of its entries in the outbox, which links to the older ones. */
+  /** The subscriber's newest outbox entry, which links to its older entries. */
   newestEntry: OutboxEntry | undefined;
-  /** Notes that a newer response of the same key replaced one that waited. */
+  /** Records that a buffered response was replaced by a newer response with the same key. */
   conflate(): void;
-  /** Counts responses that are not delivered, as soon as that is known. */
+  /** Counts dropped responses at the moment they are dropped. */
   miss(count: number): void;
-  /** Sends a GAP. `isAll`: nothing waits behind it. */
+  /** Sends a GAP. `isAll` is true if no further messages are buffered for the subscriber. */
   sendGap(missed: Missed, isAll: boolean): void;
 }
 
-/** A session's place among the subscribers of a stream, for one or several of its requests. */
+/** A session's subscription to a stream, shared by one or more of the session's requests. */
 export interface Subscriber extends Recipient {
   /** Service code of the stream. */
   readonly code: number;
-  /** Its params, one character a byte. */
+  /** The stream's params, with one character per byte. */
   readonly params: string;
-  /** Responses that are counted as missed, and of which no GAP has told. */
+  /** Number of dropped responses that have not been reported in a GAP yet. */
   readonly untold: number;
   requests(): Iterable<number>;
-  /** Requests that are not answered yet. */
+  /** Returns the IDs of the requests that have not been accepted yet. */
   pending(): Iterable<number>;
-  /** Returns whether the subscriber has another request. */
+  /** Removes a request. Returns true if the subscriber has other requests. */
   removeRequest(request: number): boolean;
-  /** Handles a REQUEST whose id is in use. Returns false if it is for another stream. */
+  /** Handles a REQUEST whose ID is already in use. Returns false if the REQUEST names a different stream. */
   repeat(request: number, code: number, params: string): boolean;
   /** Removes the subscriber from its stream. */
   leave(): void;
-  /** Its session was lost: counts what it misses until it is back. Returns false if nothing has to be counted. */
+  /** Keeps counting missed responses after the session was lost. Returns false if no counting is needed. */
   keepCounting(): boolean;
 }

@@ -5,21 +5,21 @@ import { Outbox, type OutboxBound } from './outbox.js';
 import { SlowPort } from './outbox-port.js';
 import type { Subscriber } from './recipient.js';
 
-/** A subscriber whose handlers are behind, and what waits for it. */
+/** The throttle and the dedicated outbox of a subscriber whose handlers are slow. */
 interface SlowSubscriber {
   readonly port: SlowPort;
   readonly outbox: Outbox;
-  /** Of the clock, ms. */
+  /** Time at which throttling started, in ms. */
   readonly since: number;
 }
 
 /**
- * The subscribers of a session that get only what their handlers take, while all others go on. Each has an outbox of its
- * own. All of these together have the bound of `session.outbox` once more, in equal parts.
+ * Throttles a session's slow subscribers so that they do not delay its other subscriptions. Each slow subscriber gets a
+ * dedicated outbox. These outboxes share one additional `session.outbox` limit in equal parts.
  */
 export class SlowSubscribers implements OutboxBound {
   private readonly subscribers = new Map<Subscriber, SlowSubscriber>();
-  /** A power of two: changing the bound, which concerns all of them, so costs little for each. */
+  /** Divisor of the shared outbox limit. A power of two, so that the cost of trimming all outboxes is amortized. */
   private parts = 1;
 
   constructor(
@@ -32,20 +32,20 @@ export class SlowSubscribers implements OutboxBound {
     return this.core.outboxBytes / this.parts;
   }
 
-  /** Bytes that wait for all of them. */
+  /** Total bytes buffered for slow subscribers. */
   get bytes(): number {
     let bytes = 0;
     for (const { outbox } of this.subscribers.values()) bytes += outbox.bytes;
     return bytes;
   }
 
-  /** Whether anything waits for one of them, be it a snapshot of which nothing is in memory. */
+  /** Whether any slow subscriber has buffered messages or an unfinished snapshot. */
   get waiting(): boolean {
     for (const { outbox } of this.subscribers.values()) if (outbox.waiting) return true;
     return false;
   }
 
-  /** Since when bytes wait for one of them, or `since` if that is earlier. */
+  /** Returns the earlier of `since` and the start of the oldest backlog of a slow subscriber. */
   waitingSince(since: number | undefined): number | undefined {
     let first = since;
     for (const { outbox } of this.subscribers.values()) {
@@ -62,7 +62,9 @@ export class SlowSubscribers implements OutboxBound {
     return this.subscribers.get(subscriber);
   }
 
-  /** The client says how much more the subscriber may get. `main` has what waited for it before. */
+  /**
+   * Applies a FLOW limit to a subscriber. On the first limit, the subscriber's backlog moves out of the `main` outbox.
+   */
   flow(subscriber: Subscriber, { request, room, held, open }: payload.Flow, main: Outbox): void {
     let slow = this.subscribers.get(subscriber);
     if (slow === undefined) {
@@ -76,7 +78,7 @@ export class SlowSubscribers implements OutboxBound {
     this.drainOne(subscriber, slow);
   }
 
-  /** One of its requests has left: the others go on as far as they may. */
+  /** Removes the limit of a cancelled request, which may unblock the subscriber's other requests. */
   requestLeft(subscriber: Subscriber, request: number): void {
     const slow = this.subscribers.get(subscriber);
     if (slow === undefined) return;
@@ -106,20 +108,17 @@ export class SlowSubscribers implements OutboxBound {
     this.review(subscriber, slow);
   }
 
-  /** One that has everything, and no bound any more, is slow no longer. */
+  /** Stops throttling a subscriber that has neither a limit nor a backlog. */
   private review(subscriber: Subscriber, { port, outbox }: SlowSubscriber): void {
     if (port.room === Number.POSITIVE_INFINITY && !outbox.waiting) this.remove(subscriber);
   }
 
-  /** The session has credit again. */
+  /** Sends buffered messages after the session has received credit. */
   drain(): void {
     for (const [subscriber, slow] of this.subscribers) this.drainOne(subscriber, slow);
   }
 
-  /**
-   * The subscriber's stream has ended: what waits goes out at once. The line id may soon be another stream's, and nothing
-   * comes behind it.
-   */
+  /** Lifts the limit when the subscriber's stream ends, so that the backlog is sent before the line ID is reused. */
   ended(subscriber: Subscriber): void {
     const slow = this.subscribers.get(subscriber);
     if (slow === undefined) return;
@@ -127,7 +126,7 @@ export class SlowSubscribers implements OutboxBound {
     this.drainOne(subscriber, slow);
   }
 
-  /** The client cancelled the subscription: nothing is sent for it any more. */
+  /** Discards the backlog of a cancelled subscription. */
   forget(subscriber: Subscriber): void {
     this.subscribers.get(subscriber)?.outbox.forget(subscriber);
     this.remove(subscriber);

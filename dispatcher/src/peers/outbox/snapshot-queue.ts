@@ -5,28 +5,32 @@ import { NOTHING, OutboxEntry } from './outbox-entry.js';
 import type { OutboxPort } from './outbox-port.js';
 import type { Recipient } from './recipient.js';
 
-/** After so many bytes of one snapshot the next one has its turn. */
+/** Bytes sent from one snapshot before moving on to the next snapshot. */
 const TURN_BYTES = 64 * 1024;
-/** The clock is read after so many responses and snapshots. */
+/** Number of responses or snapshots processed between two clock reads. */
 const CLOCK_EVERY = 64;
-/** Snapshots are read for so long at once, ms. The rest goes on in later turns. */
+/** Maximum time for sending snapshots synchronously, in ms. The rest is sent in later time slices. */
 const LONGEST_PART = 5;
 
-/** The place of a snapshot in an outbox. What waits behind it for the same subscriber is sent after it. */
+/** Marks the position of a snapshot in an outbox. Later entries for the same subscriber are sent after the snapshot. */
 export class SnapshotEntry extends OutboxEntry {
-  /** Set when the subscriber has all of it. */
+  /** True once the whole snapshot has been sent. */
   isRead = false;
 
   constructor(
     member: Recipient,
     public snapshot: KeptSnapshot,
-    /** A STATUS or END that came meanwhile, with nothing else waiting: only the newest one matters. */
+    /**
+     * The latest STATUS or END that arrived during the snapshot while no other message was queued for the subscriber.
+     */
     public news: Uint8Array | undefined = undefined,
   ) {
     super(member, NOTHING, 0, 0, 0, undefined, undefined);
   }
 
-  /** Takes out what is still to be read, for another entry. Nothing of it is sent or closed from here any more. */
+  /**
+   * Detaches the snapshot so that another entry can continue it. This entry then neither sends nor closes the snapshot.
+   */
   take(): KeptSnapshot {
     const { snapshot } = this;
     this.snapshot = NOTHING_KEPT;
@@ -39,22 +43,22 @@ export class SnapshotEntry extends OutboxEntry {
   }
 }
 
-/** What the queue needs of its outbox. */
+/** The part of the outbox that `SnapshotQueue` uses. */
 export interface SnapshotOutbox {
-  /** Sends an entry, or drops it where its subscriber left. */
+  /** Sends an entry, or drops the entry if its subscription was cancelled. */
   sendEntry(entry: OutboxEntry): void;
   discard(entry: OutboxEntry): void;
-  /** A subscriber has everything that waited for it. */
+  /** Called when a subscriber has received its snapshot and all messages queued after the snapshot. */
   caughtUp(): void;
 }
 
 /**
- * The snapshots of a session that are being read. They take turns, so that small ones are not held up by long ones, and
- * need no memory for what they have still to send.
+ * Sends a session's snapshots round-robin, so that a large snapshot does not delay small ones. Responses are read
+ * directly from the stream's history, so unsent responses use no extra memory.
  */
 export class SnapshotQueue implements Resumable {
   private readonly waiting = new Fifo<SnapshotEntry>();
-  /** Subscribers of whom everything that waits is sent from here. */
+  /** Subscribers with a snapshot in progress. This queue sends all of their buffered messages. */
   private readonly readers = new Set<Recipient>();
   private untilClock = CLOCK_EVERY;
 
@@ -72,19 +76,19 @@ export class SnapshotQueue implements Resumable {
     return this.readers.size > 0 && this.readers.has(member);
   }
 
-  /** Begins with a snapshot before which nothing waits for its subscriber any more. It is sent when it has its turn. */
+  /** Adds a snapshot to the rotation. All earlier messages to its subscriber must have been sent. */
   begin(entry: SnapshotEntry): void {
     this.readers.add(entry.member);
     this.waiting.push(entry);
   }
 
-  /** Sends what can be sent now of a snapshot that has just begun: all of it in most cases. */
+  /** Sends as much of a new snapshot as possible right away, which is usually the whole snapshot. */
   start(entry: SnapshotEntry): void {
     if (this.waiting.size === 1) {
       this.serve(0);
       return;
     }
-    // one from which the filter lets nothing pass needs no credit
+    // A snapshot whose responses are all filtered out can finish without credit.
     const until = this.core.now() + LONGEST_PART;
     while (this.send(entry, Number.POSITIVE_INFINITY) && !entry.discarded) if (this.core.now() >= until) return;
   }
@@ -99,7 +103,7 @@ export class SnapshotQueue implements Resumable {
     this.core.context.turns.remove(this);
   }
 
-  /** Sends until no more than `minCredit` bytes of credit are left. */
+  /** Sends snapshots until the session's credit has dropped to `minCredit` bytes. */
   serve(minCredit: number): void {
     if (this.waiting.size === 0) return;
     if (this.work(minCredit, this.core.now() + LONGEST_PART)) this.core.context.turns.add(this);
@@ -109,7 +113,7 @@ export class SnapshotQueue implements Resumable {
     return this.work(0, until);
   }
 
-  /** Returns whether there is more to do now, for which the time was too short. */
+  /** Sends snapshots until the deadline. Returns true if time ran out while there was still work and credit. */
   private work(minCredit: number, until: number): boolean {
     if (this.session.state !== 'open') return false;
     for (let entry = this.waiting.peek(); entry !== undefined; entry = this.waiting.peek()) {
@@ -117,7 +121,7 @@ export class SnapshotQueue implements Resumable {
         const goesOn = this.send(entry, minCredit);
         if (!goesOn) return false;
       }
-      // one that has more to send stands behind the others
+      // Move an unfinished snapshot to the back of the queue.
       this.waiting.shift();
       if (!entry.discarded) this.waiting.push(entry);
       if (this.isLate(until)) return this.waiting.size > 0;
@@ -131,7 +135,7 @@ export class SnapshotQueue implements Resumable {
     return this.core.now() >= until;
   }
 
-  /** Gives a snapshot its turn. Returns false if the credit is used up. */
+  /** Sends the next part of one snapshot. Returns false if the credit is used up. */
   private send(first: SnapshotEntry, minCredit: number): boolean {
     const { session } = this;
     const { member } = first;
@@ -139,7 +143,7 @@ export class SnapshotQueue implements Resumable {
       const goesOn = this.read(first, minCredit);
       if (!first.isRead) return goesOn;
     }
-    // the entry stays in front until all that came meanwhile is sent, too
+    // The snapshot entry stays in the list until the messages queued after it have been sent too.
     for (let entry = first.newer; entry !== undefined; entry = first.newer) {
       if (entry instanceof SnapshotEntry) {
         this.outbox.discard(first);
@@ -155,7 +159,7 @@ export class SnapshotQueue implements Resumable {
     return true;
   }
 
-  /** Sends a part of what is kept, and the end if there is no more. Returns false if the credit is used up. */
+  /** Sends a batch of retained responses, followed by SNAPSHOT_END if none remain. Returns false if out of credit. */
   private read(entry: SnapshotEntry, minCredit: number): boolean {
     const { session } = this;
     const { snapshot } = entry;
@@ -195,7 +199,7 @@ export class SnapshotQueue implements Resumable {
   }
 }
 
-/** Whether a newer message of the same kind, or an END, makes this one needless. */
+/** Whether the message is a STATUS or END, which a later STATUS or END supersedes. */
 export function isNews(message: Uint8Array): boolean {
   const type = message[OFFSET.type];
   return type === Type.STATUS || type === Type.END;

@@ -5,25 +5,27 @@ import { Stream } from '../../streams/stream.js';
 const NO_EPOCH = new Uint8Array(0);
 const { KEPT, LIVE, AFTER } = payload.StartFrom;
 
-/** One request at another dispatcher, with its position in the history there. */
+/** A subscription at an upstream dispatcher, with its position in that dispatcher's stream. */
 export class RelayRequest {
   readonly id: number;
-  /** Line id at the other dispatcher; 0 until it has answered. */
+  /** Line ID at the upstream dispatcher, or 0 until the request is accepted. */
   line = 0;
-  /** The history that `sequence` belongs to; empty: none is known. */
+  /** The epoch to which `sequence` refers. Empty if unknown. */
   epoch = '';
-  /** Up to here everything came. */
+  /** Sequence number up to which all responses have been received. */
   sequence = 0;
-  /** Number of the last response, where the other dispatcher counts them (PROTOCOL.md §18.4); 0: unknown. */
+  /**
+   * Delivery count of the last response, if the upstream dispatcher counts deliveries (PROTOCOL.md §18.4), or else 0.
+   */
   private count = 0;
-  /** What is kept there is under way. */
+  /** Whether the upstream dispatcher is still sending its snapshot. */
   reading = false;
-  /** The other dispatcher has lost its source. */
+  /** Whether the upstream dispatcher reports the stream as stale. */
   stale = false;
-  /** The stream goes on from another provider: nobody knows what came in between. */
+  /** True after a failover from another provider, when an unknown number of responses may have been missed. */
   private blind = false;
 
-  /** The generation of the stream that the position is for. */
+  /** The local stream generation to which the position belongs. */
   generation: number;
 
   constructor(readonly upstream: Upstream) {
@@ -32,8 +34,9 @@ export class RelayRequest {
   }
 
   /**
-   * Where reading begins.
-   * @param place where the stream was in the session before @param isNew nobody was answered yet
+   * Returns the start position for the REQUEST.
+   * @param place The request from the previous session, if the stream can resume.
+   * @param isNew True if no local subscriber has been accepted yet.
    */
   startFrom(place: RelayRequest | undefined, isNew: boolean): payload.Start {
     if (place !== undefined) {
@@ -45,16 +48,16 @@ export class RelayRequest {
       return { from: AFTER, sequence, epoch: keyBytes(epoch), count };
     }
     const { mode } = this.upstream.stream.service.definition.keep;
-    // values are there again in their newest state; events would come twice
+    // A snapshot of latest values is safe to fetch again, but a ring of events would produce duplicates.
     const isState = mode === 'last' || mode === 'lastPerKey';
     this.blind = !isNew && !isState;
     return { from: isState || (isNew && mode === 'ring') ? KEPT : LIVE, sequence: 0, epoch: NO_EPOCH, count: 0 };
   }
 
-  /** It was accepted. Returns whether responses may be missing that no GAP tells of. */
+  /** Handles ACCEPTED. Returns true if responses may have been lost without a GAP. */
   begin({ epoch, snapshot, status, count }: payload.KeyedAccepted, joined: number): boolean {
     const isOther = this.epoch !== '' && this.epoch !== epoch;
-    // neither history has had a response
+    // An epoch change loses nothing if neither epoch has had a response.
     const isLost = this.blind || (isOther && this.sequence + joined > 0);
     if (isOther) this.sequence = 0;
     this.generation = this.id;
@@ -75,7 +78,7 @@ export class RelayRequest {
     if (this.count > 0 && !this.reading) this.count += count;
   }
 
-  /** Responses were lost on the way. */
+  /** Handles a GAP from the upstream dispatcher. */
   missed({ count, last, reason }: payload.Gap): void {
     this.moveTo(last);
     if (this.count > 0 && reason !== 'history') this.count += count;
@@ -83,7 +86,7 @@ export class RelayRequest {
     if (stream instanceof Stream) stream.upstreamMissed(count);
   }
 
-  /** All that is kept has come. */
+  /** Handles the end of the snapshot. */
   complete(sequence: number): void {
     this.reading = false;
     this.moveTo(sequence);

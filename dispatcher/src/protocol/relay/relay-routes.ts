@@ -1,30 +1,30 @@
 import { ForwardingTable } from '../../table/forwarding-table.js';
 import type { ServiceDefinition } from '../../table/service.js';
 
-/** Length of a dispatcher's id, bytes. */
+/** Length of a dispatcher ID, in bytes. */
 export const ID_BYTES = 8;
-/** Codes may come through at most so many dispatchers, one behind the other. */
+/** Maximum number of dispatchers in a relay chain. */
 export const MAX_HOPS = 16;
-/** A dispatcher tells and keeps at most so many routes of another one. Loops are not found in what is above it. */
+/** Maximum number of routes exchanged with one dispatcher. Loops in routes beyond the limit are not detected. */
 export const MAX_ROUTES = 10_000;
 
-/** Codes that come through other dispatchers: their ids, the nearest first, one character a byte. */
+/** A range of relayed service codes. `path` concatenates the IDs of the upstream dispatchers, nearest first. */
 export interface CodeRoute {
   readonly from: number;
   readonly to: number;
   readonly path: string;
 }
 
-/** What another dispatcher said of itself. */
+/** The ID and routes that an upstream dispatcher announced in ROUTES. */
 export interface KnownRoutes {
   readonly dispatcher: string;
   readonly routes: readonly CodeRoute[];
 }
 
 /**
- * The codes that come from other dispatchers, each with all that they come through.
- * @param self id of this dispatcher: a path that leads back to it ends there
- * @param known what the dispatcher says that the table names so; undefined: nothing yet
+ * Computes the routes of all relayed service codes, grouped by relay.
+ * @param self This dispatcher's ID. A path that loops back to this ID is cut off there.
+ * @param known Returns the routes announced by a relay, or undefined if none have arrived.
  */
 export function findRoutes(
   self: string,
@@ -49,7 +49,7 @@ export function findRoutes(
   return found;
 }
 
-/** @param own codes that come from there, in their order */
+/** @param own The code ranges that this dispatcher gets from the relay, in ascending order. */
 function routesThrough(
   self: string,
   own: readonly { readonly from: number; readonly to: number }[],
@@ -57,7 +57,7 @@ function routesThrough(
 ): CodeRoute[] {
   const found: CodeRoute[] = own.map(({ from, to }) => ({ from, to, path: dispatcher }));
   if (dispatcher === self) return found;
-  // in a loop the same way comes back from all sides
+  // Deduplicate, because in a loop the same route is announced repeatedly.
   const seen = new Set<string>();
   for (const { from, to, path } of routes) {
     const whole = endAt(self, dispatcher + path);
@@ -73,7 +73,7 @@ function routesThrough(
   return found;
 }
 
-/** Index of the first range that does not end before the code. */
+/** Returns the index of the first range that ends at or after `code`. */
 function firstFrom(ranges: readonly { readonly to: number }[], code: number): number {
   let low = 0;
   let high = ranges.length;
@@ -85,7 +85,7 @@ function firstFrom(ranges: readonly { readonly to: number }[], code: number): nu
   return low;
 }
 
-/** A path that comes back to this dispatcher goes round for ever, so what is behind is left out. */
+/** Truncates a path at this dispatcher's ID, so that paths in a loop do not grow forever. */
 function endAt(self: string, path: string): string {
   for (let at = 0; at < path.length; at += ID_BYTES) {
     if (path.startsWith(self, at)) return path.slice(0, at + ID_BYTES);
@@ -93,7 +93,7 @@ function endAt(self: string, path: string): string {
   return path.slice(0, (MAX_HOPS + 1) * ID_BYTES);
 }
 
-/** Whether codes that come this way cannot be served: the way leads back here, or is too long. */
+/** Whether a route is unusable because it leads back to this dispatcher or exceeds the hop limit. */
 export function isLoop(self: string, { path }: CodeRoute): boolean {
   return path.endsWith(self) || path.length > MAX_HOPS * ID_BYTES;
 }

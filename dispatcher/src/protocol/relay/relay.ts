@@ -19,43 +19,43 @@ import { Stream } from '../../streams/stream.js';
 import type { ProviderMessages } from '../provider-messages.js';
 import { RelayRequest } from './relay-request.js';
 
-/** This dispatcher filters and chooses subscribers itself, so it needs every response. */
+/** A relay subscribes to all responses, because filters and return handlers are applied locally. */
 const TERMS: payload.Terms = { filter: '', returnHandler: 'broadcast', group: '', rate: 0, overflow: '' };
 
-/** What a relay needs to know of the ways between dispatchers. */
+/** The routing and loop detection that a relay uses. */
 export interface RelayRouting {
-  /** The other dispatcher said who answers there. */
+  /** Called when the upstream dispatcher announces its routes. */
   received(relay: Relay, routes: payload.Routes): void;
   refusalOf(relay: Relay, code: number): Ending | undefined;
-  /** Of nodes: the other one does not own the request any more. */
+  /** Called when the other cluster node no longer owns the stream. Used only between nodes. */
   moved?(upstream: Upstream): void;
 }
 
 /**
- * Another dispatcher as a provider. What an upstream subscription asks for becomes a request as subscribers have them, and
- * what comes back becomes the answers of a provider.
+ * Makes another dispatcher act as a provider. Translates upstream subscriptions into subscriber requests, and
+ * translates the replies into provider events.
  */
 export class Relay implements RelayPort {
   protected peer: Peer | undefined = undefined;
-  /** By the generation of their upstreams, which is their request id. */
+  /** Active requests by request ID, which is the generation of the upstream subscription. */
   protected readonly requests = new IdMap<RelayRequest>();
-  /** By the line id that the other dispatcher has for them. */
+  /** Active requests by their line ID at the upstream dispatcher. */
   private readonly lines = new IdMap<RelayRequest>();
-  /** It has refused something that it did not own yet, and may own now. */
+  /** True if the other node refused a request with NOT_PROVIDED, so a retry is due after ownership changes. */
   hasRefused = false;
-  /** Where streams were when the session before was lost. */
+  /** The last position of each stream, used to resume after a reconnect. */
   private places = new WeakMap<object, RelayRequest>();
 
   constructor(
     protected readonly core: Core,
     protected readonly messages: ProviderMessages,
     private readonly ways: RelayRouting,
-    /** How the table names it. */
+    /** The provider name of this relay in the forwarding table. */
     readonly name: string,
     readonly label: string,
   ) {}
 
-  // ---- the session ----
+  // ---- Session ----
 
   opened(peer: Peer): void {
     this.peer = peer;
@@ -69,12 +69,12 @@ export class Relay implements RelayPort {
     this.lines.clear();
   }
 
-  /** The upstream subscriptions at the other dispatcher. */
+  /** Returns the upstream subscriptions served by this relay. */
   upstreams(): Upstream[] {
     return [...this.requests.values()].map(({ upstream }) => upstream);
   }
 
-  /** Remembers where the stream is, for the next request. */
+  /** Saves the stream's position so that the next request can resume from there. */
   private leave(request: RelayRequest): void {
     if (request.epoch !== '') this.places.set(request.upstream.stream, request);
   }
@@ -84,7 +84,7 @@ export class Relay implements RelayPort {
     if (request.line !== 0 && this.lines.get(request.line) === request) this.lines.delete(request.line);
   }
 
-  // ---- what upstream subscriptions ask ----
+  // ---- Calls from upstream subscriptions ----
 
   request(upstream: Upstream): void {
     const { session } = this.peer ?? {};
@@ -98,12 +98,12 @@ export class Relay implements RelayPort {
     session.sendWritten({ type: Type.REQUEST, code: stream.code }, written);
   }
 
-  /** @param allowed what subscribers may ask for here, the default first */
+  /** Returns the overflow policy to request upstream, given the service's allowed policies with the default first. */
   protected overflowOf([allowed]: readonly string[]): string {
     return allowed === 'block' ? allowed : '';
   }
 
-  /** Whether an answer from the other dispatcher leaves a stale stream stale. */
+  /** Whether a stale stream stays stale after the upstream dispatcher accepts the request. */
   protected staysStale(_request: RelayRequest): boolean {
     return false;
   }
@@ -112,7 +112,10 @@ export class Relay implements RelayPort {
     return new RelayRequest(upstream);
   }
 
-  /** Where the stream was here, unless another provider has answered since: its responses would come again. */
+  /**
+   * Returns the saved position, unless another provider has served the stream since and resuming would cause
+   * duplicates.
+   */
   private takePlace({ stream }: Upstream): RelayRequest | undefined {
     const place = this.places.get(stream);
     this.places.delete(stream);
@@ -141,7 +144,7 @@ export class Relay implements RelayPort {
     return this.ways.refusalOf(this, code);
   }
 
-  /** Ends a subscription that leads back to this dispatcher. */
+  /** Ends an upstream subscription whose route forms a loop. */
   refuse(upstream: Upstream, ending: Ending): void {
     const request = this.requests.get(upstream.generation);
     if (request === undefined) return;
@@ -150,7 +153,7 @@ export class Relay implements RelayPort {
     upstream.stream.upstreamEnded(upstream, ending);
   }
 
-  // ---- what the other dispatcher says ----
+  // ---- Messages from the upstream dispatcher ----
 
   control(session: Session, type: number, batch: Uint8Array, at: number): void {
     switch (type) {
@@ -219,7 +222,8 @@ export class Relay implements RelayPort {
     request.line = line;
     this.lines.set(line, request);
     const hasLost = request.begin(answer, readU53(batch, at + OFFSET.sequence));
-    // who waits gets what is kept as a snapshot, once it is here; who was here before gets what is new to him as it comes
+    // Pending subscribers are accepted once the snapshot is complete. Existing subscribers receive it as live
+    // responses.
     if (!waits && !this.staysStale(request)) upstream.answerReceived(session.lastReceived);
     if (hasLost && !isNew) stream?.upstreamMissed(0);
     if (request.stale && !waits) upstream.sourceLost(SOURCE_SILENT);
@@ -234,13 +238,13 @@ export class Relay implements RelayPort {
     this.forget(request);
     if (code === 'NOT_PROVIDED') this.hasRefused = true;
     if (code === 'NOT_PROVIDED' || (retryable && streamOf(upstream)?.status !== 'pending')) {
-      // as after a restart, when everything is asked for at once: those who had an answer need not lose it
+      // Retry instead of ending an established stream. Retryable refusals are common in the burst after a restart.
       this.leave(request);
       upstream.notProvided();
     } else upstream.stream.upstreamEnded(upstream, { code: knownCode(code, 'REFUSED'), message, retryable });
   }
 
-  /** Requests wait there because nobody provides their code. */
+  /** Handles a NOTICE that requests are pending at the upstream dispatcher because their code has no provider. */
   private notice(session: Session, batch: Uint8Array, at: number): void {
     const notice = session.decode(payload.notice, batch, at);
     if (notice?.code !== 'NOT_PROVIDED') return;
@@ -278,7 +282,7 @@ export class Relay implements RelayPort {
     }
     request.received(readU53(batch, last + OFFSET.sequence), count);
     if (request.reading) batch[start + OFFSET.flags] = flags & ~Flag.SNAPSHOT;
-    // what a node has kept begins the new generation, too
+    // A snapshot from another cluster node also starts the new generation.
     if (!request.reading || this.staysStale(request)) upstream.answerReceived(session.lastReceived);
     this.pass(session, request, batch, start, end, count);
   }

@@ -10,16 +10,16 @@ import { Relay, type RelayRouting } from './relay.js';
 import { type CodeRoute, findRoutes, ID_BYTES, isLoop, type KnownRoutes, MAX_ROUTES } from './relay-routes.js';
 
 /**
- * The other dispatchers that this one asks, and those that ask it. All of them tell each other through whom codes come, so a
- * loop is found by each dispatcher in it as soon as it is closed (PROTOCOL.md §22).
+ * Manages relays to upstream dispatchers and exchanges routes with downstream dispatchers. Because routes propagate
+ * along the chain, every dispatcher in a loop detects the loop as soon as it forms (PROTOCOL.md §22).
  */
 export class Relays implements RelayRouting {
   private ownId = '';
   private readonly known = new Map<string, KnownRoutes>();
-  /** Codes that would lead back here, by relay. */
+  /** Routes that loop back to this dispatcher, by relay name. */
   private loops = new Map<string, readonly CodeRoute[]>();
   private readonly relays = new Map<string, Relay>();
-  /** Dispatchers that ask this one, each with what it was last told. */
+  /** Downstream dispatchers, each with the last ROUTES payload sent to it. */
   private readonly askers = new Map<Peer, string>();
   private routes: readonly CodeRoute[] = [];
   private readonly log: Log;
@@ -32,13 +32,13 @@ export class Relays implements RelayRouting {
     this.log = core.log;
   }
 
-  /** Of this dispatcher, not of its process, which may have several. */
+  /** Random ID of this dispatcher. A process can run several dispatchers, so the process's instance ID is not used. */
   private get id(): string {
     if (this.ownId === '') this.ownId = paramsKey(this.core.context.random.bytes(ID_BYTES));
     return this.ownId;
   }
 
-  /** The relay that a provider of the table is, if it is another dispatcher. */
+  /** Creates the relay for a static provider, or returns undefined if the provider is not a dispatcher. */
   at(provider: Provider): Relay | undefined {
     if (!placeOf(provider.id).isRelay) return undefined;
     const relay = new Relay(this.core, this.messages, this, provider.id, provider.label);
@@ -48,19 +48,19 @@ export class Relays implements RelayRouting {
     return relay;
   }
 
-  /** Its session is gone. With `final` there will be no other. */
+  /** Called when a relay's session is lost. If `final` is true, there will be no reconnect. */
   lost(relay: Relay, final: boolean): void {
     relay.lost();
     if (final && this.relays.get(relay.name) === relay) this.relays.delete(relay.name);
     if (this.known.delete(relay.name)) this.update();
   }
 
-  /** The table has changed. */
+  /** Recomputes the routes after a configuration reload. */
   reloaded(): void {
     if (this.relays.size > 0) this.update();
   }
 
-  /** A dispatcher that relays from here wants to know who answers. */
+  /** Handles ROUTES from a downstream dispatcher, which subscribes to route updates. */
   asked(peer: Peer): void {
     this.askers.set(peer, '');
     this.tell();
@@ -92,7 +92,7 @@ export class Relays implements RelayRouting {
       const codes = codesOf(loops);
       if (before.has(name) && codesOf(before.get(name)!) === codes) continue;
       const relay = this.relays.get(name)!;
-      this.log.error({ relay: relay.label, codes }, 'relays form a loop: these codes would come from this dispatcher');
+      this.log.error({ relay: relay.label, codes }, 'relays form a loop: these service codes are routed back to this dispatcher');
       this.core.massEvents.each(relay.upstreams().values(), (upstream) => {
         const ending = this.refusalOf(relay, upstream.stream.code);
         if (ending !== undefined) relay.refuse(upstream, ending);
@@ -108,7 +108,7 @@ export class Relays implements RelayRouting {
     return { code: 'CONFIG_INVALID', message };
   }
 
-  /** Tells those who ask what has changed for them. */
+  /** Sends ROUTES to each downstream dispatcher that does not have the current routes. */
   private tell(): void {
     if (this.askers.size === 0) return;
     const routes = this.routes.map(({ from, to, path }) => ({ from, to, path: keyBytes(path) }));
@@ -122,7 +122,7 @@ export class Relays implements RelayRouting {
   }
 }
 
-/** For people: `1000-1999, 2001`, the first few of them. */
+/** Formats up to ten code ranges for the log, as in `1000-1999, 2001`. */
 function codesOf(routes: readonly CodeRoute[]): string {
   const texts = [...new Set(routes.map(({ from, to }) => (from === to ? `${from}` : `${from}-${to}`)))];
   return texts.length > 10 ? `${texts.slice(0, 10).join(', ')} and ${texts.length - 10} more` : texts.join(', ');
