@@ -165,7 +165,7 @@ test(
     const messages = numbers(999, 2).map((n) => ({ body: new Uint8Array(10_000), key: String(n) }));
     const stored = publisher.publishMany(41, messages, { timeoutMs: LIMIT });
     await until(() => events.length === 2, 'the publisher and the consumer are notified');
-    assert.deepEqual([...new Set(events)], ['the node a, which has the queue 41, is away']);
+    assert.deepEqual([...new Set(events)], ['node a, which stores queue 41, is unavailable']);
     await flowing([live], 'the stream continues');
     await system.node('a').startDispatcher();
     assert.deepEqual(await stored, numbers(999, 2));

@@ -222,7 +222,7 @@ export class Membership implements MemberEvents, TimerOwner {
     if (lease === undefined) log.warn({ node: cluster.node }, 'evicted from the cluster: the other nodes gave this one up as dead, so it is rejoining');
     else {
       this.displaced = true;
-      log.error({ node: cluster.node }, 'another dispatcher uses this node name, so this node owns no streams: give each node a unique name');
+      log.error({ node: cluster.node }, 'another dispatcher has the name of this node, which now owns no streams: use unique node names');
     }
     this.beginAgain();
   }

@@ -113,6 +113,6 @@ test('the request id of a consumer is in use for live services, too', async () =
   peer.request(QUEUE, 1, { window: 10 });
   peer.request(LIVE, 1);
   await made.settle();
-  assert.deepEqual(refusals(peer), [['REQUEST_INVALID', 'request id 1 is in use']]);
+  assert.deepEqual(refusals(peer), [['REQUEST_INVALID', 'request ID 1 is already in use']]);
   assert.equal(made.dispatcher.registry.streamCount, 0);
 });
