@@ -1,4 +1,5 @@
-// Cases that few seeds come to. Each is looked for with its rule broken, and that very seed has to pass with the rule.
+// Cluster situations that only few seeds reach. Each test injects a bug to find such a seed, and then checks that the
+// seed passes without the bug.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ClusterHistory } from '../../../dispatcher/dist/cluster/streams/cluster-history.js';
@@ -13,10 +14,10 @@ import { patch } from './patch.js';
 interface RareCase {
   readonly what: string;
   readonly terms?: ClusterTerms;
-  /** Returns the way back. */
+  /** Injects the bug and returns a function that removes the bug. */
   readonly break: () => () => void;
   readonly finds: RegExp;
-  /** The search begins here, to be short. */
+  /** First seed to try, chosen to keep the search short. */
   readonly from: number;
 }
 
@@ -25,7 +26,7 @@ const ignore = () => undefined;
 
 const cases: RareCase[] = [
   {
-    what: 'a new owner is asked before the stream has had its turn',
+    what: 'a new owner receives a request before the stream has moved',
     break: () =>
       patch(Subscriptions, 'stream', (_self, original, args) => {
         const mend = patch(StreamRouter, 'follow', ignore);
@@ -39,46 +40,48 @@ const cases: RareCase[] = [
     from: 46,
   },
   {
-    what: 'a subscriber goes on at a node that is behind',
+    what: 'a subscriber resumes on a node that lags behind',
     break: () => patch(SubscriptionEntry, 'take', (_self, original, args) => original(...args) || true),
     finds: /order|sequences/,
     from: 17,
   },
   {
-    what: 'a node without a lease has much to let go',
+    what: 'a node without a lease must release many streams',
     break: () => patch(BulkTaskQueue, 'runUntil', ignore),
     finds: /one upstream/,
     from: 13,
   },
   {
-    what: 'two parts of the cluster have given the same sequences',
+    what: 'two partitions have assigned the same sequence numbers',
     terms: { slow: true, alone: 'keep' },
     break: () => patch(ClusterHistory, 'reached', ignore),
     finds: /sequences|convergence/,
     from: 89,
   },
   {
-    what: 'another owner begins while a node stays with its upstream',
+    what: 'the owner changes while a node keeps its upstream subscription',
     break: () => patch(Stream, 'markBoundary', ignore),
-    finds: /without a word/,
+    finds: /without a gap or status event/,
     from: 4,
   },
 ];
 
 for (const { what, terms = { slow: true }, break: breakIt, finds, from } of cases) {
-  test(`one history and one upstream: ${what}`, async (t) => {
+  test(`sequence numbers and upstream subscriptions stay consistent when ${what}`, async (t) => {
     const run = (seed: number) => new ClusterSimulation(seed, terms).run();
     const mend = breakIt();
     let seed = from;
     while (seed < from + SEEDS && !finds.test(await run(seed).then(String, String))) seed++;
     mend();
-    assert.ok(seed < from + SEEDS, 'no seed comes to the case');
+    assert.ok(seed < from + SEEDS, 'no seed reaches this situation');
     if (seed > from) t.diagnostic(`found sooner with "from: ${seed}"`);
     assert.ok((await run(seed)) > 100);
   });
 }
 
-/** Two nodes are cut off while the third one stops and begins another history. They come back one after the other. */
+/**
+ * Isolates two nodes while the third restarts and begins a new history, then reconnects the two nodes one at a time.
+ */
 async function beginAnew(): Promise<void> {
   const sim = new ClusterSimulation(1, { keep: 'last' });
   const { world, log } = sim;
@@ -101,18 +104,18 @@ async function beginAnew(): Promise<void> {
   await sim.flows();
   assert.ok(
     sim.watchers.every(({ gaps }) => gaps > 0),
-    'all are told that their history is lost',
+    'every subscriber is notified that its history is lost',
   );
 }
 
-test('one history and one upstream: the cluster begins anew while nodes are out of it', beginAnew);
+test('sequence numbers stay consistent when the cluster begins a new history while nodes are isolated', beginAnew);
 
-test('canary: a node that keeps streams of the history before is found', async (t) => {
+test('canary: detects a node that keeps the streams of an outdated history', async (t) => {
   t.after(patch(ClusterHistory, 'endOutdated', ignore));
   await assert.rejects(beginAnew, /history is lost/);
 });
 
-test('canary: an owner that answers a node of another history is found', async (t) => {
+test('canary: detects an owner that serves a node with a different history', async (t) => {
   t.after(patch(ClusterHistory, 'isEpochOf', () => true));
   await assert.rejects(beginAnew, /order|sequences/);
 });

@@ -1,4 +1,4 @@
-// Many seeds of the simulated cluster: `CLUSTER_SEEDS=2000 npm run test:long -- sim/cluster`.
+// Runs many seeds of the cluster simulation: `CLUSTER_SEEDS=2000 npm run test:long -- sim/cluster`.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ClusterSimulation, type ClusterTerms } from './cluster.js';
@@ -7,7 +7,7 @@ const SEEDS = Number(process.env.CLUSTER_SEEDS ?? 300);
 const kinds: ClusterTerms[] = [{}, { slow: true }, { alone: 'keep' }, { slow: true, alone: 'keep' }];
 
 for (const terms of kinds) {
-  test(`${SEEDS} seeds of a cluster with ${JSON.stringify(terms)}`, async () => {
+  test(`a cluster with ${JSON.stringify(terms)} passes ${SEEDS} seeds`, async () => {
     const failures: string[] = [];
     for (let seed = 1; seed <= SEEDS; seed++) {
       await new ClusterSimulation(seed, terms).run().catch(({ message }) => failures.push(`seed ${seed}: ${message}`));

@@ -13,7 +13,7 @@ import { patch } from './patch.js';
 
 const SEEDS = 10;
 
-/** Runs seeds until one fails. Returns what it found. */
+/** Runs seeds until one fails. Returns the failure, or undefined if all seeds pass. */
 async function firstFailure(seeds = SEEDS, terms: ClusterTerms = {}): Promise<unknown> {
   for (let seed = 1; seed <= seeds; seed++) {
     try {
@@ -26,39 +26,39 @@ async function firstFailure(seeds = SEEDS, terms: ClusterTerms = {}): Promise<un
   return undefined;
 }
 
-test('three dispatchers as one: each request has one upstream, whatever node stops, stands still or is cut off', async () => {
+test('each stream has one upstream subscription while nodes stop, pause or lose the lease store', async () => {
   assert.equal(await firstFailure(), undefined);
 });
 
-test('canary: an owner that does not wait for the one before it is found', async (t) => {
+test('canary: detects an owner that does not wait for the previous owner', async (t) => {
   t.after(patch(PastOwners, 'mayBeHeld', () => false));
   assert.match(String(await firstFailure(60)), /one upstream/);
 });
 
-test('canary: a node that owns on without a lease is found', async (t) => {
+test('canary: detects a node that keeps its streams without a lease', async (t) => {
   t.after(patch(Fence, 'isFenced', () => false));
   assert.match(String(await firstFailure(60)), /one upstream/);
 });
 
-test('canary: a node that begins again as if it was never gone is found', async (t) => {
+test('canary: detects a restarted node that reuses its incarnation', async (t) => {
   t.after(patch(OwnLease, 'begin', (_self, original, [, isAlone]) => original('always the same', isAlone)));
   assert.match(String(await firstFailure(60)), /one upstream|convergence/);
 });
 
-test('canary: an owner that begins its sequences anew is found', async (t) => {
+test('canary: detects an owner that restarts the sequence numbers', async (t) => {
   t.after(patch(ClusterHistory, 'take', () => undefined));
   assert.match(String(await firstFailure(60)), /sequences|losses|order/);
 });
 
-test('with "keep" everybody is served again, too, though parts of the cluster go on alone', async () => {
+test('with alone "keep" all subscribers recover after partitions have run independently', async () => {
   assert.equal(await firstFailure(SEEDS, { alone: 'keep' }), undefined);
 });
 
-/** Three nodes that are well, each with a subscriber to all requests. */
+/** Starts three healthy nodes, each with a subscriber to all streams. */
 async function calm(terms: ClusterTerms): Promise<ClusterSimulation> {
   const sim = new ClusterSimulation(3, terms);
   await sim.converge();
-  // until each node has its part
+  // Wait until every node owns its share of the streams.
   await sim.world.run(sim.world.now + 5000);
   await sim.converge();
   for (const watcher of sim.watchers) {
@@ -68,7 +68,7 @@ async function calm(terms: ClusterTerms): Promise<ClusterSimulation> {
   return sim;
 }
 
-test('a subscriber that goes on in a part of the cluster with an earlier owner is served there', async () => {
+test('a subscriber that moves to a partition with an earlier owner is served there', async () => {
   const sim = await calm({ alone: 'keep' });
   for (const name of ['a', 'b']) sim.log.cut(name);
   await sim.world.run(sim.world.now + 10_000);
@@ -84,7 +84,7 @@ const told = ({ watchers }: ClusterSimulation) =>
     stale: 0,
   });
 
-test('a rolling restart asks for each request anew, and no subscriber hears of it', async () => {
+test('a rolling restart causes no gap and no stale stream', async () => {
   const sim = await calm({ keep: { ring: 1000 } });
   for (const node of [...sim.nodes.values()]) {
     sim.stop(node);
@@ -94,7 +94,7 @@ test('a rolling restart asks for each request anew, and no subscriber hears of i
   assert.deepEqual(told(sim), { gaps: 0, stale: 0 });
 });
 
-test('a subscriber whose node is gone goes on at another one: nothing is missing, and the owner asks for nothing', async () => {
+test('a subscriber of a killed node resumes on another node without loss or a new upstream subscription', async () => {
   const sim = await calm({ keep: { ring: 1000 }, dialled: ['a'] });
   const { asked } = sim;
   assert.equal(asked, sim.runs.size);
@@ -104,7 +104,7 @@ test('a subscriber whose node is gone goes on at another one: nothing is missing
   assert.deepEqual({ asked: sim.asked, ...told(sim) }, { asked, gaps: 0, stale: 0 });
 });
 
-test('a request goes to a node that has a provider, and follows it', async () => {
+test('stream ownership follows the node to which the provider is connected', async () => {
   const sim = new ClusterSimulation(1, { dialled: [] });
   await sim.world.run(sim.world.now + 5000);
   const first = sim.offerAt('a');
@@ -117,7 +117,7 @@ test('a request goes to a node that has a provider, and follows it', async () =>
   assert.equal(sim.asked, 2 * (sim.watchers.length / 3));
 });
 
-test('a node that does not reach the provider leaves its requests to others', async () => {
+test('a node that cannot reach the provider leaves its streams to other nodes', async () => {
   const sim = await calm({});
   const { a } = Object.fromEntries(sim.nodes);
   sim.network.block(a!.process.name, 'provider');
@@ -128,7 +128,7 @@ test('a node that does not reach the provider leaves its requests to others', as
   assert.ok(streams.every(({ upstreams }) => upstreams.every(({ provider }) => provider instanceof NodeProvider)));
 });
 
-test('subscribers of a killed owner are told stale once, and live only when a provider answers', async () => {
+test('the streams of a killed owner become stale once, and live only when a provider answers', async () => {
   const sim = await calm({ keep: 'last' });
   const staying = sim.watchers.filter((_, index) => index < (sim.watchers.length * 2) / 3);
   sim.nodes.get('c')!.process.kill();
@@ -137,7 +137,7 @@ test('subscribers of a killed owner are told stale once, and live only when a pr
   assert.equal(Math.max(...staying.map(({ stale }) => stale)), 1);
 });
 
-test('a hand-over waits for a provider that reads the owner before late', async () => {
+test("a handover waits until a slow provider has processed the previous owner's messages", async () => {
   const sim = await calm({});
   const a = sim.nodes.get('a')!;
   for (const wire of sim.network.wires) {
@@ -151,7 +151,7 @@ test('a hand-over waits for a provider that reads the owner before late', async 
   assert.deepEqual({ doubled: sim.doubled, stale: told(sim).stale }, { doubled: 0, stale: 0 });
 });
 
-test('a provider that does not know SYNC is sent none, and holds up no hand-over', async (t) => {
+test('a provider without SYNC support receives no SYNC and does not delay a handover', async (t) => {
   t.after(
     patch(ProviderSessions, 'up', (_self, original, [provider, session]) =>
       original(provider, Object.assign(session as object, { peerFeatures: [] })),
@@ -166,7 +166,7 @@ test('a provider that does not know SYNC is sent none, and holds up no hand-over
   assert.deepEqual([types.has(Type.CANCEL), types.has(Type.SYNC), sim.doubled, told(sim).stale], [true, false, 0, 0]);
 });
 
-test('a provider that never answers SYNC holds up a hand-over for a lease', async (t) => {
+test('a provider that never answers SYNC delays a handover until the lease expires', async (t) => {
   t.after(patch(ProviderSession, 'onControl', (_self, original, args) => args[0] === Type.SYNC || original(...args)));
   const sim = await calm({});
   sim.stop(sim.nodes.get('a')!);

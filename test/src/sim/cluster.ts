@@ -16,15 +16,15 @@ const CODE = 1;
 const FAULTS_MS = 40_000;
 const REQUESTS = 12;
 const LEASE = 6000;
-/** A CANCEL to a provider and a REQUEST of another node may pass each other for so long, ms. */
+/** Maximum overlap between one node's CANCEL and another node's REQUEST at the provider, in milliseconds. */
 const CROSSING = 150;
 
 const addressOf = (node: string) => `tcp://127.0.0.1:74${NODES.indexOf(node)}0`;
 
-/** One subscription at the provider. */
+/** One upstream subscription as the provider sees it. */
 interface Run {
   readonly params: string;
-  /** Whose it is. */
+  /** The provider process that serves the subscription. */
   readonly process: SimProcess;
 }
 
@@ -34,31 +34,34 @@ interface Node {
   dispatcher: Dispatcher;
 }
 
-/** What every response says: the subscription at the provider that it is of, and its number there. */
+/** Body of every response: the ID of the upstream subscription and the response's number within that subscription. */
 interface Body {
   readonly run: number;
   readonly n: number;
 }
 
-/** A subscription that goes to any node: nothing comes twice or falls back, and nothing is missing without a word. */
+/** Checks one client subscription for duplicates, reordering and unreported losses. */
 class Watcher {
   private last: Body = { run: 0, n: 0 };
   private sequence = 0;
-  /** Something may be missing before the next response: a loss was told, or the subscription begins. */
+  /**
+   * True if responses may be missing before the next response, because of a gap event or because the subscription is
+   * new.
+   */
   private told = true;
-  /** A status was told since the last response: another owner may begin. */
+  /** True if a status event arrived since the last response, which can indicate a new owner. */
   private marked = false;
-  /** Where the stream was when it was last accepted: what is kept may end before that. */
+  /** Sequence number at the latest acceptance. The retained responses may end before this number. */
   private joined = 0;
   count = 0;
-  /** How often it was told a loss, and that nobody answers. */
+  /** Number of gap events. `stale` counts the stale events. */
   gaps = 0;
   stale = 0;
 
   constructor(
     readonly subscription: Subscription,
     readonly params: string,
-    /** Whether the nodes keep every response. */
+    /** Whether the nodes retain every response. */
     keepsAll: boolean,
     fail: (checker: string, what: string) => void,
   ) {
@@ -73,7 +76,7 @@ class Watcher {
     subscription.on('gap', ({ count }) => {
       this.told = true;
       this.gaps++;
-      // no node was left, and the next one began another history
+      // A gap with count 0 means that all nodes were down and a new history has begun.
       if (count === 0) this.sequence = 0;
     });
     subscription.on('message', (message) => {
@@ -85,7 +88,7 @@ class Watcher {
       if (message.sequence <= this.sequence) fail('sequences', `${message.sequence} after ${this.sequence}, ${what}`);
       if (keepsAll && body.n !== (body.run === run ? n + 1 : 1) && !this.told) fail('losses', `${what}, and no gap`);
       if (message.sequence > Math.max(this.sequence, this.joined) + 1 && !this.told && !this.marked)
-        fail('sequences', `${message.sequence} after ${this.sequence} without a word, ${what}`);
+        fail('sequences', `${message.sequence} after ${this.sequence} without a gap or status event, ${what}`);
       this.marked = false;
       this.last = body;
       this.sequence = message.sequence;
@@ -95,16 +98,19 @@ class Watcher {
 }
 
 export interface ClusterTerms {
-  /** What the service keeps. Default: by chance. */
+  /** The service's `keep` option. Chosen randomly by default. */
   readonly keep?: string | object;
   readonly alone?: 'keep' | 'stop';
-  /** Nodes to each of which a provider dials in. Default: all nodes dial one provider. */
+  /** Nodes to which a dynamic provider connects. By default, all nodes connect to one static provider. */
   readonly dialled?: readonly string[];
-  /** What happens to all streams of a node takes a turn for each, with much in between: as with very many, or on a busy machine. */
+  /**
+   * Whether bulk tasks handle one stream per time slice with long pauses, as with very many streams or on a busy
+   * machine.
+   */
   readonly slow?: boolean;
 }
 
-/** Three dispatchers as one, a provider at an address that all of them dial, and what breaks between them. */
+/** Simulates a cluster of three dispatchers, a provider and subscribers under faults. */
 export class ClusterSimulation {
   readonly world: SimulatedRuntime;
   readonly log: MemberLog;
@@ -112,9 +118,9 @@ export class ClusterSimulation {
   readonly nodes = new Map<string, Node>();
   readonly runs = new Map<number, Run>();
   readonly watchers: Watcher[] = [];
-  /** How often the provider was asked. */
+  /** Total number of subscriptions that the providers have received. */
   asked = 0;
-  /** How often for something that ran already, however shortly. */
+  /** Number of subscriptions that overlapped with an equal subscription, however briefly. */
   doubled = 0;
   private readonly keep: string | object;
 
@@ -175,7 +181,7 @@ export class ClusterSimulation {
     massEvents.resume = turn;
   }
 
-  /** A provider at an address that all nodes dial. */
+  /** Starts a static provider to which all nodes connect. */
   private listen(): void {
     const { world, network } = this;
     const process = new SimProcess(world, 'provider', limits);
@@ -184,7 +190,7 @@ export class ClusterSimulation {
     transport.listen(SOURCE, host).catch((error) => world.fail(error));
   }
 
-  /** A provider that dials one node. */
+  /** Starts a dynamic provider that connects to one node. */
   offerAt(node: string): SimProcess {
     const process = new SimProcess(this.world, `provider of ${node}`, limits);
     const transport = this.network.transport(process);
@@ -214,7 +220,7 @@ export class ClusterSimulation {
     return provider;
   }
 
-  /** A request must not be asked for twice, but for what passes each other on the way. */
+  /** Checks that a stream has no duplicate upstream subscription, except briefly while messages cross. */
   private checkRuns(params: string): void {
     if (this.terms.alone === 'keep') return;
     const same = [...this.runs].filter(([, run]) => run.params === params);
@@ -235,7 +241,7 @@ export class ClusterSimulation {
     for (let index = 0; index < REQUESTS; index++) {
       const subscription = client.subscribe(CODE, { params: { index } });
       const fail = (checker: string, what: string) => {
-        // each part of a cluster that has fallen apart goes on by itself, and subscribers go from one to the other
+        // With alone "keep", partitions run independently and subscribers move between them, so only some checks apply.
         if (this.terms.alone !== 'keep' || checker === 'ends' || checker === 'sequences')
           this.fail(checker, `${name}: ${what}`);
       };
@@ -253,7 +259,8 @@ export class ClusterSimulation {
     const { dice } = world;
     const node = this.nodes.get(dice.pick(NODES))!;
     const kind = dice.pick(['kill', 'power', 'freeze', 'cut', 'cut', 'break', 'stop']);
-    // a node that is cut off lets go what it owns within `grace`; one that stands still just then cannot
+    // An isolated node releases its streams within `grace`, which a paused node cannot do, so the two faults are never
+    // combined.
     if ((kind === 'freeze' && log.isCut(node.name)) || (kind === 'cut' && node.process.paused)) return;
     world.trace(`${kind} ${node.name}`);
     if (kind === 'freeze') {
@@ -271,19 +278,19 @@ export class ClusterSimulation {
     else if (node.process.alive) {
       if (kind === 'power') log.vanish(node.name);
       else {
-        // the system of a process that is killed closes its connections
+        // The operating system closes the connections of a killed process.
         for (const wire of [...network.wires]) {
           if (wire.dialler === node.process || wire.acceptor === node.process) network.break(wire, 1);
         }
       }
       node.process.kill();
-      // no machine is back before its providers have given it up
+      // After a power failure, the machine returns only after its providers have timed out its sessions.
       const least = kind === 'power' ? LEASE : 10;
       world.later(dice.between(least, 2 * LEASE), () => this.start(node.name));
     }
   }
 
-  /** An orderly restart. */
+  /** Restarts a node gracefully. */
   stop(node: Node): void {
     const { process, dispatcher } = node;
     if (!process.alive) return;
@@ -297,12 +304,12 @@ export class ClusterSimulation {
     );
   }
 
-  /** Subscriptions that run. */
+  /** Returns the params of the active upstream subscriptions. */
   private running(): string[] {
     return [...this.runs.values()].filter(({ process }) => process.alive).map(({ params }) => params);
   }
 
-  /** What is not as it should be yet. */
+  /** Describes what has not converged yet, or returns undefined if everything has. */
   disorder(): string | undefined {
     const wanted = new Set(this.watchers.map(({ params }) => params));
     for (const { subscription, params } of this.watchers) {
@@ -319,12 +326,12 @@ export class ClusterSimulation {
     this.world.trace('converged');
   }
 
-  /** Each of them gets another response. */
+  /** Waits until every watcher has received another response. */
   async flows(watchers = this.watchers): Promise<void> {
     const before = watchers.map(({ count }) => count);
     const silent = () => watchers.find(({ count }, index) => count === before[index]);
     const isWell = await this.world.until(10_000, 100, () => silent() === undefined);
-    if (!isWell) throw new Violation('convergence', '11', `${silent()!.params} gets nothing`);
+    if (!isWell) throw new Violation('convergence', '11', `${silent()!.params} receives no responses`);
   }
 
   async run(): Promise<number> {

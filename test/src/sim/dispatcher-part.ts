@@ -8,19 +8,22 @@ import { DISPATCHER, limits, type Scenario } from './scenario.js';
 
 export const noHandlers: Handlers = { send: new Map(), return: new Map(), probe: new Map(), application: new Map() };
 
-/** Where the dispatcher keeps its queues, through all its lives. */
+/** The dispatcher's simulated disk, which survives restarts. */
 export interface SimDisk {
-  /** The store of a new process. */
+  /** Returns the store for a new dispatcher process. */
   open(): Store;
-  /** The process is gone without a word. */
+  /** Simulates a crash of the process that holds the store. */
   crash(): void;
 }
 
-/** The dispatcher's process, through all its lives. */
+/** The simulated dispatcher process, across all its restarts. */
 export class SimDispatcher {
   process: SimProcess | undefined;
   dispatcher: Dispatcher | undefined;
-  /** A store that fails is logged as an error: that is expected from now on. */
+  /**
+   * Whether logged errors are tolerated. Set when disk faults are injected, because the dispatcher logs store failures
+   * as errors.
+   */
   tolerant = false;
 
   constructor(
@@ -59,7 +62,7 @@ export class SimDispatcher {
     this.dispatcher.start().catch((error) => world.fail(error));
   }
 
-  /** Nothing that a dispatcher logs as an error may happen here. */
+  /** Returns a logger that fails the simulation on any error message. */
   private log(): Log {
     const { world } = this;
     const ignore = () => {};
@@ -80,7 +83,7 @@ export class SimDispatcher {
     this.disk?.crash();
   }
 
-  /** Stops in an orderly way; `done` when the process has ended. */
+  /** Shuts the dispatcher down gracefully and calls `done` when the process has exited. */
   stop(done: (report: StopReport) => void): void {
     if (!this.alive) return;
     this.world.trace('stop dispatcher');
@@ -106,7 +109,7 @@ export class SimDispatcher {
     this.world.trace(`reload ${configuration.services.length} services`);
     const { dispatcher, process } = this;
     const run = () => {
-      // the next life begins with the table of the scenario
+      // Skip the reload during shutdown. The next process starts with the scenario's configuration.
       if (!dispatcher!.core.stopping) dispatcher!.reload(configuration, noHandlers);
     };
     this.world.later(0, run, process);

@@ -5,7 +5,7 @@ import type { Network } from './network.js';
 import type { ProviderPart } from './provider-part.js';
 import { ADDRESS, changed, DISPATCHER, type Fault, rerouted, type Scenario, STRANGER } from './scenario.js';
 
-/** A process other than the dispatcher. */
+/** A simulated client process into which faults can be injected. */
 export interface FaultyMember {
   readonly name: string;
   readonly plan: { readonly codes: readonly number[] };
@@ -28,7 +28,7 @@ export interface Faulty<Member extends FaultyMember = FaultyMember> {
   forgotten(member: Member): void;
 }
 
-/** Makes one fault after the other until it is told to stop. */
+/** Injects random faults at random intervals until `stop` is called. */
 export class FaultMaker<Member extends FaultyMember> implements Record<Fault, () => void> {
   private readonly dice: Dice;
   private stopped = false;
@@ -49,7 +49,7 @@ export class FaultMaker<Member extends FaultyMember> implements Record<Fault, ()
     });
   }
 
-  /** Everything is well from now on. */
+  /** Stops injecting faults and repairs all current faults. */
   stop(): void {
     this.stopped = true;
     const { sim } = this;
@@ -106,7 +106,8 @@ export class FaultMaker<Member extends FaultyMember> implements Record<Fault, ()
     const wire = this.anyWire();
     if (wire === undefined) return;
     const toAcceptor = this.dice.chance(0.5);
-    // both kinds on one connection could even out in its counts, which no transport does
+    // Damage a connection only once, because a loss and a duplicate could cancel out in the batch count, which no real
+    // transport does.
     if (wire.damagedAt === undefined) wire.direction(toAcceptor).damage = kind;
   }
 
@@ -155,7 +156,7 @@ export class FaultMaker<Member extends FaultyMember> implements Record<Fault, ()
     const { dispatching } = this.sim;
     if (this.dice.chance(0.6)) return;
     const { world } = this.sim;
-    // stopping takes its time, also when the faults are over meanwhile
+    // The restart is always scheduled, because the shutdown can outlast the fault phase.
     dispatching.stop(() => world.later(this.stopped ? 1 : this.dice.between(5, 1500), () => dispatching.start()));
   }
 
@@ -164,7 +165,7 @@ export class FaultMaker<Member extends FaultyMember> implements Record<Fault, ()
     this.sim.reload(this.dice.chance(0.2) ? configuration : changed(configuration, this.dice));
   }
 
-  /** To another provider and back, with what the first one sent still under way. */
+  /** Routes the streams to another provider and back while the first provider's responses are still in flight. */
   reroute(): void {
     const { configuration } = this.sim.scenario;
     this.sim.reload(rerouted(configuration, this.dice));
@@ -186,7 +187,7 @@ export class FaultMaker<Member extends FaultyMember> implements Record<Fault, ()
     if (member.process?.alive) member.provider?.provide(code);
   }
 
-  /** Somebody who does not speak the protocol, or may not come in. */
+  /** Connects a peer that sends invalid data or an invalid token. */
   stranger(): void {
     const { world, network } = this.sim;
     const process = new SimProcess(world, STRANGER, {});

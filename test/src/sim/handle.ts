@@ -11,16 +11,16 @@ import type { Body, FilterCase } from './scenario.js';
 
 export interface HandleOptions {
   readonly code: number;
-  /** The text that the params mean. */
+  /** Canonical text of the params. */
   readonly text: string;
   readonly filter: FilterCase | undefined;
-  /** That of its role, which holds as well. */
+  /** Filter of the subscriber's role, which applies in addition to `filter`. */
   readonly required: FilterCase | undefined;
   readonly mode: 'broadcast' | 'group' | 'latest';
   readonly group: string;
   readonly start: 'kept' | 'live' | 'after';
   readonly overflow: 'dropOldest' | 'latest' | 'disconnect' | 'block';
-  /** What it goes on after, with start `after`. */
+  /** Position to resume from if `start` is `after`. */
   readonly place: Place | undefined;
 }
 
@@ -31,39 +31,41 @@ export interface Place {
   readonly epoch: Uint8Array;
 }
 
-/** What a handle saw between an ACCEPTED and the end of that session. */
+/** The events of one subscription between an ACCEPTED and the end of that session. */
 export class Segment {
   readonly epoch: string;
   readonly ledger: StreamLedger | undefined;
-  /** Last sequence of the stream when the handle joined. */
+  /** The stream's last sequence number when the subscription joined. */
   readonly joined: number;
-  /** Generation that was last told, by ACCEPTED or STATUS. */
+  /** Latest generation announced by ACCEPTED or STATUS. */
   generation: number;
   readonly told: Set<number>;
   readonly delivered: { readonly sequence: number; readonly snapshot: boolean; readonly key: string }[] = [];
   readonly seen = new Set<number>();
   live = false;
-  /** How often it was told that it has everything that was kept. */
+  /** Number of end-of-snapshot markers received. */
   snapshots = 0;
-  /** Responses that a GAP for overflow told of. */
+  /** Number of responses that overflow gaps have reported. */
   missed = 0;
-  /** Where they were. */
+  /** Gap events caused by overflow. */
   readonly gaps: GapEvent[] = [];
-  /** What it was told of the time before it. */
+  /** Gap events about responses from before this segment. */
   readonly historyGaps: GapEvent[] = [];
-  /** Until the session ended. */
+  /** True until the session ends. */
   open = true;
-  /** Another handle of the process has the same lane: what a GAP counts may be meant for it. */
+  /**
+   * True if another subscription of the process shares the lane, so that a GAP may count that subscription's responses.
+   */
   shared = false;
-  /** Batches of the session were lost or doubled, so that nothing but its end can be expected. */
+  /** True if batches of the session were lost or duplicated. Such a session is only expected to end. */
   damaged = false;
-  /** Up to here every matching response was delivered or told. */
+  /** Sequence number up to which every matching response was delivered or reported in a gap. */
   cursor: number;
 
   constructor(
     readonly event: AcceptedEvent,
     ledgers: Ledgers,
-    /** What is asked for of the same epoch by a resumed handle: nothing up to here again. */
+    /** Resume position within the same epoch. Responses up to this sequence number must not be delivered again. */
     readonly before: number,
   ) {
     this.epoch = textOf(event.epoch);
@@ -74,26 +76,26 @@ export class Segment {
     this.cursor = event.sequence;
   }
 
-  /** Whether a GAP may mean it. */
+  /** Whether a sequence number lies in the range of an overflow gap. */
   toldOf(sequence: number): boolean {
     return this.gaps.some(({ first, last }) => sequence >= first && sequence <= last);
   }
 }
 
-/** One subscription of one subscriber process, with all that was seen of it. */
+/** One subscription of one subscriber process, with all events that the subscription has received. */
 export class Handle {
   segment: Segment | undefined;
   readonly segments: Segment[] = [];
   subscription!: Subscription;
   ended: EndEvent | undefined;
   refused = false;
-  /** `unsubscribe` returned: nothing may be heard any more. */
+  /** True once `unsubscribe` has returned. No event may arrive after that. */
   left = false;
-  /** Ends it by its signal instead of `unsubscribe`. */
+  /** If set, the subscription is ended through this abort signal instead of `unsubscribe`. */
   aborter: AbortController | undefined;
-  /** Handlers that have not finished. */
+  /** Number of handler calls that have not finished. */
   running = 0;
-  /** How often a session ended since it was subscribed. */
+  /** Number of sessions lost since the subscription was created. */
   losses = 0;
   lastStatus: StatusEvent | undefined;
   readonly since: number;
@@ -116,7 +118,7 @@ export class Handle {
     return JSON.stringify([code, text, this.filterText, mode, group]);
   }
 
-  /** What tells the lanes of its stream apart. */
+  /** The subscription's filter and its role's filter, which together distinguish the lanes of a stream. */
   get filterText(): string {
     const { filter, required } = this.options;
     return `${filter?.text ?? ''} ${required?.text ?? ''}`;
@@ -133,7 +135,7 @@ export class Handle {
   }
 }
 
-/** Hears what the application's handlers hear. */
+/** Receives the same events as the application's handlers. */
 export interface HandleListener {
   accepted?(handle: Handle, segment: Segment): void;
   message?(handle: Handle, segment: Segment, seen: SeenMessage): void;

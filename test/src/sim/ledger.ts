@@ -4,7 +4,7 @@ import type { Ending } from '../../../dispatcher/dist/providers/upstream.js';
 import { Stream } from '../../../dispatcher/dist/streams/stream.js';
 import type { Body } from './scenario.js';
 
-/** One response as the dispatcher stamped it. */
+/** One response with the sequence number that the dispatcher assigned. */
 export interface Entry {
   readonly sequence: number;
   readonly generation: number;
@@ -12,22 +12,25 @@ export interface Entry {
   readonly body: Body;
 }
 
-/** Everything one stream ever received, by sequence. */
+/** All responses that one stream has received, in sequence order. */
 export class StreamLedger {
-  /** Index = sequence - 1. */
+  /** The entry for sequence number n is at index n - 1. */
   readonly entries: Entry[] = [];
-  /** What was kept from which sequence on; a reload may begin anew. */
+  /**
+   * The stream's `keep` settings, each with the sequence number from which it applied. A reload can start a new
+   * history.
+   */
   readonly keeps: { readonly from: number; readonly keep: Keep }[];
-  /** It came to its end for everyone. */
+  /** True once the stream has ended for all subscribers. */
   ended = false;
   private kept: unknown;
 
-  /** Times somebody joined. */
+  /** Number of times that a subscriber has joined. */
   joins = 0;
 
   constructor(
     readonly stream: Stream,
-    /** When it was first seen, ms of virtual time. */
+    /** Time at which the stream was first seen, in virtual milliseconds. */
     readonly born: number,
   ) {
     this.kept = stream.history;
@@ -38,14 +41,17 @@ export class StreamLedger {
     return this.entries.length;
   }
 
-  /** Looks whether a reload made the stream keep something else. */
+  /** Records a new `keep` setting if a reload has replaced the stream's history. */
   look(): void {
     if (this.kept === this.stream.history) return;
     this.kept = this.stream.history;
     this.keeps.push({ from: this.stream.sequence, keep: this.stream.service.definition.keep });
   }
 
-  /** What a joiner at `joined` is given of what came after `after`; undefined: a reload makes it ambiguous. */
+  /**
+   * Returns the retained responses after `after` that a subscriber joining at `joined` must receive. Undefined if a
+   * reload makes the result ambiguous.
+   */
   keptAt(joined: number, after: number): Entry[] | undefined {
     const candidates = this.keeps.filter(({ from }) => from <= joined);
     const last = candidates.at(-1);
@@ -76,7 +82,7 @@ export function textOf(bytes: Uint8Array): string {
   return text;
 }
 
-/** The ledgers of all streams of all lives of the dispatcher. */
+/** The ledgers of all streams, across all restarts of the dispatcher. */
 export class Ledgers {
   private readonly byEpoch = new Map<string, StreamLedger>();
   private readonly byStream = new Map<Stream, StreamLedger>();
@@ -99,12 +105,12 @@ export class Ledgers {
     return this.byEpoch.get(epoch);
   }
 
-  /** After a step of the dispatcher. */
+  /** Updates the ledgers after a step of the dispatcher. */
   look(streams: readonly Stream[]): void {
     for (const stream of streams) this.of(stream).look();
   }
 
-  /** A run of responses that was stamped. */
+  /** Records a run of responses that have been assigned sequence numbers. */
   received(stream: Stream, buffer: Uint8Array, start: number, end: number): void {
     const ledger = this.of(stream);
     for (let at = start; at < end; at += readU32(buffer, at)) {
@@ -116,16 +122,17 @@ export class Ledgers {
     }
   }
 
-  /** Lets the ledgers see what streams receive, until the returned function is called. */
+  /** Patches `Stream` to feed the ledgers. Returns a function that removes the patch. */
   watch(): () => void {
     const original = Stream.prototype.receive;
     const originalEnd = Stream.prototype.end;
     const originalJoin = Stream.prototype.join;
     const ledgers = this;
     Stream.prototype.receive = function (this: Stream, buffer, start, end, count) {
-      // created before anything of the run is stamped
+      // Create the ledger before the stream's sequence number advances.
       ledgers.of(this);
-      // fan-out first stamps: look at it afterwards, but before anybody was delivered to, as links deliver later
+      // The original method assigns the sequence numbers. Links deliver asynchronously, so the ledger is still updated
+      // before any subscriber.
       original.call(this, buffer, start, end, count);
       ledgers.received(this, buffer, start, end);
     };

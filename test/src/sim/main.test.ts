@@ -7,20 +7,20 @@ import { simulate } from './simulation.js';
 const main = fileURLToPath(new URL('main.js', import.meta.url));
 const run = (...args: string[]) => spawnSync(process.execPath, [main, ...args], { encoding: 'utf8' });
 
-test('the command runs seeds and says how many failed', () => {
+test('the sim command runs seeds and reports the number of failures', () => {
   const { status, stdout } = run('--seeds', '2', '--from', '5');
   assert.match(stdout, /^2 seeds, 0 failed$/m);
   assert.equal(status, 0);
 });
 
-test('the command replays one seed with its trace', () => {
+test('the sim command replays one seed with a trace', () => {
   const { status, stdout } = run('--seed', '5', '--trace');
   assert.match(stdout, /converged/);
   assert.match(stdout, /^seed 5: \d+ events/m);
   assert.equal(status, 0);
 });
 
-test('the command refuses what is no number and what it does not know', () => {
+test('the sim command rejects invalid numbers and unknown options', () => {
   for (const [args, reason] of [
     [['--seeds', 'many'], /many/],
     [['--sead', '5'], /--sead/],
@@ -32,13 +32,13 @@ test('the command refuses what is no number and what it does not know', () => {
   }
 });
 
-test('the command explains itself', () => {
+test('the sim command prints its usage for --help', () => {
   const { status, stdout } = run('--help');
   assert.match(stdout, /^usage/m);
   assert.equal(status, 0);
 });
 
-test('a seed with queues or clients of AMQP is the same alone and after others in one process', async () => {
+test('a queue or AMQP seed gives the same result alone and after other seeds in one process', async () => {
   for (const seed of [6, 12, 13]) {
     const { stdout } = run('--seed', String(seed));
     for (const before of [seed - 3, seed]) await simulate(before);

@@ -2,9 +2,9 @@ import { parseArgs } from 'node:util';
 import { runCanaries } from './canaries.js';
 import { type Outcome, simulate } from './simulation.js';
 
-const USAGE = `usage: npm run sim -- --seeds N [--from S]   N seeds, from S on (1)
-       npm run sim -- --seed S [--trace]    one seed again, exactly
-       npm run sim -- --canaries            broken rules that the checkers must find`;
+const USAGE = `usage: npm run sim -- --seeds N [--from S]   run N seeds, starting at S (default: 1)
+       npm run sim -- --seed S [--trace]    replay one seed
+       npm run sim -- --canaries            check that injected bugs are detected`;
 
 function refuse(reason: string): never {
   console.error(`${reason}\n${USAGE}`);
@@ -32,13 +32,13 @@ const values = readOptions();
 
 function number(text: string): number {
   const value = Number(text);
-  if (!Number.isSafeInteger(value) || value < 0) refuse(`${text} is no number of seeds`);
+  if (!Number.isSafeInteger(value) || value < 0) refuse(`${text} is not a non-negative integer`);
   return value;
 }
 
 function describe({ seed, time, failure }: Outcome): string {
   const error = failure instanceof Error ? (failure.stack ?? failure.message) : String(failure);
-  return `seed ${seed} failed at ${time} ms: ${error}\n  again: npm run sim -- --seed ${seed} --trace`;
+  return `seed ${seed} failed at ${time} ms: ${error}\n  to replay: npm run sim -- --seed ${seed} --trace`;
 }
 
 async function one(seed: number): Promise<number> {

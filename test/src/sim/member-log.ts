@@ -1,9 +1,9 @@
 import type { Lease, LeaseStore, MemberEvents } from '../../../dispatcher/dist/cluster/ports.js';
 import type { SimProcess, SimulatedRuntime } from '../support/simulated-runtime.js';
 
-/** After so long without an answer a write has failed, ms. */
+/** Timeout for a lease write, in milliseconds. */
 const WRITE_TIMEOUT = 300;
-/** The absence of a node is told so often, ms. */
+/** Interval at which absent nodes are reported, in milliseconds. */
 const TELL_ABSENT = 50;
 
 interface Entry {
@@ -12,14 +12,14 @@ interface Entry {
   readonly lease: Lease | undefined;
 }
 
-/** Where simulated nodes keep their leases: one order for all, which reaches each of them late. */
+/** A simulated lease store: one ordered log of changes that reaches each node with a delay. */
 export class MemberLog {
   readonly entries: Entry[] = [];
   private readonly readers = new Map<string, SimMembers>();
 
   constructor(
     readonly world: SimulatedRuntime,
-    /** Longest time on the way, ms. */
+    /** Maximum one-way latency, in milliseconds. */
     private readonly delay: number,
   ) {}
 
@@ -29,7 +29,7 @@ export class MemberLog {
     return members;
   }
 
-  /** Until `mend` nothing passes between the node and the log, and the node notices that. */
+  /** Disconnects a node from the lease store until the connection is restored. The node detects the disconnect. */
   cut(node: string): void {
     this.readers.get(node)?.cut();
   }
@@ -46,7 +46,7 @@ export class MemberLog {
     return this.entries.findLast((entry) => entry.node === node);
   }
 
-  /** Returns the new revision, or 0 if the newest one is another. */
+  /** Appends a change and returns its revision, or returns 0 if `previous` is not the node's latest revision. */
   append(node: string, lease: Lease | undefined, previous: number): number {
     const newest = this.newest(node);
     if ((newest?.lease === undefined ? 0 : newest.revision) !== previous) return 0;
@@ -62,7 +62,7 @@ export class MemberLog {
     return this.readers.get(node)?.isCut === true;
   }
 
-  /** The machine of a node has no power: nobody closes its connections. */
+  /** Simulates a power failure, after which the node's connection appears to stay open. */
   vanish(node: string): void {
     this.readers.get(node)!.vanished = true;
   }
@@ -73,13 +73,13 @@ export class MemberLog {
   }
 }
 
-/** One node's connection to the log. */
+/** One node's connection to the simulated lease store. */
 export class SimMembers implements LeaseStore {
   vanished = false;
   private events: MemberEvents | undefined = undefined;
   isCut = false;
   private closed = false;
-  /** Index of the next entry that the node gets. */
+  /** Index of the next log entry to deliver to the node. */
   private next = 0;
   private lastAt = 0;
 
@@ -108,14 +108,14 @@ export class SimMembers implements LeaseStore {
     });
   }
 
-  /** Runs something at the node, after what is on the way already. */
+  /** Schedules a callback on the node, after all events that are already in flight. */
   private arrive(run: () => void): void {
     const { world } = this.log;
     this.lastAt = Math.max(this.lastAt, world.now + this.log.wait());
     world.later(this.lastAt - world.now, () => this.isConnected && run(), this.process);
   }
 
-  /** There are new entries, or a way to the node. */
+  /** Delivers pending log entries. Called after an append or a reconnect. */
   pump(): void {
     if (this.events === undefined || !this.isConnected) return;
     this.arrive(() => {
@@ -153,7 +153,7 @@ export class SimMembers implements LeaseStore {
 
   write(lease: Lease, previous: number): Promise<number> {
     return this.change(lease, previous).then((revision) => {
-      if (revision === 0) throw new Error('another revision is the newest');
+      if (revision === 0) throw new Error('the revision is outdated');
       return revision;
     });
   }
@@ -162,12 +162,12 @@ export class SimMembers implements LeaseStore {
     await this.change({ node }, revision).catch(() => undefined);
   }
 
-  /** One way to the log and one way back; each may fail. */
+  /** Simulates a write as a request and a reply, either of which can be lost. */
   private change(what: Lease | { readonly node: string }, previous: number): Promise<number> {
     const { log, process } = this;
     const { world } = log;
     return new Promise((resolve, reject) => {
-      world.later(WRITE_TIMEOUT, () => reject(new Error('no answer')), process);
+      world.later(WRITE_TIMEOUT, () => reject(new Error('the lease write timed out')), process);
       if (!this.isConnected) return;
       world.later(log.wait(), () => {
         if (!this.isConnected) return;

@@ -5,14 +5,14 @@ import { ProviderPart, type ProviderWorld } from './provider-part.js';
 import { ADDRESS, limits, NOWHERE, type ProcessPlan } from './scenario.js';
 import { SubscriberPart, type SubscriberWorld } from './subscriber-part.js';
 
-/** A process other than the dispatcher: subscriber, provider or both, through all its lives. */
+/** A simulated client process that subscribes, provides or both, across all its restarts. */
 export class SimMember {
   process: SimProcess | undefined;
   subscriber: SubscriberPart | undefined;
   provider: ProviderPart | undefined;
   connection: Connection | undefined;
   private listener: Listener | undefined;
-  /** Codes that are withdrawn for a while. */
+  /** Service codes that are temporarily withdrawn. */
   readonly withdrawn = new Set<number>();
 
   constructor(
@@ -62,12 +62,15 @@ export class SimMember {
   }
 
   private report(error: TrunklineError): void {
-    // a final response that found no room and whose subscription is over by then is no failure of the SDK
+    // REFUSED is expected for a final response that waited for credit until its subscription had ended.
     if (error instanceof TrunklineError && error.code === 'REFUSED') return;
     this.sim.world.fail(error);
   }
 
-  /** Leaves in an orderly way; `done` when the process has ended. Nothing of the SDKs may keep it alive (rule 12). */
+  /**
+   * Closes the SDKs gracefully and calls `done` when the process has exited. Checks that no SDK timer remains (rule
+   * 12).
+   */
   leave(done: () => void): void {
     const { process, subscriber, provider, sim, name } = this;
     if (process === undefined || !this.up) return;

@@ -11,42 +11,45 @@ import {
 } from '@trunkline/proto';
 import type { Dice, SimProcess, SimulatedRuntime } from '../support/simulated-runtime.js';
 
-/** Hears of everything on the wires. */
+/** Observes all traffic on the simulated network. */
 export interface Tap {
   sent(wire: Wire, toAcceptor: boolean, batch: Uint8Array): void;
   delivered(wire: Wire, toAcceptor: boolean, batch: Uint8Array): void;
-  /** A batch of an open session was lost or doubled in mid-connection. */
+  /** Called when a batch of an open session is lost or duplicated while the connection stays open. */
   damaged(wire: Wire, toAcceptor: boolean): void;
 }
 
-/** Times of the network, ms. */
+/** Network latency, jitter and reconnect interval, in milliseconds. */
 export interface NetworkTimes {
   readonly delay: number;
   readonly jitter: number;
   readonly redial: number;
 }
 
-/** One direction of a connection: keeps its order. */
+/** One direction of a connection. Batches stay in order. */
 class Direction {
   readonly queue: { readonly batch: Uint8Array; readonly at: number }[] = [];
   lastAt = 0;
-  /** Added to the delay of each batch, ms. */
+  /** Extra latency for each batch, in milliseconds. */
   spike = 0;
-  /** What the next fitting batches suffer; one kind per connection, so that counts cannot even out. */
+  /**
+   * Damage to apply to the next eligible batch. A connection gets only one kind, so that a loss and a duplicate cannot
+   * cancel out.
+   */
   damage: 'none' | 'loss' | 'double' = 'none';
   damages = 0;
 }
 
-/** A connection between a dialling and a listening process. */
+/** A connection between a connecting process and a listening process. */
 export class Wire {
   readonly toAcceptor = new Direction();
   readonly toDialler = new Direction();
   open = true;
-  /** The acceptor's transport knows that it is broken. */
+  /** True once the listener's transport knows that the connection is broken. */
   refused = false;
-  /** What the acceptor calls the peer at the other end. */
+  /** The listener's link to the connecting peer. */
   accepted: AcceptedLink | undefined;
-  /** When a batch of the session was first lost or doubled. */
+  /** Time at which a batch was first lost or duplicated on this connection. */
   damagedAt: number | undefined;
 
   constructor(
@@ -83,7 +86,7 @@ export class AcceptedLink implements Link {
     network.tap.sent(wire, false, batch);
     if (wire.open) network.send(wire, false, batch);
     else if (wire.refused) {
-      // as a ROUTER with `mandatory`: the sender learns of it right after the call
+      // Like a ZeroMQ ROUTER with `mandatory`, report the failure right after the send call.
       network.world.later(
         0,
         () => {
@@ -132,7 +135,7 @@ export class DialledLink implements Link {
     this.events.onStepEnd?.();
   }
 
-  /** The transport finds out that the connection is broken. */
+  /** Called when the transport detects that the connection is broken. */
   down(wire: Wire, reason: string): void {
     if (this.closed || this.wire !== wire) return;
     this.wire = undefined;
@@ -169,13 +172,13 @@ export class SimListener implements Listener {
   }
 }
 
-/** All connections between all processes, and what can go wrong with them. */
+/** The simulated network, with broken connections, partitions, and lost or duplicated batches. */
 export class Network {
   readonly wires = new Set<Wire>();
   private readonly listeners = new Map<string, SimListener>();
-  /** Processes that cannot reach each other; by name, so that a restart does not help. */
+  /** Pairs of processes that cannot reach each other. Stored by name, so that a partition survives restarts. */
   private readonly blocked = new Set<string>();
-  /** Broken connections of which the ends have not learned yet. */
+  /** Broken connections whose ends have not detected the break yet. */
   private readonly unnoticed = new Set<Wire>();
   private wireCount = 0;
   private readonly dice: Dice;
@@ -207,14 +210,13 @@ export class Network {
 
   connect(dialled: DialledLink): Wire | undefined {
     const listener = this.listeners.get(dialled.label);
-    // the kernel accepts for a process that is stopped
+    // A connection to a paused process succeeds, because the kernel accepts it.
     if (listener === undefined || this.isBlocked(dialled.process, listener.process)) return undefined;
     const wire = new Wire(++this.wireCount, dialled, listener);
     this.wires.add(wire);
     return wire;
   }
 
-  // ---- batches ----
 
   send(wire: Wire, toAcceptor: boolean, batch: Uint8Array): void {
     const direction = wire.direction(toAcceptor);
@@ -250,9 +252,9 @@ export class Network {
     if (this.isBlocked(wire.dialler, wire.acceptor)) return;
     const events = toAcceptor ? wire.listener.events : wire.dialled.events;
     while (queue.length > 0 && queue[0]!.at <= this.world.now) {
-      // read only now: the sender must not have written to it since it was sent
+      // Copy the batch only on delivery, which exposes a sender that modifies a buffer after sending it.
       const batch = queue.shift()!.batch.slice();
-      // what is left of a connection that the dialling end has given up reaches nobody
+      // Drop the remaining batches of a connection that the client has abandoned.
       if (!toAcceptor && wire.dialled.wire !== wire) continue;
       this.tap.delivered(wire, toAcceptor, batch);
       if (toAcceptor) {
@@ -263,9 +265,11 @@ export class Network {
     events.onStepEnd?.();
   }
 
-  // ---- the end of connections ----
 
-  /** Breaks a connection: some batches that are under way still arrive. The ends learn of it after `notice` ms. */
+  /**
+   * Breaks a connection. The fraction `kept` of the batches in flight still arrives, and both ends detect the break
+   * `notice` ms later.
+   */
   break(wire: Wire, notice: number, kept = this.dice.next()): void {
     if (!wire.open) return;
     wire.open = false;
@@ -286,7 +290,7 @@ export class Network {
     this.world.later(0, () => this.suspect(wire), wire.acceptor);
   }
 
-  /** The acceptor learns that somebody is gone, and soon after looks who. */
+  /** Notifies the listener, after a short delay, that one of its peers may have disconnected. */
   private suspect(wire: Wire): void {
     wire.refused = true;
     const { events, process } = wire.listener;
@@ -300,7 +304,7 @@ export class Network {
     );
   }
 
-  /** Closed by an end: what it sent before arrives. */
+  /** Closes a connection gracefully. Batches that were already sent still arrive. */
   finish(wire: Wire): void {
     this.break(wire, 1, 1);
   }
@@ -315,25 +319,24 @@ export class Network {
       if (listener.process === process) this.listeners.delete(listener.address);
     }
     for (const wire of [...this.wires]) {
-      // a process that dies tells; a machine that dies does not
+      // Peers notice a process crash immediately, and a machine crash only after a delay.
       if (wire.dialler === process || wire.acceptor === process) {
         this.break(wire, this.dice.chance(0.7) ? 1 : this.dice.between(100, 4000));
       }
     }
   }
 
-  // ---- partitions ----
 
   isBlocked(one: SimProcess, other: SimProcess): boolean {
     return this.blocked.size > 0 && this.blocked.has(pairOf(one.name, other.name));
   }
 
-  /** Nothing passes between the two until `unblock`. */
+  /** Blocks all traffic between two processes until `unblock`. */
   block(one: string, other: string): void {
     this.blocked.add(pairOf(one, other));
   }
 
-  /** What waited arrives, or with `reset` the connections turn out to be broken. */
+  /** Ends a partition. The blocked batches arrive, or with `reset` the connections break instead. */
   unblock(one: string, other: string, reset: boolean): void {
     if (!this.blocked.delete(pairOf(one, other))) return;
     for (const wire of [...this.wires]) {
@@ -346,13 +349,13 @@ export class Network {
     }
   }
 
-  /** No fault of this network lasts. */
+  /** Repairs all network faults. */
   heal(): void {
     for (const pair of [...this.blocked]) {
       const [one, other] = pair.split('|');
       this.unblock(one!, other!, this.dice.chance(0.5));
     }
-    // what is under way on them has the time to arrive that it had
+    // The delay gives batches in flight time to arrive.
     for (const wire of this.unnoticed) this.world.later(500, () => this.notice(wire));
     for (const wire of this.wires) {
       for (const direction of [wire.toAcceptor, wire.toDialler]) {
@@ -367,7 +370,7 @@ function pairOf(one: string, other: string): string {
   return one < other ? `${one}|${other}` : `${other}|${one}`;
 }
 
-/** Whether the session layer counts the batch, and so notices when it is lost or doubled. */
+/** Whether the session layer counts a batch, and so detects its loss or duplication. */
 function isCounted(batch: Uint8Array): boolean {
   const type = batch[OFFSET.type]!;
   return type !== Type.HELLO && type !== Type.WELCOME && type !== Type.RESET && type !== Type.BYE;

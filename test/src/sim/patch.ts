@@ -1,6 +1,9 @@
 type Call = (...args: unknown[]) => unknown;
 
-/** Puts another method in place of one, private ones too; `replace` is given the original. Returns the way back. */
+/**
+ * Replaces a method on a prototype, even a private method. `replace` receives the original method. Returns a function
+ * that restores the original.
+ */
 export function patch<T extends object>(
   type: { prototype: T },
   name: string,
@@ -8,7 +11,7 @@ export function patch<T extends object>(
 ): () => void {
   const { prototype } = type;
   const method = Reflect.get(prototype, name) as Call | undefined;
-  if (typeof method !== 'function') throw new Error(`there is no method ${name} to break`);
+  if (typeof method !== 'function') throw new Error(`cannot patch ${name}: no such method`);
   Reflect.set(prototype, name, function (this: T, ...args: unknown[]) {
     return replace(this, (...more) => method.apply(this, more), args);
   });

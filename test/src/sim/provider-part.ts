@@ -4,13 +4,13 @@ import { type Handler, type Provided, Provider, type Subscription } from '@trunk
 import type { Dice, SimProcess, SimulatedRuntime } from '../support/simulated-runtime.js';
 import { type Body, FINAL_CODES, keyOf, REFUSED_PARAMS } from './scenario.js';
 
-/** One call of a handler, from the request to its end. */
+/** One call of a provider's handler, from the request until the subscription ends. */
 export class Run {
-  /** Responses that were taken. */
+  /** Number of responses that `respond` accepted. */
   taken = 0;
   over = false;
   accepted = false;
-  /** The provider completed it. */
+  /** True if the provider completed the subscription. */
   ended = false;
 
   constructor(
@@ -30,7 +30,7 @@ export class Run {
   }
 }
 
-/** Hears what happens in the handlers of providers. */
+/** Receives the start and end of provider handler calls. */
 export interface RunListener {
   runStarted?(run: Run): void;
   runOver?(run: Run): void;
@@ -40,21 +40,21 @@ export interface ProviderWorld extends RunListener {
   readonly world: SimulatedRuntime;
   readonly runs: Set<Run>;
   nextRun(): number;
-  /** No more ends, slow answers and withdrawals. */
+  /** True after the fault phase, when providers stop ending streams, answering slowly and withdrawing codes. */
   readonly calm: boolean;
-  /** No more responses. */
+  /** True once providers must stop sending responses. */
   readonly silent: boolean;
   readonly scenario: { readonly hangs: boolean };
 }
 
-/** Long ago enough that a request is sent again before the handler accepts it. */
+/** Maximum delay before a handler accepts, in milliseconds. Long enough to cause a resend. */
 const SLOWEST_ACCEPT = 900;
-/** So many handlers hang, where some do. */
+/** Share of handler calls that hang, in scenarios with hanging handlers. */
 const HANGING = 0.2;
-/** Between two looks whether they may go on, ms. */
+/** Interval at which a hanging handler checks whether the fault phase is over, in milliseconds. */
 const LOOK_AFTER = 200;
 
-/** The provider role of a process: the real SDK with handlers that answer, fall silent and end at random. */
+/** The provider role of a process: the real SDK with handlers that respond, pause and end at random. */
 export class ProviderPart {
   readonly provider: Provider;
   readonly runs = new Set<Run>();
@@ -83,7 +83,7 @@ export class ProviderPart {
     void provided?.withdraw();
   }
 
-  /** Forgets what it serves, as a process does that lost its memory but not its connection (rule 5). */
+  /** Drops all subscriptions without notifying the dispatcher, while the connection stays open (rule 5). */
   forget(): void {
     for (const run of [...this.runs]) {
       const { subscription } = run;
@@ -116,7 +116,7 @@ export class ProviderPart {
     return new Promise((resolve) => this.sim.world.later(delay, resolve, this.process));
   }
 
-  /** What a handler waits for that hangs. */
+  /** Resolves when the fault phase is over. */
   private peace(): Promise<void> {
     const { sim, process } = this;
     return new Promise((resolve) => {
@@ -144,7 +144,7 @@ export class ProviderPart {
 
   private tick(run: Run): void {
     const { dice } = this;
-    // some are silent for longer than a probe takes
+    // Some pauses are long enough to trigger a probe.
     const wait = dice.chance(0.1) ? dice.between(1000, 4000) : dice.between(60, 700);
     this.sim.world.later(wait, () => this.respond(run), this.process);
   }

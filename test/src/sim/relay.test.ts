@@ -7,7 +7,7 @@ import { RelaySimulation } from './relay.js';
 
 const SEEDS = 12;
 
-/** Runs seeds until one fails. Returns what it found. */
+/** Runs seeds until one fails. Returns the failure, or undefined if all seeds pass. */
 async function firstFailure(): Promise<unknown> {
   for (let seed = 1; seed <= SEEDS; seed++) {
     try {
@@ -20,16 +20,16 @@ async function firstFailure(): Promise<unknown> {
   return undefined;
 }
 
-test('two dispatchers in a chain: one upstream, nothing twice, nothing lost without a word, whatever breaks between them', async () => {
+test('a relay keeps one upstream subscription and causes no duplicate or unreported loss under faults', async () => {
   assert.equal(await firstFailure(), undefined);
 });
 
-test('canary: a relay that does not tell what was lost is found', async (t) => {
+test('canary: detects a relay that does not report losses', async (t) => {
   t.after(patch(Stream, 'upstreamMissed', () => undefined));
-  assert.match(String(await firstFailure()), /no gap was told/);
+  assert.match(String(await firstFailure()), /without a gap event/);
 });
 
-test('canary: a relay that forgets where it was is found', async (t) => {
+test('canary: detects a relay that forgets its resume position', async (t) => {
   t.after(patch(RelayRequest, 'startFrom', (_self, original) => original(undefined, true)));
   assert.match(String(await firstFailure()), /relay \(rule 1\)/);
 });

@@ -14,17 +14,20 @@ const CENTRE = 'tcp://127.0.0.1:7402';
 const CODES = [1, 2, 3];
 const FAULTS_MS = 15_000;
 
-/** What every response says: the run of the handler that sent it, and its number there. */
+/** Body of every response: the ID of the handler call and the response's number within that call. */
 interface Body {
   readonly run: number;
   readonly n: number;
 }
 
-/** A subscription at the edge: nothing comes twice, and nothing is missing without a word. */
+/** Checks one subscription at the edge dispatcher for duplicates and unreported losses. */
 class Watched {
   last: Body = { run: 0, n: 0 };
   count = 0;
-  /** Something may be missing before the next response: a loss was told, or the subscription begins. */
+  /**
+   * True if responses may be missing before the next response, because of a gap event or because the subscription is
+   * new.
+   */
   private told = true;
 
   constructor(
@@ -41,7 +44,7 @@ class Watched {
       const { run, n } = this.last;
       if (body.run < run || (body.run === run && body.n <= n)) fail(`${code}: ${body.run}.${body.n} after ${run}.${n}`);
       const next = body.run === run ? n + 1 : 1;
-      if (body.n !== next && !this.told) fail(`${code}: ${body.run}.${body.n} after ${run}.${n}, and no gap was told`);
+      if (body.n !== next && !this.told) fail(`${code}: ${body.run}.${body.n} after ${run}.${n} without a gap event`);
       this.told = false;
       this.last = body;
       this.count++;
@@ -49,14 +52,14 @@ class Watched {
   }
 }
 
-/** A provider, a central dispatcher, one at the edge that relays from it, and subscribers there; and what breaks. */
+/** Simulates a provider, a central dispatcher, a relaying edge dispatcher and its subscribers under faults. */
 export class RelaySimulation {
   readonly world: SimulatedRuntime;
   private readonly network: Network;
   private readonly watched: Watched[] = [];
   private centre: { process: SimProcess; dispatcher: Dispatcher };
   private readonly edge: { process: SimProcess; dispatcher: Dispatcher };
-  /** Runs that go on, with the number of their last response. */
+  /** Active handler calls, each with the number of its last response. */
   private readonly runs = new Map<number, { readonly code: number; n: number }>();
   private lastRun = 0;
   private silent = false;
@@ -128,7 +131,7 @@ export class RelaySimulation {
     this.world.fail(new Violation('relay', '1', what));
   }
 
-  /** One fault of the link between the dispatchers, or of the central one. */
+  /** Injects one fault into the central dispatcher or the link between the dispatchers. */
   private breakSomething(): void {
     const { world, network } = this;
     const { dice } = world;
@@ -173,7 +176,9 @@ export class RelaySimulation {
     return this.watched.reduce((sum, { count }) => sum + count, 0);
   }
 
-  /** In peace each code has one run, and every subscriber has its last response. */
+  /**
+   * Checks that, after recovery, each code has one upstream subscription and every subscriber has its last response.
+   */
   private check(): void {
     const runs = [...this.runs].sort(([, a], [, b]) => a.code - b.code);
     if (runs.map(([, { code }]) => code).join() !== CODES.join()) {

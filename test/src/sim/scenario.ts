@@ -5,7 +5,7 @@ import type { NetworkTimes } from './network.js';
 
 export const DISPATCHER = 'dispatcher';
 export const ADDRESS = 'sim://dispatcher';
-/** Nobody ever listens here. */
+/** An address without a listener. */
 export const NOWHERE = 'sim://nowhere';
 export const STRANGER = 'stranger';
 export const TOKEN = 'token of the simulation';
@@ -29,37 +29,39 @@ export const FAULTS = [
 ] as const;
 export type Fault = (typeof FAULTS)[number];
 
-/** Codes of which a handler answers with one final response. */
+/** Service codes whose handler sends a single final response. */
 export const FINAL_CODES: readonly number[] = [2001];
 
 export interface ProcessPlan {
   readonly name: string;
-  /** Codes it provides; none: it only subscribes. */
+  /** Service codes that the process provides. Empty for a pure subscriber. */
   readonly codes: readonly number[];
-  /** Where it is dialled; undefined: it dials in. */
+  /** Listen address of a static provider. Undefined if the process connects to the dispatcher. */
   readonly address: string | undefined;
   readonly subscribes: boolean;
   readonly receiveWindow: number;
 }
 
-/** Everything about a run that does not change while it runs. */
+/** The fixed parameters of one simulation run. */
 export interface Scenario {
   readonly configuration: Configuration;
   readonly processes: readonly ProcessPlan[];
   readonly faults: readonly Fault[];
-  /** How long faults are made, ms, and how often. */
+  /** Duration of the fault phase in milliseconds. `faultEvery` is the mean interval between faults. */
   readonly faultMs: number;
   readonly faultEvery: number;
   readonly network: NetworkTimes;
-  /** Whether the providers are all taken away once, after the faults. */
+  /** Whether all providers go down together once after the fault phase. */
   readonly blackout: boolean;
-  /** Whether the dispatcher is stopped once the faults are over, and finishes what is under way. */
+  /** Whether the dispatcher is shut down gracefully after the fault phase. */
   readonly stop: boolean;
-  /** The dispatcher goes on from here, as after some days with very many requests. */
+  /** Initial value of the generation counter. A high value simulates days of heavy use and tests the wraparound. */
   readonly generations: number;
-  /** Whether some handlers of providers do not settle while there are faults. */
+  /** Whether some provider handlers hang during the fault phase. */
   readonly hangs: boolean;
-  /** Whether messages are expensive to handle now and then, so that what was received waits for later turns. */
+  /**
+   * Whether handling a message occasionally consumes virtual time, which defers received messages to later time slices.
+   */
   readonly expensive: boolean;
 }
 
@@ -71,10 +73,10 @@ export const limits: Partial<SessionLimits> = {
   helloCap: 1000,
 };
 
-/** Codes that dialled-in providers serve, and their groups. */
+/** Service codes of the dynamic providers. */
 const DYNAMIC = [1001, 1002, 1003, 1004, 3001, 3007, 2001];
 const STATIC = [1101, 1102];
-/** Two processes that subscribe to each other (rule 13). */
+/** Service codes of two processes that subscribe to each other (rule 13). */
 const MUTUAL = [4001, 4002];
 const STATIC_ADDRESSES = ['sim://static-1', 'sim://static-2'];
 
@@ -86,7 +88,7 @@ export function makeScenario(seed: number): Scenario {
   const processes: ProcessPlan[] = [];
   const windowOf = () => dice.pick([1500, 3000, 8000, 60_000]);
   for (let index = 1; index <= dynamics; index++) {
-    // every code has a provider, and some have several
+    // The first provider serves every code, and the other providers serve a random subset.
     const codes = index === 1 ? DYNAMIC : dice.some(DYNAMIC, 0.6);
     processes.push(plan(`provider-${index}`, codes, undefined, false, windowOf()));
   }
@@ -102,7 +104,7 @@ export function makeScenario(seed: number): Scenario {
   return {
     configuration: configurationOf(dice, STATIC_ADDRESSES.slice(0, statics)),
     processes,
-    // a few kinds of faults at a time find more than all of them together
+    // A few kinds of faults per run find more bugs than all kinds together.
     faults: dice.some(FAULTS, dice.pick([0.15, 0.3, 0.6, 1])),
     faultMs: dice.between(6, 18) * 1000,
     faultEvery: dice.pick([400, 1000, 2500]),
@@ -197,7 +199,7 @@ function keepOf(dice: Dice): Keep {
   ]);
 }
 
-/** Another table: what a reload may change. The codes stay, but for those that go for a while. */
+/** Returns a configuration with random changes for a reload. A few services are removed, and no service is added. */
 export function changed(configuration: Configuration, dice: Dice): Configuration {
   const services = configuration.services
     .filter(() => dice.chance(0.95))
@@ -205,7 +207,10 @@ export function changed(configuration: Configuration, dice: Dice): Configuration
   return { ...configuration, services };
 }
 
-/** A table that sends every stream elsewhere, or to one provider instead of all. */
+/**
+ * Returns a configuration that routes every stream to another provider, or switches between one provider and all
+ * providers.
+ */
 export function rerouted(configuration: Configuration, dice: Dice): Configuration {
   const services = configuration.services.map((service) => {
     if (service.providers !== 'dynamic') return { ...service, providers: [dice.pick(STATIC_ADDRESSES)] };
@@ -229,7 +234,7 @@ function changeOf(service: ServiceDefinition, dice: Dice): Partial<ServiceDefini
   }
 }
 
-/** Params in several spellings, and the one text that each means (rule 1). */
+/** Equivalent representations of params, each set with its canonical text (rule 1). */
 export const PARAMS: readonly { readonly values: readonly unknown[]; readonly text: string }[] = [
   {
     values: [
@@ -255,21 +260,21 @@ export const PARAMS: readonly { readonly values: readonly unknown[]; readonly te
   { values: [[[1], { x: null }]], text: '[[1],{"x":null}]' },
   { values: [undefined], text: '' },
 ];
-/** A provider refuses these. */
+/** Params that every provider refuses. */
 export const REFUSED_PARAMS = { values: ['refuse me'], text: '"refuse me"' };
 
-/** What every response says of itself. */
+/** Body of every simulated response, which identifies where the response came from. */
 export interface Body {
-  /** Process that sent it. */
+  /** Name of the sending process. */
   readonly p: string;
-  /** Number of the handler run: unique over all processes. */
+  /** ID of the handler call, unique across all processes. */
   readonly s: number;
-  /** Counts the responses of a run, from 1. */
+  /** Number of the response within its handler call, starting at 1. */
   readonly n: number;
   readonly c: number;
-  /** Params as the provider got them. */
+  /** Params as the provider received them. */
   readonly q: string;
-  /** Generation it was started with. */
+  /** Generation of the upstream subscription. */
   readonly g: number;
   readonly v: number;
 }

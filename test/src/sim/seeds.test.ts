@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { simulate } from './simulation.js';
 
-/** `npm run sim -- --seeds N` runs as many as one likes. */
+/** Number of seeds in the regular test run. `npm run sim -- --seeds N` runs more. */
 const SEEDS = 200;
 
-test(`${SEEDS} seeds: the rules hold under faults, and everything converges`, async () => {
+test(`the protocol rules hold under faults and the system converges for ${SEEDS} seeds`, async () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     const { failure, messages } = await simulate(seed);
     assert.equal(failure, undefined, `seed ${seed}: ${failure instanceof Error ? failure.stack : failure}`);
@@ -13,7 +13,7 @@ test(`${SEEDS} seeds: the rules hold under faults, and everything converges`, as
   }
 });
 
-test('a seed replays exactly, and another one does not', async () => {
+test('a seed replays identically and a different seed gives a different trace', async () => {
   for (const seed of [3, 17]) {
     const lines: string[] = [];
     const first = await simulate(seed, (line) => lines.push(line));

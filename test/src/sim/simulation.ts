@@ -18,26 +18,26 @@ import { QueueSimulation } from './queues/simulation.js';
 import { type Body, DISPATCHER, makeScenario, type Scenario, STRANGER } from './scenario.js';
 import type { SubscriberWorld } from './subscriber-part.js';
 
-/** Longest that everything may take to be well again after the last fault, ms of virtual time. */
+/** Maximum time for the system to recover after the last fault, in virtual milliseconds. */
 const CONVERGE_WITHIN = 30_000;
-/** Time without faults before everything comes to its end, ms of virtual time. */
+/** Duration of the fault-free phase before the final checks, in virtual milliseconds. */
 const PEACE = 2000;
-/** How long a stop in peace may take, ms of virtual time. */
+/** Drain time for the graceful shutdown after the fault phase, in virtual milliseconds. */
 const DRAIN = 5000;
-/** Steps of the dispatcher between two looks at what is expensive to look at. */
+/** Number of dispatcher steps between two runs of the expensive checks. */
 const LOOK_EVERY = 8;
 
 export interface Outcome {
   readonly seed: number;
   readonly failure: unknown;
   readonly events: number;
-  /** Virtual ms. */
+  /** Duration of the run, in virtual milliseconds. */
   readonly time: number;
   readonly fingerprint: string;
   readonly messages: number;
 }
 
-/** One run of the whole system with one seed: faults, then peace, then nothing. */
+/** Simulates live streams for one seed in three phases: faults, recovery, and a check for leftover state. */
 export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faulty<SimMember>, Tap {
   readonly world: SimulatedRuntime;
   readonly scenario: Scenario;
@@ -89,14 +89,13 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
     return this.dispatching.process;
   }
 
-  // ---- the run ----
 
   async run(print?: (line: string) => void): Promise<Outcome> {
     this.world.print = print;
     this.world.expensive = this.scenario.expensive;
     const unwatch = this.ledgers.watch();
     const cheap = this.spendTime();
-    // stacks of errors that nobody looks at cost more than the errors; a replay has them
+    // Capturing long stack traces is slow, so only a traced replay keeps the full stacks.
     const { stackTraceLimit } = Error;
     if (print === undefined) Error.stackTraceLimit = 4;
     const unhandled = (reason: unknown) => this.world.fail(reason);
@@ -116,7 +115,10 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
     return { seed: this.seed, failure, events, time: now, fingerprint, messages: this.messages };
   }
 
-  /** The dispatcher takes its time where that is part of the scenario. Returns the way back. */
+  /**
+   * Patches the dispatcher to consume virtual time while handling messages. Returns a function that removes the
+   * patches.
+   */
   private spendTime(): () => void {
     const { world } = this;
     const data = patch(Dispatcher, 'data', (_self, original, args) => {
@@ -150,7 +152,7 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
     faults.stop();
     await this.converge('after the faults');
     if (scenario.blackout) await this.blackout();
-    // what comes in peace is accounted for to the last response
+    // Every response in this fault-free phase must be accounted for.
     await world.run(world.now + PEACE);
     if (scenario.stop) await this.stop();
     await this.quiet();
@@ -164,7 +166,7 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
     this.world.trace('converged');
   }
 
-  /** What is not as it should be yet. */
+  /** Describes what has not converged yet, or returns undefined if everything has. */
   private disorder(): string | undefined {
     const { dispatcher, dispatching } = this;
     if (!dispatching.alive || dispatcher === undefined) return 'no dispatcher';
@@ -193,7 +195,7 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
     return undefined;
   }
 
-  /** All providers go away and come back (rule 7). */
+  /** Crashes all providers and restarts them later (rule 7). */
   private async blackout(): Promise<void> {
     const { world } = this;
     const providers = this.members.filter(({ plan }) => plan.codes.length > 0 && !plan.subscribes);
@@ -206,7 +208,7 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
     await this.converge('after the blackout');
   }
 
-  /** The dispatcher stops in peace and comes back. */
+  /** Shuts the dispatcher down gracefully, without faults, and restarts it. */
   private async stop(): Promise<void> {
     const { world, dispatching, scenario } = this;
     this.reload({ ...scenario.configuration, drain: DRAIN });
@@ -230,7 +232,7 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
     this.silent = true;
     const still = () => [...this.handles].every(({ running }) => running === 0) && !this.waiting();
     let turns = 0;
-    // handlers and outboxes are empty for a while: nothing is under way
+    // No message is in flight once handlers and outboxes have been idle for several checks.
     const done = await world.until(CONVERGE_WITHIN, 250, () => {
       turns = still() ? turns + 1 : 0;
       return turns > 8;
@@ -260,7 +262,6 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
     if (made < answered + failed) throw new Violation('ends', '10', `${made} calls, ${answered + failed} settled`);
   }
 
-  // ---- what happens ----
 
   nextRun(): number {
     return ++this.lastRun;
@@ -270,7 +271,10 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
     return ++this.lastHandle;
   }
 
-  /** What a checker finds stops the run, wherever in the code under test it was found. */
+  /**
+   * Calls a hook on every checker. A violation is recorded instead of thrown, so that the code under test cannot catch
+   * it.
+   */
   private tell(call: (checker: Checker) => void): void {
     try {
       for (const checker of this.checkers) call(checker);
@@ -326,7 +330,7 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
     }
   }
 
-  /** Whether the process's connection lost or doubled something since its session began. */
+  /** Whether the connection of a subscription has lost or duplicated a batch in the current session. */
   private isDamaged(handle: Handle): boolean {
     const link = this.members.find(({ name }) => name === handle.owner)?.connection?.session?.link;
     return (link as { wire?: Wire } | undefined)?.wire?.damagedAt !== undefined;
@@ -389,7 +393,7 @@ function withAccess(scenario: Scenario, { definition }: SimAccess): Scenario {
   return { ...scenario, configuration: { ...scenario.configuration, tokens: [], access: definition } };
 }
 
-/** Of three seeds one runs queues, too, and one clients of AMQP, which have worlds of their own. */
+/** Additional simulation per seed: one in three seeds also runs queues, and one in three also runs AMQP clients. */
 const further = [simulateQueues, simulateAmqp, undefined] as const;
 
 export async function simulate(seed: number, print?: (line: string) => void): Promise<Outcome> {

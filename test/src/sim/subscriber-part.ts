@@ -21,14 +21,14 @@ export interface SubscriberWorld extends Required<HandleListener> {
 const MOST_HANDLES = 6;
 const GROUPS = ['red', 'blue'];
 
-/** Longest time a handler takes once the faults have stopped, ms. */
+/** Maximum handler duration after the fault phase, in milliseconds. */
 const SLOWEST_IN_PEACE = 20;
 
-/** The subscriber role of a process: the real SDK, used at random. */
+/** The subscriber role of a process: the real SDK, called at random. */
 export class SubscriberPart {
   readonly client: Client;
   readonly handles = new Set<Handle>();
-  /** Where a handle that ended was, for another one to go on there. */
+  /** Final positions of ended subscriptions, from which new subscriptions can resume. */
   private places: Place[] = [];
   private readonly dice: Dice;
 
@@ -83,7 +83,7 @@ export class SubscriberPart {
     const { dice } = this;
     const place = dice.chance(0.3) && this.places.length > 0 ? dice.pick(this.places) : undefined;
     const code = place?.code ?? dice.pick(this.sim.codes);
-    // few distinct requests per code, so that they are shared
+    // Use few distinct params per code, so that subscribers share streams.
     const choice = dice.chance(0.03) ? REFUSED_PARAMS : PARAMS[(code + dice.between(0, 2) * 3) % PARAMS.length]!;
     const params = place === undefined ? choice : PARAMS.find(({ text }) => text === place.text)!;
     const mode = dice.pick(['broadcast', 'broadcast', 'broadcast', 'group', 'latest'] as const);
@@ -123,7 +123,7 @@ export class SubscriberPart {
     sim.world.trace(`subscribe ${handle}`);
     this.handles.add(handle);
     sim.handles.add(handle);
-    // `subscribe` returns before anything is delivered, so the handle has its subscription by then
+    // `subscribe` returns before any delivery, so `handle.subscription` is set when the handler runs.
     handle.subscription = this.client.subscribe(options.code, asked, (message) => {
       sim.world.spend(1);
       this.message(handle, message);
@@ -132,7 +132,8 @@ export class SubscriberPart {
       handle.running++;
       return new Promise<void>((resolve) => {
         sim.world.later(
-          // in peace nobody is so slow that `disconnect` ends its session for ever anew, before its requests are accepted
+          // After the fault phase, handlers must be fast. Otherwise overflow `disconnect` could end every new session
+          // before its requests are accepted.
           dice.between(1, sim.calm ? Math.min(slow, SLOWEST_IN_PEACE) : slow),
           () => {
             handle.running--;
@@ -176,7 +177,7 @@ export class SubscriberPart {
     });
   }
 
-  /** Up to where the handle has what the history of this epoch has for it. */
+  /** Returns the sequence number up to which a subscription has already received the responses of an epoch. */
   private before(handle: Handle, epoch: string): number {
     const last = handle.segment;
     if (last === undefined) {
@@ -203,7 +204,7 @@ export class SubscriberPart {
     const body = message.json() as Body;
     const { sequence, generation, snapshot, final, key } = message;
     const { segment } = handle;
-    if (segment === undefined) throw new Error('a message before the answer');
+    if (segment === undefined) throw new Error('a message arrived before the subscription was accepted');
     this.sim.message(handle, segment, { body, sequence, generation, snapshot, final, key });
   }
 

@@ -8,18 +8,18 @@ import { limits } from '../scenario.js';
 import { Checker, type Watched, type WireMessage, wireOf } from './checker.js';
 import type { UpstreamRecord, WireBook } from './wire-book.js';
 
-/** Ticks of the prober's pause and of rounding, ms. */
+/** Tolerance for the prober's tick interval and for rounding, in milliseconds. */
 const SLACK = 20;
 
-/** At most one upstream per provider; none missing where a provider is up. */
+/** Checks that a stream has at most one upstream subscription per provider, and at least one while a provider is up. */
 export class OneUpstream extends Checker {
   readonly name = 'one upstream';
   readonly rules = '1';
 
   override dispatcherStep({ core }: Dispatcher, streams: readonly Stream[]): void {
-    // the loss of a provider, an offer or a reload has not reached all streams yet
+    // Skip the check while a provider loss, an offer or a reload has not been applied to all streams yet.
     if (core.massEvents.behind) return;
-    // streams end with the dispatcher, whose providers leave first
+    // During shutdown, providers disconnect before their streams end.
     if (core.stopping) return;
     for (const stream of streams) {
       const { upstreams, service } = stream;
@@ -35,7 +35,7 @@ export class OneUpstream extends Checker {
   private several({ code, upstreams, service }: Stream): void {
     const providers = new Set(upstreams.map(({ provider }) => provider));
     this.check(providers.size === upstreams.length, () => `${code}: two upstreams at one provider`);
-    this.check(service.sendHandler.joins === true, () => `${code}: ${upstreams.length} upstreams, one chosen`);
+    this.check(service.sendHandler.joins === true, () => `${code}: ${upstreams.length} upstream subscriptions, but the send handler selects one provider`);
   }
 
   override dispatcherLook(_dispatcher: Dispatcher, streams: readonly Stream[]): void {
@@ -44,7 +44,7 @@ export class OneUpstream extends Checker {
   }
 }
 
-/** No REQUEST again before `resendAfter` nor after an answer; and again when it is due. */
+/** Checks that an unanswered REQUEST is resent on time, never before `resendAfter`, and never after an answer. */
 export class Resend extends Checker {
   readonly name = 'resend';
   readonly rules = '3';
@@ -63,7 +63,7 @@ export class Resend extends Checker {
   override sent(wire: Wire, { type, code, line, generation }: WireMessage): void {
     if (type !== Type.REQUEST || wire.damagedAt !== undefined) return;
     const { requests, lastRequest, askedFrom, heard, waiting } = this.book.record(wire, line, generation);
-    // what is sent in one step may have been decided before the answer in it
+    // A resend can be decided before an answer that arrives in the same step.
     if (requests === 0 || waiting || heard >= this.sim.world.stepBegan) return;
     this.check(lastRequest > heard, () => `${code}: requested again after an answer`);
     const wait = this.sim.world.now - askedFrom;
@@ -72,7 +72,7 @@ export class Resend extends Checker {
   }
 
   override dispatcherLook(dispatcher: Dispatcher, streams: readonly Stream[]): void {
-    // a stopping dispatcher asks providers for nothing
+    // A stopping dispatcher sends no requests to providers.
     if (dispatcher.core.stopping) return;
     for (const { stream, upstream, record } of watchedUpstreams(streams, this.book)) {
       if (upstream.state !== 'requested') continue;
@@ -83,12 +83,18 @@ export class Resend extends Checker {
   }
 }
 
-/** How long others wait for a peer that does nothing for them, ms. */
+/** Liveness timeout of a session, in milliseconds. */
 const SILENCE = limits.heartbeat! * limits.livenessFactor!;
-/** What hangs holds up others no longer, ms. That is more than it takes to notice, as answers to earlier requests may have come meanwhile. */
+/**
+ * Maximum time for which a stuck request may block queued requests, in milliseconds. The value exceeds the detection
+ * time, because answers to earlier requests can delay the detection.
+ */
 const HELD_FOR = 10_000;
 
-/** Unanswered requests per provider: at most as many as its window has, but for those that hang, which hold up nobody. */
+/**
+ * Checks that a provider's unanswered requests fit its request window. Stuck requests do not count and must not block
+ * other requests.
+ */
 export class RequestWindow extends Checker {
   readonly name = 'request window';
   readonly rules = '4';
@@ -118,10 +124,10 @@ export class RequestWindow extends Checker {
     const { resendCap } = service.definition;
     const wait = this.waitOf(upstream);
     const least = Math.max(resendCap, SILENCE);
-    this.check(wait >= least, () => `${code}: counts as hanging after ${wait} ms, not before ${least}`);
+    this.check(wait >= least, () => `${code}: counts as stuck after ${wait} ms, minimum ${least}`);
   }
 
-  /** For how long its request has had no answer, ms. */
+  /** Returns how long an upstream request has been unanswered, in milliseconds. */
   private waitOf({ stream, generation, provider }: Upstream): number {
     const wire = wireOf(provider.session?.link);
     if (wire === undefined) return 0;
@@ -135,13 +141,13 @@ export class RequestWindow extends Checker {
       for (const upstream of upstreams) {
         const held = upstream.state === 'requested' && !pacer.hanging.has(upstream);
         const wait = held ? this.waitOf(upstream) : 0;
-        this.check(wait <= HELD_FOR, () => `${label}: others wait for one that hangs since ${wait} ms`);
+        this.check(wait <= HELD_FOR, () => `${label}: a stuck request has blocked queued requests for ${wait} ms`);
       }
     }
   }
 }
 
-/** A silent stream is probed in time, and stale after too many unanswered probes. */
+/** Checks that an idle stream is probed on time, and becomes stale after too many unanswered probes. */
 export class Probe extends Checker {
   readonly name = 'probe';
   readonly rules = '5';
@@ -154,7 +160,7 @@ export class Probe extends Checker {
   }
 
   override dispatcherLook(dispatcher: Dispatcher, streams: readonly Stream[]): void {
-    // one that stops sends nothing new upstream
+    // A stopping dispatcher sends no probes.
     if (dispatcher.core.stopping) return;
     const { now } = this.sim.world;
     for (const { stream, upstream, record } of watchedUpstreams(streams, this.book)) {
@@ -172,7 +178,10 @@ export class Probe extends Checker {
   }
 }
 
-/** What is live was answered in its own generation: nothing older counts, whatever else went wrong on the way. */
+/**
+ * Checks that an upstream subscription is live only after an answer of its own generation, even on a damaged
+ * connection.
+ */
 export class OwnAnswers extends Checker {
   readonly name = 'own answers';
   readonly rules = '7';
@@ -201,7 +210,7 @@ export function providersOf(dispatcher: Dispatcher): Set<Provider> {
   return providers;
 }
 
-/** Upstreams whose connection did not lose or double anything, with what the wire saw of them. */
+/** Yields the upstream subscriptions on undamaged connections, each with its record of wire traffic. */
 function* watchedUpstreams(
   streams: readonly Stream[],
   book: WireBook,

@@ -2,26 +2,26 @@ import { OFFSET, payload, readU32, Type } from '@trunkline/proto';
 import type { Wire } from '../network.js';
 import type { WireMessage } from './checker.js';
 
-/** What went to and fro for one upstream subscription on one connection. */
+/** The traffic of one upstream subscription on one connection. */
 export class UpstreamRecord {
   requests = 0;
   lastRequest = 0;
-  /** When the step began in which the provider was first asked, since it last said that it has no handler; 0: it was not. */
+  /** Start of the step that sent the first REQUEST since the last NOT_PROVIDED, or 0 if no REQUEST has been sent. */
   askedSince = 0;
-  /** When the step began that the last request was decided in: time may pass before it leaves. */
+  /** Start of the step that decided to send the last REQUEST. The clock can advance before the message is sent. */
   askedFrom = 0;
   lastProbe = 0;
   probes = 0;
-  /** When the dispatcher last heard of it; 0: never. */
+  /** Time of the provider's last message for this subscription, or 0 if there was none. */
   heard = 0;
-  /** The provider said NOT_PROVIDED and was not asked again since. */
+  /** True if the provider answered NOT_PROVIDED and no REQUEST has been sent since. */
   waiting = false;
 }
 
-/** More than there are in a run. */
+/** Upper bound on the number of generations in one run. */
 const GENERATIONS = 2 ** 20;
 
-/** Notes REQUESTs, PROBEs and what providers send, per connection, line and generation. */
+/** Records REQUEST and PROBE messages and the providers' replies, by connection, line ID and generation. */
 export class WireBook {
   private readonly wires = new WeakMap<Wire, Map<number, UpstreamRecord>>();
 
@@ -69,7 +69,7 @@ export class WireBook {
         return;
       }
       case Type.WITHDRAW:
-        // which of them it is about does not matter: they may all be asked for again
+        // After a WITHDRAW, any subscription of the connection may be requested again.
         for (const record of this.wires.get(wire)?.values() ?? []) record.waiting = true;
         return;
       case Type.REFUSED:

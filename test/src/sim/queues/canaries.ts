@@ -12,7 +12,7 @@ import { patch } from '../patch.js';
 
 const ignore = () => undefined;
 
-/** Rules of queues, broken in the real classes. */
+/** Queue bugs to inject into the real classes. */
 export const queueCanaries: readonly Canary[] = [
   {
     name: 'a publish is confirmed before it is stored (§17)',
@@ -26,7 +26,7 @@ export const queueCanaries: readonly Canary[] = [
       }),
   },
   {
-    name: 'a publish that is sent again is stored again (§17)',
+    name: 'a resent publish is stored twice (§17)',
     checkers: ['stored once'],
     world: 'queues',
     break: () => patch(Publisher, 'find', ignore),
@@ -38,19 +38,19 @@ export const queueCanaries: readonly Canary[] = [
     break: () => patch(GroupStorage, 'whenStored', (_self, _original, [done]) => (done as () => void)()),
   },
   {
-    name: 'what was delivered and not acknowledged is forgotten (§17)',
+    name: 'unacknowledged messages are not requeued (§17)',
     checkers: ['convergence', 'never lost'],
     world: 'queues',
     break: () => patch(Group, 'requeue', ignore),
   },
   {
-    name: 'a member gets more than its window (§17)',
+    name: 'a consumer receives more than its window (§17)',
     checkers: ['window'],
     world: 'queues',
     break: () => patch(DeliveryLoop, 'share', (_self, original, args) => (original(...args) as number) + 1),
   },
   {
-    name: 'counts of deliveries are forgotten at a restart (§17)',
+    name: 'delivery counts are lost on restart (§17)',
     checkers: ['counts'],
     world: 'queues',
     break: () =>
@@ -61,7 +61,7 @@ export const queueCanaries: readonly Canary[] = [
       }),
   },
   {
-    name: 'a group is stored as it was before (§17)',
+    name: 'a group is stored with an outdated position (§17)',
     checkers: ['positions', 'acks'],
     world: 'queues',
     break: () =>
@@ -75,7 +75,7 @@ export const queueCanaries: readonly Canary[] = [
       }),
   },
   {
-    name: 'a position goes back while the dispatcher runs (§17)',
+    name: "a group's position moves backwards at run time (§17)",
     checkers: ['positions'],
     world: 'queues',
     break: () =>
@@ -85,13 +85,13 @@ export const queueCanaries: readonly Canary[] = [
       }),
   },
   {
-    name: 'what was acknowledged out of order is not stored (§17)',
+    name: 'out-of-order acknowledgements are not stored (§17)',
     checkers: ['acks'],
     world: 'queues',
     break: () => patch(MessageStates, 'takeChanges', () => new Map()),
   },
   {
-    name: 'a group forgets which of what it read waits (§17)',
+    name: 'requeued messages are treated as acknowledged (§17)',
     checkers: ['convergence', 'never lost'],
     world: 'queues',
     break: () =>
@@ -102,32 +102,32 @@ export const queueCanaries: readonly Canary[] = [
       }),
   },
   {
-    name: 'a group keeps members whose sessions are gone (§17, rule 12)',
+    name: 'a group keeps consumers whose sessions have ended (§17, rule 12)',
     checkers: ['convergence', 'nothing left'],
     world: 'queues',
     break: () => patch(Group, 'leave', ignore),
   },
   {
-    name: 'a redelivery passes the filter (§17)',
+    name: "a group's filter is ignored (§17)",
     checkers: ['filter'],
     world: 'queues',
     break: () => patch(DeliveryLoop, 'isWanted', () => true),
   },
   {
-    name: 'what all groups are past is kept (§17)',
+    name: 'messages that all groups have processed are not removed (§17)',
     checkers: ['convergence'],
     world: 'queues',
     break: () => patch(QueueGroups, 'advanced', ignore),
   },
   {
-    name: 'what no handler has begun with counts as delivered (§17)',
+    name: 'a buffered message that reached no handler counts as delivered (§17)',
     checkers: ['unseen'],
     world: 'queues',
     break: () =>
       patch(Group, 'requeue', (_self, original, [parts, delay, reason]) => original(parts, delay, reason, true)),
   },
   {
-    name: 'delayed messages that were delivered before a kill come again unmarked (§17)',
+    name: 'delayed messages lose their redelivered flag in a crash (§17)',
     checkers: ['marks'],
     world: 'queues',
     break: () =>
@@ -136,13 +136,13 @@ export const queueCanaries: readonly Canary[] = [
       ),
   },
   {
-    name: 'an old handle settles a new delivery (§17)',
+    name: 'an outdated acknowledgement settles a new delivery (§17)',
     checkers: ['settled'],
     world: 'queues',
     break: () => patch(Consumer, 'takeBack', ignore),
   },
   {
-    name: 'every page of a group is stored with each commit (§17)',
+    name: 'every commit rewrites all pages of a group (§17)',
     checkers: ['commit size'],
     world: 'queues',
     break: () =>

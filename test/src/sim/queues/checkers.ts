@@ -10,64 +10,67 @@ import { patch } from '../patch.js';
 import { DEAD, GROUPS, type GroupPlan, RING } from './scenario.js';
 import type { StoreListener } from './watched-store.js';
 
-/** A publish, by the number in its body. */
+/** A published message, identified by the number in its body. */
 export interface Published {
   readonly id: number;
   readonly code: number;
-  /** Groups that were there for certain before it was published. */
+  /** Consumer groups that certainly existed before the message was published. */
   readonly groups: readonly GroupPlan[];
   sequence: number | undefined;
 }
 
-/** What a group saw of one message. */
+/** The deliveries of one message to one consumer group. */
 interface Seen {
-  /** How often a handler began with it. */
+  /** Number of handler calls for the message. */
   begun: number;
-  /** How often it was delivered, as it was told last by this life of the dispatcher. */
+  /** Latest delivery count that the current dispatcher process has sent. */
   count: number;
-  /** A consumer called `ack`. */
+  /** True once a consumer has called `ack`. */
   handled: boolean;
-  /** `ack` resolved. */
+  /** True once `ack` has resolved. */
   acked: boolean;
-  /** Who acknowledged it, and which delivery. */
+  /** Name of the process that acknowledged the message. */
   ackedBy?: string;
   ackedDelivery?: number;
 }
 
 export const nameOf = ({ code, name }: { code: number; name: string }) => `${code}/${name}`;
 
-/** What publishers and consumers know, and what must hold of it (PROTOCOL.md §17). */
+/** Tracks what publishers and consumers observe, and checks the queue rules of PROTOCOL.md §17. */
 export class QueueCheckers implements StoreListener {
   readonly published = new Map<number, Published>();
-  /** Groups that a consumer was accepted into. */
+  /** Consumer groups that have accepted at least one consumer. */
   readonly joined = new Set<GroupPlan>();
   confirmed = 0;
   acked = 0;
   delivered = 0;
   redelivered = 0;
   deadLettered = 0;
-  /** Milliseconds, by code. */
+  /** Acknowledgement timeout in milliseconds, by queue code. */
   readonly ackTimeouts = new Map<number, number>();
   private readonly places = new Map<string, number>();
   private readonly seen = new Map<string, Map<number, Seen>>();
-  /** Sequence in the dead letter queue, by origin, group and sequence of the message. */
+  /** Sequence number in the dead letter queue, keyed by the message's source queue, group and sequence number. */
   private readonly deadLetters = new Map<string, number>();
-  /** Messages in flight to each consumer by what went over the wire, and when each was sent. */
+  /** Send time of each message in flight, per consumer, as observed on the wire. */
   private readonly inFlight = new WeakMap<Consumer, Map<number, number>>();
   /**
-   * Messages that were settled in this step of the dispatcher, which sends what it has to send only at the end of a
-   * step.
+   * Messages settled in the current dispatcher step. The dispatcher sends its output only at the end of a step, so
+   * their deliveries can appear later.
    */
   private readonly settledNow = new Set<string>();
   private readonly stored = new Map<string, number>();
   private readonly positions = new Map<string, number>();
   private readonly pages = new Map<string, MessagePage>();
-  /** Records of pages as they were written last, and those whose messages were sent or settled since. */
+  /**
+   * Last written contents of each page record. `touched` holds the pages whose messages were delivered or settled
+   * since.
+   */
   private readonly written = new Map<string, string>();
   private readonly touched = new Set<string>();
   /**
-   * How often consumers of a group lost their session, as each end noticed it: either may be the first. A handler may have begun
-   * with a message then, and nobody knows.
+   * Number of lost consumer sessions per group, counted separately on each side because either side can notice first.
+   * Each lost session may add one delivery that no handler saw.
    */
   private readonly lost = { consumer: new Map<string, number>(), dispatcher: new Map<string, number>() };
 
@@ -77,7 +80,7 @@ export class QueueCheckers implements StoreListener {
     if (!holds) this.world.fail(new Violation(checker, '§17', what()));
   }
 
-  /** A dispatcher with an empty memory: a ring begins anew. */
+  /** Resets the state that does not survive a dispatcher restart, including the memory queue. */
   dispatcherStarted(): void {
     this.seen.delete(`${RING}/red`);
     for (const seen of this.seen.values()) for (const each of seen.values()) each.count = 0;
@@ -85,12 +88,12 @@ export class QueueCheckers implements StoreListener {
     this.written.clear();
   }
 
-  /** A consumer of a group lost its session, or its process. */
+  /** Records that a consumer of a group lost its session or crashed. */
   consumerLost(plan: GroupPlan): void {
     this.countLost('consumer', nameOf(plan));
   }
 
-  /** Lets the checkers see which consumers the dispatcher has lost, until the returned function is called. */
+  /** Patches the dispatcher to count the consumers that it loses. Returns a function that removes the patch. */
   watch(): () => void {
     return patch(Consumer, 'leave', ({ code, member }, original, args) => {
       if (args[0] === true) this.countLost('dispatcher', nameOf({ code, name: member.group.name }));
@@ -102,7 +105,6 @@ export class QueueCheckers implements StoreListener {
     this.lost[end].set(group, (this.lost[end].get(group) ?? 0) + 1);
   }
 
-  // ---- publishing ----
 
   publish(id: number, code: number): Published {
     const groups = [...this.joined].filter((group) => group.code === code && group.matches(id));
@@ -117,9 +119,9 @@ export class QueueCheckers implements StoreListener {
     this.stands(published.code, published.id, sequence);
   }
 
-  /** A message has one sequence, whoever reports it, and a sequence belongs to one message. */
+  /** Checks that messages and sequence numbers map one to one, in both confirmations and deliveries. */
   private stands(code: number, id: number, sequence: number): void {
-    // a ring begins anew with each process; a message may be a dead letter of several groups
+    // The memory queue restarts its numbering with each process, and a message can be dead-lettered by several groups.
     if (code === RING || code === DEAD) return;
     for (const [key, value] of [
       [`${code} id ${id}`, sequence],
@@ -131,7 +133,6 @@ export class QueueCheckers implements StoreListener {
     }
   }
 
-  // ---- what the dispatcher sends ----
 
   sent({ type, line, batch, at }: WireMessage, dispatcher: Dispatcher | undefined): void {
     if (!isData(type) && type !== Type.RECALL) return;
@@ -151,16 +152,16 @@ export class QueueCheckers implements StoreListener {
     this.check(!known?.acked, 'acks', () => `${group}: ${sequence} was acknowledged and is delivered again`);
     const before = Math.max(known?.count ?? 0, this.storedCount(consumer, sequence) + 1);
     this.check(count >= before, 'counts', () => `${group}: ${sequence} ${before} and then ${count}`);
-    // through a restart, too: a consumer may have got it
+    // The flag is required even after a restart, because a consumer may have received the message.
     const again = count > 1 || known !== undefined;
-    this.check(redelivered || !again, 'marks', () => `${group}: ${sequence} ${count} comes again and is not marked`);
+    this.check(redelivered || !again, 'marks', () => `${group}: ${sequence} (delivery ${count}) is redelivered without the redelivered flag`);
     if (known === undefined) this.seenOf(group).set(sequence, { begun: 0, count, handled: false, acked: false });
     else known.count = count;
     this.touch(consumer, sequence);
     this.deliveredTo(consumer, sequence);
   }
 
-  /** Something happened to a message, so the record of its page may be written again. */
+  /** Marks the page of a message as changed, which allows its record to be written again. */
   private touch({ member }: Consumer, sequence: number): void {
     const { queue, name } = member.group;
     this.touched.add(pageRecord(queue.id, name, Math.floor(sequence / PAGE_MESSAGES)));
@@ -170,7 +171,7 @@ export class QueueCheckers implements StoreListener {
     const hex = bytes === null ? '' : Buffer.from(bytes).toString('hex');
     const changed = this.written.get(key) !== hex || this.touched.delete(key);
     this.written.set(key, hex);
-    this.check(changed, 'commit size', () => `${key} is stored again, and nothing of it has changed`);
+    this.check(changed, 'commit size', () => `${key} was rewritten without a change`);
   }
 
   commitFailed(): void {
@@ -185,7 +186,7 @@ export class QueueCheckers implements StoreListener {
     }
   }
 
-  /** How often a message was delivered in vain, as the store has it. */
+  /** Returns the stored number of failed delivery attempts of a message. */
   private storedCount({ member }: Consumer, sequence: number): number {
     const { queue, name } = member.group;
     const page = this.pages.get(pageRecord(queue.id, name, Math.floor(sequence / PAGE_MESSAGES)));
@@ -220,13 +221,13 @@ export class QueueCheckers implements StoreListener {
       inFlight = new Map();
       this.inFlight.set(consumer, inFlight);
     }
-    // the queues' time is in whole milliseconds
+    // Queue time has a resolution of whole milliseconds.
     const since = this.world.now - this.ackTimeouts.get(consumer.code)! + 1;
     for (const [sequence, at] of inFlight) if (at <= since) inFlight.delete(sequence);
     return inFlight;
   }
 
-  /** About to reach the dispatcher. */
+  /** Called for each message just before the dispatcher receives it. */
   received({ type, line, batch, at }: WireMessage, dispatcher: Dispatcher | undefined): void {
     if (type !== Type.ACK && type !== Type.NACK && type !== Type.EXTEND) return;
     const consumer = dispatcher?.core.lines.get(line);
@@ -244,7 +245,6 @@ export class QueueCheckers implements StoreListener {
     }
   }
 
-  // ---- consuming ----
 
   got(
     who: string,
@@ -256,8 +256,8 @@ export class QueueCheckers implements StoreListener {
     this.stands(plan.code, id, sequence);
     const seen = this.seenOf(nameOf(plan)).get(sequence);
     if (seen !== undefined) seen.begun++;
-    // what is on its way to another consumer may still come there
-    // and a batch that the network doubled has the same delivery twice
+    // Only the acknowledging consumer is checked, because a delivery to another consumer may still be in flight. A
+    // duplicated batch repeats the same delivery, which is also allowed.
     const settled = seen?.ackedBy === who && deliveries !== seen.ackedDelivery;
     this.check(!settled, 'settled', () => `${nameOf(plan)}: ${who} gets ${sequence} again after its ack`);
     if (plan.code === DEAD) this.deadLetter(sequence, attrs);
@@ -268,12 +268,12 @@ export class QueueCheckers implements StoreListener {
     const known = this.deadLetters.get(origin);
     if (known === undefined) this.deadLettered++;
     this.deadLetters.set(origin, sequence);
-    const two = () => `the dead letter ${origin} lies at ${known} and ${sequence}`;
+    const two = () => `the dead letter ${origin} is stored as both ${known} and ${sequence}`;
     this.check(known === undefined || known === sequence, 'dead-lettered once', two);
     const group = `${attrs.deadOrigin}/${attrs.deadGroup}`;
     const begun = this.seenOf(group).get(Number(attrs.deadSequence))?.begun ?? 0;
     const most = begun + Math.max(this.lost.consumer.get(group) ?? 0, this.lost.dispatcher.get(group) ?? 0);
-    const unseen = () => `${origin} counts ${attrs.deadCount} deliveries, and handlers began with ${begun}`;
+    const unseen = () => `${origin} counts ${attrs.deadCount} deliveries, but handlers saw ${begun}`;
     this.check(Number(attrs.deadCount) <= most, 'unseen', unseen);
   }
 
@@ -285,13 +285,12 @@ export class QueueCheckers implements StoreListener {
   ackStored(who: string, plan: GroupPlan, { sequence, deliveries }: QueueMessage): void {
     const seen = this.seenOf(nameOf(plan)).get(sequence);
     this.acked++;
-    // the ring of an earlier process has no such message any more
+    // Skip the memory queue, which reuses sequence numbers after a restart.
     if (plan.code !== RING && seen !== undefined) {
       Object.assign(seen, { acked: true, ackedBy: who, ackedDelivery: deliveries });
     }
   }
 
-  // ---- positions ----
 
   positionStored(key: string, position: number | undefined, opening: boolean): void {
     const before = this.stored.get(key) ?? 0;
@@ -309,7 +308,7 @@ export class QueueCheckers implements StoreListener {
         const before = this.positions.get(key) ?? 0;
         const { position, next } = group;
         this.check(position >= before, 'positions', () => `${key}: ${before} and then ${position}`);
-        this.check(position < next, 'positions', () => `${key}: ${position} is done with, ${next} is read next`);
+        this.check(position < next, 'positions', () => `${key}: position ${position} is not before the read cursor ${next}`);
         this.positions.set(key, position);
       }
       const { floor, last, assigned } = queue;
@@ -317,9 +316,11 @@ export class QueueCheckers implements StoreListener {
     }
   }
 
-  // ---- in the end ----
 
-  /** Everything that was confirmed has reached the groups that were there. */
+  /**
+   * Checks that every confirmed message was processed or dead-lettered by each group that existed when it was
+   * published.
+   */
   drained(): void {
     for (const { id, code, sequence, groups } of this.published.values()) {
       if (sequence === undefined || code === RING) continue;
@@ -328,7 +329,7 @@ export class QueueCheckers implements StoreListener {
         const seen = this.seenOf(name).get(sequence);
         const deadLettered = this.deadLetters.has(`${name} ${sequence}`);
         const what = () => `${name}: ${id}, stored as ${sequence}, was ${seen === undefined ? 'never sent' : 'sent'}`;
-        this.check(seen?.handled === true || deadLettered, 'never lost', () => `${what()} and is not done with`);
+        this.check(seen?.handled === true || deadLettered, 'never lost', () => `${what()} and was never processed`);
       }
     }
   }

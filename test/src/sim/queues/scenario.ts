@@ -7,7 +7,7 @@ export const TASKS = 5002;
 export const DEAD = 5003;
 export const RING = 5004;
 
-/** Of the disk; those of processes and connections are the others'. */
+/** Disk faults. Process and connection faults are shared with the simulation of live streams. */
 export const DISK_FAULTS = ['diskFull', 'diskFails', 'slowDisk', 'readFails'] as const;
 export type DiskFault = (typeof DISK_FAULTS)[number];
 
@@ -24,7 +24,7 @@ const FAULTS: readonly Fault[] = [
   'dispatcherStop',
 ];
 
-/** A group of a queue. */
+/** A consumer group of a simulated queue. */
 export interface GroupPlan {
   readonly code: number;
   readonly name: string;

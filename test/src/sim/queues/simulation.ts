@@ -12,7 +12,7 @@ import { WatchedStore } from './watched-store.js';
 
 const CONVERGE_WITHIN = 60_000;
 
-/** Queues under faults of processes, connections and the disk; then peace, then nothing. */
+/** Simulates queues in three phases: process, connection and disk faults, recovery, and a check for leftover state. */
 export class QueueSimulation implements Tap, QueueUserWorld, Faulty {
   readonly world: SimulatedRuntime;
   readonly scenario: QueueScenario;
@@ -31,7 +31,7 @@ export class QueueSimulation implements Tap, QueueUserWorld, Faulty {
     this.checkers = new QueueCheckers(this.world);
     const { world, checkers, scenario } = this;
     for (const { code, options } of scenario.configuration.queues) checkers.ackTimeouts.set(code, options.ackTimeout);
-    // what the disk says reaches the process that is there, when it runs
+    // Disk operations complete in the current dispatcher process, and only while that process is not paused.
     this.disk = new SimulatedDisk(world.dice, (ms, run) => world.later(Math.ceil(ms), run, this.dispatching.process));
     this.disk.behaviour.flush = scenario.flush;
     this.dispatching = new SimDispatcher(world, this.network, scenario, () => checkers.dispatcherStarted(), {
@@ -51,7 +51,6 @@ export class QueueSimulation implements Tap, QueueUserWorld, Faulty {
     return ++this.lastId;
   }
 
-  // ---- the run ----
 
   async run(print?: (line: string) => void): Promise<void> {
     const { world } = this;
@@ -89,7 +88,7 @@ export class QueueSimulation implements Tap, QueueUserWorld, Faulty {
 
   private async converge(): Promise<void> {
     const { world } = this;
-    // a process that was restarted may be in no group; every group has its members now
+    // Join every process to every group, because a restarted process may have joined none.
     await world.run(world.now + 10);
     for (const member of this.members) for (const plan of GROUPS) member.consume(plan);
     const well = await world.until(CONVERGE_WITHIN, 250, () => this.disorder() === undefined);
@@ -97,7 +96,7 @@ export class QueueSimulation implements Tap, QueueUserWorld, Faulty {
     world.trace('converged');
   }
 
-  /** What is not as it should be yet. */
+  /** Describes what has not converged yet, or returns undefined if everything has. */
   private disorder(): string | undefined {
     const { dispatcher } = this.dispatching;
     if (dispatcher === undefined || !this.dispatching.alive) return 'no dispatcher';
@@ -131,11 +130,10 @@ export class QueueSimulation implements Tap, QueueUserWorld, Faulty {
     const left = core.lines.size + peers.size + core.filters.size + members;
     if (left > 0) throw new Violation('nothing left', '12', `${core.lines.size} lines, ${members} members are left`);
     const { size } = this.dispatching.process!.timers;
-    // the queues look at their time now and then
+    // The queues keep one periodic timer.
     if (size > 1) throw new Violation('nothing left', '12', `${size} timers are left`);
   }
 
-  // ---- faults ----
 
   reload(): void {}
 
@@ -168,7 +166,6 @@ export class QueueSimulation implements Tap, QueueUserWorld, Faulty {
     this.disk.behaviour.flush = this.scenario.flush;
   }
 
-  // ---- wires ----
 
   sent(wire: Wire, toAcceptor: boolean, batch: Uint8Array): void {
     if (toAcceptor || wire.acceptor.name !== DISPATCHER) return;

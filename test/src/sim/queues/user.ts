@@ -10,17 +10,17 @@ import { GROUPS, type GroupPlan, keyOf, ORDERS, RING, TASKS } from './scenario.j
 export interface QueueUserWorld {
   readonly world: SimulatedRuntime;
   readonly checkers: QueueCheckers;
-  /** No more publishes; everything is acknowledged. */
+  /** True after the fault phase, when clients stop publishing and acknowledge every message. */
   readonly calm: boolean;
   nextId(): number;
 }
 
-/** What may become of an ack in a world with faults. */
+/** Error codes with which an acknowledgement may fail under faults. */
 const EXPECTED = ['NOT_HELD', 'DISCONNECTED', 'CLOSED'];
 const REFUSALS = ['STORE_FULL', 'STORE_FAILED', 'QUEUE_FULL'];
 const UNKNOWN = ['DISCONNECTED', 'TIMEOUT', 'LIMIT_EXCEEDED'];
 
-/** A process that publishes and consumes over one connection, at random, through all its lives. */
+/** A simulated client that publishes and consumes randomly over one connection, across all its restarts. */
 export class QueueUser {
   readonly plan = { codes: [] as readonly number[], receiveWindow: 0 };
   readonly withdrawn = new Set<number>();
@@ -158,7 +158,7 @@ export class QueueUser {
     } else if (roll < 0.92) this.soon(dice.between(800, 4000), () => this.ack(plan, message));
   }
 
-  /** What comes meanwhile is buffered. */
+  /** Keeps the handler busy for `ms`, so that further messages are buffered. */
   private busyFor(ms: number): Promise<void> | undefined {
     if (ms === 0) return undefined;
     return new Promise((resolve) => this.sim.world.later(ms, resolve, this.process));
@@ -185,7 +185,7 @@ export class QueueUser {
     if (!EXPECTED.includes(error.code)) this.sim.world.fail(error);
   };
 
-  /** Leaves in an orderly way; `done` when the process has ended. */
+  /** Closes the SDKs gracefully and calls `done` when the process has exited. */
   leave(done: () => void): void {
     const { process, sim, name } = this;
     if (process === undefined || !this.up) return;

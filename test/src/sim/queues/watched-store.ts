@@ -2,13 +2,13 @@ import type { Chunk, Commit, Store, StoreContents } from '@trunkline/dispatcher/
 import { decodeGroup } from '../../../../dispatcher/dist/queues/groups/group-record.js';
 import { MessagePage } from '../../../../dispatcher/dist/queues/groups/message-page.js';
 
-/** Is notified of what a store has on disk. */
+/** Receives the consumer group records that a store has written. */
 export interface StoreListener {
-  /** Position of a group, by the key of its record; `undefined`: it was forgotten. */
+  /** Reports a group's stored position by record key. The position is undefined if the record was deleted. */
   positionStored(key: string, position: number | undefined, opening: boolean): void;
-  /** The states of messages of a group, by the key of their record; `undefined`: there is nothing to say of them. */
+  /** Reports a stored page of message states by record key. The page is undefined if the record was deleted. */
   pageStored(key: string, page: MessagePage | undefined): void;
-  /** A commit with this record begins. */
+  /** Called when a commit that contains this page record starts. */
   pageWritten(key: string, bytes: Uint8Array | null): void;
   /** A commit failed, so its records have to be written again. */
   commitFailed(): void;
