@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
-import { QueueBook } from '../process/queues/book.js';
+import { QueueLedger } from '../process/queues/ledger.js';
 import { consumer, Publisher } from '../process/queues/load.js';
 import { LIMIT, ProcessCluster } from '../support/process-cluster.js';
 import { requires } from '../support/requirements.js';
@@ -27,7 +27,7 @@ test(
       more,
     });
     const survivor = system.node('a');
-    const book = new QueueBook();
+    const book = new QueueLedger();
     const witnesses: Witness[] = [];
     for (const node of [survivor, system.node('b'), system.node('c')]) {
       const client = await node.client({ onWaiting() {} });

@@ -405,7 +405,7 @@ export async function runCanary({
   from = 1,
   break: breakIt,
 }: Canary): Promise<CanaryOutcome> {
-  const mend = breakIt();
+  const restore = breakIt();
   try {
     for (let seed = from; seed < from + SEEDS; seed++) {
       const { failure } = await simulations[world](seed);
@@ -415,7 +415,7 @@ export async function runCanary({
     }
     return { name, caught: undefined, seed: SEEDS, failure: undefined };
   } finally {
-    mend();
+    restore();
   }
 }
 

@@ -29,11 +29,11 @@ const cases: RareCase[] = [
     what: 'a new owner receives a request before the stream has moved',
     break: () =>
       patch(Subscriptions, 'stream', (_self, original, args) => {
-        const mend = patch(StreamRouter, 'follow', ignore);
+        const restore = patch(StreamRouter, 'follow', ignore);
         try {
           return original(...args);
         } finally {
-          mend();
+          restore();
         }
       }),
     finds: /order|sequences/,
@@ -69,10 +69,10 @@ const cases: RareCase[] = [
 for (const { what, terms = { slow: true }, break: breakIt, finds, from } of cases) {
   test(`sequence numbers and upstream subscriptions stay consistent when ${what}`, async (t) => {
     const run = (seed: number) => new ClusterSimulation(seed, terms).run();
-    const mend = breakIt();
+    const restore = breakIt();
     let seed = from;
     while (seed < from + SEEDS && !finds.test(await run(seed).then(String, String))) seed++;
-    mend();
+    restore();
     assert.ok(seed < from + SEEDS, 'no seed reaches this situation');
     if (seed > from) t.diagnostic(`found sooner with "from: ${seed}"`);
     assert.ok((await run(seed)) > 100);
@@ -82,7 +82,7 @@ for (const { what, terms = { slow: true }, break: breakIt, finds, from } of case
 /**
  * Isolates two nodes while the third restarts and begins a new history, then reconnects the two nodes one at a time.
  */
-async function beginAnew(): Promise<void> {
+async function startNewHistory(): Promise<void> {
   const sim = new ClusterSimulation(1, { keep: 'last' });
   const { world, log } = sim;
   const steps = [
@@ -92,9 +92,9 @@ async function beginAnew(): Promise<void> {
     () => sim.stop(sim.nodes.get('a')!),
     () => {
       for (const watcher of sim.watchers) watcher.gaps = 0;
-      log.mend('b');
+      log.restore('b');
     },
-    () => log.mend('c'),
+    () => log.restore('c'),
   ];
   for (const step of steps) {
     step();
@@ -108,14 +108,17 @@ async function beginAnew(): Promise<void> {
   );
 }
 
-test('sequence numbers stay consistent when the cluster begins a new history while nodes are isolated', beginAnew);
+test(
+  'sequence numbers stay consistent when the cluster begins a new history while nodes are isolated',
+  startNewHistory,
+);
 
 test('canary: detects a node that keeps the streams of an outdated history', async (t) => {
   t.after(patch(ClusterHistory, 'endOutdated', ignore));
-  await assert.rejects(beginAnew, /history is lost/);
+  await assert.rejects(startNewHistory, /history is lost/);
 });
 
 test('canary: detects an owner that serves a node with a different history', async (t) => {
   t.after(patch(ClusterHistory, 'isEpochOf', () => true));
-  await assert.rejects(beginAnew, /order|sequences/);
+  await assert.rejects(startNewHistory, /order|sequences/);
 });

@@ -78,7 +78,7 @@ test('a subscriber that moves to a partition with an earlier owner is served the
   await sim.flows();
 });
 
-const told = ({ watchers }: ClusterSimulation) =>
+const reported = ({ watchers }: ClusterSimulation) =>
   watchers.reduce((sum, { gaps, stale }) => ({ gaps: sum.gaps + gaps, stale: sum.stale + stale }), {
     gaps: 0,
     stale: 0,
@@ -91,7 +91,7 @@ test('a rolling restart causes no gap and no stale stream', async () => {
     await sim.world.run(sim.world.now + 10_000);
     await sim.converge();
   }
-  assert.deepEqual(told(sim), { gaps: 0, stale: 0 });
+  assert.deepEqual(reported(sim), { gaps: 0, stale: 0 });
 });
 
 test('a subscriber of a killed node resumes on another node without loss or a new upstream subscription', async () => {
@@ -101,7 +101,7 @@ test('a subscriber of a killed node resumes on another node without loss or a ne
   sim.nodes.get('b')!.process.kill();
   await sim.world.run(sim.world.now + 10_000);
   await sim.converge();
-  assert.deepEqual({ asked: sim.asked, ...told(sim) }, { asked, gaps: 0, stale: 0 });
+  assert.deepEqual({ asked: sim.asked, ...reported(sim) }, { asked, gaps: 0, stale: 0 });
 });
 
 test('stream ownership follows the node to which the provider is connected', async () => {
@@ -148,7 +148,7 @@ test("a handover waits until a slow provider has processed the previous owner's 
   await sim.world.run(sim.world.now + 10_000);
   await sim.converge();
   assert.ok(sim.asked > asked);
-  assert.deepEqual({ doubled: sim.doubled, stale: told(sim).stale }, { doubled: 0, stale: 0 });
+  assert.deepEqual({ doubled: sim.doubled, stale: reported(sim).stale }, { doubled: 0, stale: 0 });
 });
 
 test('a provider without SYNC support receives no SYNC and does not delay a handover', async (t) => {
@@ -163,7 +163,10 @@ test('a provider without SYNC support receives no SYNC and does not delay a hand
   sim.stop(sim.nodes.get('a')!);
   await sim.world.run(sim.world.now + 10_000);
   await sim.converge();
-  assert.deepEqual([types.has(Type.CANCEL), types.has(Type.SYNC), sim.doubled, told(sim).stale], [true, false, 0, 0]);
+  assert.deepEqual(
+    [types.has(Type.CANCEL), types.has(Type.SYNC), sim.doubled, reported(sim).stale],
+    [true, false, 0, 0],
+  );
 });
 
 test('a provider that never answers SYNC delays a handover until the lease expires', async (t) => {

@@ -5,8 +5,8 @@ import { Client, type Subscription } from '@trunkline/subscriber/core';
 import { joinCluster } from '../../../dispatcher/dist/join-cluster.js';
 import { configure } from '../support/memory-dispatcher.js';
 import { SimProcess, SimulatedRuntime, Violation } from '../support/simulated-runtime.js';
-import { noHandlers } from './dispatcher-part.js';
-import { MemberLog } from './member-log.js';
+import { noHandlers } from './dispatcher-process.js';
+import { LeaseLog } from './lease-log.js';
 import { Network } from './network.js';
 import { limits } from './scenario.js';
 
@@ -48,7 +48,7 @@ class Watcher {
    * True if responses may be missing before the next response, because of a gap event or because the subscription is
    * new.
    */
-  private told = true;
+  private reported = true;
   /** True if a status event arrived since the last response, which can indicate a new owner. */
   private marked = false;
   /** Sequence number at the latest acceptance. The retained responses may end before this number. */
@@ -74,7 +74,7 @@ class Watcher {
     });
     subscription.on('end', ({ code }) => fail('ends', `${params} ended: ${code}`));
     subscription.on('gap', ({ count }) => {
-      this.told = true;
+      this.reported = true;
       this.gaps++;
       // A gap with count 0 means that all nodes were down and a new history has begun.
       if (count === 0) this.sequence = 0;
@@ -86,13 +86,14 @@ class Watcher {
       this.count++;
       if (body.run < run || (body.run === run && body.n <= n)) fail('order', what);
       if (message.sequence <= this.sequence) fail('sequences', `${message.sequence} after ${this.sequence}, ${what}`);
-      if (keepsAll && body.n !== (body.run === run ? n + 1 : 1) && !this.told) fail('losses', `${what}, and no gap`);
-      if (message.sequence > Math.max(this.sequence, this.joined) + 1 && !this.told && !this.marked)
+      if (keepsAll && body.n !== (body.run === run ? n + 1 : 1) && !this.reported)
+        fail('losses', `${what}, and no gap`);
+      if (message.sequence > Math.max(this.sequence, this.joined) + 1 && !this.reported && !this.marked)
         fail('sequences', `${message.sequence} after ${this.sequence} without a gap or status event, ${what}`);
       this.marked = false;
       this.last = body;
       this.sequence = message.sequence;
-      this.told = false;
+      this.reported = false;
     });
   }
 }
@@ -113,7 +114,7 @@ export interface ClusterTerms {
 /** Simulates a cluster of three dispatchers, a provider and subscribers under faults. */
 export class ClusterSimulation {
   readonly world: SimulatedRuntime;
-  readonly log: MemberLog;
+  readonly log: LeaseLog;
   readonly network: Network;
   readonly nodes = new Map<string, Node>();
   readonly runs = new Map<number, Run>();
@@ -133,7 +134,7 @@ export class ClusterSimulation {
     const times = { delay: dice.pick([1, 5]), jitter: dice.pick([1, 20]), redial: dice.pick([20, 200]) };
     this.network = new Network(this.world, times, { sent() {}, delivered() {}, damaged() {} });
     this.keep = terms.keep ?? dice.pick<string | object>(['last', { ring: 1000 }]);
-    this.log = new MemberLog(this.world, dice.pick([2, 40]));
+    this.log = new LeaseLog(this.world, dice.pick([2, 40]));
     if (terms.dialled === undefined) this.listen();
     for (const node of terms.dialled ?? []) this.offerAt(node);
     for (const name of NODES) this.start(name);
@@ -269,7 +270,7 @@ export class ClusterSimulation {
       world.later(dice.between(100, 2 * LEASE), () => process.resume());
     } else if (kind === 'cut') {
       log.cut(node.name);
-      world.later(dice.between(10, 2 * LEASE), () => log.mend(node.name));
+      world.later(dice.between(10, 2 * LEASE), () => log.restore(node.name));
     } else if (kind === 'break') {
       for (const wire of [...network.wires]) {
         if (wire.dialler.name === node.process.name && wire.acceptor.name !== 'provider') network.break(wire, 1);
@@ -310,7 +311,7 @@ export class ClusterSimulation {
   }
 
   /** Describes what has not converged yet, or returns undefined if everything has. */
-  disorder(): string | undefined {
+  whyNotConverged(): string | undefined {
     const wanted = new Set(this.watchers.map(({ params }) => params));
     for (const { subscription, params } of this.watchers) {
       if (subscription.state !== 'live') return `${params} is ${subscription.state}`;
@@ -321,8 +322,8 @@ export class ClusterSimulation {
   }
 
   async converge(within = 40_000): Promise<void> {
-    const isWell = await this.world.until(within, 100, () => this.disorder() === undefined);
-    if (!isWell) throw new Violation('convergence', '11', this.disorder()!);
+    const converged = await this.world.until(within, 100, () => this.whyNotConverged() === undefined);
+    if (!converged) throw new Violation('convergence', '11', this.whyNotConverged()!);
     this.world.trace('converged');
   }
 
@@ -330,8 +331,8 @@ export class ClusterSimulation {
   async flows(watchers = this.watchers): Promise<void> {
     const before = watchers.map(({ count }) => count);
     const silent = () => watchers.find(({ count }, index) => count === before[index]);
-    const isWell = await this.world.until(10_000, 100, () => silent() === undefined);
-    if (!isWell) throw new Violation('convergence', '11', `${silent()!.params} receives no responses`);
+    const converged = await this.world.until(10_000, 100, () => silent() === undefined);
+    if (!converged) throw new Violation('convergence', '11', `${silent()!.params} receives no responses`);
   }
 
   async run(): Promise<number> {

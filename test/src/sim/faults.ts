@@ -1,9 +1,9 @@
 import { payload, singleMessage, Type } from '@trunkline/proto';
 import { type Dice, SimProcess, type SimulatedRuntime } from '../support/simulated-runtime.js';
-import type { SimDispatcher } from './dispatcher-part.js';
+import type { SimDispatcher } from './dispatcher-process.js';
 import type { Network } from './network.js';
-import type { ProviderPart } from './provider-part.js';
-import { ADDRESS, changed, DISPATCHER, type Fault, rerouted, type Scenario, STRANGER } from './scenario.js';
+import type { ProviderRole } from './provider-role.js';
+import { ADDRESS, changed, DISPATCHER, type Fault, rerouted, type Scenario, UNAUTHENTICATED_PEER } from './scenario.js';
 
 /** A simulated client process into which faults can be injected. */
 export interface FaultyMember {
@@ -11,7 +11,7 @@ export interface FaultyMember {
   readonly plan: { readonly codes: readonly number[] };
   readonly process: SimProcess | undefined;
   readonly up: boolean;
-  readonly provider: ProviderPart | undefined;
+  readonly provider: ProviderRole | undefined;
   readonly withdrawn: Set<number>;
   start(): void;
   crash(): void;
@@ -29,7 +29,7 @@ export interface Faulty<Member extends FaultyMember = FaultyMember> {
 }
 
 /** Injects random faults at random intervals until `stop` is called. */
-export class FaultMaker<Member extends FaultyMember> implements Record<Fault, () => void> {
+export class FaultInjector<Member extends FaultyMember> implements Record<Fault, () => void> {
   private readonly dice: Dice;
   private stopped = false;
 
@@ -190,13 +190,13 @@ export class FaultMaker<Member extends FaultyMember> implements Record<Fault, ()
   /** Connects a peer that sends invalid data or an invalid token. */
   stranger(): void {
     const { world, network } = this.sim;
-    const process = new SimProcess(world, STRANGER, {});
-    const batch = this.nonsense();
+    const process = new SimProcess(world, UNAUTHENTICATED_PEER, {});
+    const batch = this.invalidBatch();
     network.transport(process).dial(ADDRESS, { onUp: (link) => link.send(batch), onBatch: () => {} });
     world.later(this.dice.between(50, 500), () => process.kill());
   }
 
-  private nonsense(): Uint8Array {
+  private invalidBatch(): Uint8Array {
     const { dice } = this;
     const hello = payload.hello.encode({
       nonce: dice.bytes(8),

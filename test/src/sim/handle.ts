@@ -39,7 +39,7 @@ export class Segment {
   readonly joined: number;
   /** Latest generation announced by ACCEPTED or STATUS. */
   generation: number;
-  readonly told: Set<number>;
+  readonly reported: Set<number>;
   readonly delivered: { readonly sequence: number; readonly snapshot: boolean; readonly key: string }[] = [];
   readonly seen = new Set<number>();
   live = false;
@@ -72,12 +72,12 @@ export class Segment {
     this.ledger = ledgers.find(this.epoch);
     this.joined = event.sequence;
     this.generation = event.generation;
-    this.told = new Set([event.generation]);
+    this.reported = new Set([event.generation]);
     this.cursor = event.sequence;
   }
 
   /** Whether a sequence number lies in the range of an overflow gap. */
-  toldOf(sequence: number): boolean {
+  wasReportedLost(sequence: number): boolean {
     return this.gaps.some(({ first, last }) => sequence >= first && sequence <= last);
   }
 }

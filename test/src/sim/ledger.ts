@@ -42,7 +42,7 @@ export class StreamLedger {
   }
 
   /** Records a new `keep` setting if a reload has replaced the stream's history. */
-  look(): void {
+  update(): void {
     if (this.kept === this.stream.history) return;
     this.kept = this.stream.history;
     this.keeps.push({ from: this.stream.sequence, keep: this.stream.service.definition.keep });
@@ -106,8 +106,8 @@ export class Ledgers {
   }
 
   /** Updates the ledgers after a step of the dispatcher. */
-  look(streams: readonly Stream[]): void {
-    for (const stream of streams) this.of(stream).look();
+  update(streams: readonly Stream[]): void {
+    for (const stream of streams) this.of(stream).update();
   }
 
   /** Records a run of responses that have been assigned sequence numbers. */

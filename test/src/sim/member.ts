@@ -1,15 +1,15 @@
 import { Connection, type Listener, silentLog, TrunklineError } from '@trunkline/proto';
 import { SimProcess, Violation } from '../support/simulated-runtime.js';
 import type { Network } from './network.js';
-import { ProviderPart, type ProviderWorld } from './provider-part.js';
+import { ProviderRole, type ProviderWorld } from './provider-role.js';
 import { ADDRESS, limits, NOWHERE, type ProcessPlan } from './scenario.js';
-import { SubscriberPart, type SubscriberWorld } from './subscriber-part.js';
+import { SubscriberRole, type SubscriberWorld } from './subscriber-role.js';
 
 /** A simulated client process that subscribes, provides or both, across all its restarts. */
 export class SimMember {
   process: SimProcess | undefined;
-  subscriber: SubscriberPart | undefined;
-  provider: ProviderPart | undefined;
+  subscriber: SubscriberRole | undefined;
+  provider: ProviderRole | undefined;
   connection: Connection | undefined;
   private listener: Listener | undefined;
   /** Service codes that are temporarily withdrawn. */
@@ -43,9 +43,9 @@ export class SimMember {
       const token = sim.access.tokenOf(plan.name);
       this.connection = new Connection({ context, transport, addresses, attempt: 300, token, log: silentLog });
     }
-    this.subscriber = plan.subscribes ? new SubscriberPart(plan.name, process, this.connection!, sim) : undefined;
+    this.subscriber = plan.subscribes ? new SubscriberRole(plan.name, process, this.connection!, sim) : undefined;
     this.provider =
-      plan.codes.length > 0 ? new ProviderPart(plan.name, process, sim, (error) => this.report(error)) : undefined;
+      plan.codes.length > 0 ? new ProviderRole(plan.name, process, sim, (error) => this.report(error)) : undefined;
     const { provider } = this;
     if (provider === undefined) return;
     for (const code of plan.codes) if (!this.withdrawn.has(code)) provider.provide(code);

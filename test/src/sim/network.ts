@@ -54,7 +54,7 @@ export class Wire {
 
   constructor(
     readonly id: number,
-    readonly dialled: DialledLink,
+    readonly dialled: OutgoingLink,
     readonly listener: SimListener,
   ) {}
 
@@ -104,7 +104,7 @@ export class AcceptedLink implements Link {
   }
 }
 
-export class DialledLink implements Link {
+export class OutgoingLink implements Link {
   wire: Wire | undefined;
   closed = false;
   private up = false;
@@ -200,7 +200,7 @@ export class Network {
         this.listeners.set(address, listener);
         return listener;
       },
-      dial: (address, events) => new DialledLink(this, process, address, events),
+      dial: (address, events) => new OutgoingLink(this, process, address, events),
     };
   }
 
@@ -208,7 +208,7 @@ export class Network {
     return this.dice.between(this.times.redial / 2, this.times.redial * 1.5);
   }
 
-  connect(dialled: DialledLink): Wire | undefined {
+  connect(dialled: OutgoingLink): Wire | undefined {
     const listener = this.listeners.get(dialled.label);
     // A connection to a paused process succeeds, because the kernel accepts it.
     if (listener === undefined || this.isBlocked(dialled.process, listener.process)) return undefined;
@@ -216,7 +216,6 @@ export class Network {
     this.wires.add(wire);
     return wire;
   }
-
 
   send(wire: Wire, toAcceptor: boolean, batch: Uint8Array): void {
     const direction = wire.direction(toAcceptor);
@@ -264,7 +263,6 @@ export class Network {
     }
     events.onStepEnd?.();
   }
-
 
   /**
    * Breaks a connection. The fraction `kept` of the batches in flight still arrives, and both ends detect the break
@@ -325,7 +323,6 @@ export class Network {
       }
     }
   }
-
 
   isBlocked(one: SimProcess, other: SimProcess): boolean {
     return this.blocked.size > 0 && this.blocked.has(pairOf(one.name, other.name));

@@ -5,7 +5,7 @@ import { Client, type Subscription } from '@trunkline/subscriber/core';
 import { configure } from '../support/memory-dispatcher.js';
 import { relayTo } from '../support/memory-relays.js';
 import { SimProcess, SimulatedRuntime, Violation } from '../support/simulated-runtime.js';
-import { noHandlers } from './dispatcher-part.js';
+import { noHandlers } from './dispatcher-process.js';
 import { Network } from './network.js';
 import { limits } from './scenario.js';
 
@@ -28,7 +28,7 @@ class Watched {
    * True if responses may be missing before the next response, because of a gap event or because the subscription is
    * new.
    */
-  private told = true;
+  private reported = true;
 
   constructor(
     readonly code: number,
@@ -36,7 +36,7 @@ class Watched {
     fail: (what: string) => void,
   ) {
     subscription.on('gap', () => {
-      this.told = true;
+      this.reported = true;
     });
     subscription.on('end', ({ code: reason }) => fail(`${code} ended: ${reason}`));
     subscription.on('message', (message) => {
@@ -44,8 +44,9 @@ class Watched {
       const { run, n } = this.last;
       if (body.run < run || (body.run === run && body.n <= n)) fail(`${code}: ${body.run}.${body.n} after ${run}.${n}`);
       const next = body.run === run ? n + 1 : 1;
-      if (body.n !== next && !this.told) fail(`${code}: ${body.run}.${body.n} after ${run}.${n} without a gap event`);
-      this.told = false;
+      if (body.n !== next && !this.reported)
+        fail(`${code}: ${body.run}.${body.n} after ${run}.${n} without a gap event`);
+      this.reported = false;
       this.last = body;
       this.count++;
     });

@@ -7,7 +7,7 @@ export const DISPATCHER = 'dispatcher';
 export const ADDRESS = 'sim://dispatcher';
 /** An address without a listener. */
 export const NOWHERE = 'sim://nowhere';
-export const STRANGER = 'stranger';
+export const UNAUTHENTICATED_PEER = 'stranger';
 export const TOKEN = 'token of the simulation';
 
 export const FAULTS = [

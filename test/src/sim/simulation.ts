@@ -5,27 +5,27 @@ import { BulkTaskQueue } from '../../../dispatcher/dist/core/bulk-task-queue.js'
 import { type SimProcess, SimulatedRuntime, Violation } from '../support/simulated-runtime.js';
 import { SimAccess } from './access.js';
 import { AmqpSimulation } from './amqp/simulation.js';
-import { type Checker, makeCheckers, messagesOf, type Watched, WireBook } from './checkers/index.js';
-import { SimDispatcher } from './dispatcher-part.js';
-import { FaultMaker, type Faulty } from './faults.js';
+import { type Checker, makeCheckers, messagesOf, type Watched, WireLedger } from './checkers/index.js';
+import { SimDispatcher } from './dispatcher-process.js';
+import { FaultInjector, type Faulty } from './faults.js';
 import type { Handle, SeenMessage, Segment } from './handle.js';
 import { Ledgers } from './ledger.js';
 import { SimMember } from './member.js';
 import { Network, type Tap, type Wire } from './network.js';
 import { patch } from './patch.js';
-import type { ProviderWorld, Run } from './provider-part.js';
+import type { ProviderWorld, Run } from './provider-role.js';
 import { QueueSimulation } from './queues/simulation.js';
-import { type Body, DISPATCHER, makeScenario, type Scenario, STRANGER } from './scenario.js';
-import type { SubscriberWorld } from './subscriber-part.js';
+import { type Body, DISPATCHER, makeScenario, type Scenario, UNAUTHENTICATED_PEER } from './scenario.js';
+import type { SubscriberWorld } from './subscriber-role.js';
 
 /** Maximum time for the system to recover after the last fault, in virtual milliseconds. */
 const CONVERGE_WITHIN = 30_000;
 /** Duration of the fault-free phase before the final checks, in virtual milliseconds. */
-const PEACE = 2000;
+const FAULT_FREE_MS = 2000;
 /** Drain time for the graceful shutdown after the fault phase, in virtual milliseconds. */
 const DRAIN = 5000;
 /** Number of dispatcher steps between two runs of the expensive checks. */
-const LOOK_EVERY = 8;
+const SAMPLE_EVERY = 8;
 
 export interface Outcome {
   readonly seed: number;
@@ -53,7 +53,7 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
   reloads = 0;
   calm = false;
   silent = false;
-  private readonly book = new WireBook();
+  private readonly book = new WireLedger();
   private readonly checkers: readonly Checker[];
   private lastRun = 0;
   private lastHandle = 0;
@@ -70,9 +70,9 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
     this.members = this.scenario.processes.map((plan) => new SimMember(plan, this, this.network));
     this.codes = [...new Set(this.scenario.processes.flatMap(({ codes }) => codes))];
     this.checkers = makeCheckers(this, this.book);
-    this.ledgers.onEntry = (ledger, entry) => this.tell((checker) => checker.arrived?.(ledger, entry));
+    this.ledgers.onEntry = (ledger, entry) => this.notifyCheckers((checker) => checker.arrived?.(ledger, entry));
     this.ledgers.onEnd = (ledger, ending) => {
-      this.tell((checker) => checker.streamEnded?.(ledger, ending));
+      this.notifyCheckers((checker) => checker.streamEnded?.(ledger, ending));
     };
     this.world.afterStep = (process) => this.afterStep(process);
   }
@@ -88,7 +88,6 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
   get dispatcherProcess(): SimProcess | undefined {
     return this.dispatching.process;
   }
-
 
   async run(print?: (line: string) => void): Promise<Outcome> {
     this.world.print = print;
@@ -145,7 +144,7 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
     dispatching.start();
     for (const member of this.members) world.later(world.dice.between(0, 300), () => member.start());
     await world.run(world.now + 1000);
-    const faults = new FaultMaker(this);
+    const faults = new FaultInjector(this);
     await world.run(world.now + scenario.faultMs);
     world.trace('peace');
     this.calm = true;
@@ -153,21 +152,21 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
     await this.converge('after the faults');
     if (scenario.blackout) await this.blackout();
     // Every response in this fault-free phase must be accounted for.
-    await world.run(world.now + PEACE);
+    await world.run(world.now + FAULT_FREE_MS);
     if (scenario.stop) await this.stop();
     await this.quiet();
     await this.leave();
   }
 
   private async converge(when: string): Promise<void> {
-    const well = await this.world.until(CONVERGE_WITHIN, 250, () => this.disorder() === undefined);
-    if (!well) throw new Violation('convergence', '11', `${when}: ${this.disorder()}`);
-    this.tell((checker) => checker.converged?.());
+    const well = await this.world.until(CONVERGE_WITHIN, 250, () => this.whyNotConverged() === undefined);
+    if (!well) throw new Violation('convergence', '11', `${when}: ${this.whyNotConverged()}`);
+    this.notifyCheckers((checker) => checker.converged?.());
     this.world.trace('converged');
   }
 
   /** Describes what has not converged yet, or returns undefined if everything has. */
-  private disorder(): string | undefined {
+  private whyNotConverged(): string | undefined {
     const { dispatcher, dispatching } = this;
     if (!dispatching.alive || dispatcher === undefined) return 'no dispatcher';
     if (dispatcher.peers.size !== this.members.length) {
@@ -203,7 +202,7 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
     for (const provider of providers) provider.crash();
     await world.run(world.now + 12_000);
     const mutual = this.members.some(({ plan }) => plan.codes.length > 0 && plan.subscribes);
-    if (!mutual) this.tell((checker) => checker.dark?.());
+    if (!mutual) this.notifyCheckers((checker) => checker.dark?.());
     for (const provider of providers) provider.start();
     await this.converge('after the blackout');
   }
@@ -213,17 +212,17 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
     const { world, dispatching, scenario } = this;
     this.reload({ ...scenario.configuration, drain: DRAIN });
     await world.run(world.now + 1000);
-    this.tell((checker) => checker.stopping?.());
+    this.notifyCheckers((checker) => checker.stopping?.());
     let report: StopReport | undefined;
     dispatching.stop((given) => {
       report = given;
     });
     await world.until(2 * DRAIN, 10, () => report !== undefined);
-    await world.run(world.now + PEACE);
-    if (report !== undefined) this.tell((checker) => checker.stopped?.(report!));
+    await world.run(world.now + FAULT_FREE_MS);
+    if (report !== undefined) this.notifyCheckers((checker) => checker.stopped?.(report!));
     dispatching.start();
     await this.converge('after the stop');
-    await world.run(world.now + PEACE);
+    await world.run(world.now + FAULT_FREE_MS);
   }
 
   private async quiet(): Promise<void> {
@@ -239,7 +238,7 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
     });
     if (!done) throw new Violation('convergence', 'Flow', `still busy: ${this.waiting() ?? 'handlers run'}`);
     await this.converge('in silence');
-    this.tell((checker) => checker.quiet?.(this.dispatcher!));
+    this.notifyCheckers((checker) => checker.quiet?.(this.dispatcher!));
   }
 
   private waiting(): string | undefined {
@@ -258,10 +257,9 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
     }
     await world.run(world.now + 5000);
     const { made, answered, failed } = this.calls;
-    this.tell((checker) => checker.empty?.(this.dispatcher!));
+    this.notifyCheckers((checker) => checker.empty?.(this.dispatcher!));
     if (made < answered + failed) throw new Violation('ends', '10', `${made} calls, ${answered + failed} settled`);
   }
-
 
   nextRun(): number {
     return ++this.lastRun;
@@ -275,7 +273,7 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
    * Calls a hook on every checker. A violation is recorded instead of thrown, so that the code under test cannot catch
    * it.
    */
-  private tell(call: (checker: Checker) => void): void {
+  private notifyCheckers(call: (checker: Checker) => void): void {
     try {
       for (const checker of this.checkers) call(checker);
     } catch (error) {
@@ -287,13 +285,14 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
     const { dispatcher } = this;
     if (process !== this.dispatching.process || dispatcher === undefined) return;
     const streams = [...dispatcher.registry.allStreams()];
-    this.ledgers.look(streams);
-    this.tell((checker) => checker.dispatcherStep?.(dispatcher, streams));
-    if (++this.steps % LOOK_EVERY === 0) this.tell((checker) => checker.dispatcherLook?.(dispatcher, streams));
+    this.ledgers.update(streams);
+    this.notifyCheckers((checker) => checker.dispatcherStep?.(dispatcher, streams));
+    if (++this.steps % SAMPLE_EVERY === 0)
+      this.notifyCheckers((checker) => checker.dispatcherSample?.(dispatcher, streams));
   }
 
   private dispatcherStarted(): void {
-    this.tell((checker) => checker.dispatcherStarted?.());
+    this.notifyCheckers((checker) => checker.dispatcherStarted?.());
   }
 
   reload(configuration: Scenario['configuration']): void {
@@ -302,29 +301,29 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
   }
 
   forgotten(member: SimMember): void {
-    this.tell((checker) => checker.forgotten?.(member.provider?.runs ?? []));
+    this.notifyCheckers((checker) => checker.forgotten?.(member.provider?.runs ?? []));
   }
 
   sent(wire: Wire, toAcceptor: boolean, batch: Uint8Array): void {
     const sender = toAcceptor ? wire.dialler : wire.acceptor;
-    if (sender.name !== DISPATCHER || wire.dialler.name === STRANGER) return;
+    if (sender.name !== DISPATCHER || wire.dialler.name === UNAUTHENTICATED_PEER) return;
     messagesOf(batch, (message) => {
-      this.tell((checker) => checker.sent?.(wire, message));
+      this.notifyCheckers((checker) => checker.sent?.(wire, message));
       this.book.sent(wire, message, this.world.now, this.world.stepBegan);
     });
   }
 
   delivered(wire: Wire, toAcceptor: boolean, batch: Uint8Array): void {
     const receiver = toAcceptor ? wire.acceptor : wire.dialler;
-    if (receiver.name !== DISPATCHER || wire.dialler.name === STRANGER) return;
+    if (receiver.name !== DISPATCHER || wire.dialler.name === UNAUTHENTICATED_PEER) return;
     messagesOf(batch, (message) => {
-      this.tell((checker) => checker.received?.(wire, message));
+      this.notifyCheckers((checker) => checker.received?.(wire, message));
       this.book.received(wire, message, this.world.now);
     });
   }
 
   damaged(wire: Wire, toAcceptor: boolean): void {
-    this.tell((checker) => checker.damaged?.(wire, toAcceptor));
+    this.notifyCheckers((checker) => checker.damaged?.(wire, toAcceptor));
     for (const handle of this.handles) {
       if (handle.owner === wire.dialler.name && handle.segment !== undefined) handle.segment.damaged = true;
     }
@@ -339,7 +338,7 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
   accepted(handle: Handle, segment: Segment): void {
     this.world.trace(`accepted #${handle.id} at ${segment.joined} of ${segment.generation}`);
     segment.damaged = this.isDamaged(handle);
-    this.tell((checker) => checker.accepted?.(handle, segment));
+    this.notifyCheckers((checker) => checker.accepted?.(handle, segment));
   }
 
   message(handle: Handle, segment: Segment, seen: SeenMessage): void {
@@ -347,44 +346,44 @@ export class Simulation implements Watched, ProviderWorld, SubscriberWorld, Faul
     this.world.trace(
       `message #${handle.id} ${seen.sequence}${seen.snapshot ? ' kept' : ''} ${seen.body.s}.${seen.body.n}`,
     );
-    this.tell((checker) => checker.message?.(handle, segment, seen));
+    this.notifyCheckers((checker) => checker.message?.(handle, segment, seen));
   }
 
   snapshot(handle: Handle, segment: Segment, snapshot: SnapshotEvent): void {
     this.world.trace(`snapshot #${handle.id} of ${snapshot.count} at ${snapshot.sequence}`);
-    this.tell((checker) => checker.snapshot?.(handle, segment, snapshot));
+    this.notifyCheckers((checker) => checker.snapshot?.(handle, segment, snapshot));
   }
 
   status(handle: Handle, status: StatusEvent): void {
     this.world.trace(`status #${handle.id} ${status.state} ${status.reason}`);
-    this.tell((checker) => checker.status?.(handle, status));
+    this.notifyCheckers((checker) => checker.status?.(handle, status));
   }
 
   gap(handle: Handle, gap: GapEvent): void {
     this.world.trace(`gap #${handle.id} ${gap.count} ${gap.first}-${gap.last} ${gap.reason}`);
-    this.tell((checker) => checker.gap?.(handle, gap));
+    this.notifyCheckers((checker) => checker.gap?.(handle, gap));
   }
 
   end(handle: Handle, end: EndEvent): void {
     this.world.trace(`end #${handle.id} ${end.code} ${end.message}`);
     this.handles.delete(handle);
-    this.tell((checker) => checker.end?.(handle, end));
+    this.notifyCheckers((checker) => checker.end?.(handle, end));
   }
 
   runStarted(run: Run): void {
     const { id, code, text, provider, subscription } = run;
     this.world.trace(`run ${id} at ${provider.name}: ${code} ${text} of ${subscription.generation}`);
-    this.tell((checker) => checker.runStarted?.(run));
+    this.notifyCheckers((checker) => checker.runStarted?.(run));
   }
 
   runOver(run: Run): void {
     this.world.trace(`run ${run.id} over`);
-    this.tell((checker) => checker.runOver?.(run));
+    this.notifyCheckers((checker) => checker.runOver?.(run));
   }
 
   callSettled(code: number, text: string, error: TrunklineError | undefined, body: Body | undefined): void {
     this.world.trace(`request ${code} ${error?.code ?? 'answered'}`);
-    this.tell((checker) => checker.callSettled?.(code, text, error?.code, body));
+    this.notifyCheckers((checker) => checker.callSettled?.(code, text, error?.code, body));
   }
 }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '@trunkline/proto';
 import { Membership } from '../../../../dispatcher/dist/cluster/membership/membership.js';
-import { MemberLog } from '../../sim/member-log.js';
+import { LeaseLog } from '../../sim/lease-log.js';
 import { SimProcess, SimulatedRuntime } from '../../support/simulated-runtime.js';
 
 const LEASE = 6000;
@@ -21,7 +21,7 @@ class Holder {
 
   constructor(
     private readonly world: SimulatedRuntime,
-    log: MemberLog,
+    log: LeaseLog,
     readonly name: string,
     alone: 'keep' | 'stop',
     private readonly walk: number,
@@ -75,7 +75,7 @@ class Holder {
 /** Plays moves such as `start a b`, `wait 500`, `cut a`. Returns who holds something in the end, and how much is held. */
 async function play(moves: string, alone: 'keep' | 'stop', seed: number): Promise<string> {
   const world = new SimulatedRuntime(seed);
-  const log = new MemberLog(world, 30);
+  const log = new LeaseLog(world, 30);
   const holders = new Map<string, Holder>();
   world.afterStep = () => {
     const seen = new Set<string>();
@@ -97,7 +97,7 @@ async function play(moves: string, alone: 'keep' | 'stop', seed: number): Promis
       else if (what === 'freeze') holder!.freeze();
       else if (what === 'thaw') holder!.thaw();
       else if (what === 'cut') log.cut(name);
-      else if (what === 'mend') log.mend(name);
+      else if (what === 'mend') log.restore(name);
       else if (what === 'leave') {
         void holder!.membership.leave().then(() => {
           holder!.left = true;

@@ -2,7 +2,7 @@ import { appendFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ProcessSystem } from '../../support/process-system.js';
 import type { Child } from '../../support/processes/child.js';
-import type { QueueBook } from './book.js';
+import type { QueueLedger } from './ledger.js';
 import { CODE } from './members.js';
 
 /** A file in which consumer processes log their deliveries and acknowledgements. */
@@ -24,7 +24,7 @@ export class Journal {
   }
 
   /** Replays the journal into a ledger in time order. */
-  enter(book: QueueBook): void {
+  enter(book: QueueLedger): void {
     const lines = this.lines().sort(([one], [other]) => Number(BigInt(one!) - BigInt(other!)));
     for (const [, group, what, number, deliveries, marked, body] of lines) {
       const sequence = Number(number);

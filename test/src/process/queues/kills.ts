@@ -4,7 +4,7 @@ import type { ConfigurationInput } from '@trunkline/dispatcher';
 import { SeededRandom } from '../../support/memory-link.js';
 import { ProcessSystem } from '../../support/process-system.js';
 import { until } from '../../support/wait.js';
-import { QueueBook } from './book.js';
+import { QueueLedger } from './ledger.js';
 import { consumer, Publisher, publishDelayed, slowWorker } from './load.js';
 
 const CODE = 4001;
@@ -44,7 +44,7 @@ export async function killIn(
   { rounds, delayed, due }: Kills,
 ): Promise<string> {
   const random = new SeededRandom(rounds);
-  const book = new QueueBook();
+  const book = new QueueLedger();
   const began = performance.now();
   const consumers = [];
   for (const group of GROUPS) {

@@ -3,7 +3,7 @@ import type { Provider } from '@trunkline/publisher';
 import { type Client, type Consumer, type QueueMessage, TrunklineError } from '@trunkline/subscriber';
 import type { ProcessSystem } from '../../support/process-system.js';
 import { until } from '../../support/wait.js';
-import type { QueueBook } from './book.js';
+import type { QueueLedger } from './ledger.js';
 
 /** Backlog at which publishers slow down, so that the queue does not reach its limit. */
 const MAX_BACKLOG = 20_000;
@@ -27,11 +27,11 @@ export class Publisher {
 
   private constructor(
     private readonly provider: Provider,
-    private readonly book: QueueBook,
+    private readonly book: QueueLedger,
     private readonly load: Load,
   ) {}
 
-  static async start(system: Pick<ProcessSystem, 'publisher'>, book: QueueBook, load: Load): Promise<Publisher> {
+  static async start(system: Pick<ProcessSystem, 'publisher'>, book: QueueLedger, load: Load): Promise<Publisher> {
     const publisher = new Publisher(await system.publisher(), book, load);
     for (let index = 0; index < (load.atOnce ?? 200); index++) publisher.one();
     return publisher;
@@ -78,7 +78,7 @@ export class Publisher {
 /** Starts a consumer that acknowledges every message, either immediately or after a short delay. */
 export function consumer(
   client: Client,
-  book: QueueBook,
+  book: QueueLedger,
   { code, group, window }: { code: number; group: string; window: number },
 ): Consumer {
   return client.consume(code, { group, window, ack: 'manual' }, (message: QueueMessage) => {
@@ -97,7 +97,7 @@ export function consumer(
 /** Publishes `count` messages whose delays are spread evenly over the range `due`, in milliseconds. */
 export async function publishDelayed(
   system: Pick<ProcessSystem, 'publisher'>,
-  book: QueueBook,
+  book: QueueLedger,
   { code, count, due: [first, last] }: { code: number; count: number; due: readonly [first: number, last: number] },
 ): Promise<void> {
   const provider = await system.publisher();
@@ -118,7 +118,7 @@ export async function publishDelayed(
  */
 export function slowWorker(
   client: Client,
-  book: QueueBook,
+  book: QueueLedger,
   { code, group, filter, takes }: { code: number; group: string; filter: string; takes: number },
 ): Consumer {
   const options = { group, filter, window: 200, ack: 'manual' } as const;

@@ -3,8 +3,8 @@ import type { Provider } from '@trunkline/publisher';
 import { SeededRandom } from '../../support/memory-link.js';
 import type { Child } from '../../support/processes/child.js';
 import { until } from '../../support/wait.js';
-import { QueueBook } from './book.js';
 import { Journal, startMember } from './journal.js';
+import { QueueLedger } from './ledger.js';
 import { CODE, publisher, startQueueProcesses } from './members.js';
 
 /** Number of consumers in each consumer group. */
@@ -12,7 +12,7 @@ const GROUPS = { three: 3, two: 2, one: 1 };
 const WINDOW = 40;
 const PER_ROUND = 400;
 
-async function publish(provider: Provider, book: QueueBook, round: number): Promise<void> {
+async function publish(provider: Provider, book: QueueLedger, round: number): Promise<void> {
   const bodies = Array.from({ length: PER_ROUND }, (_, index) => `${round}.${index}`);
   const sequences = await provider.publishMany(
     CODE,
@@ -29,7 +29,7 @@ export async function killMembers(rounds: number): Promise<string> {
   await using system = await startQueueProcesses();
   await using provider = await publisher(system);
   const random = new SeededRandom(rounds);
-  const book = new QueueBook();
+  const book = new QueueLedger();
   const journal = new Journal(system);
   const members: { group: string; child: Child }[] = [];
   for (const [group, count] of Object.entries(GROUPS)) {

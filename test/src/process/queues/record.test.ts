@@ -5,8 +5,8 @@ import { test } from 'node:test';
 import { ProcessSystem } from '../../support/process-system.js';
 import type { Got } from '../../support/processes/consumer-process.js';
 import { until } from '../../support/wait.js';
-import { QueueBook } from './book.js';
 import { Journal, startMember } from './journal.js';
+import { QueueLedger } from './ledger.js';
 import { CODE, Member } from './members.js';
 
 const LIVE = 1;
@@ -47,7 +47,7 @@ test('a restarted consumer receives everything that was recorded while no client
   await startMember(system, journal, 'g', 10);
   const got = () => journal.lines().filter((words) => words[2] === 'got');
   await until(() => got().some((words) => Number(words[3]) >= wanted), 'the group has caught up');
-  const book = new QueueBook();
+  const book = new QueueLedger();
   journal.enter(book);
   assert.deepEqual(book.faults, []);
   const bodies = new Map(got().map((words) => [Number(words[3]), (JSON.parse(words[6]!) as { n: number }).n]));

@@ -3,7 +3,7 @@ import { EMPTY_TABLE, type FieldTable } from '../../../../dispatcher/dist/amqp/c
 import { HEADER, method, publish } from '../../support/amqp-frames.js';
 import { SimProcess, type SimulatedRuntime, Violation } from '../../support/simulated-runtime.js';
 import { MethodReader } from './methods.js';
-import { DEAD, EVERYTHING, GRAVES, KEYS, ORDERS, PATTERNS, QUEUES, WORK } from './scenario.js';
+import { DEAD, DEAD_LETTER_EXCHANGE, EVERYTHING, KEYS, ORDERS, PATTERNS, QUEUES, WORK } from './scenario.js';
 import type { SimTcp } from './tcp.js';
 
 /** The parts of the simulation that an AMQP client uses. */
@@ -86,7 +86,7 @@ export class SimAmqpClient {
       return;
     }
     this.tcp = tcp;
-    const reader = new MethodReader(false, (channel, said, body) => this.heard(channel, said, body));
+    const reader = new MethodReader(false, (channel, said, body) => this.onMethod(channel, said, body));
     tcp.onData = (bytes) => {
       if (this.tcp === tcp) reader.read(bytes);
     };
@@ -103,7 +103,7 @@ export class SimAmqpClient {
     this.tcp?.send(Buffer.concat(frames));
   }
 
-  private heard(number: number, said: Method, body: string): void {
+  private onMethod(number: number, said: Method, body: string): void {
     const channel = this.channels.get(number);
     switch (said.name) {
       case 'connection.start': {
@@ -162,7 +162,7 @@ export class SimAmqpClient {
       queue(
         name,
         new Map([
-          ['x-dead-letter-exchange', { type: 'S', value: GRAVES }],
+          ['x-dead-letter-exchange', { type: 'S', value: DEAD_LETTER_EXCHANGE }],
           ['x-dead-letter-routing-key', { type: 'S', value: name }],
         ]),
       ),
@@ -171,9 +171,9 @@ export class SimAmqpClient {
     this.send(
       method(number, 'channel.open', {}),
       exchange(WORK, 'topic'),
-      exchange(GRAVES, 'fanout'),
+      exchange(DEAD_LETTER_EXCHANGE, 'fanout'),
       queue(DEAD, EMPTY_TABLE),
-      bind(DEAD, GRAVES, ''),
+      bind(DEAD, DEAD_LETTER_EXCHANGE, ''),
       ...working,
       method(number, 'confirm.select', { noWait: false }),
     );

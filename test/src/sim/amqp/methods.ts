@@ -14,7 +14,7 @@ export class MethodReader {
 
   constructor(
     fromClient: boolean,
-    private readonly said: (channel: number, method: Method, body: string) => void,
+    private readonly onMethod: (channel: number, method: Method, body: string) => void,
   ) {
     this.header = fromClient ? HEADER.length : 0;
   }
@@ -29,7 +29,7 @@ export class MethodReader {
     if (type === 1) {
       const method = decodeMethod(payload);
       if (CONTENT.includes(method.name)) this.open.set(channel, { method, missing: 0, body: '' });
-      else this.said(channel, method, '');
+      else this.onMethod(channel, method, '');
       return;
     }
     const content = this.open.get(channel);
@@ -41,6 +41,6 @@ export class MethodReader {
     }
     if (content.missing > 0) return;
     this.open.delete(channel);
-    this.said(channel, content.method, content.body);
+    this.onMethod(channel, content.method, content.body);
   }
 }

@@ -6,7 +6,7 @@ export const EVERYTHING = 'everything';
 export const DEAD = 'dead';
 export const QUEUES = [ORDERS, EVERYTHING, DEAD] as const;
 export const WORK = 'work';
-export const GRAVES = 'graves';
+export const DEAD_LETTER_EXCHANGE = 'graves';
 export const KEYS = ['order.new', 'order.paid', 'invoice.new'];
 /** Bindings of the topic exchange. */
 export const PATTERNS = { [ORDERS]: 'order.*', [EVERYTHING]: '#' };

@@ -1,8 +1,8 @@
 import { type SimProcess, SimulatedRuntime, Violation } from '../../support/simulated-runtime.js';
 import { SimulatedDisk } from '../../support/simulated-store.js';
-import { AmqpBook } from './book.js';
-import { SimBroker } from './broker-part.js';
+import { SimBroker } from './broker-process.js';
 import { type AmqpClientWorld, SimAmqpClient } from './client.js';
+import { AmqpLedger } from './ledger.js';
 import { type AmqpScenario, makeAmqpScenario } from './scenario.js';
 import type { SimTcp } from './tcp.js';
 
@@ -13,7 +13,7 @@ const CONVERGE_WITHIN = 60_000;
 export class AmqpSimulation implements AmqpClientWorld {
   readonly world: SimulatedRuntime;
   readonly scenario: AmqpScenario;
-  readonly book: AmqpBook;
+  readonly book: AmqpLedger;
   readonly broker: SimBroker;
   readonly clients: readonly SimAmqpClient[];
   calm = false;
@@ -24,7 +24,7 @@ export class AmqpSimulation implements AmqpClientWorld {
     this.world = world;
     this.scenario = makeAmqpScenario(seed);
     const { flush, clients } = this.scenario;
-    this.book = new AmqpBook(world, flush[1]);
+    this.book = new AmqpLedger(world, flush[1]);
     const disk = new SimulatedDisk(world.dice, (ms, run) => world.later(Math.ceil(ms), run, this.broker.process));
     disk.behaviour.flush = flush;
     this.broker = new SimBroker(world, disk, () => this.book.brokerDied());
@@ -67,8 +67,8 @@ export class AmqpSimulation implements AmqpClientWorld {
     await world.run(world.now + scenario.faultMs);
     world.trace('peace');
     this.calm = true;
-    const well = await world.until(CONVERGE_WITHIN, 250, () => this.disorder() === undefined);
-    if (!well) throw new Violation('convergence', 'AMQP', `${this.disorder()}`);
+    const well = await world.until(CONVERGE_WITHIN, 250, () => this.whyNotConverged() === undefined);
+    if (!well) throw new Violation('convergence', 'AMQP', `${this.whyNotConverged()}`);
     this.book.drained();
     world.trace('all leave');
     for (const client of clients) client.leave();
@@ -97,7 +97,7 @@ export class AmqpSimulation implements AmqpClientWorld {
   }
 
   /** Describes what has not converged yet, or returns undefined if everything has. */
-  private disorder(): string | undefined {
+  private whyNotConverged(): string | undefined {
     const { broker, clients, book } = this;
     if (!broker.alive) return 'no broker';
     for (const client of clients) {

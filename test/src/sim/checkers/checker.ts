@@ -9,7 +9,7 @@ import type { Handle, HandleListener, SeenMessage, Segment } from '../handle.js'
 import type { Entry, Ledgers, StreamLedger } from '../ledger.js';
 import type { SimMember } from '../member.js';
 import type { Wire } from '../network.js';
-import type { Run, RunListener } from '../provider-part.js';
+import type { Run, RunListener } from '../provider-role.js';
 import type { Body, Scenario } from '../scenario.js';
 
 /** The simulation state that checkers can read. */
@@ -74,7 +74,7 @@ export abstract class Checker implements HandleListener, RunListener {
   /** Called after each event in the dispatcher process. */
   dispatcherStep?(dispatcher: Dispatcher, streams: readonly Stream[]): void;
   /** Called after a sample of the dispatcher's events, for checks that are expensive or detect a lasting state. */
-  dispatcherLook?(dispatcher: Dispatcher, streams: readonly Stream[]): void;
+  dispatcherSample?(dispatcher: Dispatcher, streams: readonly Stream[]): void;
   /** Called when a new dispatcher process has started. */
   dispatcherStarted?(): void;
   /** Called when the system has recovered after the fault phase. */

@@ -31,12 +31,12 @@ export class Flow extends Checker {
       const bounded = blocking || live <= outboxBytes;
       this.check(bounded, () => `outbox of ${name}: ${live} bytes of responses, at most ${outboxBytes}`);
       this.check(!stuck, () => `outbox of ${name}: not drained despite a credit of ${session.credit}`);
-      if (slow !== undefined) this.slowOnes(name, slow, outboxBytes);
+      if (slow !== undefined) this.checkSlowSubscribers(name, slow, outboxBytes);
     }
   }
 
   /** Checks the separate outboxes of subscriptions whose handlers are slow. */
-  private slowOnes(name: string, slow: SlowSubscribers, outboxBytes: number): void {
+  private checkSlowSubscribers(name: string, slow: SlowSubscribers, outboxBytes: number): void {
     for (const [{ code, overflow }, { port, outbox }] of slow.entries()) {
       const { bytes, controlBytes } = outbox;
       const what = () =>
@@ -123,7 +123,7 @@ export class NothingLeft extends Checker {
   readonly name = 'nothing left';
   readonly rules = '12, 13';
 
-  override dispatcherLook(dispatcher: Dispatcher): void {
+  override dispatcherSample(dispatcher: Dispatcher): void {
     for (const { session } of dispatcher.peers.values()) this.faultless(session);
     // While bulk cleanup is pending, closed sessions may still have members in lanes.
     if (!dispatcher.core.massEvents.behind) this.agree(dispatcher);

@@ -7,13 +7,13 @@ import { Snapshots } from './snapshots.js';
 import { Stops } from './stops.js';
 import { Answers, Ends, Generations, Sequences, Silence } from './subscriber-side.js';
 import { OneUpstream, OwnAnswers, Probe, RequestWindow, Resend } from './upstreams.js';
-import type { WireBook } from './wire-book.js';
+import type { WireLedger } from './wire-ledger.js';
 
 export { Checker, type Watched, type WireMessage } from './checker.js';
-export { messagesOf, WireBook } from './wire-book.js';
+export { messagesOf, WireLedger } from './wire-ledger.js';
 
 /** Creates one instance of every checker. */
-export function makeCheckers(sim: Watched, book: WireBook): Checker[] {
+export function makeCheckers(sim: Watched, book: WireLedger): Checker[] {
   return [
     new OneUpstream(sim),
     new Resend(sim, book),

@@ -25,9 +25,9 @@ export class Losses extends Checker {
 
   private once(handle: Handle, { epoch }: Segment): void {
     const gaps = handle.segments.filter((each) => each.epoch === epoch).flatMap(({ historyGaps }) => historyGaps);
-    const told = gaps.filter(({ last }) => last > 0).sort((left, right) => left.first - right.first);
-    for (const [index, { first }] of told.entries()) {
-      const { last } = told[index - 1] ?? { last: 0 };
+    const reported = gaps.filter(({ last }) => last > 0).sort((left, right) => left.first - right.first);
+    for (const [index, { first }] of reported.entries()) {
+      const { last } = reported[index - 1] ?? { last: 0 };
       this.check(first > last, () => `${handle}: the loss of ${first} was reported twice`);
     }
   }
@@ -52,8 +52,8 @@ export class Losses extends Checker {
 
   private another(handle: Handle, before: Segment, segment: Segment): void {
     const hadSeen = before.delivered.some(({ snapshot }) => !snapshot);
-    const told = segment.historyGaps.length > 0;
-    this.check(!hadSeen || told, () => `${handle}: the history was lost without a gap event`);
+    const reported = segment.historyGaps.length > 0;
+    this.check(!hadSeen || reported, () => `${handle}: the history was lost without a gap event`);
   }
 
   private exact(handle: Handle, before: Segment, segment: Segment, ledger: StreamLedger): void {
@@ -64,14 +64,14 @@ export class Losses extends Checker {
     const keeps = new Set(ledger.keeps.map(({ keep }) => keep.mode));
     const due = ledger.entries.slice(before.joined, segment.joined).filter(({ body }) => handle.matches(body));
     const absent = due.filter(
-      ({ sequence }) => !segments.some((each) => each.seen.has(sequence) || each.toldOf(sequence)),
+      ({ sequence }) => !segments.some((each) => each.seen.has(sequence) || each.wasReportedLost(sequence)),
     );
     const conflated = replaces || keeps.has('last') || keeps.has('lastPerKey');
     const lost = conflated ? newest(absent, ledger.entries, keeps.has('last')) : absent;
     const gaps = segments.flatMap(({ historyGaps }) => historyGaps);
     for (const { sequence } of lost) {
-      const told = gaps.some(({ first, last }) => sequence >= first && sequence <= last);
-      this.check(told, () => `${handle}: ${sequence} was lost without a gap event`);
+      const reported = gaps.some(({ first, last }) => sequence >= first && sequence <= last);
+      this.check(reported, () => `${handle}: ${sequence} was lost without a gap event`);
     }
     for (const { count, first, last } of segment.historyGaps) {
       if (count === 0) continue;

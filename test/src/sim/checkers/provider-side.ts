@@ -3,7 +3,7 @@ import { isNewerGeneration, payload, Type } from '@trunkline/proto';
 import type { Stream } from '../../../../dispatcher/dist/streams/stream.js';
 import type { Entry, StreamLedger } from '../ledger.js';
 import type { Wire } from '../network.js';
-import type { Run } from '../provider-part.js';
+import type { Run } from '../provider-role.js';
 import { PARAMS, REFUSED_PARAMS } from '../scenario.js';
 import { Checker, type WireMessage, wireOf } from './checker.js';
 

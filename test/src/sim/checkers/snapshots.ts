@@ -42,7 +42,7 @@ export class Snapshots extends Checker {
     const missing = kept.find(
       (entry) =>
         handle.matches(entry.body) &&
-        !had.some((each) => each.seen.has(entry.sequence) || each.toldOf(entry.sequence)) &&
+        !had.some((each) => each.seen.has(entry.sequence) || each.wasReportedLost(entry.sequence)) &&
         !replaced(entry),
     );
     this.check(missing === undefined, () => `${handle}: the snapshot ended without ${missing?.sequence}`);

@@ -1,7 +1,7 @@
 import type { StopReport } from '@trunkline/dispatcher';
 import type { Handle, Segment } from '../handle.js';
 import type { Entry, StreamLedger } from '../ledger.js';
-import type { Run } from '../provider-part.js';
+import type { Run } from '../provider-role.js';
 import { FINAL_CODES } from '../scenario.js';
 import { Checker } from './checker.js';
 

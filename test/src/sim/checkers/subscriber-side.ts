@@ -3,7 +3,7 @@ import type { EndEvent, GapEvent, StatusEvent } from '@trunkline/subscriber/core
 import type { Ending } from '../../../../dispatcher/dist/providers/upstream.js';
 import type { Handle, SeenMessage, Segment } from '../handle.js';
 import type { Entry, StreamLedger } from '../ledger.js';
-import type { Run } from '../provider-part.js';
+import type { Run } from '../provider-role.js';
 import { type Body, FINAL_CODES, REFUSED_PARAMS } from '../scenario.js';
 import { Checker } from './checker.js';
 
@@ -73,7 +73,7 @@ export class Generations extends Checker {
     this.check(body.c === code && body.q === text, () => `${handle}: got a response of ${body.c} ${body.q}`);
     this.check(body.g === generation, () => `${handle}: generation ${generation} in the header, ${body.g} in the body`);
     if (segment.damaged || snapshot || this.joins(code)) return;
-    this.check(segment.told.has(generation), () => `${handle}: generation ${generation} was not announced`);
+    this.check(segment.reported.has(generation), () => `${handle}: generation ${generation} was not announced`);
     const late = isNewerGeneration(segment.generation, generation) && handle.options.overflow !== 'latest';
     this.check(!late, () => `${handle}: generation ${generation} after ${segment.generation}`);
   }
@@ -91,7 +91,7 @@ export class Generations extends Checker {
       this.check(!older, () => `${handle}: generation ${generation} was announced after ${segment.generation}`);
     }
     segment.generation = generation;
-    segment.told.add(generation);
+    segment.reported.add(generation);
   }
 
   override dark(): void {
@@ -116,7 +116,7 @@ export class Ends extends Checker {
   readonly rules = '10';
   /** Time at which a provider last completed each stream. */
   private readonly completed = new Map<string, number>();
-  private readonly told = new Map<string, number>();
+  private readonly reported = new Map<string, number>();
 
   override runOver(run: Run): void {
     if (run.ended || FINAL_CODES.includes(run.code)) {
@@ -126,7 +126,7 @@ export class Ends extends Checker {
 
   override streamEnded({ stream, born }: StreamLedger, { code }: Ending): void {
     const identity = `${stream.code} ${stream.params}`;
-    this.told.set(identity, this.sim.world.now);
+    this.reported.set(identity, this.sim.world.now);
     if (code !== 'COMPLETED' && code !== 'EXITED') return;
     const at = this.completed.get(identity) ?? -1;
     this.check(at >= born, () => `${identity}: the stream completed, but no provider completed it`);
@@ -137,7 +137,7 @@ export class Ends extends Checker {
     if (code === 'CLOSED' || handle.refused) return;
     if (code === 'ABORTED' && handle.aborter?.signal.aborted) return;
     if (code === 'COMPLETED' || code === 'EXITED') {
-      const at = this.told.get(`${options.code} ${options.text}`) ?? -1;
+      const at = this.reported.get(`${options.code} ${options.text}`) ?? -1;
       this.check(at >= since, () => `${handle}: completed, but its stream did not complete`);
     } else {
       // A refusal that is queued behind messages is reported as a plain end if the client unsubscribes meanwhile.
@@ -209,8 +209,8 @@ export class Sequences extends Checker {
     const conflates = handle.options.mode === 'latest';
     for (const entry of ledger.entries.slice(since, joined)) {
       const newer = () => ledger.entries.slice(entry.sequence, joined).some(({ key }) => key === entry.key);
-      const told = handle.segments.some((each) => each.toldOf(entry.sequence));
-      const there = kept.includes(entry) || !handle.matches(entry.body) || told || (conflates && newer());
+      const reported = handle.segments.some((each) => each.wasReportedLost(entry.sequence));
+      const there = kept.includes(entry) || !handle.matches(entry.body) || reported || (conflates && newer());
       this.check(there, () => `${handle}: resumed after ${since}, but ${entry.sequence} is not retained`);
     }
   }
@@ -368,9 +368,9 @@ export class Sequences extends Checker {
     const absent = ledger.entries
       .slice(since)
       .filter(({ sequence, body }) => first.matches(body) && !segments.some(({ seen }) => seen.has(sequence)));
-    const told = absent.filter(({ sequence }) => segments.some((segment) => segment.toldOf(sequence)));
+    const reported = absent.filter(({ sequence }) => segments.some((segment) => segment.wasReportedLost(sequence)));
     const conflates = group.some(({ options }) => options.overflow === 'latest');
-    const [lost] = conflates ? [] : absent.filter((entry) => !told.includes(entry));
+    const [lost] = conflates ? [] : absent.filter((entry) => !reported.includes(entry));
     this.check(lost === undefined, () => `${first}: ${lost?.sequence} reached no group member`);
     const missed = segments.reduce((sum, segment) => sum + segment.missed, 0);
     const right = conflates || absent.length <= missed;
@@ -393,15 +393,15 @@ export class Sequences extends Checker {
     // A response that was reported lost in an earlier session need not be delivered.
     const former = handle.segments.filter((each) => each !== segment && each.epoch === segment.epoch);
     const wanted = ({ body, sequence }: Entry) =>
-      handle.matches(body) && (seen.has(sequence) || !former.some((each) => each.toldOf(sequence)));
+      handle.matches(body) && (seen.has(sequence) || !former.some((each) => each.wasReportedLost(sequence)));
     const due = [...kept.filter(wanted), ...live];
     const absent = due.filter(({ sequence }) => !seen.has(sequence));
     if (mode === 'latest' || overflow === 'latest') {
       this.conflated(handle, segment, due, absent);
       return;
     }
-    const told = absent.every(({ sequence }) => segment.toldOf(sequence));
-    const right = absent.length === missed && told;
+    const reported = absent.every(({ sequence }) => segment.wasReportedLost(sequence));
+    const right = absent.length === missed && reported;
     this.check(
       right,
       () => `${handle}: ${absent.length} of ${due.length} responses are missing, but GAPs reported ${missed}`,
@@ -415,7 +415,7 @@ export class Sequences extends Checker {
     const had = handle.segments.filter((each) => each.ledger === ledger);
     const newest = new Map(due.map((entry) => [entry.key, entry.sequence]));
     const gone = [...newest].filter(([, sequence]) => !had.some(({ seen }) => seen.has(sequence)));
-    const untold = gone.find(([, sequence]) => !segment.toldOf(sequence));
+    const untold = gone.find(([, sequence]) => !segment.wasReportedLost(sequence));
     this.check(untold === undefined, () => `${handle}: newest of ${untold?.[0]}, ${untold?.[1]}, is missing`);
     const right = gone.length <= missed && (shared || missed <= absent.length);
     this.check(

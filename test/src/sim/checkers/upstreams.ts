@@ -6,7 +6,7 @@ import type { Stream } from '../../../../dispatcher/dist/streams/stream.js';
 import type { Wire } from '../network.js';
 import { limits } from '../scenario.js';
 import { Checker, type Watched, type WireMessage, wireOf } from './checker.js';
-import type { UpstreamRecord, WireBook } from './wire-book.js';
+import type { UpstreamRecord, WireLedger } from './wire-ledger.js';
 
 /** Tolerance for the prober's tick interval and for rounding, in milliseconds. */
 const SLACK = 20;
@@ -35,10 +35,13 @@ export class OneUpstream extends Checker {
   private several({ code, upstreams, service }: Stream): void {
     const providers = new Set(upstreams.map(({ provider }) => provider));
     this.check(providers.size === upstreams.length, () => `${code}: two upstreams at one provider`);
-    this.check(service.sendHandler.joins === true, () => `${code}: ${upstreams.length} upstream subscriptions, but the send handler selects one provider`);
+    this.check(
+      service.sendHandler.joins === true,
+      () => `${code}: ${upstreams.length} upstream subscriptions, but the send handler selects one provider`,
+    );
   }
 
-  override dispatcherLook(_dispatcher: Dispatcher, streams: readonly Stream[]): void {
+  override dispatcherSample(_dispatcher: Dispatcher, streams: readonly Stream[]): void {
     const identities = new Set(streams.map(({ code, params }) => `${code} ${params}`));
     this.check(identities.size === streams.length, () => `${streams.length} streams for ${identities.size} requests`);
   }
@@ -51,7 +54,7 @@ export class Resend extends Checker {
 
   constructor(
     sim: Watched,
-    private readonly book: WireBook,
+    private readonly book: WireLedger,
   ) {
     super(sim);
   }
@@ -71,7 +74,7 @@ export class Resend extends Checker {
     this.check(wait >= least, () => `${code}: sent again after ${wait} ms, not before ${least}`);
   }
 
-  override dispatcherLook(dispatcher: Dispatcher, streams: readonly Stream[]): void {
+  override dispatcherSample(dispatcher: Dispatcher, streams: readonly Stream[]): void {
     // A stopping dispatcher sends no requests to providers.
     if (dispatcher.core.stopping) return;
     for (const { stream, upstream, record } of watchedUpstreams(streams, this.book)) {
@@ -101,7 +104,7 @@ export class RequestWindow extends Checker {
 
   constructor(
     sim: Watched,
-    private readonly book: WireBook,
+    private readonly book: WireLedger,
   ) {
     super(sim);
   }
@@ -134,7 +137,7 @@ export class RequestWindow extends Checker {
     return this.sim.world.now - this.book.record(wire, stream.line, generation).askedSince;
   }
 
-  override dispatcherLook(dispatcher: Dispatcher): void {
+  override dispatcherSample(dispatcher: Dispatcher): void {
     if (dispatcher.core.stopping || this.sim.world.now - this.sim.awakeSince < HELD_FOR) return;
     for (const { pacer, upstreams, label, up } of providersOf(dispatcher)) {
       if (!up || pacer.paused || ![...upstreams].some(({ state }) => state === 'queued')) continue;
@@ -154,12 +157,12 @@ export class Probe extends Checker {
 
   constructor(
     sim: Watched,
-    private readonly book: WireBook,
+    private readonly book: WireLedger,
   ) {
     super(sim);
   }
 
-  override dispatcherLook(dispatcher: Dispatcher, streams: readonly Stream[]): void {
+  override dispatcherSample(dispatcher: Dispatcher, streams: readonly Stream[]): void {
     // A stopping dispatcher sends no probes.
     if (dispatcher.core.stopping) return;
     const { now } = this.sim.world;
@@ -188,7 +191,7 @@ export class OwnAnswers extends Checker {
 
   constructor(
     sim: Watched,
-    private readonly book: WireBook,
+    private readonly book: WireLedger,
   ) {
     super(sim);
   }
@@ -213,7 +216,7 @@ export function providersOf(dispatcher: Dispatcher): Set<Provider> {
 /** Yields the upstream subscriptions on undamaged connections, each with its record of wire traffic. */
 function* watchedUpstreams(
   streams: readonly Stream[],
-  book: WireBook,
+  book: WireLedger,
 ): Generator<{ stream: Stream; upstream: Upstream; record: UpstreamRecord }> {
   for (const stream of streams) {
     for (const upstream of stream.upstreams) {

@@ -105,7 +105,6 @@ export class QueueCheckers implements StoreListener {
     this.lost[end].set(group, (this.lost[end].get(group) ?? 0) + 1);
   }
 
-
   publish(id: number, code: number): Published {
     const groups = [...this.joined].filter((group) => group.code === code && group.matches(id));
     const published = { id, code, groups, sequence: undefined };
@@ -116,11 +115,11 @@ export class QueueCheckers implements StoreListener {
   confirm(published: Published, sequence: number): void {
     this.confirmed++;
     published.sequence = sequence;
-    this.stands(published.code, published.id, sequence);
+    this.checkSequence(published.code, published.id, sequence);
   }
 
   /** Checks that messages and sequence numbers map one to one, in both confirmations and deliveries. */
-  private stands(code: number, id: number, sequence: number): void {
+  private checkSequence(code: number, id: number, sequence: number): void {
     // The memory queue restarts its numbering with each process, and a message can be dead-lettered by several groups.
     if (code === RING || code === DEAD) return;
     for (const [key, value] of [
@@ -132,7 +131,6 @@ export class QueueCheckers implements StoreListener {
       this.check(known === undefined || known === value, 'stored once', () => `${key}: ${known} and ${value}`);
     }
   }
-
 
   sent({ type, line, batch, at }: WireMessage, dispatcher: Dispatcher | undefined): void {
     if (!isData(type) && type !== Type.RECALL) return;
@@ -154,7 +152,11 @@ export class QueueCheckers implements StoreListener {
     this.check(count >= before, 'counts', () => `${group}: ${sequence} ${before} and then ${count}`);
     // The flag is required even after a restart, because a consumer may have received the message.
     const again = count > 1 || known !== undefined;
-    this.check(redelivered || !again, 'marks', () => `${group}: ${sequence} (delivery ${count}) is redelivered without the redelivered flag`);
+    this.check(
+      redelivered || !again,
+      'marks',
+      () => `${group}: ${sequence} (delivery ${count}) is redelivered without the redelivered flag`,
+    );
     if (known === undefined) this.seenOf(group).set(sequence, { begun: 0, count, handled: false, acked: false });
     else known.count = count;
     this.touch(consumer, sequence);
@@ -245,7 +247,6 @@ export class QueueCheckers implements StoreListener {
     }
   }
 
-
   got(
     who: string,
     plan: GroupPlan,
@@ -253,7 +254,7 @@ export class QueueCheckers implements StoreListener {
   ): void {
     const { sequence, deliveries, id, attrs } = message;
     this.check(plan.matches(id), 'filter', () => `${nameOf(plan)} got ${id}`);
-    this.stands(plan.code, id, sequence);
+    this.checkSequence(plan.code, id, sequence);
     const seen = this.seenOf(nameOf(plan)).get(sequence);
     if (seen !== undefined) seen.begun++;
     // Only the acknowledging consumer is checked, because a delivery to another consumer may still be in flight. A
@@ -291,7 +292,6 @@ export class QueueCheckers implements StoreListener {
     }
   }
 
-
   positionStored(key: string, position: number | undefined, opening: boolean): void {
     const before = this.stored.get(key) ?? 0;
     this.check(position !== undefined, 'positions', () => `${key} was deleted`);
@@ -308,14 +308,17 @@ export class QueueCheckers implements StoreListener {
         const before = this.positions.get(key) ?? 0;
         const { position, next } = group;
         this.check(position >= before, 'positions', () => `${key}: ${before} and then ${position}`);
-        this.check(position < next, 'positions', () => `${key}: position ${position} is not before the read cursor ${next}`);
+        this.check(
+          position < next,
+          'positions',
+          () => `${key}: position ${position} is not before the read cursor ${next}`,
+        );
         this.positions.set(key, position);
       }
       const { floor, last, assigned } = queue;
       this.check(floor <= last && last <= assigned, 'positions', () => `${queue.id}: ${floor} ${last} ${assigned}`);
     }
   }
-
 
   /**
    * Checks that every confirmed message was processed or dead-lettered by each group that existed when it was

@@ -1,8 +1,8 @@
 import { type SimProcess, SimulatedRuntime, Violation } from '../../support/simulated-runtime.js';
 import { SimulatedDisk } from '../../support/simulated-store.js';
 import { messagesOf } from '../checkers/index.js';
-import { SimDispatcher } from '../dispatcher-part.js';
-import { FaultMaker, type Faulty } from '../faults.js';
+import { SimDispatcher } from '../dispatcher-process.js';
+import { FaultInjector, type Faulty } from '../faults.js';
 import { Network, type Tap, type Wire } from '../network.js';
 import { DISPATCHER } from '../scenario.js';
 import { GROUPS, QueueCheckers } from './checkers.js';
@@ -51,7 +51,6 @@ export class QueueSimulation implements Tap, QueueUserWorld, Faulty {
     return ++this.lastId;
   }
 
-
   async run(print?: (line: string) => void): Promise<void> {
     const { world } = this;
     world.print = print;
@@ -74,7 +73,7 @@ export class QueueSimulation implements Tap, QueueUserWorld, Faulty {
     this.dispatching.start();
     for (const member of this.members) world.later(world.dice.between(0, 200), () => member.start());
     await world.run(world.now + 800);
-    const faults = new FaultMaker(this);
+    const faults = new FaultInjector(this);
     this.nextDiskFault();
     await world.run(world.now + scenario.faultMs);
     world.trace('peace');
@@ -91,13 +90,13 @@ export class QueueSimulation implements Tap, QueueUserWorld, Faulty {
     // Join every process to every group, because a restarted process may have joined none.
     await world.run(world.now + 10);
     for (const member of this.members) for (const plan of GROUPS) member.consume(plan);
-    const well = await world.until(CONVERGE_WITHIN, 250, () => this.disorder() === undefined);
-    if (!well) throw new Violation('convergence', '§17', `${this.disorder()}`);
+    const well = await world.until(CONVERGE_WITHIN, 250, () => this.whyNotConverged() === undefined);
+    if (!well) throw new Violation('convergence', '§17', `${this.whyNotConverged()}`);
     world.trace('converged');
   }
 
   /** Describes what has not converged yet, or returns undefined if everything has. */
-  private disorder(): string | undefined {
+  private whyNotConverged(): string | undefined {
     const { dispatcher } = this.dispatching;
     if (dispatcher === undefined || !this.dispatching.alive) return 'no dispatcher';
     if (dispatcher.peers.size !== this.members.length) return `${dispatcher.peers.size} sessions`;
@@ -134,7 +133,6 @@ export class QueueSimulation implements Tap, QueueUserWorld, Faulty {
     if (size > 1) throw new Violation('nothing left', '12', `${size} timers are left`);
   }
 
-
   reload(): void {}
 
   forgotten(): void {}
@@ -165,7 +163,6 @@ export class QueueSimulation implements Tap, QueueUserWorld, Faulty {
     this.disk.behaviour.capacity = Number.POSITIVE_INFINITY;
     this.disk.behaviour.flush = this.scenario.flush;
   }
-
 
   sent(wire: Wire, toAcceptor: boolean, batch: Uint8Array): void {
     if (toAcceptor || wire.acceptor.name !== DISPATCHER) return;

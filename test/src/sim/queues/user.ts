@@ -1,6 +1,6 @@
 import { Connection, silentLog, type TrunklineError } from '@trunkline/proto';
 import { Provider } from '@trunkline/publisher/core';
-import { Client, type Consumption, type QueueMessage } from '@trunkline/subscriber/core';
+import { Client, type Consumer, type QueueMessage } from '@trunkline/subscriber/core';
 import { SimProcess, type SimulatedRuntime, Violation } from '../../support/simulated-runtime.js';
 import type { Network } from '../network.js';
 import { ADDRESS, limits } from '../scenario.js';
@@ -29,7 +29,7 @@ export class QueueUser {
   connection: Connection | undefined;
   client: Client | undefined;
   publisher: Provider | undefined;
-  readonly consumptions = new Map<GroupPlan, Consumption>();
+  readonly consumers = new Map<GroupPlan, Consumer>();
 
   constructor(
     readonly name: string,
@@ -45,7 +45,7 @@ export class QueueUser {
     if (this.publisher !== undefined && this.publisher.unconfirmed > 0) {
       return `${this.name} waits for ${this.publisher.unconfirmed} confirmations`;
     }
-    for (const [plan, { state }] of this.consumptions) {
+    for (const [plan, { state }] of this.consumers) {
       if (state !== 'active') return `${this.name} ${nameOf(plan)} is ${state}`;
     }
     return undefined;
@@ -64,7 +64,7 @@ export class QueueUser {
     this.client = new Client(this.connection);
     this.publisher = new Provider();
     this.publisher.attach(this.connection);
-    this.consumptions.clear();
+    this.consumers.clear();
     for (const plan of world.dice.some(GROUPS, 0.5)) this.consume(plan);
     this.act();
   }
@@ -110,35 +110,35 @@ export class QueueUser {
   }
 
   consume(plan: GroupPlan): void {
-    if (this.consumptions.has(plan)) return;
+    if (this.consumers.has(plan)) return;
     const { world, checkers } = this.sim;
     const { dice } = world;
     const { code, name: group, filter, start } = plan;
     const window = dice.pick([1, 3, 20]);
     const calm = () => this.sim.calm;
-    const consumption = this.client!.consume(code, { group, filter, window, start, ack: 'manual' }, (message) => {
+    const consumer = this.client!.consume(code, { group, filter, window, start, ack: 'manual' }, (message) => {
       this.message(plan, message);
       return this.busyFor(calm() || !dice.chance(0.15) ? 0 : dice.between(100, 3000));
     });
-    this.consumptions.set(plan, consumption);
-    consumption.on('state', (state) => {
+    this.consumers.set(plan, consumer);
+    consumer.on('state', (state) => {
       world.trace(`${this.name} ${nameOf(plan)} ${state}`);
       if (state === 'active') checkers.joined.add(plan);
       if (state === 'disconnected') checkers.consumerLost(plan);
     });
-    consumption.on('error', (error) => {
+    consumer.on('error', (error) => {
       if (!EXPECTED.includes(error.code)) world.fail(error);
     });
-    consumption.on('end', (error) => world.fail(error));
+    consumer.on('end', (error) => world.fail(error));
   }
 
   private stopOne(): void {
-    const plans = [...this.consumptions.keys()];
+    const plans = [...this.consumers.keys()];
     if (plans.length === 0) return;
     const plan = this.sim.world.dice.pick(plans);
-    const consumption = this.consumptions.get(plan)!;
-    this.consumptions.delete(plan);
-    consumption.close().catch((error) => this.sim.world.fail(error));
+    const consumer = this.consumers.get(plan)!;
+    this.consumers.delete(plan);
+    consumer.close().catch((error) => this.sim.world.fail(error));
   }
 
   private message(plan: GroupPlan, message: QueueMessage): void {
@@ -205,7 +205,7 @@ export class QueueUser {
     const { process, sim, name } = this;
     if (process === undefined || !process.alive) return;
     sim.world.trace(`crash ${name}`);
-    for (const plan of this.consumptions.keys()) sim.checkers.consumerLost(plan);
+    for (const plan of this.consumers.keys()) sim.checkers.consumerLost(plan);
     process.kill();
   }
 }

@@ -22,7 +22,7 @@ export class UpstreamRecord {
 const GENERATIONS = 2 ** 20;
 
 /** Records REQUEST and PROBE messages and the providers' replies, by connection, line ID and generation. */
-export class WireBook {
+export class WireLedger {
   private readonly wires = new WeakMap<Wire, Map<number, UpstreamRecord>>();
 
   record(wire: Wire, line: number, generation: number): UpstreamRecord {

@@ -15,7 +15,7 @@ export class Run {
 
   constructor(
     readonly id: number,
-    readonly provider: ProviderPart,
+    readonly provider: ProviderRole,
     readonly subscription: Subscription,
     readonly code: number,
     readonly text: string,
@@ -52,10 +52,10 @@ const SLOWEST_ACCEPT = 900;
 /** Share of handler calls that hang, in scenarios with hanging handlers. */
 const HANGING = 0.2;
 /** Interval at which a hanging handler checks whether the fault phase is over, in milliseconds. */
-const LOOK_AFTER = 200;
+const HANG_POLL_MS = 200;
 
 /** The provider role of a process: the real SDK with handlers that respond, pause and end at random. */
-export class ProviderPart {
+export class ProviderRole {
   readonly provider: Provider;
   readonly runs = new Set<Run>();
   readonly provided = new Map<number, Provided>();
@@ -122,7 +122,7 @@ export class ProviderPart {
     return new Promise((resolve) => {
       const look = () => {
         if (sim.calm) resolve();
-        else sim.world.later(LOOK_AFTER, look, process);
+        else sim.world.later(HANG_POLL_MS, look, process);
       };
       look();
     });

@@ -4,7 +4,7 @@ import type { SimProcess, SimulatedRuntime } from '../support/simulated-runtime.
 /** Timeout for a lease write, in milliseconds. */
 const WRITE_TIMEOUT = 300;
 /** Interval at which absent nodes are reported, in milliseconds. */
-const TELL_ABSENT = 50;
+const ABSENCE_INTERVAL = 50;
 
 interface Entry {
   readonly node: string;
@@ -13,9 +13,9 @@ interface Entry {
 }
 
 /** A simulated lease store: one ordered log of changes that reaches each node with a delay. */
-export class MemberLog {
+export class LeaseLog {
   readonly entries: Entry[] = [];
-  private readonly readers = new Map<string, SimMembers>();
+  private readonly readers = new Map<string, SimLeaseStore>();
 
   constructor(
     readonly world: SimulatedRuntime,
@@ -23,8 +23,8 @@ export class MemberLog {
     private readonly delay: number,
   ) {}
 
-  members(node: string, process: SimProcess): SimMembers {
-    const members = new SimMembers(this, node, process);
+  members(node: string, process: SimProcess): SimLeaseStore {
+    const members = new SimLeaseStore(this, node, process);
     this.readers.set(node, members);
     return members;
   }
@@ -34,8 +34,8 @@ export class MemberLog {
     this.readers.get(node)?.cut();
   }
 
-  mend(node: string): void {
-    this.readers.get(node)?.mend();
+  restore(node: string): void {
+    this.readers.get(node)?.restore();
   }
 
   wait(): number {
@@ -74,7 +74,7 @@ export class MemberLog {
 }
 
 /** One node's connection to the simulated lease store. */
-export class SimMembers implements LeaseStore {
+export class SimLeaseStore implements LeaseStore {
   vanished = false;
   private events: MemberEvents | undefined = undefined;
   isCut = false;
@@ -84,7 +84,7 @@ export class SimMembers implements LeaseStore {
   private lastAt = 0;
 
   constructor(
-    private readonly log: MemberLog,
+    private readonly log: LeaseLog,
     private readonly node: string,
     private readonly process: SimProcess,
   ) {}
@@ -104,7 +104,7 @@ export class SimMembers implements LeaseStore {
       for (const { node, revision, lease } of newest) if (lease !== undefined) events.onLease(node, revision, lease);
       events.onComplete();
       this.pump();
-      this.tellAbsent();
+      this.reportAbsent();
     });
   }
 
@@ -127,7 +127,7 @@ export class SimMembers implements LeaseStore {
     });
   }
 
-  private tellAbsent(): void {
+  private reportAbsent(): void {
     const { world, entries } = this.log;
     if (!this.process.alive || this.closed) return;
     if (this.isConnected) {
@@ -135,7 +135,7 @@ export class SimMembers implements LeaseStore {
         if (this.log.isAbsent(node)) this.events!.onAbsent(node);
       }
     }
-    world.later(TELL_ABSENT, () => this.tellAbsent(), this.process);
+    world.later(ABSENCE_INTERVAL, () => this.reportAbsent(), this.process);
   }
 
   cut(): void {
@@ -144,7 +144,7 @@ export class SimMembers implements LeaseStore {
     this.log.world.later(0, () => this.isCut && this.events?.onDisconnected(), this.process);
   }
 
-  mend(): void {
+  restore(): void {
     if (!this.isCut) return;
     this.isCut = false;
     this.arrive(() => this.events?.onConnected());

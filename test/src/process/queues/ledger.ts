@@ -20,7 +20,7 @@ interface Seen {
  * Records what the publishers and consumers of one queue observe, and detects violations: a lost confirmed publish, a
  * message stored twice, a redelivery after a confirmed acknowledgement, or an unmarked redelivery.
  */
-export class QueueBook {
+export class QueueLedger {
   /** Sequence number of each confirmed publish, by body. */
   readonly confirmed = new Map<string, number>();
   /** Bodies of publishes whose outcome is unknown. These messages may or may not have been stored. */

@@ -18,14 +18,14 @@ export interface SubscriberWorld extends Required<HandleListener> {
   callSettled(code: number, text: string, error: TrunklineError | undefined, body: Body | undefined): void;
 }
 
-const MOST_HANDLES = 6;
+const MAX_HANDLES = 6;
 const GROUPS = ['red', 'blue'];
 
 /** Maximum handler duration after the fault phase, in milliseconds. */
-const SLOWEST_IN_PEACE = 20;
+const MAX_HANDLER_MS_AFTER_FAULTS = 20;
 
 /** The subscriber role of a process: the real SDK, called at random. */
-export class SubscriberPart {
+export class SubscriberRole {
   readonly client: Client;
   readonly handles = new Set<Handle>();
   /** Final positions of ended subscriptions, from which new subscriptions can resume. */
@@ -51,7 +51,7 @@ export class SubscriberPart {
         if (sim.calm) return;
         const roll = dice.next();
         if (roll < 0.12) this.request();
-        else if (roll < 0.75 && this.handles.size < MOST_HANDLES) this.subscribe();
+        else if (roll < 0.75 && this.handles.size < MAX_HANDLES) this.subscribe();
         else if (this.handles.size > 0 && roll > 0.6) this.unsubscribe(dice.pick([...this.handles]));
         this.act();
       },
@@ -134,7 +134,7 @@ export class SubscriberPart {
         sim.world.later(
           // After the fault phase, handlers must be fast. Otherwise overflow `disconnect` could end every new session
           // before its requests are accepted.
-          dice.between(1, sim.calm ? Math.min(slow, SLOWEST_IN_PEACE) : slow),
+          dice.between(1, sim.calm ? Math.min(slow, MAX_HANDLER_MS_AFTER_FAULTS) : slow),
           () => {
             handle.running--;
             resolve();

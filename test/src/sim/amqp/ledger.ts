@@ -5,7 +5,7 @@ import { DEAD, queuesFor } from './scenario.js';
 import type { TcpTap } from './tcp.js';
 
 /** The expected state of one message in one queue. */
-interface Kept {
+interface TrackedMessage {
   readonly id: string;
   /** Channel that published the message. Messages from one channel must stay in order. */
   readonly publisher: string;
@@ -31,7 +31,7 @@ interface Kept {
 /** A delivery, together with the state of the message before that delivery. */
 interface Delivered {
   readonly queue: string;
-  readonly kept: Kept;
+  readonly kept: TrackedMessage;
   readonly redelivered: boolean;
   readonly wasSent: boolean;
   readonly wasInFlight: boolean;
@@ -47,16 +47,16 @@ interface Consumer {
 
 interface Unacked {
   readonly queue: string;
-  readonly kept: Kept;
+  readonly kept: TrackedMessage;
   readonly consumer: Consumer;
 }
 
 /** The state of one channel, derived from the methods that both sides have sent. */
-class ChannelBook {
+class ChannelLedger {
   readonly consumers = new Map<string, Consumer>();
   readonly unacked = new Map<number, Unacked>();
   readonly published: string[] = [];
-  readonly told = new Set<number>();
+  readonly reported = new Set<number>();
   readonly gets: Consumer[] = [];
   tag = 0;
   prefetch = 0;
@@ -75,19 +75,19 @@ const ACKS_WAIT = 60;
 const CLOSING = 500;
 
 /** Observes the broker's sockets and tracks the expected state of every message. */
-export class AmqpBook {
+export class AmqpLedger {
   delivered = 0;
   redelivered = 0;
   confirmed = 0;
   deadLettered = 0;
-  private readonly queues = new Map<string, Map<string, Kept>>();
-  private readonly connections = new Set<ConnectionBook>();
+  private readonly queues = new Map<string, Map<string, TrackedMessage>>();
+  private readonly connections = new Set<ConnectionLedger>();
   private life = 0;
   private opened = 0;
   private step = 1;
   /** Deliveries made in the current broker step. */
   private fresh: Delivered[] = [];
-  private returning: { readonly kept: Kept; readonly due: number }[] = [];
+  private returning: { readonly kept: TrackedMessage; readonly due: number }[] = [];
 
   constructor(
     readonly world: SimulatedRuntime,
@@ -99,7 +99,7 @@ export class AmqpBook {
     if (!holds) this.world.fail(new Violation(checker, 'AMQP', what()));
   }
 
-  queue(name: string): Map<string, Kept> {
+  queue(name: string): Map<string, TrackedMessage> {
     let queue = this.queues.get(name);
     if (queue === undefined) {
       queue = new Map();
@@ -109,7 +109,7 @@ export class AmqpBook {
   }
 
   connected(name: string): TcpTap {
-    const connection = new ConnectionBook(`${name}.${++this.opened}`, this);
+    const connection = new ConnectionLedger(`${name}.${++this.opened}`, this);
     this.connections.add(connection);
     return connection;
   }
@@ -118,12 +118,12 @@ export class AmqpBook {
   get unconfirmed(): number {
     let count = 0;
     for (const { channels } of this.connections) {
-      for (const { published, told } of channels.values()) count += published.length - told.size;
+      for (const { published, reported: told } of channels.values()) count += published.length - told.size;
     }
     return count;
   }
 
-  publish(channel: ChannelBook, key: string, id: string): void {
+  publish(channel: ChannelLedger, key: string, id: string): void {
     const order = channel.published.push(id);
     for (const queue of queuesFor(key)) this.add(queue, id, channel.publisher, order);
   }
@@ -146,12 +146,12 @@ export class AmqpBook {
     }
   }
 
-  private waits(kept: Kept): void {
+  private waits(kept: TrackedMessage): void {
     kept.place = 'waiting';
     kept.since = this.step;
   }
 
-  deliver(channel: ChannelBook, consumer: Consumer, id: string, redelivered: boolean): void {
+  deliver(channel: ChannelLedger, consumer: Consumer, id: string, redelivered: boolean): void {
     const { queue, noAck, prefetch } = consumer;
     const kept = this.queue(queue).get(id);
     this.delivered++;
@@ -184,7 +184,7 @@ export class AmqpBook {
     });
   }
 
-  private settle(kept: Kept, how: 'acked' | 'rejected'): void {
+  private settle(kept: TrackedMessage, how: 'acked' | 'rejected'): void {
     kept[how] = true;
     kept.place = 'done';
     kept.at = this.world.now;
@@ -238,7 +238,7 @@ export class AmqpBook {
   }
 
   /** Checks that no earlier message from the same channel was ready when a message was delivered. */
-  private checkOrder(queue: string, { publisher, order, id }: Kept): void {
+  private checkOrder(queue: string, { publisher, order, id }: TrackedMessage): void {
     for (const other of this.queue(queue).values()) {
       const passed = other.place === 'waiting' && other.since < this.step;
       this.check(!passed || other.publisher !== publisher || other.order > order, 'order', () => {
@@ -263,7 +263,7 @@ export class AmqpBook {
     for (const kept of this.queue(queue).values()) kept.taken = true;
   }
 
-  gone(connection: ConnectionBook): void {
+  gone(connection: ConnectionLedger): void {
     this.connections.delete(connection);
   }
 
@@ -285,15 +285,19 @@ export class AmqpBook {
 export const deadId = (queue: string, id: string): string => `${queue}/${id}`;
 
 /** Tracks one connection from the bytes that the broker reads and writes. */
-class ConnectionBook implements TcpTap {
-  readonly channels = new Map<number, ChannelBook>();
-  private readonly client = new MethodReader(true, (channel, method, body) => this.asked(channel, method, body));
-  private readonly broker = new MethodReader(false, (channel, method, body) => this.said(channel, method, body));
+class ConnectionLedger implements TcpTap {
+  readonly channels = new Map<number, ChannelLedger>();
+  private readonly client = new MethodReader(true, (channel, method, body) =>
+    this.onClientMethod(channel, method, body),
+  );
+  private readonly broker = new MethodReader(false, (channel, method, body) =>
+    this.onBrokerMethod(channel, method, body),
+  );
   private opened = 0;
 
   constructor(
     private readonly name: string,
-    private readonly book: AmqpBook,
+    private readonly book: AmqpLedger,
   ) {}
 
   read(bytes: Uint8Array): void {
@@ -310,7 +314,7 @@ class ConnectionBook implements TcpTap {
     this.book.gone(this);
   }
 
-  private giveBack(channel: ChannelBook): void {
+  private giveBack(channel: ChannelLedger): void {
     for (const unacked of channel.unacked.values()) {
       unacked.consumer.inFlight--;
       this.book.requeue(unacked, true);
@@ -320,9 +324,9 @@ class ConnectionBook implements TcpTap {
     channel.returns++;
   }
 
-  private asked(number: number, method: Method, body: string): void {
+  private onClientMethod(number: number, method: Method, body: string): void {
     if (method.name === 'channel.open') {
-      this.channels.set(number, new ChannelBook(`${this.name}.${number}.${++this.opened}`));
+      this.channels.set(number, new ChannelLedger(`${this.name}.${number}.${++this.opened}`));
       return;
     }
     const channel = this.channels.get(number);
@@ -365,7 +369,7 @@ class ConnectionBook implements TcpTap {
   }
 
   private settle(
-    channel: ChannelBook,
+    channel: ChannelLedger,
     { deliveryTag, multiple }: MethodArguments<'basic.ack'>,
     each: (unacked: Unacked) => void,
   ): void {
@@ -378,7 +382,7 @@ class ConnectionBook implements TcpTap {
     }
   }
 
-  private said(number: number, method: Method, body: string): void {
+  private onBrokerMethod(number: number, method: Method, body: string): void {
     const channel = this.channels.get(number);
     if (channel === undefined) return;
     if (/-ok$|-empty$/.test(method.name)) channel.unanswered--;
@@ -415,7 +419,7 @@ class ConnectionBook implements TcpTap {
     }
   }
 
-  private confirmed({ published, told, publisher }: ChannelBook, tag: number, multiple: boolean): void {
+  private confirmed({ published, reported: told, publisher }: ChannelLedger, tag: number, multiple: boolean): void {
     const isNew = tag <= published.length && !told.has(tag);
     this.book.check(isNew, 'confirms', () => `${publisher}: ${tag} of ${published.length} is confirmed again`);
     for (let number = multiple ? 1 : tag; number <= tag; number++) {
