@@ -4,7 +4,7 @@ import { requires } from '../support/requirements.js';
 import { follow } from './follow-readme.js';
 import { read } from './repository.js';
 
-test('the README commands work in a fresh clone', requires('git', 'npm', 'bash', 'coreutils'), async (t) => {
+test('the README commands work in a fresh clone', requires('git', 'npm', 'npx', 'bash', 'coreutils'), async (t) => {
   const commands = await follow(t, read('README.md'), false);
   assert.ok(commands.length >= 7, commands.join('\n'));
 });

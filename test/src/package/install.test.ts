@@ -22,7 +22,7 @@ test('the tarball installs into an empty folder without running scripts', requir
     assert.equal(await installation.run('load.cjs', program), `${exported().join('\n')}\n`);
   });
 
-  await t.test('npx forwards the output and the exit code', async () => {
+  await t.test('npx forwards the output and the exit code', requires('npx'), async () => {
     await assert.rejects(run(t, installation.folder, 'npx', '--no', 'trunkline', 'nothing'), {
       actual: 2,
       message: /unknown command nothing/,

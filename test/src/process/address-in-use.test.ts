@@ -18,7 +18,7 @@ test('a second dispatcher on the same IPC path exits with an error and the first
     await flows(seen);
     const second = system.spawnDispatcher();
     assert.equal((await second.ended()).code, 1);
-    assert.match(second.stderr, /cannot listen at "ipc:.*d\.sock"/);
+    assert.match(second.stderr, /cannot listen on "ipc:.*d\.sock"/);
     await flows(seen);
     const late = watch((await system.client()).subscribe(1, { params: 'late' }));
     await flows(late);
@@ -46,7 +46,7 @@ test('exits with 1 and names the address when the TCP port is in use', async () 
     await using system = await ProcessSystem.start({ listen: [address], services: [{ code: 1 }] }, { running: false });
     const daemon = system.spawnDispatcher();
     assert.equal((await daemon.ended()).code, 1);
-    assert.match(daemon.stderr, new RegExp(`cannot listen at "${address}"`));
+    assert.match(daemon.stderr, new RegExp(`cannot listen on "${address}"`));
   } finally {
     server.close();
   }

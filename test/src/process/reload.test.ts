@@ -46,7 +46,7 @@ test('reloading an unchanged or merely reformatted file changes nothing (F90, F9
 });
 
 const bad: Record<string, { break(file: string, system: ProcessSystem): void; says: RegExp }> = {
-  'a missing file': { break: (file) => rmSync(file), says: /no such file/ },
+  'a missing file': { break: (file) => rmSync(file), says: /the file does not exist/ },
   'invalid JSON': { break: (file) => writeFileSync(file, '{ "listen": [,'), says: /JSON|expected|value/i },
   'an invalid entry among valid ones': {
     break: (_file, system) => {

@@ -93,6 +93,7 @@ export const requirements = {
     remedy: 'run the tests in a git clone',
   },
   npm: { isMet: () => findPrograms('npm').length > 0, remedy: 'put npm on the PATH' },
+  npx: { isMet: () => findPrograms('npx').length > 0, remedy: 'put npx on the PATH' },
   chromium: programs(['chromium']),
   prometheus: programs(['prometheus', 'promtool'], ['prometheus']),
   protoc: programs(['protoc'], ['protobuf-compiler']),
