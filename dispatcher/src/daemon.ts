@@ -155,7 +155,7 @@ export class Daemon extends DeprecatedDaemon {
       this.log.level = configuration.log.level;
       this.audit.use(configuration.auditFile);
       this.amqp?.reload();
-      await this.dispatcher.core.massEvents.settled();
+      await this.dispatcher.core.bulkTasks.settled();
       const { diff, removed, ended, moved } = report;
       if (diff.unchanged) this.log.info({}, 'reload: no change');
       else this.log.info({ services: summary(diff), live: diff.live, removed, ended, moved }, 'reload: applied');

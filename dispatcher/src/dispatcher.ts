@@ -36,7 +36,7 @@ import type { Peer } from './peers/peer.js';
 import { PeerTable } from './peers/peer-table.js';
 import { ApplicationMessages } from './protocol/application.js';
 import { receiveFlow } from './protocol/flow.js';
-import { admit, strangerAt } from './protocol/hello.js';
+import { admit, unauthenticatedSubject } from './protocol/hello.js';
 import { OfferMessages } from './protocol/offer-messages.js';
 import { ProviderMessages } from './protocol/provider-messages.js';
 import { ProviderSessions } from './protocol/provider-sessions.js';
@@ -195,7 +195,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
       maxSessions: configuration.session.maxSessions,
       authenticate: (hello, link) =>
         this.clustering.authenticate(hello) ?? admit(this.authenticator, this.core.limits, hello, link),
-      onFull: (link, message) => void this.core.limits.exceeded('sessions', strangerAt(link), message),
+      onFull: (link, message) => void this.core.limits.exceeded('sessions', unauthenticatedSubject(link), message),
     });
   }
 
@@ -347,7 +347,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
         receiveFlow(peer, batch, at);
         return;
       case Type.ROUTES:
-        this.relays.asked(peer);
+        this.relays.addDownstream(peer);
         return;
       case Type.SHARE:
       case Type.POSITION:
@@ -404,7 +404,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
 
   /**
    * Applies a new configuration as a whole; what needs a restart is named in the report and not applied.
-   * Very many streams take over their services in later turns: the report is complete when `core.massEvents` has settled.
+   * Very many streams take over their services in later turns: the report is complete when `core.bulkTasks` has settled.
    * @throws TrunklineError CLOSED after `stop`: nothing may be dialled any more
    */
   reload(configuration: Configuration, handlers: Handlers): ReloadReport {
@@ -465,7 +465,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     this.host.close();
     this.statics.close();
     this.peerTable.former.close();
-    this.core.massEvents.runUntil(() => false);
+    this.core.bulkTasks.runUntil(() => false);
     // lingering streams have no subscriber whose session would end them
     this.recorder.close();
     this.admin.close();

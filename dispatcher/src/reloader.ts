@@ -101,7 +101,7 @@ export class Reloader {
   private updateSessions(before: CodeUse): void {
     const { core, peers, authenticator, registry, offers } = this.parts;
     const { codeUse } = offers;
-    core.massEvents.each(peers.values(), (peer) => {
+    core.bulkTasks.each(peers.values(), (peer) => {
       applyAccess(peer, authenticator);
       const { provider } = peer;
       if (provider !== undefined) noticeChangedOffers(peer, provider, registry.offers.by(provider), before, codeUse);
@@ -114,7 +114,7 @@ export class Reloader {
     for (const { code, message } of clashes) core.log.error({ code }, message);
     const configured = withoutClashes(configuration, clashes);
     queues.configure(configured.filter(({ code }) => this.homes.of(code) === undefined));
-    for (const { code } of configured) registry.giveUp(code);
+    for (const { code } of configured) registry.endStreamsOf(code);
   }
 }
 

@@ -144,7 +144,7 @@ class SessionWatcher implements Watcher, QueueReader {
 
   get ready(): boolean {
     const { session, outbox, consumers } = this.peer;
-    if (consumers.get(this.request) !== this || session.state !== 'open' || !this.flow.hasRoom) return false;
+    if (consumers.get(this.request) !== this || session.state !== 'open' || !this.flow.hasAllowance) return false;
     return session.credit > 0 && !outbox.waiting;
   }
 

@@ -2,7 +2,7 @@ import { OFFSET, readU32 } from '@trunkline/proto';
 import type { Peer } from '../peers/peer.js';
 import { RemoteQueues } from './queues/remote-queues.js';
 import { NodeCalls } from './rpc/node-calls.js';
-import { type NodeDialling, NodeType } from './rpc/node-session.js';
+import { type NodeNetwork, NodeType } from './rpc/node-session.js';
 import { Tunnels } from './rpc/tunnels.js';
 
 /** Bundles the traffic between nodes other than live streams: remote queues, RPC calls and AMQP tunnels. */
@@ -12,10 +12,10 @@ export class NodeServices {
   readonly tunnels: Tunnels;
 
   /** @param homeOf Returns the other node that stores the queue with the given code. */
-  constructor(dialling: NodeDialling, homeOf: (code: number) => string | undefined) {
-    this.queues = new RemoteQueues(dialling, homeOf);
-    this.calls = new NodeCalls(dialling);
-    this.tunnels = new Tunnels(dialling);
+  constructor(network: NodeNetwork, homeOf: (code: number) => string | undefined) {
+    this.queues = new RemoteQueues(network, homeOf);
+    this.calls = new NodeCalls(network);
+    this.tunnels = new Tunnels(network);
   }
 
   /** Handles a run of RPC or tunnel messages from another node. */

@@ -27,7 +27,7 @@ export interface Lease {
 }
 
 /** Receives events from the lease store. All callbacks are synchronous. */
-export interface MemberEvents {
+export interface LeaseEvents {
   /**
    * Called when a lease is written, or removed (`lease` is undefined). Every change is reported in revision order,
    * including this node's own writes.
@@ -47,7 +47,7 @@ export interface MemberEvents {
 /** Shared storage for the leases of all nodes. Every node sees lease changes in the same order. */
 export interface LeaseStore {
   /** Starts reporting leases to `events`. Retries after failures until the store is closed. */
-  open(events: MemberEvents): void;
+  open(events: LeaseEvents): void;
   /**
    * Writes this node's lease if its current revision is `previous` (0 for no lease), and resolves with the new
    * revision. Rejects on a revision conflict or timeout.

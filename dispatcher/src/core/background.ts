@@ -9,10 +9,10 @@ const PAUSE = 1;
 /**
  * Pause length that timer jitter and garbage collection can explain, in ms. A longer pause indicates foreground load.
  */
-const LONGEST_PAUSE = 5;
+const MAX_IDLE_PAUSE_MS = 5;
 /** Under foreground load, a background slice grows to this fraction of the time it waited, up to a maximum. */
 const SHARE = BACKGROUND_TURN / PAUSE;
-export const LONGEST_SLICE = 8;
+export const MAX_BACKGROUND_SLICE = 8;
 /** Maximum number of items processed between two clock reads. `STRIDE_TIME` is the target interval, in ms. */
 const MAX_STRIDE = 64;
 const STRIDE_TIME = 0.012;
@@ -99,14 +99,14 @@ export class Background implements Resumable {
 
   resume(): boolean {
     if (!this.slicing) {
-      this.waitingSince = Math.min(this.waitingSince + LONGEST_PAUSE, this.context.clock.now());
+      this.waitingSince = Math.min(this.waitingSince + MAX_IDLE_PAUSE_MS, this.context.clock.now());
       this.begin();
-      this.goOn();
+      this.scheduleSlice();
     }
     return this.works.size > 0;
   }
 
-  private goOn(): void {
+  private scheduleSlice(): void {
     this.slicing = true;
     if (this.context.afterInput === undefined) this.slice();
     else this.context.afterInput(this.slice);
@@ -115,7 +115,8 @@ export class Background implements Resumable {
   private readonly slice = (): void => {
     const { clock } = this.context;
     const began = clock.now();
-    const until = began + Math.min(LONGEST_SLICE, Math.max(BACKGROUND_SLICE, (began - this.waitingSince) * SHARE));
+    const until =
+      began + Math.min(MAX_BACKGROUND_SLICE, Math.max(BACKGROUND_SLICE, (began - this.waitingSince) * SHARE));
     this.slicing = true;
     for (const work of this.works) {
       // Round-robin: move unfinished work to the end of the set.
@@ -126,6 +127,6 @@ export class Background implements Resumable {
     this.slicing = false;
     this.waitingSince = clock.now();
     this.left -= this.waitingSince - began;
-    if (this.left > 0 && this.works.size > 0) this.goOn();
+    if (this.left > 0 && this.works.size > 0) this.scheduleSlice();
   };
 }

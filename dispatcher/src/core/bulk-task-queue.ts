@@ -1,6 +1,6 @@
 import { Fifo, type Flushable, LONGEST_TURN, type Resumable, reportFault, type SessionContext } from '@trunkline/proto';
 
-interface MassEvent {
+interface BulkTask {
   readonly items: Iterator<unknown>;
   readonly run: (item: never) => void;
 }
@@ -11,7 +11,7 @@ interface MassEvent {
  * order, but requests, responses and timers interleave with them and must tolerate partly applied tasks.
  */
 export class BulkTaskQueue implements Resumable, Flushable {
-  private readonly waiting = new Fifo<MassEvent>();
+  private readonly waiting = new Fifo<BulkTask>();
   private working = false;
   /** Deadline shared by all tasks started in the current event-loop iteration, in ms. 0 before the first task. */
   private until = 0;
@@ -67,8 +67,8 @@ export class BulkTaskQueue implements Resumable, Flushable {
   private work(enough: () => boolean): boolean {
     this.working = true;
     try {
-      for (let event = this.waiting.peek(); event !== undefined; event = this.waiting.peek()) {
-        if (this.next(event)) this.waiting.shift();
+      for (let task = this.waiting.peek(); task !== undefined; task = this.waiting.peek()) {
+        if (this.next(task)) this.waiting.shift();
         if (enough()) break;
       }
     } finally {
@@ -78,7 +78,7 @@ export class BulkTaskQueue implements Resumable, Flushable {
   }
 
   /** Processes one item and returns true if the task has finished. An exception affects only the current item. */
-  private next({ items, run }: MassEvent): boolean {
+  private next({ items, run }: BulkTask): boolean {
     const { done, value } = items.next();
     if (done) return true;
     try {

@@ -50,7 +50,7 @@ export class Core implements Flushable {
   readonly lines = new LineTable<object>();
   readonly filters: FilterCompiler;
   readonly limits: Limits;
-  readonly massEvents: BulkTaskQueue;
+  readonly bulkTasks: BulkTaskQueue;
   readonly background: Background;
   /** True during shutdown, when no more requests are sent to providers. */
   stopping = false;
@@ -59,7 +59,7 @@ export class Core implements Flushable {
   /** Reusable buffer returned by `epoch`. The first 8 bytes are random and identify this process. */
   private readonly scratch = new Uint8Array(12);
   private generations = 0;
-  private births = 0;
+  private streamSerial = 0;
   /** Cached result of `roughNow` for the current event-loop iteration, or -1. */
   private stepTime = -1;
   /** Time of the last logged failure for each kind of handler, in ms. */
@@ -72,7 +72,7 @@ export class Core implements Flushable {
     readonly outboxBytes: number,
     readonly audit = new AuditTrail(() => 0),
   ) {
-    this.massEvents = new BulkTaskQueue(context);
+    this.bulkTasks = new BulkTaskQueue(context);
     this.background = new Background(context);
     this.limits = new Limits(context.clock, log, audit);
     this.scratch.set(context.random.bytes(8));
@@ -109,18 +109,18 @@ export class Core implements Flushable {
   }
 
   /** Returns the next stream serial number, which becomes part of the stream's epoch. */
-  nextBirth(): number {
-    this.births = (this.births + 1) >>> 0;
-    return this.births;
+  nextStreamSerial(): number {
+    this.streamSerial = (this.streamSerial + 1) >>> 0;
+    return this.streamSerial;
   }
 
   /**
    * Returns a stream's epoch: the process ID followed by the stream's serial number, so a reopened stream has a new
    * epoch. The bytes are valid until the next call.
    */
-  epoch(birth: number): Uint8Array {
+  epoch(serial: number): Uint8Array {
     const { scratch } = this;
-    for (let index = 0; index < 4; index++) scratch[8 + index] = birth >>> (8 * index);
+    for (let index = 0; index < 4; index++) scratch[8 + index] = serial >>> (8 * index);
     return scratch;
   }
 

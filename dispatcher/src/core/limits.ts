@@ -11,14 +11,14 @@ const UNLIMITED: RateLimits = {
   requestsPerSecond: Number.POSITIVE_INFINITY,
 };
 /** Minimum interval between log messages about the same limit, in ms. Rejected clients may retry immediately. */
-const TELL_AFTER = 1000;
+const LOG_INTERVAL_MS = 1000;
 
 /** Enforces per-client rate limits, and counts and logs the rejections for all per-client limits. */
 export class Limits {
   rates: RateLimits = UNLIMITED;
   /** Number of rejections per limit since process start. */
   readonly reached: Record<LimitName, number> = { sessions: 0, requests: 0, subscriptions: 0, filters: 0 };
-  private readonly visitors = new ClientQuotas();
+  private readonly quotas = new ClientQuotas();
   private readonly notified = new Map<LimitName, number>();
 
   constructor(
@@ -28,25 +28,25 @@ export class Limits {
   ) {}
 
   /** Returns the rate limit quotas for a client's address and authenticated name. An empty string has no quota. */
-  whoIs(address: string, name: string): ClientQuota[] {
+  quotasFor(address: string, name: string): ClientQuota[] {
     const now = this.clock.now();
     return [
-      ...(address === '' ? [] : [this.visitors.find('address', address, now)]),
-      ...(name === '' ? [] : [this.visitors.find('name', name, now)]),
+      ...(address === '' ? [] : [this.quotas.find('address', address, now)]),
+      ...(name === '' ? [] : [this.quotas.find('name', name, now)]),
     ];
   }
 
   /** Charges one session or request to the quotas. Returns an error if a rate limit is exceeded. */
   count(
     what: 'sessions' | 'requests',
-    visitors: readonly ClientQuota[],
+    quotas: readonly ClientQuota[],
     by: { readonly subject: AuditSubject },
   ): TrunklineError | undefined {
     const max = what === 'sessions' ? this.rates.sessionsPerSecond : this.rates.requestsPerSecond;
     const now = this.clock.now();
-    for (const visitor of visitors) {
-      if (visitor[what].take(max, now)) continue;
-      return this.exceeded(what, by.subject, `more than ${max} ${what} per second from one ${visitor.what}`);
+    for (const quota of quotas) {
+      if (quota[what].take(max, now)) continue;
+      return this.exceeded(what, by.subject, `more than ${max} ${what} per second from one ${quota.what}`);
     }
     return undefined;
   }
@@ -55,7 +55,7 @@ export class Limits {
   exceeded(limit: LimitName, subject: AuditSubject, message: string): TrunklineError {
     this.reached[limit]++;
     const now = this.clock.now();
-    if (now - (this.notified.get(limit) ?? Number.NEGATIVE_INFINITY) >= TELL_AFTER) {
+    if (now - (this.notified.get(limit) ?? Number.NEGATIVE_INFINITY) >= LOG_INTERVAL_MS) {
       this.notified.set(limit, now);
       const { session, name, address } = subject;
       this.log.warn({ limit, session, name, address, refused: this.reached[limit] }, `limit exceeded: ${message}`);

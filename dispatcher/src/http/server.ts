@@ -264,7 +264,7 @@ export class HttpServer {
   /** Counts a request for an address or a name. @throws TrunklineError LIMIT_EXCEEDED */
   private count(address: string, name: string, role: string): void {
     const { limits } = this.subject.core;
-    const refused = limits.count('requests', limits.whoIs(address, name), {
+    const refused = limits.count('requests', limits.quotasFor(address, name), {
       subject: { session: 0, name, role, address },
     });
     if (refused !== undefined) throw refused;

@@ -3,7 +3,7 @@ import type { Core } from '../core/core.js';
 import type { Peer } from './peer.js';
 
 /** Interval for polling whether work is still in flight, in ms. */
-const LOOK_AFTER = 10;
+const POLL_MS = 10;
 /** Final fraction of the drain timeout, in which providers get BYE even if they have unanswered requests. */
 const LAST_PART = 0.1;
 /** A subscriber whose credit has not changed for this long is assumed to have received everything sent, in ms. */
@@ -50,7 +50,7 @@ export class Drain implements TimerOwner {
   count(peer: Peer): void {
     const { outbox, waitingBytes, session, requests } = peer;
     // Bytes still in the socket buffers may be lost when the connection closes.
-    const taking = requests.size > 0 && session.state === 'open' && this.isTaking(peer, this.core.now());
+    const taking = requests.size > 0 && session.state === 'open' && this.isReading(peer, this.core.now());
     const sent = Math.max(session.link.unsent ?? 0, taking ? session.outstanding : 0);
     const bytes = waitingBytes + outbox.lateBytes + sent;
     if (bytes === 0) return;
@@ -61,14 +61,14 @@ export class Drain implements TimerOwner {
   onTimer(): void {
     const now = this.core.now();
     if (now >= this.end || !this.isBusy(now)) this.resolve();
-    else this.core.context.timers.start(this.timer, LOOK_AFTER);
+    else this.core.context.timers.start(this.timer, POLL_MS);
   }
 
   private isBusy(now: number): boolean {
     const late = now >= this.end - this.limit * LAST_PART;
     let busy = this.dismiss(late, false);
     if (!busy || late) busy = this.dismiss(late, true) || busy;
-    for (const peer of this.peers.values()) busy = this.isUnderWay(peer, now) || busy;
+    for (const peer of this.peers.values()) busy = this.hasDataInFlight(peer, now) || busy;
     return busy || this.inFlight();
   }
 
@@ -87,14 +87,14 @@ export class Drain implements TimerOwner {
   }
 
   /** Whether any data is in flight to or from the peer. */
-  private isUnderWay(peer: Peer, now: number): boolean {
+  private hasDataInFlight(peer: Peer, now: number): boolean {
     const { session } = peer;
     if (session.state !== 'open') return session.behind;
-    return peer.waiting || session.behind || (session.link.unsent ?? 0) > 0 || this.isTaking(peer, now);
+    return peer.waiting || session.behind || (session.link.unsent ?? 0) > 0 || this.isReading(peer, now);
   }
 
   /** Whether the peer is still reading data that was sent to it, judging by the credit that it returns. */
-  private isTaking(peer: Peer, now: number): boolean {
+  private isReading(peer: Peer, now: number): boolean {
     const { session } = peer;
     if (!session.hasBacklog || session.busy) return false;
     const { credit } = session;

@@ -3,15 +3,15 @@ import type { Core } from '../core/core.js';
 import type { Peer } from './peer.js';
 
 /** How long a lost session is remembered, in ms. */
-const REMEMBERED = 60_000;
+const RETENTION_MS = 60_000;
 /** Interval for expiring remembered sessions, in ms. */
-const REVIEW = 5000;
+const EXPIRY_INTERVAL_MS = 5000;
 /** Maximum total number of subscriptions in remembered sessions. Above the limit, the oldest session is forgotten. */
 const MAX_REQUESTS = 100_000;
 /** Maximum number of previous sessions to search when a client reconnects. */
 const MAX_STEPS = 16;
 
-interface Lost {
+interface LostSession {
   readonly peer: Peer;
   /** Number of subscriptions that the session had when it was lost, plus one for the session itself. */
   readonly requests: number;
@@ -25,7 +25,7 @@ interface Lost {
 export class FormerPeers implements TimerOwner {
   private readonly byNonce = new Map<string, Peer>();
   /** Lost sessions, oldest first. */
-  private readonly lost = new Set<Lost>();
+  private readonly lost = new Set<LostSession>();
   private requests = 0;
   private readonly timer = new Timer(this);
 
@@ -37,7 +37,7 @@ export class FormerPeers implements TimerOwner {
 
   opened(peer: Peer): void {
     this.byNonce.set(paramsKey(peer.session.nonce), peer);
-    peer.untold = this.before(peer)?.untold;
+    peer.unreported = this.before(peer)?.unreported;
   }
 
   /** Returns the client's previous session, if it is still remembered. */
@@ -61,16 +61,16 @@ export class FormerPeers implements TimerOwner {
 
   /** Remembers or forgets a closed session. `returns` is true if the client is expected to reconnect. */
   closed(peer: Peer, returns: boolean): void {
-    const { massEvents, context } = this.core;
-    massEvents.after(() => {
+    const { bulkTasks, context } = this.core;
+    bulkTasks.after(() => {
       const requests = peer.requests.size;
-      const asked = requests > 0 || hasUntold(peer) || this.before(peer) !== undefined;
+      const asked = requests > 0 || hasUnreported(peer) || this.before(peer) !== undefined;
       if (!returns || !asked || this.core.stopping) {
         this.forget(peer);
         return;
       }
       // A session without subscriptions is remembered too, because it links to the session before it.
-      this.lost.add({ peer, requests: requests + 1, until: context.clock.now() + REMEMBERED });
+      this.lost.add({ peer, requests: requests + 1, until: context.clock.now() + RETENTION_MS });
       this.requests += requests + 1;
       this.review();
     });
@@ -78,7 +78,7 @@ export class FormerPeers implements TimerOwner {
 
   private forget(peer: Peer): void {
     this.byNonce.delete(paramsKey(peer.session.nonce));
-    this.core.massEvents.each(peer.requests.values(), (subscriber) => peer.detach(subscriber));
+    this.core.bulkTasks.each(peer.requests.values(), (subscriber) => peer.detach(subscriber));
   }
 
   onTimer(): void {
@@ -90,9 +90,9 @@ export class FormerPeers implements TimerOwner {
     for (const lost of this.lost) {
       const left = lost.until - clock.now();
       // A session is no longer needed once its streams have ended or the client has resumed its subscriptions.
-      const needed = lost.peer.requests.size > 0 || hasUntold(lost.peer);
+      const needed = lost.peer.requests.size > 0 || hasUnreported(lost.peer);
       if (needed && left > 0 && this.requests <= MAX_REQUESTS) {
-        if (!this.timer.active) timers.start(this.timer, Math.min(left, REVIEW));
+        if (!this.timer.active) timers.start(this.timer, Math.min(left, EXPIRY_INTERVAL_MS));
         return;
       }
       this.lost.delete(lost);
@@ -110,6 +110,6 @@ export class FormerPeers implements TimerOwner {
 }
 
 /** Whether the session lost responses that have not been reported to the client yet. */
-function hasUntold({ untold }: Peer): boolean {
-  return untold !== undefined && untold.size > 0;
+function hasUnreported({ unreported }: Peer): boolean {
+  return unreported !== undefined && unreported.size > 0;
 }

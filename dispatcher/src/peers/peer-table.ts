@@ -30,7 +30,7 @@ export class PeerTable {
     const { expires } = peer.principal;
     // Cluster nodes are exempt from rate limits, because a node sends requests on behalf of all its subscribers.
     if (peer.principal.unlimited !== true) {
-      peer.countFor(core.limits.whoIs(session.link.remoteAddress ?? '', peer.principal.name));
+      peer.setQuotas(core.limits.quotasFor(session.link.remoteAddress ?? '', peer.principal.name));
     }
     if (expires !== undefined) peer.expiry = new Expiry(session, core, expires - this.date());
     this.present.set(peer.id, peer);

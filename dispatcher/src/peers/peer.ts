@@ -34,13 +34,14 @@ export interface Refusal {
 
 const UNREADABLE: Refusal = {
   code: 'REQUEST_INVALID',
-  message: 'the request cannot be decoded: check that its strings are valid UTF-8 and were not truncated inside a character',
+  message:
+    'the request cannot be decoded: check that its strings are valid UTF-8 and were not truncated inside a character',
 };
 
-const NOBODY: readonly ClientQuota[] = [];
+const NO_QUOTAS: readonly ClientQuota[] = [];
 
 /** Interval for checking whether an unresponsive peer is blocking providers, in ms. */
-const LOOK_AFTER = 1000;
+const POLL_MS = 1000;
 
 /** A queue consumer as seen by its session. */
 export interface QueueReader {
@@ -73,14 +74,14 @@ export class Peer implements TimerOwner {
    * Number of dropped responses that no GAP had reported when the session closed, by service code and params. The
    * client's next session reports these losses without counting them again.
    */
-  untold: Map<string, number> | undefined = undefined;
+  unreported: Map<string, number> | undefined = undefined;
   readonly since: number;
   /** The authenticated identity and role of the session. */
   principal: Principal = ANYBODY;
   /** Set if the session's token has an expiry time. */
   expiry: Expiry | undefined = undefined;
   /** The rate limit quotas charged for this session's requests: one for its address and one for its name. */
-  private visitors: readonly ClientQuota[] = NOBODY;
+  private quotas: readonly ClientQuota[] = NO_QUOTAS;
   /** Number of requests rejected because of a limit. */
   limited = 0;
   /** Reference counts of the distinct filters used by the session's subscriptions. */
@@ -111,7 +112,7 @@ export class Peer implements TimerOwner {
   /** Disconnects an unresponsive peer early if its overflow policy `block` is stalling providers. */
   onTimer(): void {
     if (this.outbox.heldBytes > 0) this.session.giveUp('the peer is unresponsive and is blocking providers');
-    else this.core.context.timers.start(this.busyTimer!, LOOK_AFTER);
+    else this.core.context.timers.start(this.busyTimer!, POLL_MS);
   }
 
   /** Counts responses that were dropped for a subscriber. */
@@ -123,19 +124,19 @@ export class Peer implements TimerOwner {
     this.losses.set(subscriber, this.lostBy(subscriber) + count);
   }
 
-  private noteUntold({ code, params, untold }: Subscriber): void {
-    if (untold === 0) return;
-    this.untold ??= new Map();
+  private saveUnreported({ code, params, unreported }: Subscriber): void {
+    if (unreported === 0) return;
+    this.unreported ??= new Map();
     const key = `${code} ${params}`;
-    this.untold.set(key, (this.untold.get(key) ?? 0) + untold);
+    this.unreported.set(key, (this.unreported.get(key) ?? 0) + unreported);
   }
 
   /** Returns how many of `count` lost responses were already counted in the client's previous session. */
-  takeUntold({ code, params }: Subscriber, count: number): number {
+  takeUnreported({ code, params }: Subscriber, count: number): number {
     const key = `${code} ${params}`;
-    const untold = this.untold?.get(key) ?? 0;
-    if (untold > 0) this.untold!.delete(key);
-    return Math.min(untold, count);
+    const unreported = this.unreported?.get(key) ?? 0;
+    if (unreported > 0) this.unreported!.delete(key);
+    return Math.min(unreported, count);
   }
 
   lostBy(subscriber: Subscriber): number {
@@ -156,7 +157,7 @@ export class Peer implements TimerOwner {
    * Checks a permission. Call this before looking up the service, so the error does not reveal whether the code exists.
    * @throws TrunklineError FORBIDDEN if the role lacks the permission.
    */
-  demand(verb: Verb, code: number): void {
+  authorize(verb: Verb, code: number): void {
     if (!this.principal.role.allows(verb, code)) throw this.forbidden(verb, code);
   }
 
@@ -169,15 +170,15 @@ export class Peer implements TimerOwner {
   }
 
   /** Sets the rate limit quotas that the session's requests are charged to. */
-  countFor(visitors: readonly ClientQuota[]): void {
-    for (const visitor of this.visitors) visitor.users--;
-    for (const visitor of visitors) visitor.users++;
-    this.visitors = visitors;
+  setQuotas(quotas: readonly ClientQuota[]): void {
+    for (const quota of this.quotas) quota.users--;
+    for (const quota of quotas) quota.users++;
+    this.quotas = quotas;
   }
 
   /** Charges a request to the session's quotas. Returns an error if a rate limit is exceeded. */
   countRequest(): TrunklineError | undefined {
-    const refused = this.core.limits.count('requests', this.visitors, this);
+    const refused = this.core.limits.count('requests', this.quotas, this);
     if (refused !== undefined) this.limited++;
     return refused;
   }
@@ -201,7 +202,7 @@ export class Peer implements TimerOwner {
   }
 
   /** Whether the session can use the filter without exceeding `max` distinct filters. */
-  hasRoomFor(filter: object, max: number): boolean {
+  canUseFilter(filter: object, max: number): boolean {
     return this.filters === undefined || this.filters.size < max || this.filters.has(filter);
   }
 
@@ -252,7 +253,7 @@ export class Peer implements TimerOwner {
     const consumer = this.consumers.get(request);
     if (consumer !== undefined) {
       consumer.flow.set(flow, this.core.now());
-      if (consumer.flow.hasRoom) consumer.wake();
+      if (consumer.flow.hasAllowance) consumer.wake();
       return;
     }
     const subscriber = this.requests.get(request);
@@ -316,13 +317,13 @@ export class Peer implements TimerOwner {
    */
   close(lost: boolean, returns: boolean): void {
     this.expiry?.close();
-    this.countFor(NOBODY);
+    this.setQuotas(NO_QUOTAS);
     this.outbox.close();
     if (this.busyTimer !== undefined) this.core.context.timers.stop(this.busyTimer);
     this.slow?.close();
     for (const consumer of [...this.consumers.values()]) consumer.leave(lost);
-    this.core.massEvents.each(this.requests.values(), (subscriber) => {
-      if (returns) this.noteUntold(subscriber);
+    this.core.bulkTasks.each(this.requests.values(), (subscriber) => {
+      if (returns) this.saveUnreported(subscriber);
       if (!returns || !subscriber.keepCounting()) this.detach(subscriber);
     });
   }

@@ -27,7 +27,10 @@ export interface Admission {
 /** @throws TrunklineError LIMIT_EXCEEDED if the params exceed the service's `maxParams`. */
 export function checkParams({ definition: { limits } }: Service, { key }: payload.KeyedRequest): void {
   if (key.length <= limits.maxParams) return;
-  throw new TrunklineError('LIMIT_EXCEEDED', `params are ${key.length} bytes long, but the service allows at most ${limits.maxParams}`);
+  throw new TrunklineError(
+    'LIMIT_EXCEEDED',
+    `params are ${key.length} bytes long, but the service allows at most ${limits.maxParams}`,
+  );
 }
 
 /** Returns the requested overflow policy, or the service's default. @throws TrunklineError OVERFLOW_NOT_ALLOWED */
@@ -50,12 +53,19 @@ export class ClientAdmission implements Admission {
     const { limits, name } = service.definition;
     checkParams(service, fields);
     if (service.subscribers >= limits.maxSubscribers && !this.reclaimSubscriber(service)) {
-      throw new TrunklineError('LIMIT_EXCEEDED', `service ${name} has reached its limit of ${limits.maxSubscribers} subscribers`, {
-        retryable: true,
-      });
+      throw new TrunklineError(
+        'LIMIT_EXCEEDED',
+        `service ${name} has reached its limit of ${limits.maxSubscribers} subscribers`,
+        {
+          retryable: true,
+        },
+      );
     }
     if (peer.requests.size >= this.limits.maxSubscriptions) {
-      throw peer.exceeded('subscriptions', `the session has reached its limit of ${this.limits.maxSubscriptions} subscriptions`);
+      throw peer.exceeded(
+        'subscriptions',
+        `the session has reached its limit of ${this.limits.maxSubscriptions} subscriptions`,
+      );
     }
     return allowedOverflow(service, fields);
   }
@@ -66,7 +76,7 @@ export class ClientAdmission implements Admission {
    */
   private reclaimSubscriber(service: Service): boolean {
     const hasCapacity = () => service.subscribers < service.definition.limits.maxSubscribers;
-    this.core.massEvents.runUntil(hasCapacity);
+    this.core.bulkTasks.runUntil(hasCapacity);
     return hasCapacity();
   }
 
@@ -96,7 +106,7 @@ export class ClientAdmission implements Admission {
     if (whole === '') return undefined;
     const filter = filters.acquire(whole);
     const { maxFilters = Number.POSITIVE_INFINITY } = this.limits;
-    if (peer.hasRoomFor(filter, maxFilters)) return filter;
+    if (peer.canUseFilter(filter, maxFilters)) return filter;
     filters.release(filter);
     throw peer.exceeded('filters', `the session has reached its limit of ${maxFilters} distinct filters`);
   }

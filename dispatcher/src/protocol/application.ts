@@ -69,11 +69,11 @@ function answer(peer: Peer, type: number, code: number, line: number, body: Uint
   const bytes = new Uint8Array(HEADER_BYTES + body.length);
   writeHeader(bytes, 0, bytes.length, { type, code, line });
   bytes.set(body, HEADER_BYTES);
-  return sendIfRoom(peer.session, bytes);
+  return sendIfCredit(peer.session, bytes);
 }
 
 /** Sends an application message if the receiver has credit. Such messages are never buffered (PROTOCOL.md M-82). */
-function sendIfRoom(session: Session, message: Uint8Array): boolean {
+function sendIfCredit(session: Session, message: Uint8Array): boolean {
   if (session.state !== 'open' || session.credit <= 0 || message.length > session.peerMaxMessage) return false;
   session.sendData(message, 0, message.length, 1);
   return true;
@@ -84,7 +84,7 @@ function forward(registry: Registry, { code, bytes }: ApplicationMessage): numbe
   if (service === undefined) return 0;
   let count = 0;
   for (const { session } of service.choose({ code, params: '' })) {
-    if (session !== undefined && sendIfRoom(session, bytes)) count++;
+    if (session !== undefined && sendIfCredit(session, bytes)) count++;
   }
   return count;
 }

@@ -27,7 +27,7 @@ export function applyAccess(peer: Peer, authenticator: Authenticator): void {
   for (const subscriber of peer.requests.values()) {
     if (subscriber instanceof StreamMember && !now.role.allows('subscribe', subscriber.code)) gone.add(subscriber);
   }
-  peer.core.massEvents.each(gone.values(), (member) => {
+  peer.core.bulkTasks.each(gone.values(), (member) => {
     if (member.left || peer.session.state !== 'open') return;
     const { code, message } = peer.forbidden('subscribe', member.code);
     member.lane.stream.endFor(member, { code, message });

@@ -38,7 +38,8 @@ export class Consumer implements MemberPort, QueueReader {
    */
   get room(): number {
     const { session, outbox, core } = this.peer;
-    if (!this.accepted || !this.flow.hasRoom || session.state !== 'open' || outbox.congested || core.stopping) return 0;
+    if (!this.accepted || !this.flow.hasAllowance || session.state !== 'open' || outbox.congested || core.stopping)
+      return 0;
     if (session.isHalfFree) return Number.POSITIVE_INFINITY;
     session.awaitHalf();
     return 0;

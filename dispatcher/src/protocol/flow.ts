@@ -25,36 +25,36 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
   const isShared = service.returnHandler(options.returnHandler)?.snapshots === false;
   if (isShared || core.lines.full || member.isPending(request)) return;
   const filter = options.filter && core.filters.acquire(options.filter.text);
-  const lane = stream.lane({ ...options, filter, variant: aloneIn(request) });
-  const alone = new StreamMember(peer, lane, member.overflow, request, undefined);
-  const { tally } = alone;
-  if (tally !== undefined) tally.joinedAt = lane.delaysResponses ? stream.sequence : 0;
+  const lane = stream.lane({ ...options, filter, variant: dedicatedVariant(request) });
+  const dedicated = new StreamMember(peer, lane, member.overflow, request, undefined);
+  const { counter } = dedicated;
+  if (counter !== undefined) counter.joinedAt = lane.delaysResponses ? stream.sequence : 0;
   member.removeRequest(request);
-  stream.join(alone);
-  peer.requests.set(request, alone);
+  stream.join(dedicated);
+  peer.requests.set(request, dedicated);
   const waiting = entriesOf(member);
-  accept(alone, request, waiting);
+  accept(dedicated, request, waiting);
   // The backlog also counts as deliveries on the new lane (PROTOCOL.md §18.4).
-  if (tally !== undefined) tally.count += liveCount(waiting);
+  if (counter !== undefined) counter.count += liveCount(waiting);
   // Block the new lane until the caller applies the client's actual limit.
   peer.flow({ request, room: 0, held: 0, open: false });
   for (const entry of waiting) {
     if (entry instanceof SnapshotEntry) {
-      if (isUnread(entry, request)) alone.sendSnapshot((entry.take() as StreamSnapshot).goOnAs(alone));
-      if (entry.news !== undefined) alone.sendControl(onLine(entry.news, lane));
+      if (isUnread(entry, request)) dedicated.sendSnapshot((entry.take() as StreamSnapshot).reassign(dedicated));
+      if (entry.status !== undefined) dedicated.sendControl(copyForLane(entry.status, lane));
       continue;
     }
     if (entry instanceof GapEntry) {
-      alone.untold += entry.missed.count;
-      peer.outboxOf(alone).sendGap(alone, { ...entry.missed });
+      dedicated.unreported += entry.missed.count;
+      peer.outboxOf(dedicated).sendGap(dedicated, { ...entry.missed });
       continue;
     }
     const { buffer, start, end, count } = entry;
     // Buffered ACCEPTED messages belong to the requests that stay in the old lane.
     if (count === 0 && buffer[start + OFFSET.type] === Type.ACCEPTED) continue;
-    const copy = onLine(buffer.subarray(start, end), lane);
-    if (count === 0) alone.sendControl(copy);
-    else alone.sendDirect(copy, 0, copy.length, count);
+    const copy = copyForLane(buffer.subarray(start, end), lane);
+    if (count === 0) dedicated.sendControl(copy);
+    else dedicated.sendDirect(copy, 0, copy.length, count);
   }
 }
 
@@ -65,7 +65,7 @@ function isUnread(entry: OutboxEntry, request: number): boolean {
 }
 
 /** Returns the lane variant that dedicates a lane to a single request. */
-export function aloneIn(request: number): string {
+export function dedicatedVariant(request: number): string {
   return `request ${request}`;
 }
 
@@ -77,7 +77,7 @@ function entriesOf(member: StreamMember): OutboxEntry[] {
 
 /** Sends ACCEPTED with the request's new line ID and the sequence number after which delivery continues. */
 function accept(
-  { peer, lane, tally, takesPositions }: StreamMember,
+  { peer, lane, counter, takesPositions }: StreamMember,
   request: number,
   waiting: readonly OutboxEntry[],
 ): void {
@@ -85,7 +85,10 @@ function accept(
   const next = waiting.find((entry) => entry.count > 0 || entry instanceof GapEntry);
   const sequence = next === undefined ? last : firstSequence(next) - 1;
   const state = status === 'stale' ? 'stale' : 'live';
-  const numbers = { late: takesPositions && lane.late, count: takesPositions && tally !== undefined ? tally.count : 0 };
+  const numbers = {
+    late: takesPositions && lane.late,
+    count: takesPositions && counter !== undefined ? counter.count : 0,
+  };
   const accepted = payload.writeAccepted({
     request,
     epoch,
@@ -107,7 +110,7 @@ function liveCount(entries: readonly OutboxEntry[]): number {
 }
 
 /** Returns a copy of the messages with their line ID replaced by that of the given lane. */
-function onLine(messages: Uint8Array, { line }: Lane): Uint8Array {
+function copyForLane(messages: Uint8Array, { line }: Lane): Uint8Array {
   const copy = messages.slice();
   for (let at = 0; at < copy.length; at += readU32(copy, at)) writeU32(copy, at + OFFSET.line, line);
   return copy;

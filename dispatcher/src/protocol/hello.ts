@@ -4,7 +4,7 @@ import type { Authenticator, AuthResult } from '../access/authenticator.js';
 import type { Limits } from '../core/limits.js';
 
 /** Returns the audit log subject for a peer that has not authenticated yet. */
-export function strangerAt({ label }: Link): AuditSubject {
+export function unauthenticatedSubject({ label }: Link): AuditSubject {
   return { session: 0, name: '', role: '', address: label };
 }
 
@@ -19,16 +19,16 @@ export function admit(
   link: Link,
 ): AuthResult | Promise<AuthResult> {
   const { token, name, key } = hello;
-  const by = { subject: strangerAt(link) };
-  const refused = limits.count('sessions', limits.whoIs(link.remoteAddress ?? '', ''), by);
+  const by = { subject: unauthenticatedSubject(link) };
+  const refused = limits.count('sessions', limits.quotasFor(link.remoteAddress ?? '', ''), by);
   if (refused !== undefined) return refused;
   const counted = (found: AuthResult): AuthResult => {
     if (found instanceof TrunklineError || found.name === '') return found;
     const subject = { ...by.subject, name: found.name, role: found.role.name };
-    return limits.count('sessions', limits.whoIs('', found.name), { subject }) ?? found;
+    return limits.count('sessions', limits.quotasFor('', found.name), { subject }) ?? found;
   };
   // Accept a key proof only on an encrypted link. On a plaintext link, an eavesdropper could replay the proof.
-  const shown = link.encrypted === true && key.length > 0 ? hello : undefined;
-  const found = authenticator.identify(token, name, link.label, shown);
+  const proof = link.encrypted === true && key.length > 0 ? hello : undefined;
+  const found = authenticator.identify(token, name, link.label, proof);
   return found instanceof Promise ? found.then(counted) : counted(found);
 }

@@ -25,7 +25,7 @@ export class OfferMessages {
     if (this.core.stopping) return;
     const offer = this.readOffer(peer, batch, at);
     // Wait for earlier bulk tasks, because a previous WITHDRAW may still be in progress.
-    if (offer !== undefined) this.core.massEvents.after(() => this.takeOffer(peer, allowedOffer(peer, offer)));
+    if (offer !== undefined) this.core.bulkTasks.after(() => this.takeOffer(peer, allowedOffer(peer, offer)));
   }
 
   private takeOffer(peer: Peer, offer: OfferedCodes): void {
@@ -53,7 +53,7 @@ export class OfferMessages {
   withdraw(peer: Peer, batch: Uint8Array, at: number): void {
     const offer = this.readOffer(peer, batch, at);
     if (offer === undefined) return;
-    this.core.massEvents.after(() => {
+    this.core.bulkTasks.after(() => {
       const { provider } = peer;
       if (provider === undefined) return;
       const { codes, ranges } = allowedOffer(peer, offer);

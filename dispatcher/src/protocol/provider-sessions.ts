@@ -15,7 +15,7 @@ import type { Relay } from './relay/relay.js';
 import type { Relays } from './relay/relays.js';
 
 /** Dependencies for connecting to providers. */
-export interface Dialling {
+export interface ConnectContext {
   readonly transport: Transport;
   /** Proves to another dispatcher that this dispatcher holds its private key. */
   readonly prove?: ConnectionOptions['prove'];
@@ -25,7 +25,7 @@ export interface Dialling {
 }
 
 /** Options for an outgoing connection to a provider, relay or cluster node. */
-export interface DialledPeer {
+export interface OutgoingPeer {
   readonly addresses: readonly string[];
   readonly order?: 'ways';
   token(): string;
@@ -50,12 +50,12 @@ export class ProviderSessions {
     private readonly core: Core,
     private readonly registry: Registry,
     private readonly relays: Relays,
-    readonly dialling: Dialling,
+    readonly connectContext: ConnectContext,
   ) {}
 
   /** Connects to a static provider or relay. The peer counts as a provider without sending OFFER. */
   dial(provider: Provider): Connection {
-    const { prove, configuration } = this.dialling;
+    const { prove, configuration } = this.connectContext;
     const relay = this.relays.at(provider);
     const address = provider.address!;
     return this.connect(provider, {
@@ -68,16 +68,19 @@ export class ProviderSessions {
       onLost: (final, reason) => {
         if (final && !this.core.stopping) {
           // A non-retryable BYE stops reconnection until the next reload.
-          this.core.log.warn({ provider: provider.label, reason: reason.message }, 'provider disconnected permanently: not reconnecting until the next reload');
+          this.core.log.warn(
+            { provider: provider.label, reason: reason.message },
+            'provider disconnected permanently: not reconnecting until the next reload',
+          );
         }
         if (relay !== undefined) this.relays.lost(relay, final);
       },
     });
   }
 
-  connect(provider: Provider, { relay, onUp, onLost, ...how }: DialledPeer): Connection {
+  connect(provider: Provider, { relay, onUp, onLost, ...how }: OutgoingPeer): Connection {
     const { context, log } = this.core;
-    const { transport, events } = this.dialling;
+    const { transport, events } = this.connectContext;
     let current: Session | undefined;
     const connection = new Connection({ context, transport, log, ...how });
     connection.addRole({
@@ -88,7 +91,7 @@ export class ProviderSessions {
         peer.provider = provider;
         relay?.opened(peer);
         // The provider stays down until the upstream subscriptions of its previous session have been closed.
-        this.core.massEvents.after(() => {
+        this.core.bulkTasks.after(() => {
           if (session.state !== 'open') return;
           this.up(provider, session);
           onUp();
@@ -106,7 +109,8 @@ export class ProviderSessions {
       },
       onCredit: (session) => events.onCredit(session),
       onBusy: (session) => events.onBusy?.(session),
-      onRefused: (error) => log.error({ provider: provider.label, error: error.message }, 'provider rejected the connection'),
+      onRefused: (error) =>
+        log.error({ provider: provider.label, error: error.message }, 'provider rejected the connection'),
       onLost: (reason, final) => {
         const session = current;
         current = undefined;
@@ -134,10 +138,10 @@ export class ProviderSessions {
   busyChanged(provider: Provider, busy: boolean): void {
     provider.pacer.paused = busy;
     // Iterate over a copy and recheck the state, because both can change between time slices.
-    this.core.massEvents.each([...provider.upstreams].values(), (upstream) => {
+    this.core.bulkTasks.each([...provider.upstreams].values(), (upstream) => {
       if (provider.busy !== busy) return;
       if (busy) upstream.providerBusy();
-      else upstream.providerBack();
+      else upstream.providerRecovered();
     });
     if (!busy) provider.pacer.providerResumed();
   }
@@ -151,7 +155,7 @@ export class ProviderSessions {
     // During shutdown, all streams are closed together later.
     if (this.core.stopping) return;
     this.core.log.warn({ provider: provider.label, streams: provider.upstreams.size, reason }, 'provider down');
-    this.core.massEvents.each(provider.upstreams.untilEmpty(), (upstream) => {
+    this.core.bulkTasks.each(provider.upstreams.untilEmpty(), (upstream) => {
       try {
         upstream.stream.upstreamLost(upstream, reason);
       } finally {

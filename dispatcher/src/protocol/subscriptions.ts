@@ -8,7 +8,7 @@ import type { Registry } from '../streams/registry.js';
 import type { Service } from '../streams/services.js';
 import type { Stream } from '../streams/stream.js';
 import { type Admission, ClientAdmission, type SubscriptionLimits } from './admission.js';
-import { aloneIn } from './flow.js';
+import { dedicatedVariant } from './flow.js';
 
 /**
  * Maximum length of the epoch in a REQUEST, in bytes. Limited because the epoch is stored while the request is pending.
@@ -59,14 +59,13 @@ export class Subscriptions {
     const { request, start } = fields;
     if (request === 0) throw new TrunklineError('REQUEST_INVALID', 'the request ID must not be 0');
     if (start.epoch.length > MAX_EPOCH) throw new TrunklineError('REQUEST_INVALID', 'the epoch is too long');
-    if (fields.group.length > MAX_GROUP)
-      throw new TrunklineError('REQUEST_INVALID', 'the group name is too long');
+    if (fields.group.length > MAX_GROUP) throw new TrunklineError('REQUEST_INVALID', 'the group name is too long');
     const known = peer.requests.get(request);
     if (known?.repeat(request, code, fields.key)) return;
     if (known !== undefined || peer.consumers.has(request)) {
       throw new TrunklineError('REQUEST_INVALID', `request ID ${request} is already in use`);
     }
-    peer.demand('subscribe', code);
+    peer.authorize('subscribe', code);
     const service = this.registry.service(code);
     if (service === undefined) throw new TrunklineError('UNKNOWN_SERVICE', `no service has the code ${code}`);
     // Reject a queue consumer, which would otherwise wait forever for deliveries from a live service.
@@ -82,18 +81,18 @@ export class Subscriptions {
   // The next two methods finish the cleanup of closed sessions and streams until there is capacity, so that a reconnecting
   // client is not refused because of its previous session. They are separate because a closure slows down every request.
 
-  private streamEnds(service: Service): boolean {
+  private reclaimStream(service: Service): boolean {
     const { maxStreams } = service.definition.limits;
-    return this.hurry(() => service.streams < maxStreams);
+    return this.reclaimUntil(() => service.streams < maxStreams);
   }
 
-  private lineComesFree(): boolean {
-    return this.hurry(() => !this.core.lines.full);
+  private reclaimLine(): boolean {
+    return this.reclaimUntil(() => !this.core.lines.full);
   }
 
-  private hurry(hasRoom: () => boolean): boolean {
-    this.core.massEvents.runUntil(hasRoom);
-    return hasRoom();
+  private reclaimUntil(hasCapacity: () => boolean): boolean {
+    this.core.bulkTasks.runUntil(hasCapacity);
+    return hasCapacity();
   }
 
   private enter(peer: Peer, service: Service, code: number, fields: payload.KeyedRequest, admission: Admission): void {
@@ -120,10 +119,10 @@ export class Subscriptions {
     else if (service.placement?.isHere(code, fields.key) !== false) service.totals.opened++;
     // Do not join a throttled subscription of the same session, which would slow down the new request.
     const isSlow = other !== undefined && !isGroup && peer.slow?.get(other) !== undefined;
-    const variant = isSlow ? aloneIn(request) : clash ? overflow : '';
+    const variant = isSlow ? dedicatedVariant(request) : clash ? overflow : '';
     const lane = this.lane(stream, variant === '' ? options : { ...options, variant });
     const waits = stream.status === 'pending';
-    const pending = waits ? lasting(start) : undefined;
+    const pending = waits ? copyStart(start) : undefined;
     const existing = lane.find(peer);
     const member = existing ?? new admission.Member(peer, lane, overflow, request, pending);
     if (existing === undefined) {
@@ -159,14 +158,14 @@ export class Subscriptions {
 
   private stream(service: Service, code: number, params: string, options: LaneOptions): Stream {
     // Move the stream to its new owner first. The new subscriber may already have the previous owner's responses.
-    if (service.placement !== undefined && this.core.massEvents.behind) {
+    if (service.placement !== undefined && this.core.bulkTasks.behind) {
       const late = this.registry.find(code, params);
       if (late !== undefined) service.placement.follow(late);
     }
-    const lineFree = !this.core.lines.full || this.lineComesFree();
+    const lineFree = !this.core.lines.full || this.reclaimLine();
     const existing = this.registry.find(code, params);
     if (existing !== undefined && lineFree) return existing;
-    const full = service.streams >= service.definition.limits.maxStreams && !this.streamEnds(service);
+    const full = service.streams >= service.definition.limits.maxStreams && !this.reclaimStream(service);
     if (full || !lineFree) {
       if (options.filter) this.core.filters.release(options.filter);
       throw new TrunklineError('LIMIT_EXCEEDED', `service ${service.definition.name} has too many streams`, {
@@ -178,6 +177,6 @@ export class Subscriptions {
 }
 
 /** Copies the epoch, so that a pending request does not reference the batch in which it arrived. */
-function lasting(start: payload.Start): payload.Start {
+function copyStart(start: payload.Start): payload.Start {
   return start.epoch.length === 0 ? start : { ...start, epoch: start.epoch.slice() };
 }

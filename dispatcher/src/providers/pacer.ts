@@ -1,6 +1,6 @@
 import { Fifo, Timer, type TimerOwner } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
-import { NO_PLACE, type Upstream } from './upstream.js';
+import { NOT_PENDING, type Upstream } from './upstream.js';
 
 /** Minimum number of withdrawn requests that triggers a sweep of the queue. */
 const SWEEP_FROM = 64;
@@ -17,7 +17,7 @@ const SLOW = 1 / 2;
 /** A request is overdue after this multiple of `resendAfter` without a reply. */
 const OVERDUE = 2;
 /** Allowance added per overdue request. With 1, thousands of stuck requests would block other requests for minutes. */
-const MORE = 2;
+const OVERDUE_ALLOWANCE = 2;
 
 /**
  * Limits a provider's unanswered requests to `requestWindow` and queues the rest (protocol rule 4). A resent request
@@ -91,9 +91,9 @@ export class Pacer {
     const { resendAfter, resendCap, requestWindow } = stream.service.definition;
     if (now - askedAt >= Math.max(resendCap, provider.session!.liveness.longestWait)) {
       if (this.hanging.size === 0) {
-        const what = { provider: provider.label, code: stream.code };
+        const fields = { provider: provider.label, code: stream.code };
         this.core.log.warn(
-          what,
+          fields,
           'a request is stuck and no longer counts against the request window: run "trunkline providers" for details',
         );
       }
@@ -101,7 +101,7 @@ export class Pacer {
       this.inWindow--;
       this.core.counters.hanging++;
     } else if (now - askedAt > resendAfter * OVERDUE) {
-      this.allowance = Math.max(this.allowance, Math.min(requestWindow, this.allowance + MORE));
+      this.allowance = Math.max(this.allowance, Math.min(requestWindow, this.allowance + OVERDUE_ALLOWANCE));
     }
     this.advance();
   }
@@ -114,7 +114,7 @@ export class Pacer {
 
   /** Frees the window slot of a request that was answered, refused or closed. */
   leave(upstream: Upstream): void {
-    upstream.askedAt = NO_PLACE;
+    upstream.askedAt = NOT_PENDING;
     if (!this.hanging.delete(upstream)) this.inWindow--;
     this.advance();
   }

@@ -73,7 +73,7 @@ const moves: Record<UpstreamState, readonly UpstreamState[]> = {
 export type UpstreamCounts = Record<UpstreamState, number>;
 
 /** Value of `askedAt` while an upstream subscription has no unanswered request. */
-export const NO_PLACE = -1;
+export const NOT_PENDING = -1;
 
 /** Maximum encoding overhead on top of the params in a REQUEST to a provider or to a relay, in bytes. */
 const PARAMS_OVERHEAD = 6;
@@ -95,7 +95,7 @@ export class Upstream extends Timer {
   /**
    * Time at which the unanswered request was first sent, in ms. The request counts in the window until it is answered.
    */
-  askedAt = NO_PLACE;
+  askedAt = NOT_PENDING;
   private sent = false;
   /** Number of REQUEST or PROBE messages sent since the provider last answered. */
   private attempts = 0;
@@ -131,7 +131,10 @@ export class Upstream extends Timer {
       this.state = next;
       return true;
     }
-    const error = new TrunklineError('STATE_INVALID', `invalid upstream state transition from ${this.state} to ${next}`);
+    const error = new TrunklineError(
+      'STATE_INVALID',
+      `invalid upstream state transition from ${this.state} to ${next}`,
+    );
     reportFault(this.core.context.onFault, error);
     return false;
   }
@@ -202,7 +205,7 @@ export class Upstream extends Timer {
   /** Records that ACCEPTED, a response, PROBE or PROBE_REPLY arrived for this subscription at time `at`, in ms. */
   answerReceived(at: number): void {
     const now = Math.ceil(at);
-    if (this.askedAt !== NO_PLACE) this.provider.pacer.measure(this, now);
+    if (this.askedAt !== NOT_PENDING) this.provider.pacer.measure(this, now);
     this.lastActivity = now;
     this.attempts = 0;
     if (this.state !== 'live') this.answered();
@@ -313,7 +316,7 @@ export class Upstream extends Timer {
   }
 
   /** Called when an unresponsive provider recovers. Probes a stale subscription, or restarts the resend timer. */
-  providerBack(): void {
+  providerRecovered(): void {
     if (this.state === 'stale') this.provider.prober.add(this);
     else if (this.state === 'requested') {
       this.core.context.timers.start(this, this.stream.service.definition.resendAfter);
@@ -334,7 +337,7 @@ export class Upstream extends Timer {
   }
 
   private leaveWindow(): void {
-    if (this.askedAt !== NO_PLACE) this.provider.pacer.leave(this);
+    if (this.askedAt !== NOT_PENDING) this.provider.pacer.leave(this);
   }
 
   /** Closes the subscription. With `cancel`, sends CANCEL if the provider was sent the request (protocol rule 8). */

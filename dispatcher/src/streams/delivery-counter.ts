@@ -8,7 +8,7 @@ export class DeliveryCounter {
    */
   joinedAt = -1;
   /** True while the session is lost. Responses are then counted but not sent. */
-  away = false;
+  disconnected = false;
 
   /** @param base Initial count, higher than any count that earlier counters of the stream can have reached. */
   constructor(private readonly base: number) {

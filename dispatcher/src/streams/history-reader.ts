@@ -1,9 +1,9 @@
 import { Fifo } from '@trunkline/proto';
 import type { History } from './history.js';
-import type { KeptResponse } from './kept-response.js';
+import type { RetainedResponse } from './retained-response.js';
 
 /** Maximum number of filtered-out responses skipped in one call. */
-const PASSED_OVER = 256;
+const MAX_SKIPPED = 256;
 
 /** Cursor over the responses that a stream had retained when the cursor was created, in sequence order. */
 export class HistoryReader {
@@ -16,11 +16,11 @@ export class HistoryReader {
   /** Serial number assigned when the reader is registered with `hold`. Infinity for an unregistered reader. */
   number = Number.POSITIVE_INFINITY;
   /** The last response that was read or skipped. */
-  private last: KeptResponse | undefined = undefined;
-  private found: KeptResponse | undefined = undefined;
+  private last: RetainedResponse | undefined = undefined;
+  private found: RetainedResponse | undefined = undefined;
   /** Links in the list of registered readers. */
-  before: HistoryReader | undefined = undefined;
-  behind: HistoryReader | undefined = undefined;
+  previous: HistoryReader | undefined = undefined;
+  next: HistoryReader | undefined = undefined;
 
   constructor(
     private readonly history: History,
@@ -35,24 +35,24 @@ export class HistoryReader {
    * Returns the next response that passes `wanted`, without consuming it. Undefined if the reader is finished, or if
    * many responses were skipped and the caller should retry in a later time slice.
    */
-  look(wanted: (message: Uint8Array) => boolean): Uint8Array | undefined {
+  peek(wanted: (message: Uint8Array) => boolean): Uint8Array | undefined {
     const { last, until } = this;
     // The last response is a valid starting point only if it is still linked into the history.
-    const isThere = last !== undefined && (last.isKept || last.lastReader >= this.number);
-    let next = isThere ? last.newer : this.history.firstAbove(this.after);
+    const isLinked = last !== undefined && (last.isRetained || last.lastReader >= this.number);
+    let next = isLinked ? last.newer : this.history.firstAbove(this.after);
     for (let count = 0; next !== undefined && next.sequence <= until; next = next.newer) {
       if (!this.has(next)) continue;
       this.found = next;
       if (wanted(next.message)) return next.message;
       this.advance();
-      if (++count === PASSED_OVER) return undefined;
+      if (++count === MAX_SKIPPED) return undefined;
     }
     this.isOver = true;
     return undefined;
   }
 
-  private has(response: KeptResponse): boolean {
-    if (!response.isKept && response.lastReader < this.number) return false;
+  private has(response: RetainedResponse): boolean {
+    if (!response.isRetained && response.lastReader < this.number) return false;
     return this.readsRemovals || !response.isRemoval;
   }
 
@@ -71,7 +71,7 @@ export class HistoryReader {
   }
 
   /** Stops protecting this reader's unread responses from eviction, and marks the snapshot as incomplete. */
-  letGo(): void {
+  unprotect(): void {
     this.isIncomplete = true;
     this.number = Number.POSITIVE_INFINITY;
     this.last = undefined;
@@ -85,7 +85,7 @@ export class HistoryReaders {
   private first: HistoryReader | undefined = undefined;
   private last: HistoryReader | undefined = undefined;
   private lastNumber = 0;
-  private held: Fifo<KeptResponse> | undefined = undefined;
+  private held: Fifo<RetainedResponse> | undefined = undefined;
 
   constructor(private readonly history: HistoryOwner) {}
 
@@ -95,21 +95,21 @@ export class HistoryReaders {
 
   add(reader: HistoryReader): void {
     reader.number = ++this.lastNumber;
-    reader.before = this.last;
+    reader.previous = this.last;
     if (this.last === undefined) this.first = reader;
-    else this.last.behind = reader;
+    else this.last.next = reader;
     this.last = reader;
   }
 
   remove(reader: HistoryReader): void {
-    const { before, behind } = reader;
+    const { previous: before, next: behind } = reader;
     if (before === undefined && this.first !== reader) return;
     if (before === undefined) this.first = behind;
-    else before.behind = behind;
+    else before.next = behind;
     if (behind === undefined) this.last = before;
-    else behind.before = before;
-    reader.before = undefined;
-    reader.behind = undefined;
+    else behind.previous = before;
+    reader.previous = undefined;
+    reader.next = undefined;
     if (before === undefined) this.forget();
   }
 
@@ -117,7 +117,7 @@ export class HistoryReaders {
    * Holds an evicted response if a reader still needs it, and returns true in that case. If the held responses exceed
    * `maxBytes`, the oldest readers lose their protection.
    */
-  keepFor(response: KeptResponse, maxBytes: number): boolean {
+  keepFor(response: RetainedResponse, maxBytes: number): boolean {
     if (this.last === undefined || response.sequence > this.last.until) return false;
     response.lastReader = this.lastNumber;
     this.held ??= new Fifo();
@@ -125,7 +125,7 @@ export class HistoryReaders {
     this.heldBytes += response.message.length;
     while (this.heldBytes > maxBytes) {
       const oldest: HistoryReader = this.first!;
-      oldest.letGo();
+      oldest.unprotect();
       this.remove(oldest);
     }
     return true;
@@ -145,5 +145,5 @@ export class HistoryReaders {
 
 interface HistoryOwner {
   /** Removes a response that no reader needs from the history's list. */
-  unlink(response: KeptResponse): void;
+  unlink(response: RetainedResponse): void;
 }

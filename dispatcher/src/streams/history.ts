@@ -1,17 +1,17 @@
 import { Fifo, Flag, messageKey, OFFSET, readU32 } from '@trunkline/proto';
 import type { Keep } from '../table/service.js';
 import { HistoryReader, HistoryReaders } from './history-reader.js';
-import { KeptResponse } from './kept-response.js';
+import { RetainedResponse } from './retained-response.js';
 
 /**
  * The responses that a stream retains for late subscribers (protocol rule 9), in sequence order. Subscribers read them
  * incrementally. A response that is replaced stays available to readers that started earlier.
  */
 export abstract class History {
-  private oldest: KeptResponse | undefined = undefined;
-  private newest: KeptResponse | undefined = undefined;
+  private oldest: RetainedResponse | undefined = undefined;
+  private newest: RetainedResponse | undefined = undefined;
   /** Starting point of the search for the oldest retained response. All earlier responses have been evicted. */
-  private firstKept: KeptResponse | undefined = undefined;
+  private firstRetained: RetainedResponse | undefined = undefined;
   protected size = 0;
   protected bytes = 0;
   private readers: HistoryReaders | undefined = undefined;
@@ -33,7 +33,7 @@ export abstract class History {
   }
 
   /** Whether keys are missing because the retention limit was exceeded. */
-  get isOutgrown(): boolean {
+  get hasEvictedKeys(): boolean {
     return false;
   }
 
@@ -47,24 +47,25 @@ export abstract class History {
 
   /** Calls `each` for every retained response with a sequence number above `after`. */
   visit(after: number, each: (message: Uint8Array) => void): void {
-    for (let next = this.firstAbove(after); next !== undefined; next = next.newer) if (next.isKept) each(next.message);
+    for (let next = this.firstAbove(after); next !== undefined; next = next.newer)
+      if (next.isRetained) each(next.message);
   }
 
   /** Counts the retained responses with a sequence number above `after` and up to `last`. */
-  countKept(after: number, last: number): number {
+  countRetained(after: number, last: number): number {
     let count = 0;
     for (let next = this.firstAbove(after); next !== undefined && next.sequence <= last; next = next.newer) {
-      if (next.isKept) count++;
+      if (next.isRetained) count++;
     }
     return count;
   }
 
   /** Returns the first response above a sequence number, including evicted responses that are held for readers. */
-  firstAbove(sequence: number): KeptResponse | undefined {
+  firstAbove(sequence: number): RetainedResponse | undefined {
     const { oldest } = this;
     if (oldest === undefined || oldest.sequence > sequence) return oldest;
     // Search backwards from the newest response, because a resuming subscriber has usually missed only a few.
-    let above: KeptResponse | undefined;
+    let above: RetainedResponse | undefined;
     for (let each = this.newest; each !== undefined && each.sequence > sequence; each = each.older) above = each;
     return above;
   }
@@ -86,29 +87,29 @@ export abstract class History {
     return this.readers?.heldBytes ?? 0;
   }
 
-  protected append(message: Uint8Array): KeptResponse {
-    const response = new KeptResponse(message);
+  protected append(message: Uint8Array): RetainedResponse {
+    const response = new RetainedResponse(message);
     response.older = this.newest;
     if (this.newest === undefined) this.oldest = response;
     else this.newest.newer = response;
     this.newest = response;
-    this.firstKept ??= response;
+    this.firstRetained ??= response;
     this.size++;
     this.bytes += message.length;
     return response;
   }
 
   /** Evicts a response. The response stays in the list while a reader still needs it. */
-  protected drop(response: KeptResponse): void {
+  protected drop(response: RetainedResponse): void {
     this.size--;
     this.bytes -= response.message.length;
     response.lastReader = 0;
     if (this.readers?.keepFor(response, this.maxBytes) !== true) this.unlink(response);
   }
 
-  unlink(response: KeptResponse): void {
+  unlink(response: RetainedResponse): void {
     const { older, newer } = response;
-    if (this.firstKept === response) this.firstKept = newer;
+    if (this.firstRetained === response) this.firstRetained = newer;
     if (older === undefined) this.oldest = newer;
     else older.newer = newer;
     if (newer === undefined) this.newest = older;
@@ -118,9 +119,10 @@ export abstract class History {
   }
 
   /** The oldest retained response. */
-  protected get oldestKept(): KeptResponse | undefined {
-    while (this.firstKept !== undefined && !this.firstKept.isKept) this.firstKept = this.firstKept.newer;
-    return this.firstKept;
+  protected get oldestRetained(): RetainedResponse | undefined {
+    while (this.firstRetained !== undefined && !this.firstRetained.isRetained)
+      this.firstRetained = this.firstRetained.newer;
+    return this.firstRetained;
   }
 
   /**
@@ -161,7 +163,7 @@ class LastHistory extends History {
   override add(buffer: Uint8Array, start: number, end: number): number {
     let at = start;
     for (let next = at + readU32(buffer, at); next < end; next = at + readU32(buffer, at)) at = next;
-    const before = this.oldestKept;
+    const before = this.oldestRetained;
     this.append(buffer.slice(at, end));
     if (before !== undefined) this.drop(before);
     this.dropped = 0;
@@ -171,11 +173,11 @@ class LastHistory extends History {
 
 /** Retains the latest response for each key. */
 class LastPerKeyHistory extends History {
-  private readonly byKey = new Map<string, KeptResponse>();
+  private readonly byKey = new Map<string, RetainedResponse>();
   /** Tombstones, retained for resuming subscribers. Tombstones are evicted before any live key. */
-  private removals: Fifo<KeptResponse> | undefined = undefined;
+  private removals: Fifo<RetainedResponse> | undefined = undefined;
   /** Sequence number at which a live key was last evicted, or 0 if none was. */
-  private outgrownAt = 0;
+  private evictedAt = 0;
 
   constructor(
     keep: Keep,
@@ -186,8 +188,8 @@ class LastPerKeyHistory extends History {
     super(keep, maxBytes, since);
   }
 
-  override get isOutgrown(): boolean {
-    return this.outgrownAt > 0;
+  override get hasEvictedKeys(): boolean {
+    return this.evictedAt > 0;
   }
 
   override add(buffer: Uint8Array, start: number, end: number): number {
@@ -210,27 +212,27 @@ class LastPerKeyHistory extends History {
       this.removals.push(response);
     }
     let forgotten = 0;
-    while (this.size > this.max || this.bytes > this.maxBytes) if (this.makeWay(response.sequence)) forgotten++;
+    while (this.size > this.max || this.bytes > this.maxBytes) if (this.evictOne(response.sequence)) forgotten++;
     return forgotten;
   }
 
   /** Evicts the oldest tombstone, or else the oldest key. Returns true if a live key was evicted. */
-  private makeWay(sequence: number): boolean {
+  private evictOne(sequence: number): boolean {
     const removal = this.oldestRemoval();
-    const response = removal ?? this.oldestKept!;
+    const response = removal ?? this.oldestRetained!;
     this.forget(response);
     this.dropped = Math.max(this.dropped, response.sequence);
-    if (removal === undefined) this.outgrownAt = sequence;
+    if (removal === undefined) this.evictedAt = sequence;
     return removal === undefined;
   }
 
-  private oldestRemoval(): KeptResponse | undefined {
+  private oldestRemoval(): RetainedResponse | undefined {
     let removal = this.removals?.shift();
-    while (removal !== undefined && !removal.isKept) removal = this.removals!.shift();
+    while (removal !== undefined && !removal.isRetained) removal = this.removals!.shift();
     return removal;
   }
 
-  private forget(response: KeptResponse): void {
+  private forget(response: RetainedResponse): void {
     this.byKey.delete(messageKey(response.message, 0));
     this.drop(response);
   }
@@ -246,7 +248,7 @@ class LastPerKeyHistory extends History {
       }
     }
     // The history is complete again if no key was evicted since the new generation started.
-    if (forget && this.outgrownAt < first) this.outgrownAt = 0;
+    if (forget && this.evictedAt < first) this.evictedAt = 0;
     return count;
   }
 }
@@ -271,7 +273,7 @@ class RingHistory extends History {
       const next = at + readU32(buffer, at);
       this.append(buffer.slice(at, next));
       while (this.size > this.capacity || this.bytes > this.maxBytes) {
-        const oldest = this.oldestKept!;
+        const oldest = this.oldestRetained!;
         this.drop(oldest);
         this.dropped = oldest.sequence;
       }

@@ -1,8 +1,8 @@
 import { type Header, OFFSET, payload, readU32, readU53, Type } from '@trunkline/proto';
 import type { LaneMember } from '../handlers/handlers.js';
-import type { KeptSnapshot } from '../peers/outbox/kept-snapshot.js';
 import type { OutboxEntry } from '../peers/outbox/outbox-entry.js';
 import type { Missed, Subscriber } from '../peers/outbox/recipient.js';
+import type { Snapshot } from '../peers/outbox/snapshot-source.js';
 import type { Peer } from '../peers/peer.js';
 import type { Overflow } from '../table/service.js';
 import { DeliveryCounter } from './delivery-counter.js';
@@ -18,9 +18,9 @@ export class StreamMember implements LaneMember, Subscriber {
   /** True once the client has cancelled the subscription. No further messages are sent. */
   left = false;
   /** Counts deliveries in lanes with a filter or return handler, where sequence numbers do not reveal the count. */
-  tally: DeliveryCounter | undefined = undefined;
+  counter: DeliveryCounter | undefined = undefined;
   /** Number of dropped responses that have not been reported in a GAP yet. */
-  untold = 0;
+  unreported = 0;
   /** The member's newest outbox entry, which links to its older entries. */
   newestEntry: OutboxEntry | undefined = undefined;
   /** ID of the first request, or 0. Stored inline because most members have only one request. */
@@ -41,7 +41,7 @@ export class StreamMember implements LaneMember, Subscriber {
     this.start = start;
     const { filter } = lane.options;
     if (filter !== undefined) peer.addFilter(filter);
-    if (lane.counts) this.tally = new DeliveryCounter(lane.stream.sequence + 1);
+    if (lane.counts) this.counter = new DeliveryCounter(lane.stream.sequence + 1);
   }
 
   /** Adds a request to the member. Pass `start` only if the request has not been accepted yet. */
@@ -144,25 +144,25 @@ export class StreamMember implements LaneMember, Subscriber {
   send(buffer: Uint8Array, start: number, end: number, count: number): void {
     // A return handler may still hold a reference to a member that has left.
     if (this.index < 0) return;
-    const { tally } = this;
-    if (tally !== undefined) {
-      if (tally.joinedAt > 0 && readU53(buffer, start + OFFSET.sequence) <= tally.joinedAt) {
-        this.sendNewer(tally, buffer, start, end);
+    const { counter } = this;
+    if (counter !== undefined) {
+      if (counter.joinedAt > 0 && readU53(buffer, start + OFFSET.sequence) <= counter.joinedAt) {
+        this.sendNewer(counter, buffer, start, end);
         return;
       }
-      tally.count += count;
-      if (tally.away) return;
+      counter.count += count;
+      if (counter.disconnected) return;
     }
     this.sendDirect(buffer, start, end, count);
   }
 
   /** Sends only the responses that arrived after the member joined. The snapshot covers the earlier responses. */
-  private sendNewer(tally: DeliveryCounter, buffer: Uint8Array, start: number, end: number): void {
+  private sendNewer(counter: DeliveryCounter, buffer: Uint8Array, start: number, end: number): void {
     for (let at = start; at < end; ) {
       const next = at + readU32(buffer, at);
-      if (readU53(buffer, at + OFFSET.sequence) > tally.joinedAt) {
-        tally.count++;
-        if (!tally.away) this.sendDirect(buffer, at, next, 1);
+      if (readU53(buffer, at + OFFSET.sequence) > counter.joinedAt) {
+        counter.count++;
+        if (!counter.disconnected) this.sendDirect(buffer, at, next, 1);
       }
       at = next;
     }
@@ -173,22 +173,22 @@ export class StreamMember implements LaneMember, Subscriber {
    * is impossible, or unnecessary because the sequence numbers are consecutive.
    */
   keepCounting(): boolean {
-    const { tally, lane } = this;
-    if (tally === undefined || !this.takesPositions || !this.answered) return false;
+    const { counter, lane } = this;
+    if (counter === undefined || !this.takesPositions || !this.answered) return false;
     // This method is called once per request of the member.
-    if (tally.away) return true;
-    tally.away = true;
+    if (counter.disconnected) return true;
+    counter.disconnected = true;
     lane.stream.left(this);
     return true;
   }
 
   /** Takes over the delivery counter from the same client's previous session, and cancels the old requests. */
   follow(former: StreamMember): void {
-    const { tally, peer } = former;
+    const { counter, peer } = former;
     for (const request of [...former.requests()]) peer.cancel(request);
-    if (tally === undefined) return;
-    tally.away = false;
-    this.tally = tally;
+    if (counter === undefined) return;
+    counter.disconnected = false;
+    this.counter = counter;
   }
 
   /** Sends responses without checking whether they predate the member. */
@@ -217,13 +217,13 @@ export class StreamMember implements LaneMember, Subscriber {
   }
 
   /** Sends a snapshot. Live responses for the member are queued until the snapshot is complete. */
-  sendSnapshot(snapshot: KeptSnapshot): void {
+  sendSnapshot(snapshot: Snapshot): void {
     this.peer.outboxOf(this).sendSnapshot(this, snapshot);
   }
 
   /** Records that a buffered response was conflated. The client never sees that response, so it is not a delivery. */
   conflate(): void {
-    if (this.tally !== undefined) this.tally.count--;
+    if (this.counter !== undefined) this.counter.count--;
     this.lane.stream.service.totals.conflated++;
   }
 
@@ -247,7 +247,7 @@ export class StreamMember implements LaneMember, Subscriber {
     this.lane.stream.service.totals.overflowed += count;
     this.peer.lose(this, count);
     this.lane.stream.core.counters.gaps += count;
-    this.untold += count;
+    this.unreported += count;
   }
 
   /**
@@ -255,7 +255,7 @@ export class StreamMember implements LaneMember, Subscriber {
    * does not request the dropped responses again after a reconnect.
    */
   sendGap(missed: Missed, isAll: boolean): void {
-    this.untold -= missed.count;
+    this.unreported -= missed.count;
     const { line, late } = this.lane;
     const { session } = this.peer;
     session.send({ type: Type.GAP, code: this.code, line }, payload.gap.encode({ ...missed, reason: 'overflow' }));

@@ -9,7 +9,7 @@ import type { Stream } from './stream.js';
  */
 const PERIOD = 400;
 /** Maximum number of streams checked per event-loop iteration. */
-const STREAMS_A_TURN = 5000;
+const MAX_STREAMS_PER_TURN = 5000;
 /** Maximum length of the `ranges` array in one NOTICE. Each range of request IDs takes two numbers. */
 const MAX_NUMBERS = 2048;
 
@@ -42,9 +42,9 @@ export class Notices implements TimerOwner {
   }
 
   onTimer(): void {
-    const count = Math.min(this.due, STREAMS_A_TURN);
+    const count = Math.min(this.due, MAX_STREAMS_PER_TURN);
     this.due -= count;
-    if (count > 0) this.look(count);
+    if (count > 0) this.check(count);
     const { timers } = this.core.context;
     if (this.due > 0) {
       timers.start(this.timer, 0);
@@ -54,7 +54,7 @@ export class Notices implements TimerOwner {
     if (this.due > 0) timers.start(this.timer, PERIOD);
   }
 
-  private look(count: number): void {
+  private check(count: number): void {
     const absent = new Map<Session, WaitingRequests>();
     const silent = new Map<Session, WaitingRequests>();
     for (let index = 0; index < count; index++) {

@@ -131,12 +131,12 @@ export class Registry implements ServiceOwner {
       if (!service.isStaticFor(provider)) continue;
       const joins = service.sendHandler.joins === true;
       if (service.hasBusy) {
-        this.core.massEvents.each(this.streamsIn([], [service.definition]), (stream) => {
+        this.core.bulkTasks.each(this.streamsIn([], [service.definition]), (stream) => {
           if (stream.service === service) stream.leaveBusy();
         });
       }
       const streams = joins ? this.streamsIn([], [service.definition]) : service.unserved.values();
-      this.core.massEvents.each(streams, (stream) => {
+      this.core.bulkTasks.each(streams, (stream) => {
         if (stream.service === service) stream.assign();
       });
     }
@@ -144,7 +144,7 @@ export class Registry implements ServiceOwner {
 
   /** Assigns waiting streams to a provider that has offered their service codes. */
   offered(provider: Provider, codes: readonly number[], ranges: readonly OfferedRange[]): void {
-    this.core.massEvents.each(this.streamsIn(codes, ranges), (stream) => {
+    this.core.bulkTasks.each(this.streamsIn(codes, ranges), (stream) => {
       const { service } = stream;
       stream.upstreamOf(provider)?.offered();
       stream.leaveBusy();
@@ -155,7 +155,7 @@ export class Registry implements ServiceOwner {
 
   /** Moves streams away from a provider that has withdrawn their service codes. */
   withdrawn(provider: Provider, codes: readonly number[], ranges: readonly OfferedRange[]): void {
-    this.core.massEvents.each(this.streamsIn(codes, ranges), (stream) => {
+    this.core.bulkTasks.each(this.streamsIn(codes, ranges), (stream) => {
       const upstream = stream.upstreamOf(provider);
       if (upstream === undefined) return;
       // A static provider keeps the stream, because it may offer the code again. A dynamic provider keeps the stream if
@@ -180,9 +180,9 @@ export class Registry implements ServiceOwner {
   }
 
   /** Ends the streams of a code that now belongs to a queue. A queue takes precedence over a service's code range. */
-  giveUp(code: number): void {
+  endStreamsOf(code: number): void {
     const message = `${code} is now a queue: read it with consume() or trunkline consume`;
-    this.core.massEvents.each(this.streamsIn([code], []), (stream) => stream.end({ code: 'SERVICE_REMOVED', message }));
+    this.core.bulkTasks.each(this.streamsIn([code], []), (stream) => stream.end({ code: 'SERVICE_REMOVED', message }));
   }
 
   /** Dry run of `replace`: counts the streams that the new table would end or move to another provider. */
@@ -222,7 +222,7 @@ export class Registry implements ServiceOwner {
     }
     this.indexServices(definitions);
     const applied = { removed, ended: 0, moved: 0 };
-    this.core.massEvents.each(this.allStreams(), (stream) => {
+    this.core.bulkTasks.each(this.allStreams(), (stream) => {
       const service = this.service(stream.code);
       if (service === undefined) {
         stream.end({ code: 'SERVICE_REMOVED', message: `service ${stream.code} was removed` });

@@ -79,8 +79,8 @@ export class Service {
     core.counters.forgottenKeys += count;
     if (this.totals.forgottenKeys === 0) {
       const { keep, limits } = definition;
-      const what = { service: code, keep, maxKept: limits.maxKept };
-      core.log.warn(what, 'retention limit exceeded: late subscribers will not receive the evicted keys');
+      const fields = { service: code, keep, maxKept: limits.maxKept };
+      core.log.warn(fields, 'retention limit exceeded: late subscribers will not receive the evicted keys');
     }
     this.totals.forgottenKeys += count;
   }

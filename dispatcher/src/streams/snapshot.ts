@@ -1,7 +1,7 @@
 import { Flag, messageKey, OFFSET, payload, readU53, sameBytes, singleMessage, Type } from '@trunkline/proto';
 import { readInput } from '../filters/message-input.js';
-import type { KeptSnapshot } from '../peers/outbox/kept-snapshot.js';
 import type { Missed } from '../peers/outbox/recipient.js';
+import type { Snapshot } from '../peers/outbox/snapshot-source.js';
 import type { History } from './history.js';
 import type { HistoryReader } from './history-reader.js';
 import type { Lane, SpecialLane } from './lane.js';
@@ -13,7 +13,7 @@ import type { Stream } from './stream.js';
  * behind the snapshot, so no response is lost or duplicated at the transition.
  */
 export function sendSnapshot(stream: Stream, member: StreamMember, request: number, start: payload.Start): void {
-  const { lane, tally, takesPositions: exact } = member;
+  const { lane, counter, takesPositions: exact } = member;
   const { code, generation, sequence, epoch } = stream;
   const live = start.from === payload.StartFrom.LIVE;
   const shared = isShared(member);
@@ -24,26 +24,26 @@ export function sendSnapshot(stream: Stream, member: StreamMember, request: numb
   const after = resuming ? start.sequence : 0;
   // The highest sequence number that can no longer be replayed to a resuming subscriber.
   const last = history === undefined ? sequence : history.dropped;
-  let lost = resuming && last > after ? last - after - (history?.countKept(after, last) ?? 0) : 0;
+  let lost = resuming && last > after ? last - after - (history?.countRetained(after, last) ?? 0) : 0;
   if (lost > 0 && exact) lost = countLost(member, start, history, shared, lost);
   if (lost > 0 && stream.service.placement?.history.isOtherTerm(after, last)) lost = UNKNOWN;
   const resumed = resuming && lost === 0;
 
-  if (tally !== undefined && tally.joinedAt < 0) tally.joinedAt = lane.delaysResponses ? sequence : 0;
+  if (counter !== undefined && counter.joinedAt < 0) counter.joinedAt = lane.delaysResponses ? sequence : 0;
   const status = stream.status === 'stale' ? 'stale' : 'live';
   const snapshot = history !== undefined;
   const late = exact && lane.late;
-  const count = exact && tally !== undefined ? tally.count : 0;
+  const count = exact && counter !== undefined ? counter.count : 0;
   const accepted = payload.writeAccepted({ request, epoch, snapshot, resumed, status, late, count });
   member.sendAnswer({ type: Type.ACCEPTED, code, line: lane.line, generation, sequence }, accepted);
   const named = exact ? request : 0;
   if (lost > 0) {
     sendHistoryGap(member, { count: lost === UNKNOWN ? 0 : lost, first: after + 1, last, request: named });
     if (lost !== UNKNOWN) {
-      stream.service.totals.forgotten += lost - member.peer.takeUntold(member, lost);
+      stream.service.totals.forgotten += lost - member.peer.takeUnreported(member, lost);
       member.peer.lose(member, lost);
     }
-  } else if (!resuming && history?.isOutgrown) {
+  } else if (!resuming && history?.hasEvictedKeys) {
     sendHistoryGap(member, { ...NOWHERE, request: named });
   }
   if (history === undefined) return;
@@ -67,15 +67,15 @@ function sendHistoryGap(member: StreamMember, gap: Omit<payload.Gap, 'reason'>):
  * sent to other group members, or conflated.
  */
 function countLost(
-  { lane, tally }: StreamMember,
+  { lane, counter }: StreamMember,
   { sequence: after, count = 0 }: payload.Start,
   history: History | undefined,
   shared: boolean,
   lost: number,
 ): number {
   const replaces = history?.keep.mode === 'lastPerKey';
-  if (tally === undefined) return replaces ? UNKNOWN : lost;
-  const missed = tally.since(count);
+  if (counter === undefined) return replaces ? UNKNOWN : lost;
+  const missed = counter.since(count);
   // In a group with other members, the responses went to those members and were not lost.
   if (missed === undefined) return shared ? 0 : UNKNOWN;
   if (history === undefined || missed === 0) return missed;
@@ -112,7 +112,7 @@ function newestOf(lane: Lane, history: History, after: number): ReadonlySet<numb
 }
 
 /** The snapshot of retained responses for one request. */
-export class StreamSnapshot implements KeptSnapshot {
+export class StreamSnapshot implements Snapshot {
   line: number;
   /** The generation and sequence number sent in ACCEPTED, which SNAPSHOT_END must repeat. */
   private readonly generation: number;
@@ -139,7 +139,7 @@ export class StreamSnapshot implements KeptSnapshot {
   }
 
   /** Continues the snapshot for another member, after the request was moved to a dedicated lane. */
-  goOnAs(member: StreamMember): this {
+  reassign(member: StreamMember): this {
     this.member = member;
     this.line = member.lane.line;
     return this;
@@ -149,8 +149,8 @@ export class StreamSnapshot implements KeptSnapshot {
     return this.reader.isOver;
   }
 
-  look(): Uint8Array | undefined {
-    return this.reader.look(this.wanted);
+  peek(): Uint8Array | undefined {
+    return this.reader.peek(this.wanted);
   }
 
   advance(bytes: number): void {
@@ -170,7 +170,7 @@ export class StreamSnapshot implements KeptSnapshot {
     const { missed, member } = this;
     if (missed === undefined) return undefined;
     this.missed = undefined;
-    member.untold -= missed.count;
+    member.unreported -= missed.count;
     return this.gap({ ...missed, reason: 'overflow' });
   }
 

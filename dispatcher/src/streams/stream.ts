@@ -50,7 +50,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
   history: History | undefined = undefined;
   /** Head of the linked list of upstream subscriptions. Most streams have exactly one. */
   private upstream: Upstream | undefined = undefined;
-  private readonly birth: number;
+  private readonly serial: number;
   /** The lane for subscribers with no filter and the `broadcast` return handler. Uses the stream's line ID. */
   private plain: Lane | undefined = undefined;
   private extras: StreamExtras | undefined = undefined;
@@ -63,7 +63,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
   ) {
     const { core, definition } = service;
     this.line = core.lines.allocate(this);
-    this.birth = core.nextBirth();
+    this.serial = core.nextStreamSerial();
     this.since = core.roughNow();
     this.history = createHistory(definition.keep, definition.limits.maxKept, 0);
   }
@@ -74,7 +74,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /** The epoch to which the stream's sequence numbers belong. The bytes are valid until any epoch is read again. */
   get epoch(): Uint8Array {
-    return this.service.placement?.history.epochOf(this) ?? this.core.epoch(this.birth);
+    return this.service.placement?.history.epochOf(this) ?? this.core.epoch(this.serial);
   }
 
   get lastNotice(): Missing {
@@ -82,7 +82,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
   }
 
   set lastNotice(missing: Missing) {
-    this.allocatedExtras.lastNotice = missing;
+    this.ensureExtras().lastNotice = missing;
   }
 
   get pinned(): boolean {
@@ -91,10 +91,10 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /** Keeps the stream open without subscribers, for recording. */
   pin(): void {
-    this.allocatedExtras.pinned = true;
+    this.ensureExtras().pinned = true;
   }
 
-  private get allocatedExtras(): StreamExtras {
+  private ensureExtras(): StreamExtras {
     this.extras ??= new StreamExtras();
     return this.extras;
   }
@@ -102,7 +102,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
   /** The stream's cluster state, created on first use. Undefined in a standalone dispatcher. */
   get cluster(): StreamClusterState | undefined {
     const { placement } = this.service;
-    if (placement !== undefined) this.allocatedExtras.cluster ??= placement.createState(this);
+    if (placement !== undefined) this.ensureExtras().cluster ??= placement.createState(this);
     return this.extras?.cluster;
   }
 
@@ -136,9 +136,9 @@ export class Stream implements TimerOwner, UpstreamOwner {
       this.plain ??= new Lane(this, options);
       return this.plain;
     }
-    const { allocatedExtras } = this;
-    allocatedExtras.special ??= new SpecialLanes(this);
-    return allocatedExtras.special.get(options);
+    const extras = this.ensureExtras();
+    extras.special ??= new SpecialLanes(this);
+    return extras.special.get(options);
   }
 
   get laneCount(): number {
@@ -171,7 +171,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     if (member.index < 0) return;
     lane.remove(member);
     if (lane.size === 0) this.closeLane(lane);
-    if (member.tally?.away !== true) this.left(member);
+    if (member.counter?.disconnected !== true) this.left(member);
   }
 
   /** Decrements the member count. Closes the stream or starts the `linger` timer if no member remains. */
@@ -183,9 +183,9 @@ export class Stream implements TimerOwner, UpstreamOwner {
     if (linger === 0 || this.status === 'pending') {
       this.close();
     } else {
-      const { allocatedExtras } = this;
-      allocatedExtras.lingerTimer ??= new Timer(this);
-      this.core.context.timers.start(allocatedExtras.lingerTimer, linger);
+      const extras = this.ensureExtras();
+      extras.lingerTimer ??= new Timer(this);
+      this.core.context.timers.start(extras.lingerTimer, linger);
     }
   }
 
@@ -197,14 +197,14 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /** Closes the stream when `linger` expires. Runs as a bulk task, because many streams can expire at once. */
   onTimer(): void {
-    this.core.massEvents.after(() => {
+    this.core.bulkTasks.after(() => {
       if (this.members === 0 && !this.pinned && !this.extras!.lingerTimer!.active) this.close();
     });
   }
 
   /** Ends recording, and closes the stream if it has no subscribers. */
   unpin(): void {
-    this.allocatedExtras.pinned = false;
+    this.ensureExtras().pinned = false;
     if (this.members === 0) this.close();
   }
 
@@ -418,7 +418,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
       const gap = { count: lane.consecutive ? count : 0, first, last, reason: 'history' };
       const message = singleMessage({ type: Type.GAP, code, line: lane.line }, payload.gap.encode(gap));
       for (const member of lane.members) {
-        if (member.tally?.away) member.tally.count++;
+        if (member.counter?.disconnected) member.counter.count++;
         else if (member.answered) member.sendControl(message);
       }
     }
@@ -430,9 +430,9 @@ export class Stream implements TimerOwner, UpstreamOwner {
    */
   upstreamLoaded({ generation }: Upstream): void {
     if (this.history === undefined || this.service.sendHandler.joins || generation !== this.generation) return;
-    const { allocatedExtras } = this;
-    allocatedExtras.outdatedKeys ??= new OutdatedKeys(this);
-    allocatedExtras.outdatedKeys.loaded(generation);
+    const extras = this.ensureExtras();
+    extras.outdatedKeys ??= new OutdatedKeys(this);
+    extras.outdatedKeys.loaded(generation);
   }
 
   // ---- Ending ----

@@ -1,7 +1,7 @@
 import { silentLog } from '@trunkline/proto';
 import { NatsConnection } from '../../../dispatcher/dist/cluster/nats/connection.js';
 import { NatsLeaseStore } from '../../../dispatcher/dist/cluster/nats/lease-store.js';
-import type { Lease, MemberEvents } from '../../../dispatcher/dist/cluster/ports.js';
+import type { Lease, LeaseEvents } from '../../../dispatcher/dist/cluster/ports.js';
 import type { NatsServer } from '../support/nats-server.js';
 
 export const leaseOf = (node: string, more: Partial<Lease> = {}): Lease => ({
@@ -25,7 +25,7 @@ export const leaseOf = (node: string, more: Partial<Lease> = {}): Lease => ({
  * A lease store client that records its events: `a@5` for a lease at a revision, `-a@6` for a removal, `complete` and
  * `reset`.
  */
-export class TestMember implements MemberEvents, AsyncDisposable {
+export class TestMember implements LeaseEvents, AsyncDisposable {
   readonly connection: NatsConnection;
   readonly members: NatsLeaseStore;
   readonly events: string[] = [];

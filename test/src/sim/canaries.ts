@@ -170,7 +170,7 @@ export const canaries: readonly Canary[] = [
     name: 'retained responses are delivered as live responses (rule 9)',
     checkers: ['sequences', 'snapshots'],
     break: () =>
-      patch(SnapshotQueue, 'sendKept', (self, _original, [message]) =>
+      patch(SnapshotQueue, 'sendRetained', (self, _original, [message]) =>
         (Reflect.get(self, 'session') as Session).sendData(message as Uint8Array, 0, (message as Uint8Array).length, 1),
       ),
   },
@@ -179,7 +179,7 @@ export const canaries: readonly Canary[] = [
     checkers: ['snapshots'],
     break: () => {
       let count = 0;
-      return patch(HistoryReader, 'look', (self, original, args) => {
+      return patch(HistoryReader, 'peek', (self, original, args) => {
         if (original(...args) !== undefined && ++count % 5 === 0) self.advance();
         return original(...args);
       });
@@ -245,7 +245,7 @@ export const canaries: readonly Canary[] = [
   {
     name: 'an outbox has no size limit (Flow)',
     checkers: ['flow'],
-    break: () => patch(Outbox, 'makeRoom', () => true),
+    break: () => patch(Outbox, 'freeSpace', () => true),
   },
   {
     name: 'dropped responses are not reported (Flow)',

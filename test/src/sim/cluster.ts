@@ -171,15 +171,15 @@ export class ClusterSimulation {
     this.nodes.set(name, { name, process, dispatcher });
   }
 
-  private slowDown({ core: { massEvents } }: Dispatcher, process: SimProcess): void {
+  private slowDown({ core: { bulkTasks } }: Dispatcher, process: SimProcess): void {
     const { world } = this;
-    const resume = massEvents.resume.bind(massEvents);
+    const resume = bulkTasks.resume.bind(bulkTasks);
     const longest = world.dice.pick([1, 10, 40]);
     const turn = () => {
       if (resume(0)) world.later(world.dice.between(0, longest), turn, process);
       return false;
     };
-    massEvents.resume = turn;
+    bulkTasks.resume = turn;
   }
 
   /** Starts a static provider to which all nodes connect. */

@@ -1,4 +1,4 @@
-import type { Lease, LeaseStore, MemberEvents } from '../../../dispatcher/dist/cluster/ports.js';
+import type { Lease, LeaseEvents, LeaseStore } from '../../../dispatcher/dist/cluster/ports.js';
 import type { SimProcess, SimulatedRuntime } from '../support/simulated-runtime.js';
 
 /** Timeout for a lease write, in milliseconds. */
@@ -76,7 +76,7 @@ export class LeaseLog {
 /** One node's connection to the simulated lease store. */
 export class SimLeaseStore implements LeaseStore {
   vanished = false;
-  private events: MemberEvents | undefined = undefined;
+  private events: LeaseEvents | undefined = undefined;
   isCut = false;
   private closed = false;
   /** Index of the next log entry to deliver to the node. */
@@ -93,7 +93,7 @@ export class SimLeaseStore implements LeaseStore {
     return this.process.alive && !this.isCut && !this.closed;
   }
 
-  open(events: MemberEvents): void {
+  open(events: LeaseEvents): void {
     this.events = events;
     this.arrive(() => {
       events.onConnected();

@@ -126,7 +126,7 @@ async function declareQueue(
     throw new TrunklineError('OPTION_INVALID', message);
   }
   const declared = queues.declare({ code, name, options: readQueueOptions(options) });
-  if (owner?.kind === 'range' && queues.find(code) !== undefined) registry.giveUp(code);
+  if (owner?.kind === 'range' && queues.find(code) !== undefined) registry.endStreamsOf(code);
   const queue = await declared;
   return { code, id: queue.id };
 }

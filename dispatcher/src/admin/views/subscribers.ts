@@ -24,7 +24,7 @@ const columns: List<StreamMember>['columns'] = {
   behind: flag('Whether responses wait for it.', ({ newestEntry }) => newestEntry !== undefined),
   messages: counter(
     'Responses that its filter let through since it joined; without a filter those of the stream.',
-    ({ tally, lane }) => tally?.total ?? lane.stream.messagesIn,
+    ({ counter, lane }) => counter?.total ?? lane.stream.messagesIn,
   ),
   lost: counter('Responses that it did not get.', (member) => member.peer.lostBy(member)),
 };
@@ -47,7 +47,7 @@ export const subscribersOfStream: List<StreamMember> = {
     const stream = findStream(dispatcher, fields);
     for (const lane of stream.allLanes()) {
       for (const member of lane.members) {
-        if (member.tally?.away !== true && !stream.cluster?.nodes.includes(member)) yield member;
+        if (member.counter?.disconnected !== true && !stream.cluster?.nodes.includes(member)) yield member;
       }
     }
   },

@@ -1,7 +1,7 @@
 import type { ClusterOptions } from '../ports.js';
 
 /** Fraction of the lease and grace periods after which a node fences itself. The margin allows for clock drift. */
-const EARLY = 0.8;
+const FENCE_FRACTION = 0.8;
 
 /**
  * Decides whether this node is fenced because other nodes may consider it dead. A fenced node owns no streams. With
@@ -12,28 +12,28 @@ export class Fence {
   private renewedAt = Number.NEGATIVE_INFINITY;
   private disconnectedAt: number | undefined = undefined;
   /** Reconnect time after a long outage. Only a renewal sent after this time proves that the node was not evicted. */
-  private doubtedAt: number | undefined = undefined;
+  private reconnectedAt: number | undefined = undefined;
   /** Time of the last tick, in ms. `wokeAt` is the time at which the process last resumed after a pause. */
-  private lookedAt: number;
+  private lastTickAt: number;
   private wokeAt = Number.NEGATIVE_INFINITY;
 
   constructor(
     private readonly cluster: ClusterOptions,
     now: number,
   ) {
-    this.lookedAt = now;
+    this.lastTickAt = now;
   }
 
   /** Records that the process is running. Returns true if the process was paused for long since the previous tick. */
   tick(now: number): boolean {
-    const stood = this.wasPaused(now);
-    if (stood) this.wokeAt = now;
-    this.lookedAt = now;
-    return stood;
+    const paused = this.wasPaused(now);
+    if (paused) this.wokeAt = now;
+    this.lastTickAt = now;
+    return paused;
   }
 
   private wasPaused(now: number): boolean {
-    return now - this.lookedAt > this.cluster.lease * (1 - EARLY);
+    return now - this.lastTickAt > this.cluster.lease * (1 - FENCE_FRACTION);
   }
 
   disconnected(now: number): void {
@@ -41,23 +41,23 @@ export class Fence {
   }
 
   connected(now: number): void {
-    if (this.isCut(now)) this.doubtedAt = now;
+    if (this.isPartitioned(now)) this.reconnectedAt = now;
     this.disconnectedAt = undefined;
   }
 
-  private isCut(now: number): boolean {
-    return this.disconnectedAt !== undefined && now - this.disconnectedAt > this.cluster.grace * EARLY;
+  private isPartitioned(now: number): boolean {
+    return this.disconnectedAt !== undefined && now - this.disconnectedAt > this.cluster.grace * FENCE_FRACTION;
   }
 
   /** Records a confirmed lease renewal, which proves that this node had not been evicted at `sentAt`. */
   renewed(sentAt: number): void {
     this.renewedAt = Math.max(this.renewedAt, sentAt);
-    if (this.doubtedAt !== undefined && sentAt >= this.doubtedAt) this.doubtedAt = undefined;
+    if (this.reconnectedAt !== undefined && sentAt >= this.reconnectedAt) this.reconnectedAt = undefined;
   }
 
   /** Whether the last lease renewal is so old that the lease may have expired. */
-  isOver(now: number): boolean {
-    return now - this.renewedAt > this.cluster.lease * EARLY;
+  isExpired(now: number): boolean {
+    return now - this.renewedAt > this.cluster.lease * FENCE_FRACTION;
   }
 
   /**
@@ -65,9 +65,9 @@ export class Fence {
    */
   isFenced(now: number): boolean {
     const { alone, grace } = this.cluster;
-    const isOver = this.isOver(now);
-    if (alone === 'stop') return isOver || this.doubtedAt !== undefined || this.isCut(now);
+    const isExpired = this.isExpired(now);
+    if (alone === 'stop') return isExpired || this.reconnectedAt !== undefined || this.isPartitioned(now);
     // An unreachable lease store does not fence the node. A paused process does, because other nodes kept running.
-    return isOver && (this.wasPaused(now) || now - this.wokeAt < grace);
+    return isExpired && (this.wasPaused(now) || now - this.wokeAt < grace);
   }
 }

@@ -65,7 +65,7 @@ export class KnownNodes {
   }
 
   /** Restarts the eviction timeouts of all nodes after a period in which lease renewals could not be received. */
-  restartWaits(): void {
+  restartTimeouts(): void {
     for (const known of this.nodes.values()) {
       known.receivedAt = this.now();
       known.absentSince = undefined;

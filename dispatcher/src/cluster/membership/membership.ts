@@ -1,5 +1,5 @@
 import { type Log, type SessionContext, Timer, type TimerOwner, TrunklineError } from '@trunkline/proto';
-import type { ClusterOptions, Lease, MemberEvents } from '../ports.js';
+import type { ClusterOptions, Lease, LeaseEvents } from '../ports.js';
 import { Fence } from './fence.js';
 import { FormerNodes } from './former-nodes.js';
 import { HistoryId } from './history-id.js';
@@ -9,7 +9,7 @@ import { type Candidate, isSameMember, OwnerTable } from './owner-table.js';
 import { PastOwners } from './past-owners.js';
 
 /** Number of membership timer ticks per grace period. */
-const LOOKS = 10;
+const TICKS_PER_GRACE = 10;
 
 /**
  * Membership state of this node. A `joining` node has no lease and owns no streams. A `member` holds a lease. A
@@ -42,7 +42,7 @@ export interface MembershipOptions {
  * This node's view of the cluster membership. Decides which node owns a stream, when a new owner may subscribe at a
  * provider, and whether this node is fenced.
  */
-export class Membership implements MemberEvents, TimerOwner {
+export class Membership implements LeaseEvents, TimerOwner {
   state: MembershipState = 'joining';
   /** Cluster-wide counter of membership changes. */
   term = 0;
@@ -91,7 +91,8 @@ export class Membership implements MemberEvents, TimerOwner {
   }
 
   private move(next: MembershipState): void {
-    if (!moves[this.state].includes(next)) throw new TrunklineError('STATE_INVALID', `invalid node state transition from ${this.state} to ${next}`);
+    if (!moves[this.state].includes(next))
+      throw new TrunklineError('STATE_INVALID', `invalid node state transition from ${this.state} to ${next}`);
     this.state = next;
   }
 
@@ -118,7 +119,7 @@ export class Membership implements MemberEvents, TimerOwner {
 
   /** Whether this node's lease may have expired, regardless of the `alone` setting. */
   get isAlone(): boolean {
-    return this.fence.isOver(this.now());
+    return this.fence.isExpired(this.now());
   }
 
   /** Whether a previous owner node may still hold an upstream subscription for the stream. */
@@ -132,7 +133,7 @@ export class Membership implements MemberEvents, TimerOwner {
   }
 
   /** Confirms that this node has released all streams that it lost up to and including the given change. */
-  letGo(change: number): void {
+  confirmRelease(change: number): void {
     if (!this.pending || change < this.changes) return;
     this.pending = false;
     this.acted = this.revision;
@@ -148,7 +149,7 @@ export class Membership implements MemberEvents, TimerOwner {
   }
 
   /** Rewrites the lease after this node's description has changed. */
-  describeAgain(): void {
+  rewriteLease(): void {
     this.own.write();
   }
 
@@ -178,7 +179,7 @@ export class Membership implements MemberEvents, TimerOwner {
       if (!this.pending) this.acted = revision;
       if (before?.acted !== lease?.acted) this.released();
     }
-    if (isOwn && lease !== undefined && lease.acted >= this.leavingSince) this.leftNow();
+    if (isOwn && lease !== undefined && lease.acted >= this.leavingSince) this.finishLeaving();
   }
 
   /** @param isNew True if this node has just joined and does not know the previous owners of streams. */
@@ -216,22 +217,29 @@ export class Membership implements MemberEvents, TimerOwner {
       return;
     }
     if (lease === undefined) this.displaced = false;
-    if (this.state === 'leaving') this.leftNow();
+    if (this.state === 'leaving') this.finishLeaving();
     if (this.state !== 'member') return;
     const { log, cluster } = this.options;
-    if (lease === undefined) log.warn({ node: cluster.node }, 'evicted from the cluster: the other nodes gave this one up as dead, so it is rejoining');
+    if (lease === undefined)
+      log.warn(
+        { node: cluster.node },
+        'evicted from the cluster: the other nodes gave this one up as dead, so it is rejoining',
+      );
     else {
       this.displaced = true;
-      log.error({ node: cluster.node }, 'another dispatcher has the name of this node, which now owns no streams: use unique node names');
+      log.error(
+        { node: cluster.node },
+        'another dispatcher has the name of this node, which now owns no streams: use unique node names',
+      );
     }
-    this.beginAgain();
+    this.rejoin();
   }
 
   /**
    * Prepares to rejoin. All streams are released before the new lease is written, because no other node waits for the
    * old incarnation.
    */
-  private beginAgain(): void {
+  private rejoin(): void {
     this.own.end();
     this.history.invalidate();
     this.history.learn([...this.nodes.all()].filter(({ lease }) => lease.node !== this.options.cluster.node));
@@ -249,7 +257,7 @@ export class Membership implements MemberEvents, TimerOwner {
   onComplete(): void {
     this.complete = true;
     this.history.learn(this.nodes.all());
-    this.nodes.restartWaits();
+    this.nodes.restartTimeouts();
     this.term++;
     this.past.begin(this.revision, this.table());
     this.ownersChanged();
@@ -262,9 +270,9 @@ export class Membership implements MemberEvents, TimerOwner {
     // The lease store may have been recreated, in which case revisions restart at 1.
     this.revision = 0;
     this.acted = 0;
-    if (this.state === 'leaving') this.leftNow();
+    if (this.state === 'leaving') this.finishLeaving();
     // Missed changes may have moved streams to another node and back, so release everything.
-    this.beginAgain();
+    this.rejoin();
     this.ownersChanged();
   }
 
@@ -273,7 +281,7 @@ export class Membership implements MemberEvents, TimerOwner {
   onConnected(): void {
     this.connected = true;
     this.fence.connected(this.now());
-    this.nodes.restartWaits();
+    this.nodes.restartTimeouts();
     this.own.write();
   }
 
@@ -291,19 +299,20 @@ export class Membership implements MemberEvents, TimerOwner {
     const { cluster, context, log } = this.options;
     const now = this.now();
     // After a process pause, the lease renewals of other nodes are still unread. Do not evict those nodes.
-    if (this.fence.tick(now)) this.nodes.restartWaits();
+    if (this.fence.tick(now)) this.nodes.restartTimeouts();
     const isFenced = this.state === 'member' && this.fence.isFenced(now);
     if (isFenced !== this.wasFenced) {
       this.wasFenced = isFenced;
       if (isFenced) log.warn({ node: cluster.node }, 'cannot renew the lease: this node is fenced and owns no streams');
-      else if (this.state === 'member') log.info({ node: cluster.node }, 'lease renewed: this node is no longer fenced');
+      else if (this.state === 'member')
+        log.info({ node: cluster.node }, 'lease renewed: this node is no longer fenced');
       this.ownersChanged();
     }
     this.join();
     this.own.tick(!this.past.waiting);
-    if (now >= this.leavesUntil) this.leftNow();
+    if (now >= this.leavesUntil) this.finishLeaving();
     if (this.connected && this.complete) this.nodes.tick(this.own.incarnation);
-    context.timers.start(this.timer, Math.max(1, cluster.grace / LOOKS));
+    context.timers.start(this.timer, Math.max(1, cluster.grace / TICKS_PER_GRACE));
   }
 
   // ---- Leaving ----
@@ -313,7 +322,7 @@ export class Membership implements MemberEvents, TimerOwner {
     return new Promise((resolve) => {
       this.onLeft = resolve;
       if (this.state !== 'member' || !this.connected) {
-        this.leftNow();
+        this.finishLeaving();
         return;
       }
       this.move('leaving');
@@ -322,7 +331,7 @@ export class Membership implements MemberEvents, TimerOwner {
     });
   }
 
-  private leftNow(): void {
+  private finishLeaving(): void {
     if (this.state !== 'left') {
       this.move('left');
       this.options.context.timers.stop(this.timer);
@@ -332,7 +341,7 @@ export class Membership implements MemberEvents, TimerOwner {
 
   /** Leaves the cluster without a handover and closes the lease store. */
   close(): Promise<void> {
-    if (this.state !== 'left') this.leftNow();
+    if (this.state !== 'left') this.finishLeaving();
     return this.options.cluster.members.close();
   }
 }

@@ -5,9 +5,9 @@ import { WHOLE_SHARE } from './owner-table.js';
 /** Number of renewals per lease duration. */
 const RENEWALS = 4;
 /** Delay before retrying a failed lease write, as a fraction of the renewal interval. */
-const RETRY = 1 / 5;
+const RETRY_FRACTION = 1 / 5;
 /** Interval at which a joining node doubles its share of the streams, in ms. */
-const STEP = 500;
+const SHARE_STEP_MS = 500;
 
 /** The lease fields that describe this dispatcher. */
 export type SelfDescription = Pick<Lease, 'codes' | 'silent' | 'table' | 'version' | 'key'>;
@@ -43,7 +43,7 @@ export class OwnLease {
     this.incarnation = incarnation;
     this.share = alone ? WHOLE_SHARE : 1;
     this.begunAt = this.now();
-    this.nextStep = this.begunAt + STEP;
+    this.nextStep = this.begunAt + SHARE_STEP_MS;
     this.write();
   }
 
@@ -72,9 +72,9 @@ export class OwnLease {
   }
 
   /** Records that the lease was written or removed, by this node or by another node. */
-  received(revision: number, isThere: boolean): void {
+  received(revision: number, exists: boolean): void {
     this.receivedRevision = revision;
-    this.revision = isThere ? Math.max(this.revision, revision) : 0;
+    this.revision = exists ? Math.max(this.revision, revision) : 0;
   }
 
   /** Renews the lease when due. The share grows only if `isSettled`: all nodes have acted on earlier changes. */
@@ -82,7 +82,7 @@ export class OwnLease {
     if (this.incarnation === '') return;
     if (this.share > 0 && this.share < WHOLE_SHARE && isSettled && this.now() >= this.nextStep) {
       this.share = Math.min(WHOLE_SHARE, this.share * 2);
-      this.nextStep = this.now() + STEP;
+      this.nextStep = this.now() + SHARE_STEP_MS;
       this.write();
     } else if (this.now() >= this.nextWrite) this.write();
   }
@@ -117,6 +117,6 @@ export class OwnLease {
 
   private failed(): void {
     this.writing = false;
-    this.nextWrite = this.now() + (this.cluster.lease / RENEWALS) * RETRY;
+    this.nextWrite = this.now() + (this.cluster.lease / RENEWALS) * RETRY_FRACTION;
   }
 }

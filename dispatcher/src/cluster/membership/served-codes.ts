@@ -41,7 +41,7 @@ export class ServedCodes {
     this.cutOff = new Map();
     this.connected = new Set();
     const served: ServedRange[] = [...offers];
-    const unheard: ServedRange[] = [];
+    const unreachable: ServedRange[] = [];
     for (const service of services) {
       if (service.isCutOff) {
         // A service that never connected to a provider gets no grace period on this node.
@@ -51,12 +51,12 @@ export class ServedCodes {
         // A provider that no node can reach may only be busy, so its streams stay where they are.
         const isReached = others.some(({ codes, silent }) => spans(codes, from) && !spans(silent, from));
         if (this.now() - since >= this.patience && isReached) continue;
-        unheard.push(service.definition);
+        unreachable.push(service.definition);
       } else this.connected.add(service);
       served.push(service.definition);
     }
     const ranges = this.bounded(joinedRanges(served));
-    const silent = joinedRanges(unheard).slice(0, 2 * MAX_RANGES);
+    const silent = joinedRanges(unreachable).slice(0, 2 * MAX_RANGES);
     if (ranges.join() === this.ranges.join() && silent.join() === this.silent.join()) return false;
     this.silent = silent;
     this.ranges = ranges;
@@ -64,13 +64,13 @@ export class ServedCodes {
   }
 
   private bounded(ranges: readonly number[]): readonly number[] {
-    const isTooMuch = ranges.length > 2 * MAX_RANGES;
-    if (isTooMuch && !this.tooMany) {
-      const what = { ranges: ranges.length / 2, most: MAX_RANGES };
-      this.log.warn(what, 'too many service code ranges: the highest ranges are not advertised to other nodes');
+    const exceedsLimit = ranges.length > 2 * MAX_RANGES;
+    if (exceedsLimit && !this.tooMany) {
+      const fields = { ranges: ranges.length / 2, most: MAX_RANGES };
+      this.log.warn(fields, 'too many service code ranges: the highest ranges are not advertised to other nodes');
     }
-    this.tooMany = isTooMuch;
-    return isTooMuch ? ranges.slice(0, 2 * MAX_RANGES) : ranges;
+    this.tooMany = exceedsLimit;
+    return exceedsLimit ? ranges.slice(0, 2 * MAX_RANGES) : ranges;
   }
 }
 

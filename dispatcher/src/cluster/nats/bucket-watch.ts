@@ -1,5 +1,5 @@
 /** Metadata of a JetStream message, parsed from its reply subject. */
-export interface StoredPlace {
+export interface MessageMetadata {
   /** Name of the JetStream consumer that delivered the message. */
   readonly consumer: string;
   readonly revision: number;
@@ -13,7 +13,7 @@ export interface StoredPlace {
  * Parses the reply subject `$JS.ACK.<stream>.<consumer>.<tries>.<revision>.<delivery>.<time>.<pending>`. Newer NATS
  * servers add the domain and account before the stream, and a random token at the end.
  */
-export function placeIn(reply: string): StoredPlace | undefined {
+export function parseMetadata(reply: string): MessageMetadata | undefined {
   const words = reply.split('.');
   if (words[0] !== '$JS' || words[1] !== 'ACK' || words.length < 9) return undefined;
   const [consumer, , revision, delivery, , pending] = words.slice(words.length === 9 ? 3 : 5);
@@ -21,13 +21,13 @@ export function placeIn(reply: string): StoredPlace | undefined {
 }
 
 /** How the watcher handles an entry received from the key-value bucket. */
-export type ReadingStep = 'report' | 'ignore' | 'resume' | 'restart';
+export type WatchAction = 'report' | 'ignore' | 'resume' | 'restart';
 
 /**
  * Tracks the read position in a key-value bucket, so that each change is reported once and in order. The watch resumes
  * after a missed delivery, and restarts from scratch if a revision is no longer stored.
  */
-export class BucketReading {
+export class BucketWatch {
   /** Last revision reported, or 0 before the first entry. */
   revision = 0;
   /** Whether the initial contents of the bucket have been reported. */
@@ -47,7 +47,7 @@ export class BucketReading {
     this.consumer = '';
   }
 
-  next({ consumer, revision, delivery }: StoredPlace): ReadingStep {
+  next({ consumer, revision, delivery }: MessageMetadata): WatchAction {
     if (consumer !== this.consumer) return 'ignore';
     if (delivery !== this.delivery + 1) return 'resume';
     if (this.complete && revision !== this.revision + 1) return 'restart';

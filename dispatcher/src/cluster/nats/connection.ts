@@ -28,11 +28,11 @@ export interface NatsUser {
 }
 
 /** Delay between connection attempts, in ms. */
-const RETRY = 250;
+const RECONNECT_DELAY_MS = 250;
 /** Timeout for connecting to one NATS server, in ms. */
-const ATTEMPT = 3000;
+const CONNECT_TIMEOUT_MS = 3000;
 /** Interval between pings to the NATS server, in ms. The client's default takes minutes to detect a dead server. */
-const PING = 2000;
+const PING_INTERVAL_MS = 2000;
 const MAX_PINGS = 2;
 
 /**
@@ -49,7 +49,7 @@ export class NatsConnection {
   private readonly closing = new AbortController();
   private readonly run: Promise<void>;
   /** The last error logged, used to suppress repeats during an outage. */
-  private trouble = '';
+  private lastError = '';
 
   constructor(
     private readonly options: NatsOptions,
@@ -58,7 +58,7 @@ export class NatsConnection {
     private readonly log: Log,
   ) {
     this.prefix = this.subjectOf(node, '');
-    this.run = this.keep();
+    this.run = this.stayConnected();
   }
 
   /** Returns a NATS subject that is addressed to the given node. */
@@ -97,18 +97,21 @@ export class NatsConnection {
     const { client } = this;
     if (client === undefined || Math.max(this.options.servers.length, client.info?.connect_urls?.length ?? 0) < 2)
       return;
-    this.log.warn({ server: client.getServer() }, 'the lease store is unavailable on this NATS server: trying another server');
-    client.reconnect().catch((error: Error) => this.note(error.message));
+    this.log.warn(
+      { server: client.getServer() },
+      'the lease store is unavailable on this NATS server: trying another server',
+    );
+    client.reconnect().catch((error: Error) => this.logError(error.message));
   }
 
-  private async keep(): Promise<void> {
+  private async stayConnected(): Promise<void> {
     while (!this.closing.signal.aborted) {
       try {
         await this.connectOnce();
       } catch (error) {
-        this.note((error as Error).message);
+        this.logError((error as Error).message);
       }
-      await pause(RETRY, undefined, { signal: this.closing.signal }).catch(() => {});
+      await pause(RECONNECT_DELAY_MS, undefined, { signal: this.closing.signal }).catch(() => {});
     }
   }
 
@@ -124,7 +127,7 @@ export class NatsConnection {
     const changes = client.status();
     const callback = (error: Error | null, message: Msg) => {
       if (error === null) this.received(message);
-      else this.note(error.message);
+      else this.logError(error.message);
     };
     client.subscribe(`${this.prefix}>`, { callback });
     try {
@@ -133,7 +136,7 @@ export class NatsConnection {
       for await (const change of changes) {
         if (change.type === 'disconnect') this.down('connection lost');
         else if (change.type === 'reconnect') this.up(client);
-        else if (change.type === 'error') this.note(change.error.message);
+        else if (change.type === 'error') this.logError(change.error.message);
       }
     } finally {
       this.down('connection closed');
@@ -145,29 +148,29 @@ export class NatsConnection {
   private async clientOptions(): Promise<ConnectionOptions> {
     const { credsAuthenticator } = await import('@nats-io/transport-node');
     const { servers, credentialsFile, tls } = this.options;
-    const places = servers.map(placeOf);
-    const { user, pass, token } = places[0]!;
+    const urls = servers.map(parseServerUrl);
+    const { user, pass, token } = urls[0]!;
     return {
-      servers: places.map(({ server }) => server),
+      servers: urls.map(({ server }) => server),
       name: `trunkline ${this.cluster} ${this.node}`,
-      timeout: ATTEMPT,
-      pingInterval: PING,
+      timeout: CONNECT_TIMEOUT_MS,
+      pingInterval: PING_INTERVAL_MS,
       maxPingOut: MAX_PINGS,
       maxReconnectAttempts: -1,
-      reconnectTimeWait: RETRY,
+      reconnectTimeWait: RECONNECT_DELAY_MS,
       ignoreAuthErrorAbort: true,
       // The file is reread on every connection, because credentials are rotated before they expire.
       ...(credentialsFile && { authenticator: credsAuthenticator(() => readFileSync(credentialsFile)) }),
       ...(user === undefined ? {} : { user, pass: pass ?? '' }),
       ...(token === undefined ? {} : { token }),
-      ...((tls !== undefined || places.some(({ secure }) => secure)) && { tls: tlsOf(tls) }),
+      ...((tls !== undefined || urls.some(({ secure }) => secure)) && { tls: tlsOf(tls) }),
     };
   }
 
   private up(client: NatsClient): void {
     if (this.client !== undefined) return;
     this.client = client;
-    this.trouble = '';
+    this.lastError = '';
     this.log.info({ server: client.getServer() }, 'connected to NATS');
     for (const user of this.users) this.guard(() => user.connected(client));
   }
@@ -179,10 +182,13 @@ export class NatsConnection {
     for (const user of this.users) this.guard(() => user.disconnected(reason));
   }
 
-  private note(trouble: string): void {
-    if (trouble === this.trouble || this.closing.signal.aborted) return;
-    this.trouble = trouble;
-    this.log.warn({ servers: this.options.servers.map((server) => placeOf(server).server), reason: trouble }, 'NATS');
+  private logError(trouble: string): void {
+    if (trouble === this.lastError || this.closing.signal.aborted) return;
+    this.lastError = trouble;
+    this.log.warn(
+      { servers: this.options.servers.map((server) => parseServerUrl(server).server), reason: trouble },
+      'NATS',
+    );
   }
 
   private received(message: Msg): void {
@@ -210,7 +216,7 @@ export class NatsConnection {
   }
 }
 
-interface NatsPlace {
+interface ServerUrl {
   readonly server: string;
   readonly secure: boolean;
   readonly user?: string;
@@ -219,7 +225,7 @@ interface NatsPlace {
 }
 
 /** Splits a NATS URL into address and credentials, because the client does not accept credentials in the address. */
-function placeOf(text: string): NatsPlace {
+function parseServerUrl(text: string): ServerUrl {
   const { protocol, host, username, password } = new URL(text);
   const place = { server: host, secure: protocol === 'tls:' };
   if (username === '') return place;

@@ -36,7 +36,7 @@ export async function openCluster(definition: ClusterDefinition, others: Transpo
       grace,
       alone,
     },
-    transport: bothOf(nodes, others),
+    transport: combineTransports(nodes, others),
     close: async () => {
       nodes.close();
       await connection.close();
@@ -55,7 +55,7 @@ async function loadClient(): Promise<void> {
 }
 
 /** Combines two transports: `nodes` handles `nats:` addresses and `others` handles the rest. */
-function bothOf(nodes: Transport, others: Transport): Transport {
+function combineTransports(nodes: Transport, others: Transport): Transport {
   const transportOf = (address: string) => (address.startsWith(NATS) ? nodes : others);
   return {
     get counters() {

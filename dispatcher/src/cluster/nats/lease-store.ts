@@ -2,8 +2,8 @@ import type { ConsumerConfig, JetStreamClient, JetStreamManager, StreamConfig, S
 import type { Msg, NatsConnection as NatsClient, Subscription } from '@nats-io/transport-node';
 import type { Log } from '@trunkline/proto';
 import { readLease, writeLease } from '../membership/lease-codec.js';
-import type { Lease, LeaseStore, MemberEvents } from '../ports.js';
-import { BucketReading, placeIn } from './bucket-watch.js';
+import type { Lease, LeaseEvents, LeaseStore } from '../ports.js';
+import { BucketWatch, parseMetadata } from './bucket-watch.js';
 import type { NatsConnection } from './connection.js';
 
 /** Timeout for a write to the bucket, in ms. */
@@ -11,15 +11,15 @@ const TIMEOUT = 1000;
 /** The watch restarts if it does not report a confirmed write within this time, in ms. */
 const ECHO = 1000;
 /** Initial backoff before restarting a failed watch, in ms. */
-const FIRST_RETRY = 100;
-const LONGEST_RETRY = 5000;
+const INITIAL_BACKOFF_MS = 100;
+const MAX_BACKOFF_MS = 5000;
 /** After failing for this long, a NATS server is considered partitioned, in ms. A leader election takes less time. */
 const SERVER_CUT_OFF = 10_000;
 /** Interval between pings to other nodes, in ms. The shorter interval applies while a node is absent. */
 const PING = 250;
 const PING_ABSENT = 100;
 /** Inactivity timeout after which NATS deletes the watch's consumer, in nanoseconds. */
-const READER_LEFT = 30_000_000_000;
+const CONSUMER_INACTIVITY_NS = 30_000_000_000;
 /** Revisions retained per lease, so that a node can catch up after a short outage. 64 is the maximum for a bucket. */
 const HISTORY = 64;
 const OPERATION = 'KV-Operation';
@@ -30,11 +30,11 @@ const NOTHING = new Uint8Array(0);
  * revisions order the changes of all nodes, and every write is a compare-and-set on the previous revision.
  */
 export class NatsLeaseStore implements LeaseStore {
-  private events: MemberEvents | undefined = undefined;
+  private events: LeaseEvents | undefined = undefined;
   private client: NatsClient | undefined = undefined;
   private writer: JetStreamClient | undefined = undefined;
   private manager: JetStreamManager | undefined = undefined;
-  private readonly reading = new BucketReading();
+  private readonly watch = new BucketWatch();
   /** Revision of the delete marker of each removed lease. Recreating the lease must name this revision. */
   private readonly removals = new Map<string, number>();
   private readonly nodes = new Set<string>();
@@ -44,12 +44,12 @@ export class NatsLeaseStore implements LeaseStore {
   /** Counter that identifies the current JetStream consumer. */
   private reader = 0;
   private subscription: Subscription | undefined = undefined;
-  private pause = FIRST_RETRY;
+  private backoff = INITIAL_BACKOFF_MS;
   private retryTimer: NodeJS.Timeout | undefined = undefined;
   private echoTimer: NodeJS.Timeout | undefined = undefined;
   private pingTimer: NodeJS.Timeout | undefined = undefined;
   private closed = false;
-  private trouble = '';
+  private lastError = '';
   /** Time since which every operation on the current NATS server has failed, in ms. */
   private failingSince: number | undefined = undefined;
   private readonly run = Math.floor(performance.timeOrigin + performance.now()).toString(36);
@@ -68,7 +68,7 @@ export class NatsLeaseStore implements LeaseStore {
     });
   }
 
-  open(events: MemberEvents): void {
+  open(events: LeaseEvents): void {
     this.events = events;
     this.connection.addUser(this);
     this.ping();
@@ -79,7 +79,7 @@ export class NatsLeaseStore implements LeaseStore {
     this.client = client;
     this.failingSince = undefined;
     this.events?.onConnected();
-    this.pause = FIRST_RETRY;
+    this.backoff = INITIAL_BACKOFF_MS;
     void this.read();
   }
 
@@ -99,19 +99,19 @@ export class NatsLeaseStore implements LeaseStore {
     try {
       const { manager, last } = await this.openBucket(client);
       if (reader !== this.reader) return;
-      if (last < this.reading.revision) this.reset();
+      if (last < this.watch.revision) this.reset();
       const subject = `_INBOX.${this.nameOf(reader)}`;
-      this.reading.begin(this.nameOf(reader));
+      this.watch.begin(this.nameOf(reader));
       const callback = (error: Error | null, message: Msg) => {
         if (error === null) this.connection.guard(() => this.received(message));
       };
       this.subscription = client.subscribe(subject, { callback });
       const { num_pending, delivered } = await manager.consumers.add(this.stream, await this.consumer(reader, subject));
       if (reader !== this.reader) return;
-      this.trouble = '';
+      this.lastError = '';
       if (num_pending + delivered.consumer_seq === 0) this.complete();
     } catch (error) {
-      if (reader === this.reader) this.readAgain((error as Error).message);
+      if (reader === this.reader) this.restartWatch((error as Error).message);
     }
   }
 
@@ -121,7 +121,7 @@ export class NatsLeaseStore implements LeaseStore {
 
   private async consumer(reader: number, subject: string): Promise<Partial<ConsumerConfig>> {
     const { AckPolicy, DeliverPolicy } = await import('@nats-io/jetstream');
-    const { revision } = this.reading;
+    const { revision } = this.watch;
     const start =
       revision === 0
         ? { deliver_policy: DeliverPolicy.LastPerSubject }
@@ -132,19 +132,19 @@ export class NatsLeaseStore implements LeaseStore {
       deliver_subject: subject,
       filter_subject: `${this.subjects}>`,
       ack_policy: AckPolicy.None,
-      inactive_threshold: READER_LEFT,
+      inactive_threshold: CONSUMER_INACTIVITY_NS,
       mem_storage: true,
       num_replicas: 1,
     };
   }
 
   /** Restarts the watch with exponential backoff. */
-  private readAgain(reason: string): void {
+  private restartWatch(reason: string): void {
     if (this.closed || this.retryTimer !== undefined) return;
-    if (reason !== this.trouble) this.log.warn({ bucket: this.stream, reason }, 'restarting the lease watch');
-    this.trouble = reason;
-    this.retryTimer = setTimeout(() => void this.read(), this.pause);
-    this.pause = Math.min(LONGEST_RETRY, this.pause * 2);
+    if (reason !== this.lastError) this.log.warn({ bucket: this.stream, reason }, 'restarting the lease watch');
+    this.lastError = reason;
+    this.retryTimer = setTimeout(() => void this.read(), this.backoff);
+    this.backoff = Math.min(MAX_BACKOFF_MS, this.backoff * 2);
     this.failingSince ??= performance.now();
     if (performance.now() - this.failingSince >= SERVER_CUT_OFF) this.connection.changeServer();
   }
@@ -170,7 +170,10 @@ export class NatsLeaseStore implements LeaseStore {
     const { config, state } = await this.findBucket(manager);
     if (config.num_replicas < this.replicas) {
       await manager.streams.update(this.stream, { num_replicas: this.replicas });
-      this.log.info({ bucket: this.stream, replicas: this.replicas }, 'increased the replica count of the lease bucket');
+      this.log.info(
+        { bucket: this.stream, replicas: this.replicas },
+        'increased the replica count of the lease bucket',
+      );
     }
     this.manager = manager;
     this.writer = manager.jetstream();
@@ -206,43 +209,43 @@ export class NatsLeaseStore implements LeaseStore {
   }
 
   private received(message: Msg): void {
-    const place = message.reply === undefined ? undefined : placeIn(message.reply);
-    if (place === undefined || this.closed) return;
-    const step = this.reading.next(place);
+    const metadata = message.reply === undefined ? undefined : parseMetadata(message.reply);
+    if (metadata === undefined || this.closed) return;
+    const step = this.watch.next(metadata);
     if (step === 'ignore') return;
     if (step === 'resume') {
-      this.readAgain('a lease update was not delivered');
+      this.restartWatch('a lease update was not delivered');
       return;
     }
     if (step === 'restart') {
       this.reset();
-      this.readAgain('lease updates were missed');
+      this.restartWatch('lease updates were missed');
       return;
     }
     const node = message.subject.slice(this.subjects.length);
     const isRemoved = message.headers?.has(OPERATION) || message.headers?.has('Nats-Marker-Reason');
     const lease = isRemoved ? undefined : readLease(node, message.data);
     if (lease === undefined && !isRemoved)
-      this.log.warn({ node, revision: place.revision }, 'ignoring an invalid lease');
-    if (isRemoved) this.removals.set(node, place.revision);
+      this.log.warn({ node, revision: metadata.revision }, 'ignoring an invalid lease');
+    if (isRemoved) this.removals.set(node, metadata.revision);
     else this.removals.delete(node);
     if (lease === undefined) this.nodes.delete(node);
     else this.nodes.add(node);
     this.absent.delete(node);
-    if (lease !== undefined || this.reading.complete) this.events?.onLease(node, place.revision, lease);
-    if (place.pending === 0) this.complete();
+    if (lease !== undefined || this.watch.complete) this.events?.onLease(node, metadata.revision, lease);
+    if (metadata.pending === 0) this.complete();
   }
 
   private complete(): void {
-    this.pause = FIRST_RETRY;
-    if (this.reading.complete) return;
-    this.reading.complete = true;
+    this.backoff = INITIAL_BACKOFF_MS;
+    if (this.watch.complete) return;
+    this.watch.complete = true;
     this.events?.onComplete();
   }
 
   /** Discards all known leases, so that the next watch loads the bucket from scratch. */
   private reset(): void {
-    this.reading.forget();
+    this.watch.forget();
     this.removals.clear();
     this.nodes.clear();
     this.events?.onReset();
@@ -275,17 +278,17 @@ export class NatsLeaseStore implements LeaseStore {
       const found = /wrong last sequence: (\d+)/.exec((error as Error).message);
       // A higher revision should soon arrive through the watch. A lower revision means that the bucket was recreated.
       if (found !== null && Number(found[1]) >= lastSubjectSequence) this.expect(Number(found[1]));
-      else if (this.client === client) this.readAgain((error as Error).message);
+      else if (this.client === client) this.restartWatch((error as Error).message);
       throw error;
     }
   }
 
   /** Restarts the watch if `revision` does not arrive in time. A watch can stall silently after a server restart. */
   private expect(revision: number): void {
-    if (revision <= this.reading.revision || this.echoTimer !== undefined) return;
+    if (revision <= this.watch.revision || this.echoTimer !== undefined) return;
     this.echoTimer = setTimeout(() => {
       this.echoTimer = undefined;
-      if (this.client !== undefined && this.reading.revision < revision) this.readAgain('the lease watch has stalled');
+      if (this.client !== undefined && this.watch.revision < revision) this.restartWatch('the lease watch has stalled');
     }, ECHO);
   }
 

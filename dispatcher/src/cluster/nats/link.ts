@@ -9,8 +9,8 @@ export interface NatsLinkOwner {
 }
 
 /** Initial backoff before an outgoing link retries an unreachable node, in ms. */
-const FIRST_RETRY = 100;
-const LONGEST_RETRY = 2000;
+const INITIAL_BACKOFF_MS = 100;
+const MAX_BACKOFF_MS = 2000;
 
 /** A link to another node over NATS. A lost message breaks the link, as it would break a socket. */
 export class NatsLink implements Link {
@@ -22,7 +22,7 @@ export class NatsLink implements Link {
   private up: boolean;
   private closed = false;
   private retry: NodeJS.Timeout | undefined = undefined;
-  private pause = FIRST_RETRY;
+  private backoff = INITIAL_BACKOFF_MS;
   trouble = '';
   /** Fragments received so far of a batch that exceeds the NATS payload limit. `partsOf` is the batch's number. */
   private parts: Uint8Array[] = [];
@@ -99,7 +99,7 @@ export class NatsLink implements Link {
 
   /** Resets the reconnect backoff after a message from the peer. */
   arrived(): void {
-    this.pause = FIRST_RETRY;
+    this.backoff = INITIAL_BACKOFF_MS;
   }
 
   /** Takes the link down because a message could not be delivered. */
@@ -112,8 +112,8 @@ export class NatsLink implements Link {
       this.closed = true;
       this.owner.forget(this);
     } else {
-      this.retry = setTimeout(() => this.connected(), this.pause);
-      this.pause = Math.min(LONGEST_RETRY, this.pause * 2);
+      this.retry = setTimeout(() => this.connected(), this.backoff);
+      this.backoff = Math.min(MAX_BACKOFF_MS, this.backoff * 2);
     }
     this.events.onDown?.(this, reason);
   }

@@ -50,7 +50,8 @@ export class NatsTransport implements Transport, NatsLinkOwner {
 
   /** @throws TrunklineError ADDRESS_INVALID if the address names another node, ADDRESS_IN_USE if already listening. */
   async listen(address: string, events: LinkEvents): Promise<Listener> {
-    if (nodeOf(address) !== this.port.node) throw new TrunklineError('ADDRESS_INVALID', `cannot listen on ${address}: the address names another node`);
+    if (nodeOf(address) !== this.port.node)
+      throw new TrunklineError('ADDRESS_INVALID', `cannot listen on ${address}: the address names another node`);
     if (this.listener !== undefined) throw new TrunklineError('ADDRESS_IN_USE', `${address} is in use`);
     this.listener = events;
     const close = async () => {

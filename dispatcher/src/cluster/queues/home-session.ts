@@ -10,10 +10,10 @@ import {
   writeU32,
 } from '@trunkline/proto';
 import type { Peer } from '../../peers/peer.js';
-import { type NodeDialling, NodeSession, type NodeSessionEvents } from '../rpc/node-session.js';
+import { type NodeNetwork, NodeSession, type NodeSessionEvents } from '../rpc/node-session.js';
 import { SendQueue } from '../rpc/send-queue.js';
 import { RemoteConsumer } from './remote-consumer.js';
-import { awayText, RemotePublishers, sendAgain } from './remote-publishers.js';
+import { RemotePublishers, sendAgain, unavailableMessage } from './remote-publishers.js';
 
 /** Minimum receive window of a session, in bytes. */
 const MIN_WINDOW = 1024;
@@ -37,15 +37,15 @@ export class HomeSession implements NodeSessionEvents {
 
   constructor(
     private readonly peer: Peer,
-    dialling: NodeDialling,
+    network: NodeNetwork,
     node: string,
   ) {
     const { session, core } = peer;
     // Use half of the client's window, so that deliveries in flight still fit when the client has used the other half.
     const half = Math.floor(Math.min(session.peerWindow, core.context.limits.receiveWindow) / 2);
-    this.home = new NodeSession(dialling, node, this, {
+    this.home = new NodeSession(network, node, this, {
       instance: session.peer.instance,
-      name: `node ${dialling.self} for ${peer.name}`.toWellFormed(),
+      name: `node ${network.self} for ${peer.name}`.toWellFormed(),
       limits: { maxMessage: session.peerMaxMessage, receiveWindow: Math.max(MIN_WINDOW, half) },
     });
     this.publishers = new RemotePublishers(peer, this.home);
@@ -64,15 +64,19 @@ export class HomeSession implements NodeSessionEvents {
     });
     this.consumers.set(consumer.line, consumer);
     this.peer.consumers.set(fields.request, consumer);
-    consumer.ask();
+    consumer.sendRequest();
     consumer.pause(this.paused);
-    if (this.home.isAway) this.notify(consumer);
+    if (this.home.isUnavailable) this.notify(consumer);
   }
 
   private notify({ code, fields: { request } }: RemoteConsumer): void {
     const { session } = this.peer;
     if (!session.peerFeatures.includes('again')) return;
-    const notice = { ranges: [request, request], code: 'DISCONNECTED', message: awayText(this.home.node, code) };
+    const notice = {
+      ranges: [request, request],
+      code: 'DISCONNECTED',
+      message: unavailableMessage(this.home.node, code),
+    };
     session.send({ type: Type.NOTICE, code }, payload.notice.encode(notice));
   }
 
@@ -101,18 +105,18 @@ export class HomeSession implements NodeSessionEvents {
   // ---- Events from the home node ----
 
   onOpen(): void {
-    for (const consumer of this.consumers.values()) consumer.ask();
-    this.publishers.homeBack();
+    for (const consumer of this.consumers.values()) consumer.sendRequest();
+    this.publishers.onHomeAvailable();
   }
 
-  onAway({ code, message }: TrunklineError): void {
+  onUnavailable({ code, message }: TrunklineError): void {
     if (code === 'KICKED') {
       this.peer.session.close(code, message);
       return;
     }
     this.waiting.drop();
     this.owed = 0;
-    this.publishers.homeAway();
+    this.publishers.onHomeUnavailable();
     for (const consumer of this.consumers.values()) {
       if (consumer.homeLine === 0) this.notify(consumer);
       else {
@@ -141,7 +145,7 @@ export class HomeSession implements NodeSessionEvents {
     else if (type === Type.REFUSED) this.refused(home, message);
     else {
       const consumer = this.lines.get(readU32(message, OFFSET.line));
-      if (consumer !== undefined) this.ofLine(home, consumer, message);
+      if (consumer !== undefined) this.forwardControl(home, consumer, message);
     }
   }
 
@@ -165,7 +169,7 @@ export class HomeSession implements NodeSessionEvents {
     this.peer.refuse(consumer.code, consumer.fields.request, { ...rest, code: knownCode(code, 'REFUSED') });
   }
 
-  private ofLine(home: Session, consumer: RemoteConsumer, message: Uint8Array): void {
+  private forwardControl(home: Session, consumer: RemoteConsumer, message: Uint8Array): void {
     const { session } = this.peer;
     const type = message[OFFSET.type];
     writeU32(message, OFFSET.line, consumer.line);
@@ -177,7 +181,7 @@ export class HomeSession implements NodeSessionEvents {
       session.sendEncoded(message);
       return;
     }
-    if (type === Type.RECALL) consumer.over(home.decode(payload.recall, message, 0)?.ranges ?? []);
+    if (type === Type.RECALL) consumer.markSettled(home.decode(payload.recall, message, 0)?.ranges ?? []);
     const isLoss = type === Type.GAP && home.decode(payload.gap, message, 0)?.count !== 0;
     if (isLoss || session.peerFeatures.includes('recall')) this.waiting.send(session, { bytes: message, count: 0 });
   }

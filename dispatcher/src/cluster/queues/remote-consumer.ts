@@ -40,16 +40,16 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
   }
 
   /** Sends the consumer's REQUEST to the home node, if connected. */
-  ask(): void {
+  sendRequest(): void {
     const bytes = payload.request.encode({ ...this.fields, request: this.line });
     this.home.session?.send({ type: Type.REQUEST, code: this.code }, bytes);
-    if (this.paused) this.tellFlow();
+    if (this.paused) this.sendFlow();
   }
 
   override set(flow: payload.Flow, now: number): void {
     super.set(flow, now);
     this.wanted = flow;
-    this.tellFlow();
+    this.sendFlow();
   }
 
   /**
@@ -59,10 +59,10 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
   pause(paused: boolean): void {
     if (this.paused === paused) return;
     this.paused = paused;
-    this.tellFlow();
+    this.sendFlow();
   }
 
-  private tellFlow(): void {
+  private sendFlow(): void {
     const flow = { ...this.wanted, request: this.line, ...(this.paused && { room: 0, open: false }) };
     this.home.session?.send({ type: Type.FLOW, code: this.code }, payload.flow.encode(flow));
   }
@@ -70,7 +70,7 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
   /** Forwards ACK, NACK or EXTEND to the home node. */
   settle(type: number, { call, ranges }: payload.Settle, batch: Uint8Array, at: number): void {
     if (call !== 0) this.unanswered++;
-    if (type !== Type.EXTEND) this.over(ranges);
+    if (type !== Type.EXTEND) this.markSettled(ranges);
     const message = batch.subarray(at, at + readU32(batch, at));
     writeU32(message, OFFSET.line, this.homeLine);
     this.home.session?.sendEncoded(message);
@@ -85,7 +85,7 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
   }
 
   /** Counts messages as no longer in flight. `ranges` holds pairs of first and last sequence numbers. */
-  over(ranges: readonly number[]): void {
+  markSettled(ranges: readonly number[]): void {
     let count = 0;
     for (let index = 0; index + 1 < ranges.length; index += 2) {
       count += Math.max(0, ranges[index + 1]! - ranges[index]! + 1);

@@ -34,7 +34,7 @@ export class RemotePublishers {
     const { session } = this.peer;
     const publisher = this.find(readU32(bytes, OFFSET.code), readU32(bytes, OFFSET.line));
     const done = () => session.consume(bytes.length);
-    if (this.home.isAway) this.miss(publisher);
+    if (this.home.isUnavailable) this.miss(publisher);
     if (publisher.state === 'passing') this.home.send({ bytes, count, done });
     else done();
     if (this.publishers.size > MAX_PUBLISHERS) {
@@ -57,15 +57,15 @@ export class RemotePublishers {
     if (publisher.notified || !session.peerFeatures.includes('again')) return;
     publisher.notified = true;
     const { code } = publisher;
-    const notice = { ranges: [code, code], code: 'DISCONNECTED', message: awayText(this.home.node, code) };
+    const notice = { ranges: [code, code], code: 'DISCONNECTED', message: unavailableMessage(this.home.node, code) };
     session.send({ type: Type.NOTICE }, payload.notice.encode(notice));
   }
 
-  homeAway(): void {
+  onHomeUnavailable(): void {
     for (const publisher of this.publishers.values()) this.miss(publisher);
   }
 
-  homeBack(): void {
+  onHomeAvailable(): void {
     for (const publisher of this.publishers.values()) {
       publisher.notified = false;
       if (publisher.state !== 'missed') continue;
@@ -81,7 +81,7 @@ export class RemotePublishers {
   }
 }
 
-export const awayText = (node: string, code: number): string =>
+export const unavailableMessage = (node: string, code: number): string =>
   `node ${node}, which stores queue ${code}, is unavailable`;
 
 /**

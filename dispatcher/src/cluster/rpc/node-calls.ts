@@ -10,48 +10,48 @@ import {
   singleMessage,
   TrunklineError,
 } from '@trunkline/proto';
-import { awayError, type NodeDialling, NodeSession, type NodeSessionEvents, NodeType } from './node-session.js';
+import { type NodeNetwork, NodeSession, type NodeSessionEvents, NodeType, unavailableError } from './node-session.js';
 import { SendQueue } from './send-queue.js';
 
 /** Maps each kind of RPC call to the code in its message header. */
 const callCodes = { admin: 1, metrics: 2, management: 3, record: 4 } as const;
 export type CallKind = keyof typeof callCodes;
-type CallHandler = (question: Uint8Array) => Promise<Uint8Array>;
+type CallHandler = (request: Uint8Array) => Promise<Uint8Array>;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** Request-reply RPC between nodes, both client and server side. Calls to the same node arrive in order. */
 export class NodeCalls {
-  private readonly called = new Map<string, CalledNode>();
+  private readonly called = new Map<string, NodeCallClient>();
   private readonly handlers = new Map<number, CallHandler>();
   private readonly answers = new WeakMap<Session, SendQueue>();
   private closed = false;
 
-  constructor(private readonly dialling: NodeDialling) {}
+  constructor(private readonly network: NodeNetwork) {}
 
   /**
    * Calls another node and resolves with the reply. Errors from the remote handler are rethrown.
    * @throws TrunklineError DISCONNECTED if the node is unavailable. The call may still have been executed.
    * @throws TrunklineError MESSAGE_TOO_LARGE if the request or reply exceeds the message size limit.
    */
-  async call(node: string, kind: CallKind, question: Uint8Array): Promise<Uint8Array> {
-    if (this.closed) throw awayError(node);
-    if (!this.called.has(node)) this.called.set(node, new CalledNode(this.dialling, node));
-    return this.called.get(node)!.call(callCodes[kind], question);
+  async call(node: string, kind: CallKind, request: Uint8Array): Promise<Uint8Array> {
+    if (this.closed) throw unavailableError(node);
+    if (!this.called.has(node)) this.called.set(node, new NodeCallClient(this.network, node));
+    return this.called.get(node)!.call(callCodes[kind], request);
   }
 
   /** Like `call`, but with UTF-8 strings as request and reply. */
-  async callWithText(node: string, kind: CallKind, question: string): Promise<string> {
-    return decoder.decode(await this.call(node, kind, encoder.encode(question)));
+  async callWithText(node: string, kind: CallKind, request: string): Promise<string> {
+    return decoder.decode(await this.call(node, kind, encoder.encode(request)));
   }
 
   serve(kind: CallKind, handler: CallHandler): void {
     this.handlers.set(callCodes[kind], handler);
   }
 
-  serveText(kind: CallKind, handler: (question: string) => Promise<string>): void {
-    this.serve(kind, async (question) => encoder.encode(await handler(decoder.decode(question))));
+  serveText(kind: CallKind, handler: (request: string) => Promise<string>): void {
+    this.serve(kind, async (request) => encoder.encode(await handler(decoder.decode(request))));
   }
 
   /**
@@ -63,7 +63,7 @@ export class NodeCalls {
     try {
       const handler = this.handlers.get(readU32(message, OFFSET.code));
       if (handler === undefined)
-        throw new TrunklineError('UNKNOWN_SERVICE', `node ${this.dialling.self} does not support this call`);
+        throw new TrunklineError('UNKNOWN_SERVICE', `node ${this.network.self} does not support this call`);
       bytes = singleMessage(
         { type: NodeType.ANSWER, sequence },
         await handler(message.subarray(bodyStart(message, 0))),
@@ -93,29 +93,32 @@ export class NodeCalls {
 /** @throws TrunklineError MESSAGE_TOO_LARGE if the message is longer than `max` bytes. */
 function checkLength({ length }: Uint8Array, max: number): void {
   if (length > max)
-    throw new TrunklineError('MESSAGE_TOO_LARGE', `a message of ${length} bytes exceeds the other node's limit of ${max} bytes`);
+    throw new TrunklineError(
+      'MESSAGE_TOO_LARGE',
+      `a message of ${length} bytes exceeds the other node's limit of ${max} bytes`,
+    );
 }
 
 /** RPC client for one other node. Tracks the calls that are awaiting a reply. */
-class CalledNode implements NodeSessionEvents {
+class NodeCallClient implements NodeSessionEvents {
   private readonly link: NodeSession;
   private readonly open = new Map<number, { resolve(answer: Uint8Array): void; reject(error: Error): void }>();
   private last = 0;
 
   constructor(
-    private readonly dialling: NodeDialling,
+    private readonly network: NodeNetwork,
     node: string,
   ) {
     const { maxMessage } = defaultSessionLimits;
-    this.link = new NodeSession(dialling, node, this, { name: `node ${dialling.self} calls`, limits: { maxMessage } });
+    this.link = new NodeSession(network, node, this, { name: `node ${network.self} calls`, limits: { maxMessage } });
   }
 
-  call(code: number, question: Uint8Array): Promise<Uint8Array> {
+  call(code: number, request: Uint8Array): Promise<Uint8Array> {
     const { link } = this;
-    if (!link.expect()) throw awayError(link.node);
+    if (!link.expect()) throw unavailableError(link.node);
     const sequence = ++this.last;
-    const bytes = singleMessage({ type: NodeType.CALL, code, sequence }, question);
-    checkLength(bytes, link.session?.peerMaxMessage ?? this.dialling.core.context.limits.maxMessage);
+    const bytes = singleMessage({ type: NodeType.CALL, code, sequence }, request);
+    checkLength(bytes, link.session?.peerMaxMessage ?? this.network.core.context.limits.maxMessage);
     link.send({ bytes, count: 1 });
     return new Promise((resolve, reject) => this.open.set(sequence, { resolve, reject }));
   }
@@ -137,13 +140,13 @@ class CalledNode implements NodeSessionEvents {
     session.consume(end - start);
   }
 
-  onAway(): void {
-    for (const { reject } of this.open.values()) reject(awayError(this.link.node));
+  onUnavailable(): void {
+    for (const { reject } of this.open.values()) reject(unavailableError(this.link.node));
     this.open.clear();
   }
 
   close(): void {
     this.link.close();
-    this.onAway();
+    this.onUnavailable();
   }
 }

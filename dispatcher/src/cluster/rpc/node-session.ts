@@ -16,16 +16,16 @@ import type { NodeRoute } from '../ports.js';
 import { type QueuedRun, SendQueue } from './send-queue.js';
 
 /** Interval for polling the route to the node while there is no session, in ms. */
-const LOOK = 100;
+const ROUTE_POLL_MS = 100;
 /** Timeouts after which a node is considered unavailable, in ms: without a route, and with a route but no session. */
-const WITHOUT_WAY = 1000;
-const WITHOUT_SESSION = 5000;
+const NO_ROUTE_TIMEOUT_MS = 1000;
+const NO_SESSION_TIMEOUT_MS = 5000;
 
 /** Message types between nodes. They reuse the range of application-defined types (PROTOCOL.md §23.2). */
 export const NodeType = { CALL: 128, ANSWER: 129, FAILED: 130, OPEN: 131, BYTES: 132, STOP: 133 } as const;
 
 /** Dependencies for connecting to other nodes. */
-export interface NodeDialling {
+export interface NodeNetwork {
   readonly core: Core;
   readonly transport: Transport;
   /** Name of this node. */
@@ -39,13 +39,13 @@ export interface NodeSessionEvents {
   onData(session: Session, batch: Uint8Array, start: number, end: number, count: number): void;
   onCredit?(session: Session): void;
   /** Called once per outage, when the session is lost or cannot be opened in time. Buffered messages are dropped. */
-  onAway(reason: TrunklineError): void;
+  onUnavailable(reason: TrunklineError): void;
 }
 
 /** Overrides for the identity and limits that this node sends in HELLO. */
 export type NodeGreeting = Partial<Identity> & { readonly limits?: Partial<SessionLimits> };
 
-export const awayError = (node: string): TrunklineError =>
+export const unavailableError = (node: string): TrunklineError =>
   new TrunklineError('DISCONNECTED', `node ${node} is unavailable`, { retryable: true });
 
 /**
@@ -54,21 +54,21 @@ export const awayError = (node: string): TrunklineError =>
  */
 export class NodeSession implements TimerOwner {
   session: Session | undefined = undefined;
-  isAway = false;
+  isUnavailable = false;
   private connection: Connection | undefined = undefined;
-  private way: NodeRoute | undefined = undefined;
+  private route: NodeRoute | undefined = undefined;
   private readonly context: SessionContext;
   private readonly waiting = new SendQueue();
   private readonly timer = new Timer(this);
   private began: number;
 
   constructor(
-    private readonly dialling: NodeDialling,
+    private readonly network: NodeNetwork,
     readonly node: string,
     private readonly events: NodeSessionEvents,
     { limits, ...identity }: NodeGreeting,
   ) {
-    const { context } = dialling.core;
+    const { context } = network.core;
     this.context = {
       ...context,
       identity: { ...context.identity, ...identity },
@@ -86,42 +86,43 @@ export class NodeSession implements TimerOwner {
 
   /** Whether a session is open or expected soon. Restarts the connect timeout if the node is reachable again. */
   expect(): boolean {
-    if (this.isAway && this.dialling.routeTo(this.node) !== undefined) {
-      this.isAway = false;
+    if (this.isUnavailable && this.network.routeTo(this.node) !== undefined) {
+      this.isUnavailable = false;
       this.began = this.context.clock.now();
     }
-    return !this.isAway;
+    return !this.isUnavailable;
   }
 
   onTimer(): void {
     const { clock, timers } = this.context;
-    timers.start(this.timer, LOOK);
-    const way = this.dialling.routeTo(this.node);
-    if (way?.address !== this.way?.address || way?.token !== this.way?.token) {
-      this.hangUp('CLOSED');
-      if (way !== undefined) this.dial(way);
+    timers.start(this.timer, ROUTE_POLL_MS);
+    const route = this.network.routeTo(this.node);
+    if (route?.address !== this.route?.address || route?.token !== this.route?.token) {
+      this.disconnect('CLOSED');
+      if (route !== undefined) this.dial(route);
     }
-    const patience = way === undefined ? WITHOUT_WAY : WITHOUT_SESSION;
-    if (this.session === undefined && clock.now() - this.began >= patience) this.becomeAway(awayError(this.node));
+    const patience = route === undefined ? NO_ROUTE_TIMEOUT_MS : NO_SESSION_TIMEOUT_MS;
+    if (this.session === undefined && clock.now() - this.began >= patience)
+      this.markUnavailable(unavailableError(this.node));
   }
 
-  private dial(way: NodeRoute): void {
+  private dial(route: NodeRoute): void {
     const { context, events } = this;
-    const { transport } = this.dialling;
+    const { transport } = this.network;
     const connection = new Connection({
       context,
       transport,
-      addresses: [way.address],
-      token: way.token,
+      addresses: [route.address],
+      token: route.token,
       log: silentLog,
     });
-    this.way = way;
+    this.route = route;
     this.connection = connection;
     connection.addRole({
       onOpen: (session) => {
         context.timers.stop(this.timer);
         this.session = session;
-        this.isAway = false;
+        this.isUnavailable = false;
         events.onOpen?.(session);
         this.waiting.drain(session);
       },
@@ -140,25 +141,25 @@ export class NodeSession implements TimerOwner {
       onLost: (reason) => {
         if (this.connection !== connection) return;
         // Do not reconnect with the same token, because a restarted node has a new token.
-        this.hangUp('CLOSED');
-        context.timers.start(this.timer, LOOK);
-        this.becomeAway(reason);
+        this.disconnect('CLOSED');
+        context.timers.start(this.timer, ROUTE_POLL_MS);
+        this.markUnavailable(reason);
       },
     });
   }
 
-  private becomeAway(reason: TrunklineError): void {
-    if (this.isAway) return;
-    this.isAway = true;
+  private markUnavailable(reason: TrunklineError): void {
+    if (this.isUnavailable) return;
+    this.isUnavailable = true;
     this.waiting.drop();
-    this.events.onAway(reason);
+    this.events.onUnavailable(reason);
   }
 
-  private hangUp(code: ErrorCode): void {
+  private disconnect(code: ErrorCode): void {
     const { connection, session } = this;
     this.connection = undefined;
     this.session = undefined;
-    this.way = undefined;
+    this.route = undefined;
     session?.close(code);
     void connection?.close();
   }
@@ -166,7 +167,7 @@ export class NodeSession implements TimerOwner {
   /** @param code The error code to send in BYE. */
   close(code: ErrorCode = 'CLOSED'): void {
     this.context.timers.stop(this.timer);
-    this.hangUp(code);
+    this.disconnect(code);
     this.waiting.drop();
   }
 }

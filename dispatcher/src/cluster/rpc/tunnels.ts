@@ -1,5 +1,5 @@
 import { bodyStart, HEADER_BYTES, OFFSET, readU32, type Session, singleMessage } from '@trunkline/proto';
-import { type NodeDialling, NodeSession, NodeType } from './node-session.js';
+import { type NodeNetwork, NodeSession, NodeType } from './node-session.js';
 import { SendQueue } from './send-queue.js';
 
 /** Receive window of the node that opens a tunnel, in bytes. */
@@ -76,7 +76,7 @@ export class Tunnels {
   accept: ((tunnel: Tunnel, about: string) => void) | undefined = undefined;
   private readonly accepted = new WeakMap<Session, Tunnel>();
 
-  constructor(private readonly dialling: NodeDialling) {}
+  constructor(private readonly network: NodeNetwork) {}
 
   /**
    * Opens a tunnel to a node and returns a function that closes the tunnel.
@@ -85,7 +85,7 @@ export class Tunnels {
   open(node: string, about: string, opened: (tunnel: Tunnel | undefined) => void): () => void {
     let tunnel: Tunnel | undefined;
     const link: NodeSession = new NodeSession(
-      this.dialling,
+      this.network,
       node,
       {
         onOpen: (session) => {
@@ -98,13 +98,13 @@ export class Tunnels {
             tunnel?.receive(batch.subarray(at, at + readU32(batch, at)));
         },
         onCredit: () => tunnel?.wake(),
-        onAway: () => {
+        onUnavailable: () => {
           link.close();
           if (tunnel === undefined) opened(undefined);
           else tunnel.ended();
         },
       },
-      { name: `node ${this.dialling.self} for an AMQP client`, limits: { receiveWindow: WINDOW } },
+      { name: `node ${this.network.self} for an AMQP client`, limits: { receiveWindow: WINDOW } },
     );
     return () => (tunnel ?? link).close();
   }

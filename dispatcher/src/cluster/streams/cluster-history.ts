@@ -79,7 +79,7 @@ export class ClusterHistory implements SharedHistory {
       this.ahead.set(stream, sequence);
       for (const upstream of stream.upstreams) {
         const { relay } = upstream.provider;
-        if (relay instanceof NodeRelay) relay.tellFurthest(upstream);
+        if (relay instanceof NodeRelay) relay.sendPosition(upstream);
       }
     }
   }
@@ -102,7 +102,7 @@ export class ClusterHistory implements SharedHistory {
       outdated.flatMap((stream) => [...stream.allLanes()].flatMap(({ members }) => members.map(({ peer }) => peer))),
     );
     for (const { session } of peers) session.close('SESSION_LOST', 'the cluster has restarted with a new epoch', true);
-    this.core.massEvents.runUntil(() => false);
+    this.core.bulkTasks.runUntil(() => false);
     for (const stream of outdated) stream.close();
   }
 }

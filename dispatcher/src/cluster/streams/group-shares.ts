@@ -45,7 +45,7 @@ export class GroupShares {
     const { upstream } = this;
     lane.share = this.own.get(lane.key);
     if (upstream === undefined) this.divide(lane.key);
-    else (upstream.provider.relay as NodeRelay).tellMembers(upstream, lane.key, presentIn(lane));
+    else (upstream.provider.relay as NodeRelay).sendMemberCount(upstream, lane.key, presentIn(lane));
   }
 
   /** Applies the share of a group that the owner node has assigned to this node. */
@@ -89,5 +89,5 @@ export class GroupShares {
 }
 
 function presentIn(lane: SpecialLane | undefined): number {
-  return lane?.members.filter(({ tally }) => tally?.away !== true).length ?? 0;
+  return lane?.members.filter(({ counter }) => counter?.disconnected !== true).length ?? 0;
 }

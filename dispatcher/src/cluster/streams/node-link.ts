@@ -8,11 +8,11 @@ import { NodeProvider } from './node-provider.js';
 import { NodeRelay } from './node-relay.js';
 
 /** Dependencies shared by the links to all other nodes. */
-export interface NodeLinking {
+export interface NodeLinkContext {
   readonly core: Core;
   readonly messages: ProviderMessages;
   readonly sessions: ProviderSessions;
-  readonly ways: RelayRouting;
+  readonly routing: RelayRouting;
   readonly transport: Transport;
   /** Name of this node. */
   readonly self: string;
@@ -30,9 +30,9 @@ export class NodeLink {
 
   constructor(
     readonly lease: Lease,
-    private readonly linking: NodeLinking,
+    private readonly linking: NodeLinkContext,
   ) {
-    const { core, messages, ways, self } = linking;
+    const { core, messages, routing, self } = linking;
     const { identity, limits } = core.context;
     const name = `node ${lease.node}`;
     // Treat an unresponsive node as dead, not as busy.
@@ -42,14 +42,14 @@ export class NodeLink {
       limits: { ...limits, patience: 0 },
     };
     this.provider = new NodeProvider(core, name, name, lease.addresses[0]);
-    this.relay = new NodeRelay(core, messages, ways, name, name);
+    this.relay = new NodeRelay(core, messages, routing, name, name);
     this.provider.relay = this.relay;
     this.provider.pacer.unlimited = true;
     this.connection = this.connect();
   }
 
   /** The address and token of the current session, or undefined while disconnected. */
-  get way(): NodeRoute | undefined {
+  get route(): NodeRoute | undefined {
     return this.provider.up ? { address: this.connection.address, token: this.lease.key } : undefined;
   }
 
@@ -71,9 +71,9 @@ export class NodeLink {
    * Runs periodically. Reconnects a closed link, and switches to the preferred address once that address is reachable.
    */
   tick(): void {
-    const { lease, context, linking, way } = this;
+    const { lease, context, linking, route } = this;
     const [best = ''] = lease.addresses;
-    const isDetour = way !== undefined && way.address !== best;
+    const isDetour = route !== undefined && route.address !== best;
     if (this.connection.state === 'closed' || (isDetour && this.trial?.state === 'open')) {
       this.close();
       this.connection = this.connect();

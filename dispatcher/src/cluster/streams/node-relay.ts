@@ -30,18 +30,18 @@ export class NodeRelay extends Relay {
     if (this.requests.has(upstream.generation)) return;
     super.request(upstream);
     clustered(upstream.stream as Stream).ownerChanged(upstream);
-    this.tellFurthest(upstream);
+    this.sendPosition(upstream);
   }
 
   /** Reports the highest sequence number seen by local subscribers to the owner, because they discard lower numbers. */
-  tellFurthest(upstream: Upstream): void {
+  sendPosition(upstream: Upstream): void {
     const stream = upstream.stream as Stream;
     const sequence = stream.service.placement?.history.furthest(stream) ?? 0;
     if (sequence <= stream.sequence || !this.requests.has(upstream.generation)) return;
     this.peer?.session.send({ type: Type.POSITION, code: stream.code, line: upstream.generation, sequence });
   }
 
-  tellMembers(upstream: Upstream, lane: string, members: number): void {
+  sendMemberCount(upstream: Upstream, lane: string, members: number): void {
     this.send(upstream, Type.SHARE, payload.share.encode({ request: upstream.generation, lane, members }));
   }
 

@@ -21,7 +21,7 @@ export function followOwner(stream: Stream, placement: Placement): void {
 }
 
 /** Marks a live stream stale if no upstream subscription has been accepted since its owner changed. */
-export function missOwner(stream: Stream): void {
+export function markStaleIfUnserved(stream: Stream): void {
   if (stream.status !== 'live' || stream.hasLiveUpstream) return;
   stream.becomeStale('the owner has changed', stream.upstreams[0]?.provider.label ?? '');
 }

@@ -3,9 +3,9 @@ import type { Core } from '../../core/core.js';
 import type { Provider } from '../../providers/provider.js';
 
 /** Time to wait for a provider that cannot confirm CANCEL because it lacks the `sync` feature, in ms. */
-const BLIND_WAIT = 50;
+const UNCONFIRMED_WAIT_MS = 50;
 /** Interval for polling the providers' confirmations, in ms. */
-const LOOK = 5;
+const POLL_MS = 5;
 
 interface Awaited {
   readonly provider: Provider;
@@ -38,7 +38,12 @@ export class PendingCancels implements TimerOwner {
       if (session === undefined || cancelsRead >= cancels) continue;
       const answers = session.peerFeatures.includes('sync');
       if (answers) session.send({ type: Type.SYNC, sequence: cancels });
-      this.awaited.push({ provider, session, cancels, until: this.core.now() + (answers ? this.limit : BLIND_WAIT) });
+      this.awaited.push({
+        provider,
+        session,
+        cancels,
+        until: this.core.now() + (answers ? this.limit : UNCONFIRMED_WAIT_MS),
+      });
     }
     this.onTimer();
   }
@@ -51,7 +56,7 @@ export class PendingCancels implements TimerOwner {
     );
     this.stop();
     if (this.awaited.length === 0) this.onRead();
-    else this.core.context.timers.start(this.timer, LOOK);
+    else this.core.context.timers.start(this.timer, POLL_MS);
   }
 
   stop(): void {

@@ -18,14 +18,14 @@ import { ClusterHistory } from './cluster-history.js';
 import { ClusteredStream, clustered } from './clustered-stream.js';
 import { NodeLink } from './node-link.js';
 import { NodeProvider } from './node-provider.js';
-import { followOwner, missOwner } from './owner-change.js';
+import { followOwner, markStaleIfUnserved } from './owner-change.js';
 import { PendingCancels } from './pending-cancels.js';
 
 /** After an owner change, a stream becomes stale unless the new owner accepts it within this time, in ms. */
-const QUIET = 1000;
+const OWNER_CHANGE_TIMEOUT_MS = 1000;
 /** Interval for checking provider availability and node links, in ms. */
-const LOOK = 1000;
-const NOBODY: readonly Provider[] = [];
+const POLL_MS = 1000;
+const NO_PROVIDERS: readonly Provider[] = [];
 
 /** Routes each stream's upstream subscription to its owner node, and maintains the links to the other nodes. */
 export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flushable {
@@ -39,10 +39,10 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   /** Live streams that their new owner has not accepted yet, with the time of the owner change, oldest first. */
   private readonly unanswered = new Map<Stream, number>();
   /** Fires when the oldest stream in `unanswered` is due to become stale. */
-  private readonly quiet = new Timer(this);
+  private readonly staleTimer = new Timer(this);
   private readonly cancels: PendingCancels;
   /** Periodically refreshes the served codes and the node links. */
-  private readonly look = new Timer(this);
+  private readonly pollTimer = new Timer(this);
   private readonly served: ServedCodes;
   private table = '';
 
@@ -81,7 +81,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   open(homes: string): void {
     this.tableChanged(homes);
     this.membership.open();
-    this.core.context.timers.start(this.look, LOOK);
+    this.core.context.timers.start(this.pollTimer, POLL_MS);
   }
 
   /** Hands this node's streams over to other nodes. The node keeps serving during the handover. */
@@ -90,9 +90,9 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   }
 
   async close(): Promise<void> {
-    this.core.context.timers.stop(this.quiet);
+    this.core.context.timers.stop(this.staleTimer);
     this.cancels.stop();
-    this.core.context.timers.stop(this.look);
+    this.core.context.timers.stop(this.pollTimer);
     for (const link of this.links.values()) link.close();
     this.links.clear();
     await this.membership.close();
@@ -104,17 +104,17 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   tableChanged(homes: string): void {
     const services = [...this.registry.allServices()].map(({ definition }) => definition);
     this.table = hashOf(JSON.stringify([services, homes])).toString(16);
-    this.lookAtProviders();
-    this.membership.describeAgain();
+    this.updateServedCodes();
+    this.membership.rewriteLease();
   }
 
   /** Rewrites the lease if the set of served service codes has changed. */
   flush(): void {
-    if (this.lookAtProviders()) this.membership.describeAgain();
+    if (this.updateServedCodes()) this.membership.rewriteLease();
   }
 
   /** Recomputes the service codes that have providers on this node. Returns true if they changed. */
-  private lookAtProviders(): boolean {
+  private updateServedCodes(): boolean {
     const statics = [...this.registry.allServices()].filter(({ definition }) => definition.providers !== 'dynamic');
     return this.served.update(statics, this.registry.offers.all(), [...this.membership.nodes.others()]);
   }
@@ -145,15 +145,15 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     const { code, params } = stream;
     const owner = this.membership.ownerOf(code, params);
     if (owner === this.cluster.node) {
-      if (!this.membership.mayOwn || this.membership.mayBeHeld(code, params)) return NOBODY;
+      if (!this.membership.mayOwn || this.membership.mayBeHeld(code, params)) return NO_PROVIDERS;
       this.history.take(stream);
       return undefined;
     }
     // The stream has not been moved to its new owner yet. Subscribing now would send duplicates to other nodes.
-    if (clustered(stream).nodes.length > 0) return NOBODY;
+    if (clustered(stream).nodes.length > 0) return NO_PROVIDERS;
     this.history.giveUp(stream);
     const provider = owner === undefined ? undefined : this.links.get(owner)?.provider;
-    return provider?.up ? [provider] : NOBODY;
+    return provider?.up ? [provider] : NO_PROVIDERS;
   }
 
   follow(stream: Stream): void {
@@ -165,45 +165,45 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   }
 
   private ownersChanged(change: number): void {
-    this.dial();
+    this.updateLinks();
     this.flush();
-    const { massEvents } = this.core;
-    massEvents.each(this.registry.allStreams(), (stream) => this.follow(stream));
-    massEvents.after(() => this.cancels.wait(this.sessions.providers, () => this.membership.letGo(change)));
+    const { bulkTasks } = this.core;
+    bulkTasks.each(this.registry.allStreams(), (stream) => this.follow(stream));
+    bulkTasks.after(() => this.cancels.wait(this.sessions.providers, () => this.membership.confirmRelease(change)));
     // Other nodes do not wait for a node without a lease, so release all streams synchronously.
-    if (!this.membership.mayOwn) massEvents.runUntil(() => false);
+    if (!this.membership.mayOwn) bulkTasks.runUntil(() => false);
   }
 
   /** Starts the timeout after which a stream without an accepted upstream subscription becomes stale. */
   private watch(stream: Stream): void {
     this.unanswered.delete(stream);
     this.unanswered.set(stream, this.core.now());
-    if (!this.quiet.active) this.core.context.timers.start(this.quiet, QUIET);
+    if (!this.staleTimer.active) this.core.context.timers.start(this.staleTimer, OWNER_CHANGE_TIMEOUT_MS);
   }
 
-  private missOwners(): void {
+  private expireUnanswered(): void {
     const now = this.core.now();
     const missed: Stream[] = [];
     for (const [stream, since] of this.unanswered) {
-      const rest = since + QUIET - now;
+      const rest = since + OWNER_CHANGE_TIMEOUT_MS - now;
       if (rest > 0) {
-        this.core.context.timers.start(this.quiet, rest);
+        this.core.context.timers.start(this.staleTimer, rest);
         break;
       }
       this.unanswered.delete(stream);
       missed.push(stream);
     }
-    this.core.massEvents.each(missed.values(), missOwner);
+    this.core.bulkTasks.each(missed.values(), markStaleIfUnserved);
   }
 
   onTimer(timer: Timer): void {
-    if (timer === this.look) {
-      this.core.context.timers.start(this.look, LOOK);
+    if (timer === this.pollTimer) {
+      this.core.context.timers.start(this.pollTimer, POLL_MS);
       if (!this.core.stopping) for (const link of this.links.values()) link.tick();
       this.flush();
       return;
     }
-    this.missOwners();
+    this.expireUnanswered();
   }
 
   /** Retries the streams that were waiting for their previous owner to release them. */
@@ -211,14 +211,14 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     for (const { relay, provider } of this.links.values()) {
       if (!relay.hasRefused) continue;
       relay.hasRefused = false;
-      this.core.massEvents.each([...provider.upstreams].values(), (upstream) => upstream.offered());
+      this.core.bulkTasks.each([...provider.upstreams].values(), (upstream) => upstream.offered());
     }
     this.assignWaiting();
   }
 
   private assignWaiting(): void {
     for (const { unserved } of this.registry.allServices()) {
-      this.core.massEvents.each(unserved.values(), (stream) => stream.assign());
+      this.core.bulkTasks.each(unserved.values(), (stream) => stream.assign());
     }
   }
 
@@ -226,11 +226,11 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
 
   /** Returns the route for additional sessions with a node, or undefined while the node's link is down. */
   routeTo(node: string): NodeRoute | undefined {
-    return this.links.get(node)?.way;
+    return this.links.get(node)?.route;
   }
 
   /** Opens links to new nodes and closes the links to departed nodes. */
-  private dial(): void {
+  private updateLinks(): void {
     const { nodes } = this.membership;
     for (const [node, link] of this.links) {
       if (nodes.get(node)?.lease.incarnation === link.lease.incarnation) continue;
@@ -244,14 +244,14 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
 
   private connect(lease: Lease): NodeLink {
     const { core, messages, sessions, self } = this;
-    const { transport } = sessions.dialling;
+    const { transport } = sessions.connectContext;
     return new NodeLink(lease, {
       core,
       messages,
       sessions,
       transport,
       self,
-      ways: this,
+      routing: this,
       onUp: () => this.assignWaiting(),
     });
   }
@@ -315,7 +315,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
       since,
       version,
       share: share / WHOLE_SHARE,
-      address: link?.way?.address ?? '',
+      address: link?.route?.address ?? '',
       upstreams: link?.provider.upstreams.size ?? 0,
       behind: this.membership.isBehind(lease),
       differs: table !== this.table,

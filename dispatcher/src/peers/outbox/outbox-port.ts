@@ -20,7 +20,7 @@ export type OutboxPort = Pick<
  */
 export class SlowPort implements OutboxPort {
   /** Bytes that may still be sent. The last run sent can make the value negative. */
-  room = 0;
+  bytes = 0;
   /** Bytes that the client's handlers were still processing at the last FLOW. */
   held = 0;
   /** Total bytes of data messages sent through this port. */
@@ -35,7 +35,7 @@ export class SlowPort implements OutboxPort {
   }
 
   get credit(): number {
-    return Math.min(this.room, this.session.credit);
+    return Math.min(this.bytes, this.session.credit);
   }
 
   get peerMaxMessage(): number {
@@ -58,8 +58,8 @@ export class SlowPort implements OutboxPort {
   }
 
   /** Allows the given number of additional bytes for a request. */
-  limit(request: number, room: number): void {
-    this.limits.set(request, this.dataOut + room);
+  limit(request: number, bytes: number): void {
+    this.limits.set(request, this.dataOut + bytes);
     this.review();
   }
 
@@ -72,11 +72,11 @@ export class SlowPort implements OutboxPort {
   private review(): void {
     let min = Number.POSITIVE_INFINITY;
     for (const limit of this.limits.values()) min = Math.min(min, limit);
-    this.room = min - this.dataOut;
+    this.bytes = min - this.dataOut;
   }
 
   private spend(bytes: number): void {
-    this.room -= bytes;
+    this.bytes -= bytes;
     this.dataOut += bytes;
   }
 

@@ -3,11 +3,11 @@ import type { Core } from '../../core/core.js';
 import { Slabs } from '../../core/slabs.js';
 import type { CreditHold } from './credit-hold.js';
 import { EntryQueue } from './entry-queue.js';
-import type { KeptSnapshot } from './kept-snapshot.js';
 import { GapEntry, OutboxEntry } from './outbox-entry.js';
 import type { OutboxPort } from './outbox-port.js';
 import type { Missed, Recipient } from './recipient.js';
-import { isNews, SnapshotEntry, type SnapshotOutbox, SnapshotQueue } from './snapshot-queue.js';
+import { isStatusOrEnd, SnapshotEntry, type SnapshotOutbox, SnapshotQueue } from './snapshot-queue.js';
+import type { Snapshot } from './snapshot-source.js';
 
 /** A subscriber counts as stalled once this multiple of the outbox limit has been dropped since the last send. */
 const STALLED = 16;
@@ -15,7 +15,7 @@ const STALLED = 16;
 const SLABS = 4;
 
 /** Supplies the size limit of an outbox, in bytes. */
-export interface OutboxBound {
+export interface OutboxLimit {
   readonly outboxBytes: number;
 }
 
@@ -54,7 +54,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     core: Core,
     /** Returns the credit hold for the run being delivered, creating it if necessary. */
     private readonly currentHold: () => CreditHold | undefined,
-    private readonly bound: OutboxBound = core,
+    private readonly bound: OutboxLimit = core,
     /** Called when a subscriber has received its snapshot and all messages queued after the snapshot. */
     private readonly onCaughtUp: () => void = () => {},
   ) {
@@ -103,9 +103,9 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
       this.session.sendEncoded(message);
       return;
     }
-    if (before instanceof SnapshotEntry && !before.isRead && isNews(message)) {
+    if (before instanceof SnapshotEntry && !before.isRead && isStatusOrEnd(message)) {
       // Store the status on the snapshot entry, so that 100,000 pending snapshots do not need 100,000 more entries.
-      before.news = message;
+      before.status = message;
       return;
     }
     this.push(new OutboxEntry(member, message, 0, message.length, 0, undefined, undefined));
@@ -126,7 +126,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
   }
 
   /** Sends a snapshot as credit allows. Live responses for the subscriber are queued until the snapshot is complete. */
-  sendSnapshot(member: Recipient, snapshot: KeptSnapshot): void {
+  sendSnapshot(member: Recipient, snapshot: Snapshot): void {
     if (this.ending || this.session.state !== 'open') {
       snapshot.close();
       return;
@@ -154,7 +154,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
         else this.enqueue(member, buffer, start, end, count, undefined);
         return;
       case 'dropOldest':
-        if (this.makeRoom(end - start)) this.enqueue(member, buffer, start, end, count, undefined);
+        if (this.freeSpace(end - start)) this.enqueue(member, buffer, start, end, count, undefined);
         else this.miss(member, buffer, start, end, count);
     }
   }
@@ -185,7 +185,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
       this.core.counters.conflated++;
       member.conflate();
     }
-    if (!this.makeRoom(end - at)) {
+    if (!this.freeSpace(end - at)) {
       this.miss(member, buffer, at, end, 1);
       return;
     }
@@ -209,7 +209,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
   /**
    * Drops the oldest droppable responses until `bytes` more fit in the outbox. Returns false if that is not possible.
    */
-  private makeRoom(bytes: number): boolean {
+  private freeSpace(bytes: number): boolean {
     const bound = this.bound.outboxBytes;
     while (this.bytes + bytes > bound) {
       const index = this.findDroppable();
@@ -352,17 +352,17 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
   }
 
   /** Moves a subscriber's buffered entries to another outbox, preserving their order. */
-  handOver(member: Recipient, other: Outbox): void {
+  moveTo(member: Recipient, other: Outbox): void {
     const entries: OutboxEntry[] = [];
     for (let entry = member.newestEntry; entry !== undefined; entry = entry.older) entries.push(entry);
     this.snapshots.forget(member);
     for (const entry of entries.reverse()) {
       if (entry instanceof SnapshotEntry) {
-        const { isRead, news } = entry;
+        const { isRead, status } = entry;
         const snapshot = entry.take();
         this.discard(entry);
         // An unfinished snapshot resumes when the other outbox is drained. A finished snapshot needs no entry.
-        if (!isRead) other.push(new SnapshotEntry(member, snapshot, news));
+        if (!isRead) other.push(new SnapshotEntry(member, snapshot, status));
         continue;
       }
       if (entry instanceof GapEntry) {
@@ -390,7 +390,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
 
   /** Drops responses as needed after the size limit has been lowered. */
   trim(): void {
-    if (this.bytes > this.bound.outboxBytes) this.makeRoom(0);
+    if (this.bytes > this.bound.outboxBytes) this.freeSpace(0);
   }
 
   /** Discards all buffered messages and ignores further messages. Called when the session has closed. */

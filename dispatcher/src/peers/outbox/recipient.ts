@@ -36,7 +36,7 @@ export interface Subscriber extends Recipient {
   /** The stream's params, with one character per byte. */
   readonly params: string;
   /** Number of dropped responses that have not been reported in a GAP yet. */
-  readonly untold: number;
+  readonly unreported: number;
   requests(): Iterable<number>;
   /** Returns the IDs of the requests that have not been accepted yet. */
   pending(): Iterable<number>;

@@ -1,7 +1,7 @@
 import type { payload, Session } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 import type { CreditHold } from './credit-hold.js';
-import { Outbox, type OutboxBound } from './outbox.js';
+import { Outbox, type OutboxLimit } from './outbox.js';
 import { SlowPort } from './outbox-port.js';
 import type { Subscriber } from './recipient.js';
 
@@ -17,7 +17,7 @@ interface SlowSubscriber {
  * Throttles a session's slow subscribers so that they do not delay its other subscriptions. Each slow subscriber gets a
  * dedicated outbox. These outboxes share one additional `session.outbox` limit in equal parts.
  */
-export class SlowSubscribers implements OutboxBound {
+export class SlowSubscribers implements OutboxLimit {
   private readonly subscribers = new Map<Subscriber, SlowSubscriber>();
   /** Divisor of the shared outbox limit. A power of two, so that the cost of trimming all outboxes is amortized. */
   private parts = 1;
@@ -70,7 +70,7 @@ export class SlowSubscribers implements OutboxBound {
     if (slow === undefined) {
       if (open) return;
       slow = this.add(subscriber);
-      main.handOver(subscriber, slow.outbox);
+      main.moveTo(subscriber, slow.outbox);
     }
     slow.port.held = held;
     if (open) slow.port.open(request);
@@ -110,7 +110,7 @@ export class SlowSubscribers implements OutboxBound {
 
   /** Stops throttling a subscriber that has neither a limit nor a backlog. */
   private review(subscriber: Subscriber, { port, outbox }: SlowSubscriber): void {
-    if (port.room === Number.POSITIVE_INFINITY && !outbox.waiting) this.remove(subscriber);
+    if (port.bytes === Number.POSITIVE_INFINITY && !outbox.waiting) this.remove(subscriber);
   }
 
   /** Sends buffered messages after the session has received credit. */
@@ -122,7 +122,7 @@ export class SlowSubscribers implements OutboxBound {
   ended(subscriber: Subscriber): void {
     const slow = this.subscribers.get(subscriber);
     if (slow === undefined) return;
-    slow.port.room = Number.POSITIVE_INFINITY;
+    slow.port.bytes = Number.POSITIVE_INFINITY;
     this.drainOne(subscriber, slow);
   }
 

@@ -1,16 +1,16 @@
 import { Fifo, Flag, OFFSET, type Resumable, Type, writeU32 } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
-import { type KeptSnapshot, NOTHING_KEPT } from './kept-snapshot.js';
 import { NOTHING, OutboxEntry } from './outbox-entry.js';
 import type { OutboxPort } from './outbox-port.js';
 import type { Recipient } from './recipient.js';
+import { EMPTY_SNAPSHOT, type Snapshot } from './snapshot-source.js';
 
 /** Bytes sent from one snapshot before moving on to the next snapshot. */
 const TURN_BYTES = 64 * 1024;
 /** Number of responses or snapshots processed between two clock reads. */
 const CLOCK_EVERY = 64;
 /** Maximum time for sending snapshots synchronously, in ms. The rest is sent in later time slices. */
-const LONGEST_PART = 5;
+const MAX_SLICE_MS = 5;
 
 /** Marks the position of a snapshot in an outbox. Later entries for the same subscriber are sent after the snapshot. */
 export class SnapshotEntry extends OutboxEntry {
@@ -19,11 +19,11 @@ export class SnapshotEntry extends OutboxEntry {
 
   constructor(
     member: Recipient,
-    public snapshot: KeptSnapshot,
+    public snapshot: Snapshot,
     /**
      * The latest STATUS or END that arrived during the snapshot while no other message was queued for the subscriber.
      */
-    public news: Uint8Array | undefined = undefined,
+    public status: Uint8Array | undefined = undefined,
   ) {
     super(member, NOTHING, 0, 0, 0, undefined, undefined);
   }
@@ -31,9 +31,9 @@ export class SnapshotEntry extends OutboxEntry {
   /**
    * Detaches the snapshot so that another entry can continue it. This entry then neither sends nor closes the snapshot.
    */
-  take(): KeptSnapshot {
+  take(): Snapshot {
     const { snapshot } = this;
-    this.snapshot = NOTHING_KEPT;
+    this.snapshot = EMPTY_SNAPSHOT;
     return snapshot;
   }
 
@@ -89,7 +89,7 @@ export class SnapshotQueue implements Resumable {
       return;
     }
     // A snapshot whose responses are all filtered out can finish without credit.
-    const until = this.core.now() + LONGEST_PART;
+    const until = this.core.now() + MAX_SLICE_MS;
     while (this.send(entry, Number.POSITIVE_INFINITY) && !entry.discarded) if (this.core.now() >= until) return;
   }
 
@@ -106,7 +106,7 @@ export class SnapshotQueue implements Resumable {
   /** Sends snapshots until the session's credit has dropped to `minCredit` bytes. */
   serve(minCredit: number): void {
     if (this.waiting.size === 0) return;
-    if (this.work(minCredit, this.core.now() + LONGEST_PART)) this.core.context.turns.add(this);
+    if (this.work(minCredit, this.core.now() + MAX_SLICE_MS)) this.core.context.turns.add(this);
   }
 
   resume(until: number): boolean {
@@ -118,8 +118,8 @@ export class SnapshotQueue implements Resumable {
     if (this.session.state !== 'open') return false;
     for (let entry = this.waiting.peek(); entry !== undefined; entry = this.waiting.peek()) {
       if (!entry.discarded) {
-        const goesOn = this.send(entry, minCredit);
-        if (!goesOn) return false;
+        const hasCredit = this.send(entry, minCredit);
+        if (!hasCredit) return false;
       }
       // Move an unfinished snapshot to the back of the queue.
       this.waiting.shift();
@@ -140,8 +140,8 @@ export class SnapshotQueue implements Resumable {
     const { session } = this;
     const { member } = first;
     if (!first.isRead) {
-      const goesOn = this.read(first, minCredit);
-      if (!first.isRead) return goesOn;
+      const hasCredit = this.read(first, minCredit);
+      if (!first.isRead) return hasCredit;
     }
     // The snapshot entry stays in the list until the messages queued after it have been sent too.
     for (let entry = first.newer; entry !== undefined; entry = first.newer) {
@@ -165,22 +165,22 @@ export class SnapshotQueue implements Resumable {
     const { snapshot } = entry;
     let bytes = 0;
     while (bytes < TURN_BYTES) {
-      const message = snapshot.look();
+      const message = snapshot.peek();
       if (message === undefined) {
         if (!snapshot.isOver) {
           this.untilClock = 0;
           return true;
         }
         for (const last of snapshot.end()) session.sendEncoded(last);
-        if (entry.news !== undefined) session.sendEncoded(entry.news);
-        entry.news = undefined;
+        if (entry.status !== undefined) session.sendEncoded(entry.status);
+        entry.status = undefined;
         entry.isRead = true;
         snapshot.close();
         return true;
       }
       if (session.credit <= minCredit) return false;
       if (message.length > session.peerMaxMessage) snapshot.miss(message);
-      else this.sendKept(message, snapshot);
+      else this.sendRetained(message, snapshot);
       snapshot.advance(message.length);
       bytes += message.length;
       this.untilClock--;
@@ -188,7 +188,7 @@ export class SnapshotQueue implements Resumable {
     return true;
   }
 
-  private sendKept(message: Uint8Array, snapshot: KeptSnapshot): void {
+  private sendRetained(message: Uint8Array, snapshot: Snapshot): void {
     const gap = snapshot.takeGap();
     if (gap !== undefined) this.session.sendEncoded(gap);
     const at = this.session.reserveData(message.length);
@@ -200,7 +200,7 @@ export class SnapshotQueue implements Resumable {
 }
 
 /** Whether the message is a STATUS or END, which a later STATUS or END supersedes. */
-export function isNews(message: Uint8Array): boolean {
+export function isStatusOrEnd(message: Uint8Array): boolean {
   const type = message[OFFSET.type];
   return type === Type.STATUS || type === Type.END;
 }

@@ -23,7 +23,7 @@ export class RelayRequest {
   /** Whether the upstream dispatcher reports the stream as stale. */
   stale = false;
   /** True after a failover from another provider, when an unknown number of responses may have been missed. */
-  private blind = false;
+  private mayHaveMissed = false;
 
   /** The local stream generation to which the position belongs. */
   generation: number;
@@ -50,7 +50,7 @@ export class RelayRequest {
     const { mode } = this.upstream.stream.service.definition.keep;
     // A snapshot of latest values is safe to fetch again, but a ring of events would produce duplicates.
     const isState = mode === 'last' || mode === 'lastPerKey';
-    this.blind = !isNew && !isState;
+    this.mayHaveMissed = !isNew && !isState;
     return { from: isState || (isNew && mode === 'ring') ? KEPT : LIVE, sequence: 0, epoch: NO_EPOCH, count: 0 };
   }
 
@@ -58,7 +58,7 @@ export class RelayRequest {
   begin({ epoch, snapshot, status, count }: payload.KeyedAccepted, joined: number): boolean {
     const isOther = this.epoch !== '' && this.epoch !== epoch;
     // An epoch change loses nothing if neither epoch has had a response.
-    const isLost = this.blind || (isOther && this.sequence + joined > 0);
+    const isLost = this.mayHaveMissed || (isOther && this.sequence + joined > 0);
     if (isOther) this.sequence = 0;
     this.generation = this.id;
     this.epoch = epoch;

@@ -44,12 +44,12 @@ export class Relay implements RelayPort {
   /** True if the other node refused a request with NOT_PROVIDED, so a retry is due after ownership changes. */
   hasRefused = false;
   /** The last position of each stream, used to resume after a reconnect. */
-  private places = new WeakMap<object, RelayRequest>();
+  private positions = new WeakMap<object, RelayRequest>();
 
   constructor(
     protected readonly core: Core,
     protected readonly messages: ProviderMessages,
-    private readonly ways: RelayRouting,
+    private readonly routing: RelayRouting,
     /** The provider name of this relay in the forwarding table. */
     readonly name: string,
     readonly label: string,
@@ -64,7 +64,7 @@ export class Relay implements RelayPort {
 
   lost(): void {
     this.peer = undefined;
-    for (const request of this.requests.values()) this.leave(request);
+    for (const request of this.requests.values()) this.savePosition(request);
     this.requests.clear();
     this.lines.clear();
   }
@@ -75,8 +75,8 @@ export class Relay implements RelayPort {
   }
 
   /** Saves the stream's position so that the next request can resume from there. */
-  private leave(request: RelayRequest): void {
-    if (request.epoch !== '') this.places.set(request.upstream.stream, request);
+  private savePosition(request: RelayRequest): void {
+    if (request.epoch !== '') this.positions.set(request.upstream.stream, request);
   }
 
   private forget(request: RelayRequest): void {
@@ -91,7 +91,7 @@ export class Relay implements RelayPort {
     if (session === undefined || this.requests.has(upstream.generation)) return;
     const { stream } = upstream;
     const request = this.newRequest(upstream);
-    const start = request.startFrom(this.takePlace(upstream), streamOf(upstream)?.status === 'pending');
+    const start = request.startFrom(this.takePosition(upstream), streamOf(upstream)?.status === 'pending');
     this.requests.set(request.id, request);
     const terms = { ...TERMS, overflow: this.overflowOf(stream.service.definition.overflow) };
     const written = payload.writeRequest(request.id, keyBytes(stream.params), terms, start);
@@ -116,9 +116,9 @@ export class Relay implements RelayPort {
    * Returns the saved position, unless another provider has served the stream since and resuming would cause
    * duplicates.
    */
-  private takePlace({ stream }: Upstream): RelayRequest | undefined {
-    const place = this.places.get(stream);
-    this.places.delete(stream);
+  private takePosition({ stream }: Upstream): RelayRequest | undefined {
+    const place = this.positions.get(stream);
+    this.positions.delete(stream);
     const { generation = 0 } = stream instanceof Stream ? stream : {};
     return generation === 0 || place?.generation === generation ? place : undefined;
   }
@@ -141,7 +141,7 @@ export class Relay implements RelayPort {
   }
 
   refusalOf(code: number): Ending | undefined {
-    return this.ways.refusalOf(this, code);
+    return this.routing.refusalOf(this, code);
   }
 
   /** Ends an upstream subscription whose route forms a loop. */
@@ -168,17 +168,17 @@ export class Relay implements RelayPort {
         return;
       case Type.ROUTES: {
         const routes = session.decode(payload.routes, batch, at);
-        if (routes !== undefined) this.ways.received(this, routes);
+        if (routes !== undefined) this.routing.received(this, routes);
         return;
       }
       default: {
         const request = this.lines.get(readU32(batch, at + OFFSET.line));
-        if (request !== undefined) this.ofLine(session, request, type, batch, at);
+        if (request !== undefined) this.lineControl(session, request, type, batch, at);
       }
     }
   }
 
-  private ofLine(session: Session, request: RelayRequest, type: number, batch: Uint8Array, at: number): void {
+  private lineControl(session: Session, request: RelayRequest, type: number, batch: Uint8Array, at: number): void {
     const { upstream } = request;
     if (type === Type.STATUS) {
       const status = session.decode(payload.status, batch, at);
@@ -199,9 +199,9 @@ export class Relay implements RelayPort {
       const end = session.decode(payload.end, batch, at);
       if (end === undefined) return;
       this.forget(request);
-      if (end.code === 'NOT_PROVIDED' && this.ways.moved !== undefined) {
-        this.leave(request);
-        this.ways.moved(upstream);
+      if (end.code === 'NOT_PROVIDED' && this.routing.moved !== undefined) {
+        this.savePosition(request);
+        this.routing.moved(upstream);
         return;
       }
       upstream.answerReceived(session.lastReceived);
@@ -239,7 +239,7 @@ export class Relay implements RelayPort {
     if (code === 'NOT_PROVIDED') this.hasRefused = true;
     if (code === 'NOT_PROVIDED' || (retryable && streamOf(upstream)?.status !== 'pending')) {
       // Retry instead of ending an established stream. Retryable refusals are common in the burst after a restart.
-      this.leave(request);
+      this.savePosition(request);
       upstream.notProvided();
     } else upstream.stream.upstreamEnded(upstream, { code: knownCode(code, 'REFUSED'), message, retryable });
   }

@@ -20,7 +20,7 @@ export class Relays implements RelayRouting {
   private loops = new Map<string, readonly CodeRoute[]>();
   private readonly relays = new Map<string, Relay>();
   /** Downstream dispatchers, each with the last ROUTES payload sent to it. */
-  private readonly askers = new Map<Peer, string>();
+  private readonly downstream = new Map<Peer, string>();
   private routes: readonly CodeRoute[] = [];
   private readonly log: Log;
 
@@ -61,13 +61,13 @@ export class Relays implements RelayRouting {
   }
 
   /** Handles ROUTES from a downstream dispatcher, which subscribes to route updates. */
-  asked(peer: Peer): void {
-    this.askers.set(peer, '');
-    this.tell();
+  addDownstream(peer: Peer): void {
+    this.downstream.set(peer, '');
+    this.announceRoutes();
   }
 
   closed(peer: Peer): void {
-    this.askers.delete(peer);
+    this.downstream.delete(peer);
   }
 
   received(relay: Relay, { dispatcher, routes }: payload.Routes): void {
@@ -92,13 +92,16 @@ export class Relays implements RelayRouting {
       const codes = codesOf(loops);
       if (before.has(name) && codesOf(before.get(name)!) === codes) continue;
       const relay = this.relays.get(name)!;
-      this.log.error({ relay: relay.label, codes }, 'relays form a loop: these service codes are routed back to this dispatcher');
-      this.core.massEvents.each(relay.upstreams().values(), (upstream) => {
+      this.log.error(
+        { relay: relay.label, codes },
+        'relays form a loop: these service codes are routed back to this dispatcher',
+      );
+      this.core.bulkTasks.each(relay.upstreams().values(), (upstream) => {
         const ending = this.refusalOf(relay, upstream.stream.code);
         if (ending !== undefined) relay.refuse(upstream, ending);
       });
     }
-    this.tell();
+    this.announceRoutes();
   }
 
   refusalOf({ name, label }: Relay, code: number): Ending | undefined {
@@ -109,14 +112,14 @@ export class Relays implements RelayRouting {
   }
 
   /** Sends ROUTES to each downstream dispatcher that does not have the current routes. */
-  private tell(): void {
-    if (this.askers.size === 0) return;
+  private announceRoutes(): void {
+    if (this.downstream.size === 0) return;
     const routes = this.routes.map(({ from, to, path }) => ({ from, to, path: keyBytes(path) }));
     const bytes = payload.routes.encode({ dispatcher: keyBytes(this.id), routes });
     const text = paramsKey(bytes);
-    for (const [peer, before] of this.askers) {
+    for (const [peer, before] of this.downstream) {
       if (before === text) continue;
-      this.askers.set(peer, text);
+      this.downstream.set(peer, text);
       peer.session.send({ type: Type.ROUTES }, bytes);
     }
   }

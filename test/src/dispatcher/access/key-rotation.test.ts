@@ -126,7 +126,10 @@ test("a reload updates a static provider's key, and a wrong key is logged withou
   provider.provide(100, () => 'here');
   const services = (serverKey: string) => [{ code: 100, providers: [{ address: provider.address!, serverKey }] }];
   const { local, curve, enter } = await daemon(t, services(renewed.publicKey));
-  await until(() => local.logged.some(({ msg }) => msg === 'provider rejected the connection'), 'the rejection is logged');
+  await until(
+    () => local.logged.some(({ msg }) => msg === 'provider rejected the connection'),
+    'the rejection is logged',
+  );
   local.write({ listen: [local.address], services: services(other.publicKey), curve });
   assert.deepEqual((await local.daemon.reload())?.diff.live, ['serverKey']);
   const client = await enter(known);

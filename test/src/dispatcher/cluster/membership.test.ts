@@ -47,7 +47,7 @@ class Holder {
   private follow(change: number): void {
     for (const params of [...this.held]) if (!this.owns(params)) this.held.delete(params);
     this.ask();
-    this.membership.letGo(change);
+    this.membership.confirmRelease(change);
   }
 
   private ask(): void {

@@ -4,7 +4,7 @@ import {
   BACKGROUND_SLICE,
   BACKGROUND_TURN,
   Background,
-  LONGEST_SLICE,
+  MAX_BACKGROUND_SLICE,
 } from '../../../../dispatcher/dist/core/background.js';
 import { MemoryRuntime } from '../../support/memory-link.js';
 
@@ -91,7 +91,7 @@ test('work in the background has its share where everything else takes long turn
     await world.advance(10_000 * others);
     await done;
     const own = slices[1]!;
-    assert.ok(own >= Math.min(others / 7, LONGEST_SLICE), `${own} ms after ${others} ms of others`);
-    assert.ok(own <= Math.min((others + 1) / 5, LONGEST_SLICE + 0.1), `${own} ms after ${others} ms of others`);
+    assert.ok(own >= Math.min(others / 7, MAX_BACKGROUND_SLICE), `${own} ms after ${others} ms of others`);
+    assert.ok(own <= Math.min((others + 1) / 5, MAX_BACKGROUND_SLICE + 0.1), `${own} ms after ${others} ms of others`);
   }
 });

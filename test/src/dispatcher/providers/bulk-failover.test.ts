@@ -18,15 +18,15 @@ async function busyDispatcher(more: object = {}) {
   const provider = await dispatching.provider(100);
   const subscriber = await dispatching.peer();
   await subscribeToAll(dispatching, subscriber, provider);
-  const { massEvents } = dispatching.dispatcher.core;
-  const each = massEvents.each.bind(massEvents);
+  const { bulkTasks } = dispatching.dispatcher.core;
+  const each = bulkTasks.each.bind(bulkTasks);
   const slow: BulkTaskQueue['each'] = (items, run) =>
     each(items, (item) => {
       dispatching.world.time += COST;
       run(item);
     });
-  massEvents.each = slow;
-  return { dispatching, provider, subscriber, massEvents };
+  bulkTasks.each = slow;
+  return { dispatching, provider, subscriber, bulkTasks };
 }
 
 async function subscribeToAll(dispatching: MemoryDispatcher, subscriber: RawPeer, provider: RawPeer): Promise<void> {
@@ -48,13 +48,13 @@ async function answerAll(dispatching: MemoryDispatcher, provider: RawPeer): Prom
 }
 
 test('while a provider with many streams is lost, others are answered', async () => {
-  const { dispatching, provider, subscriber, massEvents } = await busyDispatcher();
+  const { dispatching, provider, subscriber, bulkTasks } = await busyDispatcher();
   const other = await dispatching.peer();
   const began = dispatching.world.time;
   provider.session.close();
   await dispatching.settle();
   assert.ok(dispatching.world.time - began < MASS / 2, 'the rest waits for later turns');
-  assert.ok(massEvents.behind);
+  assert.ok(bulkTasks.behind);
   other.request(7, 1);
   await dispatching.settle();
   assert.equal(other.take('REFUSED').length, 1);
@@ -104,12 +104,12 @@ test('requests and cancels in the middle of a loss end as they do otherwise', as
 });
 
 test('a session with many subscribers ends in parts, and its streams are there for the next one', async () => {
-  const { dispatching, provider, subscriber, massEvents } = await busyDispatcher({
+  const { dispatching, provider, subscriber, bulkTasks } = await busyDispatcher({
     limits: { maxSubscribers: STREAMS, maxStreams: STREAMS },
   });
   subscriber.session.close();
   await dispatching.settle();
-  assert.ok(massEvents.behind);
+  assert.ok(bulkTasks.behind);
   const next = await dispatching.peer();
   for (let index = 1; index <= STREAMS; index++) next.request(100, index, { params: `other ${index}` });
   await dispatching.advance(4 * MASS);
@@ -146,11 +146,11 @@ test('a group goes on without the members whose session ended', async () => {
 });
 
 test('a reload reaches many streams in parts, and its report is complete in the end', async () => {
-  const { dispatching, subscriber, massEvents } = await busyDispatcher();
+  const { dispatching, subscriber, bulkTasks } = await busyDispatcher();
   const report = dispatching.dispatcher.reload(configure([services[1]!]), noHandlers);
-  assert.ok(massEvents.behind);
+  assert.ok(bulkTasks.behind);
   subscriber.request(100, STREAMS + 1, { params: STREAMS });
-  const settled = massEvents.settled();
+  const settled = bulkTasks.settled();
   await dispatching.advance(2 * MASS);
   await settled;
   assert.equal(report.ended, STREAMS);

@@ -13,7 +13,8 @@ test('the dispatcher shows its token to providers that it dials; one that refuse
   provider.provide(100, () => 'here');
   const services = [{ code: 100, providers: [provider.address!] }];
   const local = await InProcessDaemon.start(t, services, { token: 'wrong' });
-  const given = () => local.logged.some(({ msg }) => msg === 'provider disconnected permanently: not reconnecting until the next reload');
+  const given = () =>
+    local.logged.some(({ msg }) => msg === 'provider disconnected permanently: not reconnecting until the next reload');
   await until(given, 'it is logged that the provider refuses the token');
   const client = await connect(local.address, quiet);
   t.after(() => client.close());

@@ -126,7 +126,7 @@ export class NothingLeft extends Checker {
   override dispatcherSample(dispatcher: Dispatcher): void {
     for (const { session } of dispatcher.peers.values()) this.faultless(session);
     // While bulk cleanup is pending, closed sessions may still have members in lanes.
-    if (!dispatcher.core.massEvents.behind) this.agree(dispatcher);
+    if (!dispatcher.core.bulkTasks.behind) this.agree(dispatcher);
   }
 
   private faultless(session: Session): void {
@@ -148,9 +148,9 @@ export class NothingLeft extends Checker {
         if (lane.options.filter !== undefined) filters.add(lane.options.filter.text);
         this.check(lane.members.length > 0, () => `${stream.code}: a lane without members`);
         for (const member of lane.members) {
-          const { peer, tally } = member;
+          const { peer, counter } = member;
           // A disconnected subscriber stays in the lane, so that its losses can be reported if it returns.
-          if (tally?.away === true && peers.get(peer.id) !== peer) continue;
+          if (counter?.disconnected === true && peers.get(peer.id) !== peer) continue;
           count++;
           this.check(peers.get(peer.id) === peer, () => `${stream.code}: a member whose session is gone`);
           members.set(peer, (members.get(peer) ?? 0) + member.requestCount);
@@ -175,7 +175,7 @@ export class NothingLeft extends Checker {
   }
 
   override quiet(dispatcher: Dispatcher): void {
-    this.check(!dispatcher.core.massEvents.behind, () => 'a bulk task is unfinished');
+    this.check(!dispatcher.core.bulkTasks.behind, () => 'a bulk task is unfinished');
     this.agree(dispatcher);
     for (const { connection, name, provider } of this.sim.members) {
       if (connection?.session !== undefined) this.faultless(connection.session);

@@ -105,7 +105,7 @@ export class Linger extends Checker {
       const { at, linger } = left;
       const wait = now - Math.max(at, this.sim.awakeSince);
       // When many streams end at once, the bulk task queue delays some of them.
-      const due = core.massEvents.behind || (linger > 0 && wait <= linger + 1);
+      const due = core.bulkTasks.behind || (linger > 0 && wait <= linger + 1);
       this.check(due, () => `${stream.code}: still open ${wait} ms after the last subscriber left, linger ${linger}`);
     }
     // A stopping dispatcher ends all streams immediately.

@@ -18,7 +18,7 @@ export class OneUpstream extends Checker {
 
   override dispatcherStep({ core }: Dispatcher, streams: readonly Stream[]): void {
     // Skip the check while a provider loss, an offer or a reload has not been applied to all streams yet.
-    if (core.massEvents.behind) return;
+    if (core.bulkTasks.behind) return;
     // During shutdown, providers disconnect before their streams end.
     if (core.stopping) return;
     for (const stream of streams) {

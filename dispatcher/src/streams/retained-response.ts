@@ -1,9 +1,9 @@
 import { Flag, OFFSET, readU32, readU53 } from '@trunkline/proto';
 
 /** A retained response: a node in the history's linked list, which is ordered by sequence number. */
-export class KeptResponse {
-  older: KeptResponse | undefined = undefined;
-  newer: KeptResponse | undefined = undefined;
+export class RetainedResponse {
+  older: RetainedResponse | undefined = undefined;
+  newer: RetainedResponse | undefined = undefined;
   /**
    * Serial number of the newest reader that still needs this evicted response, or -1 while the response is retained.
    */
@@ -19,7 +19,7 @@ export class KeptResponse {
     return readU32(this.message, OFFSET.generation);
   }
 
-  get isKept(): boolean {
+  get isRetained(): boolean {
     return this.lastReader < 0;
   }
 

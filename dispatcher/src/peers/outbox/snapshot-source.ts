@@ -1,5 +1,5 @@
 /** The retained responses for a new subscriber. The outbox reads them oldest first, as the session's credit allows. */
-export interface KeptSnapshot {
+export interface Snapshot {
   /** Line ID to write into the snapshot's messages. */
   readonly line: number;
   /** True once all responses have been read. */
@@ -8,7 +8,7 @@ export interface KeptSnapshot {
    * Returns the next response without consuming it. Undefined if the snapshot is finished, or if many responses were
    * filtered out and the caller should retry in a later time slice.
    */
-  look(): Uint8Array | undefined;
+  peek(): Uint8Array | undefined;
   /** Consumes the current response, whose size is `bytes`. */
   advance(bytes: number): void;
   /** Records that the current response is skipped because it exceeds the subscriber's maximum message size. */
@@ -23,10 +23,10 @@ export interface KeptSnapshot {
 }
 
 /** Placeholder for a snapshot that was moved to another outbox entry. */
-export const NOTHING_KEPT: KeptSnapshot = {
+export const EMPTY_SNAPSHOT: Snapshot = {
   line: 0,
   isOver: true,
-  look: () => undefined,
+  peek: () => undefined,
   advance: () => {},
   miss: () => {},
   takeGap: () => undefined,
