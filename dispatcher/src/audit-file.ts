@@ -3,7 +3,9 @@ import { dirname } from 'node:path';
 import type { Log } from '@trunkline/proto';
 import { LogOutput } from '@trunkline/proto/connect';
 
-/** The file of the audit log. No line waits for its disk; what does not fit is counted in the log. */
+/**
+ * Writes the audit log file without blocking. Lines that overflow the write buffer are dropped and counted in the log.
+ */
 export class AuditFile {
   private path: string | undefined = undefined;
   private fd = -1;
@@ -12,13 +14,13 @@ export class AuditFile {
   constructor(private readonly log: Log) {}
 
   /**
-   * Called at the start and at each reload. A file that was moved away, as `logrotate` does, is made anew. One that cannot be
-   * written stops nobody: the log says so.
+   * Opens the file at startup and on each reload. Recreates a file that was moved away, for example by `logrotate`. A
+   * file that cannot be opened is logged as an error and does not stop the dispatcher.
    */
   use(path: string | undefined): void {
     if (path === this.path && (path === undefined || this.isThere(path))) return;
     const { fd, output } = this;
-    // what is not written yet still needs its descriptor
+    // Close the old file descriptor only after the buffered lines have been written.
     void output?.end().then((written) => written && closeSync(fd));
     this.path = path;
     this.output = undefined;
@@ -26,11 +28,11 @@ export class AuditFile {
     try {
       mkdirSync(dirname(path), { recursive: true });
       this.fd = openSync(path, 'a', 0o600);
-      const notify = (dropped: number) => this.log.warn({ file: path, dropped }, 'lines of the audit log were dropped');
+      const notify = (dropped: number) => this.log.warn({ file: path, dropped }, 'dropped audit log lines because the file could not be written fast enough');
       this.output = new LogOutput(notify, this.fd);
     } catch (error) {
       this.path = undefined;
-      this.log.error({ file: path, error: (error as Error).message }, 'the audit log cannot be written');
+      this.log.error({ file: path, error: (error as Error).message }, 'cannot write the audit log');
     }
   }
 

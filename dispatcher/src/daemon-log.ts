@@ -2,22 +2,22 @@ import { type Log, printableJson } from '@trunkline/proto';
 import { LogOutput } from '@trunkline/proto/connect';
 import { pino } from 'pino';
 
-/** What a daemon needs of a logger: pino's is one. */
+/** The logger interface that a daemon requires. A pino logger satisfies it. */
 export interface DaemonLog extends Log {
-  /** From here on it is written; set from the configuration. */
+  /** Minimum level to log. The daemon sets it from the configuration. */
   level: string;
 }
 
-/** JSON lines on standard error. They never wait for whoever reads them. */
+/** Creates a logger that writes JSON lines to standard error and never blocks on a slow reader. */
 export function createLog(): { readonly log: DaemonLog; readonly output: LogOutput } {
-  const output = new LogOutput((lines) => log.warn({ lines }, 'lines of this log were dropped: nobody took them'));
+  const output = new LogOutput((lines) => log.warn({ lines }, 'dropped log lines because the reader of the log was too slow'));
   const options = {
     base: null,
     timestamp: pino.stdTimeFunctions.isoTime,
-    // An error has no fields of its own that JSON would show.
+    // Errors need a serializer because their properties are not enumerable.
     serializers: { error: pino.stdSerializers.err, cause: pino.stdSerializers.err },
   };
-  // Names and reasons are texts of peers, and somebody may read the log on a terminal.
+  // Escape control characters, because peers supply some logged strings and the log may be shown in a terminal.
   const log = pino(options, { write: (lines: string) => output.write(printableJson(lines)) });
   return { log, output };
 }

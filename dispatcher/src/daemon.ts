@@ -20,15 +20,15 @@ import type { Configuration, CurveDefinition } from './table/configuration.js';
 import { keptCurve } from './table/configuration-diff.js';
 
 export interface DaemonOptions {
-  /** Configuration file, read again at every reload. */
+  /** Path of the configuration file, which is reread on every reload. */
   readonly file: string;
-  /** Default: JSON lines on standard error. */
+  /** The logger. By default, the daemon writes JSON lines to standard error. */
   readonly log?: DaemonLog;
-  /** What `log` writes to, if the lines that it drops are to be counted for operators. */
+  /** The destination of `log`. Pass it to have dropped log lines counted in the dispatcher's statistics. */
   readonly output?: LogOutput;
 }
 
-/** A dispatcher over ZeroMQ with its configuration file, logs and signals. */
+/** Runs a dispatcher from a configuration file, together with its transports, HTTP and AMQP listeners, and logs. */
 export class Daemon extends DeprecatedDaemon {
   private reloading: Promise<ReloadReport | undefined> = Promise.resolve(undefined);
   private stopped: Promise<StopReport> | undefined = undefined;
@@ -49,8 +49,10 @@ export class Daemon extends DeprecatedDaemon {
   }
 
   /**
-   * @throws ConfigurationError; TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID, CONFIG_INVALID for a module,
-   * STORE_DAMAGED, STORE_LOCKED, STORE_FULL, STORE_FAILED
+   * Reads the configuration file and starts the dispatcher. Resolves once all listeners are open.
+   * @throws ConfigurationError if the file is invalid.
+   * @throws TrunklineError ADDRESS_IN_USE or ADDRESS_INVALID if a listener cannot be opened, CONFIG_INVALID if a module
+   * cannot be loaded, or STORE_DAMAGED, STORE_LOCKED, STORE_FULL or STORE_FAILED if the store cannot be opened.
    */
   static async start(options: DaemonOptions): Promise<Daemon> {
     const { file } = options;
@@ -67,14 +69,14 @@ export class Daemon extends DeprecatedDaemon {
     let dispatcher: Dispatcher | undefined;
     let daemon: Daemon | undefined;
     const context = contextOf(configuration, (error) => {
-      log.error({ err: error }, 'a fault of the dispatcher');
+      log.error({ err: error }, 'internal error in the dispatcher');
       if (dispatcher !== undefined) dispatcher.core.counters.faults++;
     });
     const { dataDirectory } = configuration;
     const store = dataDirectory === undefined ? {} : { store: new SqliteStore({ directory: dataDirectory }) };
     const date = () => Date.now();
     const reread = (dryRun: boolean) => {
-      if (daemon === undefined) throw new TrunklineError('CONFIG_INVALID', 'still starting', { retryable: true });
+      if (daemon === undefined) throw new TrunklineError('CONFIG_INVALID', 'the dispatcher is still starting', { retryable: true });
       return dryRun ? daemon.planReload() : daemon.reloadOrThrow();
     };
     const audit = new AuditFile(log);
@@ -113,14 +115,15 @@ export class Daemon extends DeprecatedDaemon {
     return daemon;
   }
 
-  /** `reloadOrThrow` for a signal, which nobody waits for: never rejects, undefined when the old table stays. */
+  /** Like `reloadOrThrow`, but never rejects. Resolves with undefined if the reload failed. */
   reload(): Promise<ReloadReport | undefined> {
     return this.reloadOrThrow().catch(() => undefined);
   }
 
   /**
-   * Applies the file as it is now, whole or not at all, and logs what changed or why nothing did. One at a time.
-   * @throws ConfigurationError; TrunklineError CONFIG_INVALID for what needs a restart, SHUTTING_DOWN
+   * Rereads the configuration file, applies it atomically and logs the outcome. Concurrent reloads run one at a time.
+   * @throws ConfigurationError if the file is invalid.
+   * @throws TrunklineError CONFIG_INVALID if the change cannot be applied without a restart, or SHUTTING_DOWN.
    */
   reloadOrThrow(): Promise<ReloadReport> {
     const run = this.reloading.then(() => this.reloadNow());
@@ -129,8 +132,8 @@ export class Daemon extends DeprecatedDaemon {
   }
 
   /**
-   * Tells what `reloadOrThrow` would do with the file as it is now. It changes and logs nothing.
-   * @throws as `reloadOrThrow`
+   * Dry run of `reloadOrThrow`: reports what a reload would change, without applying or logging anything. Throws the
+   * same errors as `reloadOrThrow`.
    */
   async planReload(): Promise<ReloadReport> {
     const { configuration } = await readConfiguration(this.file);
@@ -143,11 +146,11 @@ export class Daemon extends DeprecatedDaemon {
     try {
       const { configuration, warnings } = await readConfiguration(this.file);
       for (const { path, message } of warnings) this.log.warn({ file: this.file, path }, message);
-      // The signal to stop may have come while the file was read.
+      // Shutdown may have started while the file was being read.
       if (this.stopped !== undefined) throw new TrunklineError('SHUTTING_DOWN', 'the dispatcher is stopping');
       this.checkModules(configuration);
       this.checkKeys(configuration);
-      // The transport needs new keys before the reload dials an address with one of them.
+      // Install the new keys first, because the reload may connect to an address that needs them.
       const curve = curveOf(keptCurve(this.dispatcher.configuration.curve, configuration.curve), configuration);
       if (curve !== undefined) this.transport.setCurve(curve);
       const report = this.dispatcher.reload(configuration, this.handlers);
@@ -163,12 +166,12 @@ export class Daemon extends DeprecatedDaemon {
       return report;
     } catch (error) {
       const problems = error instanceof Error && 'problems' in error ? error.problems : undefined;
-      this.log.error({ problems, error: (error as Error).message }, 'reload: refused, the old table stays');
+      this.log.error({ problems, error: (error as Error).message }, 'reload: refused, keeping the previous configuration');
       throw error;
     }
   }
 
-  /** Modules are loaded at the start only, so a service cannot begin to use a new one. */
+  /** Rejects a configuration that uses a module that is not loaded. Modules are loaded only at startup. */
   private checkModules({ services }: Configuration): void {
     for (const { name, sendHandler, returnHandlers, onProbe } of services) {
       const missing = [
@@ -182,13 +185,13 @@ export class Daemon extends DeprecatedDaemon {
     }
   }
 
-  /** A provider that must have a key is never dialled in plain text. */
+  /** Rejects server keys if CURVE is not enabled, so that a provider with a key is never contacted in plain text. */
   private checkKeys({ serverKeys }: Configuration): void {
     if (this.dispatcher.configuration.curve !== undefined || Object.keys(serverKeys).length === 0) return;
-    throw new TrunklineError('CONFIG_INVALID', 'a server key needs "curve", and that needs a restart');
+    throw new TrunklineError('CONFIG_INVALID', 'a server key requires "curve", and enabling "curve" needs a restart');
   }
 
-  /** Ends in the time `drain` allows, and logs what was dropped. Never rejects. */
+  /** Shuts down gracefully within the `drain` timeout and logs any undelivered data. Never rejects. */
   stop(): Promise<StopReport> {
     this.stopped ??= this.stopNow();
     return this.stopped;
@@ -197,7 +200,7 @@ export class Daemon extends DeprecatedDaemon {
   private async stopNow(): Promise<StopReport> {
     this.log.info({}, 'stopping');
     await this.amqp?.close();
-    // it goes on telling that the dispatcher is not ready
+    // Keep the HTTP listener open during the drain, so that readiness checks report the shutdown.
     const report = await this.dispatcher.stop();
     await this.http?.close();
     await this.cluster?.close();
@@ -208,7 +211,10 @@ export class Daemon extends DeprecatedDaemon {
   }
 }
 
-/** The way to the other nodes, whose code and libraries are loaded only if the configuration has a cluster. @throws TrunklineError CONFIG_INVALID */
+/**
+ * Loads the cluster code and connects to NATS if a cluster is configured.
+ * @throws TrunklineError CONFIG_INVALID if the NATS client is not installed.
+ */
 async function openNodes(
   { cluster }: Configuration,
   transport: Transport,
@@ -219,7 +225,10 @@ async function openNodes(
   return openCluster(cluster, transport, log);
 }
 
-/** The HTTP port, whose code is loaded only if the configuration has one. @throws TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID */
+/**
+ * Loads and opens the HTTP listener if one is configured.
+ * @throws TrunklineError ADDRESS_IN_USE or ADDRESS_INVALID if the address cannot be bound.
+ */
 async function openHttp(dispatcher: Dispatcher, log: Log): Promise<HttpServer | undefined> {
   const { http } = dispatcher.configuration;
   if (http === undefined) return undefined;
@@ -232,12 +241,15 @@ async function openHttp(dispatcher: Dispatcher, log: Log): Promise<HttpServer | 
   return server;
 }
 
-/** A node without an HTTP port has metrics for those of the others. */
+/** Collects metrics on a cluster node without an HTTP listener, so that other nodes can serve them. */
 async function openScrapes(dispatcher: Dispatcher): Promise<Scrapes | undefined> {
   return dispatcher.cluster && new (await import('./http/scrapes.js')).Scrapes(dispatcher);
 }
 
-/** The ports for AMQP, whose code is loaded only if the configuration has them. @throws TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID */
+/**
+ * Loads and opens the AMQP listeners if AMQP is configured.
+ * @throws TrunklineError ADDRESS_IN_USE or ADDRESS_INVALID if an address cannot be bound.
+ */
 async function openAmqp(dispatcher: Dispatcher): Promise<AmqpEndpoint | undefined> {
   if (dispatcher.configuration.amqp === undefined) return undefined;
   const { openAmqpDoor } = await import('./amqp/index.js');
@@ -254,7 +266,7 @@ function summary({ services }: ReloadReport['diff']): object {
   };
 }
 
-/** The keys that the transport uses; it dials a provider without a server key in plain text. */
+/** Builds the transport's CURVE options. Connections to providers without a server key are not encrypted. */
 function curveOf(curve: CurveDefinition | undefined, { serverKeys }: Configuration): CurveOptions | undefined {
   if (curve === undefined) return undefined;
   const { publicKey, secretKey, allowedKeys } = curve;
@@ -262,7 +274,7 @@ function curveOf(curve: CurveDefinition | undefined, { serverKeys }: Configurati
   return { publicKey, secretKey, serverKey, ...(allowedKeys === undefined ? {} : { allowedKeys }) };
 }
 
-/** What the addresses that are listened at need beside themselves. */
+/** Builds the WebSocket options of each listen address. */
 function webOf({ listen, tokens, access }: Configuration): WebOptions {
   const direct = tokens.length === 0 && access === undefined;
   return Object.fromEntries(listen.map(({ address, origins, tls }) => [address, { origins, tls, direct }]));
@@ -281,23 +293,20 @@ function contextOf({ session }: Configuration, onFault: (error: unknown) => void
   return nodeContext({ name: 'dispatcher', limits }, onFault);
 }
 
-/** The log that was given, or one of its own. */
+/** Returns the caller's logger, or creates the default logger. */
 function logOf({ log, output }: DaemonOptions): { readonly log: DaemonLog; readonly output?: LogOutput | undefined } {
   return log === undefined ? createLog() : { log, output };
 }
 
-/** Node writes warnings by itself and waits for whoever reads them, so they go into the log instead. */
+/** Redirects Node.js process warnings to the log, because the default handler blocks on a slow standard error. */
 function logWarnings(log: DaemonLog): void {
   for (const listener of process.listeners('warning')) {
     if (listener.name === 'onWarning') process.off('warning', listener);
   }
-  process.on('warning', ({ name, message, stack }) => log.warn({ name, message, stack }, 'warning of Node.js'));
+  process.on('warning', ({ name, message, stack }) => log.warn({ name, message, stack }, 'Node.js warning'));
 }
 
-/**
- * Ends the process at once. Where a thread waits for whoever takes the log, `process.exit` would wait, too, so the process
- * ends by the signal that it was sent.
- */
+/** Exits immediately. If the log writer is blocked, `process.exit` would hang, so the signal is re-raised instead. */
 function leave(signal: NodeJS.Signals, output: LogOutput | undefined): void {
   if (output?.stuck !== true) process.exit(1);
   process.removeAllListeners(signal);
@@ -305,9 +314,9 @@ function leave(signal: NodeJS.Signals, output: LogOutput | undefined): void {
 }
 
 /**
- * Runs a daemon until a signal: SIGHUP reloads, SIGTERM and SIGINT stop it, a second one of them exits at once with 1.
- * One that comes during the start counts when that is done. Resolves after a stop; then nothing keeps the process alive.
- * @throws what `Daemon.start` throws
+ * Runs a daemon until it is stopped by a signal. SIGHUP reloads the configuration. SIGTERM and SIGINT start a graceful
+ * shutdown, and a second such signal exits immediately with code 1. A signal during startup takes effect once startup
+ * completes. Resolves after shutdown, and rejects with the errors of `Daemon.start`.
  */
 export async function runDaemon(options: DaemonOptions): Promise<void> {
   collectGarbageEarly();
@@ -319,7 +328,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
   const done = new Promise<void>((resolve) => {
     finish = resolve;
   });
-  // The caller gets the error of a start that fails, so it is ignored here.
+  // Ignore a startup failure here, because the `await` below reports it to the caller.
   const once = (act: (started: Daemon) => void) => void starting.then(act, () => {});
   const stop = (signal: NodeJS.Signals) => {
     if (stoppedBy !== undefined) {

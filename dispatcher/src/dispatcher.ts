@@ -63,39 +63,42 @@ export interface DispatcherOptions {
   readonly configuration: Configuration;
   readonly handlers: Handlers;
   readonly log: Log;
-  /** The store of queues on disk. `start` opens it. */
+  /** The store for disk queues. Opened by `start`. */
   readonly store?: Store;
-  /** Milliseconds since 1970, for what outlives the process. */
+  /** Returns the wall-clock time in ms since the Unix epoch. Used for timestamps that outlive the process. */
   readonly date?: () => number;
   readonly uptime?: () => Uptime;
-  /** Shows another dispatcher which key this one has. */
+  /** Proves to another dispatcher that this dispatcher holds its private key. */
   readonly prove?: ConnectionOptions['prove'];
-  /** Needed by `access` in the configuration. */
+  /** Verifies tokens and keys. Required if the configuration has `access`. */
   readonly credentials?: CredentialTools;
-  /** Takes lines of the audit log, and never waits. */
+  /** Writes one line of the audit log. Must not block. */
   readonly writeAudit?: (line: string) => void;
-  /** Reads the options of a queue that is declared at run time. @throws TrunklineError PARAMS_INVALID */
+  /**
+   * Parses the options of a queue declared at run time.
+   * @throws TrunklineError PARAMS_INVALID if the options are invalid.
+   */
   readonly readQueueOptions?: (given: unknown) => QueueOptions;
   /**
-   * Reads the configuration anew and applies it, or with `dryRun` only tells what that would do, for operators that ask by
-   * code 0. @throws TrunklineError CONFIG_INVALID
+   * Rereads and applies the configuration when an operator requests a reload. With `dryRun`, only reports the changes.
+   * @throws TrunklineError CONFIG_INVALID if the configuration is rejected.
    */
   readonly reread?: (dryRun: boolean) => Promise<ReloadReport>;
-  /** Makes it a node of a cluster. The transport knows the addresses of the others. */
+  /** Makes the dispatcher a cluster node. The transport must support the addresses of the other nodes. */
   readonly cluster?: ClusterOptions;
   /** @internal The cluster code, if it is loaded already. Otherwise `start` loads it when `cluster` is set. */
   readonly joinCluster?: typeof joinCluster;
 }
 
-/** What was not finished when the time of a stop was over. */
+/** The work that was unfinished when graceful shutdown timed out. */
 export interface StopReport {
   readonly sessions: number;
   readonly undeliveredBytes: number;
-  /** Messages of queues that were in flight. They are delivered again after a restart. */
+  /** Number of queue messages that were still in flight. They are redelivered after a restart. */
   readonly unacknowledged: number;
 }
 
-/** Puts the rooms together: sessions and peers, messages and their handlers, configuration and registry. */
+/** The dispatcher core. Wires the modules together and routes each incoming message to its handler. */
 export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
   readonly core: Core;
   readonly registry: Registry;
@@ -121,10 +124,10 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
   private readonly application: ApplicationMessages;
   private readonly providerSessions: ProviderSessions;
   private started = false;
-  /** The HTTP port, if there is one. */
+  /** Address of the HTTP listener, if one is open. */
   httpAddress: string | undefined = undefined;
   broker: OperatedBroker | undefined = undefined;
-  /** The ports for AMQP, if there are any. */
+  /** Addresses of the AMQP listeners. */
   amqpAddresses: readonly string[] = [];
   private stopped: Promise<StopReport> | undefined = undefined;
   private drain: Drain | undefined = undefined;
@@ -200,8 +203,9 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
   }
 
   /**
-   * Opens the store, listens and dials. @throws TrunklineError ADDRESS_INVALID, ADDRESS_IN_USE, STORE_DAMAGED,
-   * STORE_LOCKED, STORE_FULL, STORE_FAILED, OPTION_INVALID; nothing listens then
+   * Opens the store and the listeners, and connects to static providers. On failure, no listener stays open.
+   * @throws TrunklineError ADDRESS_INVALID, ADDRESS_IN_USE, STORE_DAMAGED, STORE_LOCKED, STORE_FULL, STORE_FAILED or
+   * OPTION_INVALID.
    */
   async start(): Promise<void> {
     if (this.options.cluster !== undefined && this.clustering === standalone) {
@@ -261,18 +265,18 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     return this.queues.find(code) !== undefined || this.clustering.hasQueue(code);
   }
 
-  /** The other node that has the queue with this code, if there is such a queue. Undefined: it is here, or would be. */
+  /** Returns the other node that would store the queue with this code, or undefined if the queue would be local. */
   homeOf(code: number): string | undefined {
     return this.queues.find(code) === undefined ? this.homes.of(code) : undefined;
   }
 
-  /** There is a broker for AMQP clients: services can be recorded into its exchanges. */
+  /** Attaches the AMQP broker, which enables recording services into exchanges. */
   useBroker(exchanges: ExchangePort, operated: OperatedBroker): void {
     this.broker = operated;
     this.recorder.useExchanges(exchanges);
   }
 
-  /** The addresses at which the dispatcher listens, with real ports. */
+  /** The listen addresses, with the ports that were actually bound. */
   get addresses(): string[] {
     return this.listeners.map((listener) => listener.address);
   }
@@ -285,20 +289,20 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     return this.options.date?.() ?? 0;
   }
 
-  /** Whether it is open for sessions: the store is open, everything listens, and no stop has begun. */
+  /** Whether the dispatcher accepts sessions: startup has finished and shutdown has not begun. */
   get isReady(): boolean {
     return this.started && !this.core.stopping;
   }
 
-  /** What the transport counts, by name. */
+  /** The transport's counters, by name. */
   get transportCounters(): object {
     return { ...this.options.transport.counters };
   }
 
-  // ---- sessions ----
+  // ---- Sessions ----
 
   private credit(peer: Peer): void {
-    // deliveries from other nodes first: their time runs
+    // Forward deliveries from other nodes first, because their acknowledgement timeout is already running.
     this.clustering.wake(peer);
     peer.drain();
     if (peer.consumers.size > 0) this.queueMessages.wake(peer);
@@ -310,7 +314,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     if (this.clustering.dropIfNode(peer)) return;
     peer.busyChanged();
     this.clustering.wake(peer);
-    this.core.log.info({ session: id, peer: name }, busy ? 'session silent: the peer may be busy' : 'session goes on');
+    this.core.log.info({ session: id, peer: name }, busy ? 'session unresponsive: the peer may be busy' : 'session responsive again');
     if (provider !== undefined && !this.core.stopping) this.providerSessions.busyChanged(provider, busy);
   }
 
@@ -322,12 +326,12 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     this.peerTable.closed(peer, reason);
     this.clustering.closed(peer, reason.code === 'SESSION_LOST');
     const { provider } = peer;
-    // a static provider that was back for a moment may not have been up
+    // A static provider that reconnected only briefly may never have been marked as up.
     if (provider?.session !== session) return;
     this.providerSessions.down(provider, reason.code === 'SESSION_LOST' ? 'provider lost' : 'provider left');
   }
 
-  // ---- messages: the one switch ----
+  // ---- Message routing ----
 
   private control(peer: Peer, type: number, batch: Uint8Array, at: number): void {
     switch (type) {
@@ -371,7 +375,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
       return;
     }
     if (type === Type.PUBLISH) {
-      // a stopping dispatcher answers nothing: the publisher sends it again to the next one
+      // Ignore publishes during shutdown. The publisher resends them after reconnecting.
       if (!this.core.stopping) this.queueMessages.publishes(peer, batch, start, end);
       return;
     }
@@ -385,7 +389,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
   }
 
   private request(peer: Peer, batch: Uint8Array, at: number): void {
-    // a stopping dispatcher answers nothing: the BYE that follows makes the subscriber ask again elsewhere, or later
+    // Ignore requests during shutdown. The subscriber resubscribes after the BYE that follows.
     if (this.core.stopping) return;
     const code = readU32(batch, at + OFFSET.code);
     const refused = peer.countRequest();
@@ -400,20 +404,20 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     else this.subscriptions.request(peer, batch, at, this.clustering.admissionFor(peer));
   }
 
-  // ---- operation ----
+  // ---- Administration ----
 
   /**
-   * Applies a new configuration as a whole; what needs a restart is named in the report and not applied.
-   * Very many streams take over their services in later turns: the report is complete when `core.bulkTasks` has settled.
-   * @throws TrunklineError CLOSED after `stop`: nothing may be dialled any more
+   * Applies a new configuration atomically. Settings that need a restart are listed in the report and not applied.
+   * Streams are updated in time slices, so the report's counts are final only after `core.bulkTasks` has settled.
+   * @throws TrunklineError CLOSED if the dispatcher is stopping.
    */
   reload(configuration: Configuration, handlers: Handlers): ReloadReport {
     return this.reloader.apply(configuration, handlers);
   }
 
   /**
-   * What a reload would do, without doing it. @throws TrunklineError CLOSED, CONFIG_INVALID, OPTION_INVALID, as the reload
-   * would
+   * Dry run of `reload`: reports what would change.
+   * @throws TrunklineError CLOSED, CONFIG_INVALID or OPTION_INVALID if the reload would fail.
    */
   planReload(configuration: Configuration): ReloadReport {
     return this.reloader.plan(configuration);
@@ -422,11 +426,13 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
   /** Reloads the configuration file through the `reread` option, or with `dryRun` only reports what would change. */
   async reloadFile(dryRun = false): Promise<ReloadReport> {
     const { reread } = this.options;
-    if (reread === undefined) throw new TrunklineError('OPTION_INVALID', 'this dispatcher has no file to read again');
+    if (reread === undefined) throw new TrunklineError('OPTION_INVALID', 'this dispatcher has no configuration file to reload');
     return reread(dryRun);
   }
 
-  /** Ends a session for good: the peer does not come back by itself. Returns whether there was one. */
+  /**
+   * Closes a session so that the client does not reconnect automatically. Returns false if the session does not exist.
+   */
   kick(id: number): boolean {
     const peer = this.peers.get(id);
     if (peer === undefined) return false;
@@ -435,8 +441,9 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
   }
 
   /**
-   * Refuses new sessions, waits at most `drain` ms until providers have answered what they were asked, the outboxes are
-   * empty and all messages in flight are acknowledged, and sends BYE to everybody. Always resolves. Further calls return the same stop.
+   * Shuts down gracefully. Rejects new sessions, then waits up to `drain` ms for providers to answer, outboxes to empty
+   * and in-flight messages to be acknowledged, and sends BYE to all peers. Never rejects. Repeated calls return the
+   * same promise.
    */
   stop(): Promise<StopReport> {
     this.stopped ??= this.stopNow();
@@ -449,7 +456,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     if (leaving !== undefined) await leaving;
     this.core.stopping = true;
     this.host.refuseNew();
-    // requests that wait their turn are not begun any more
+    // Do not send queued requests to providers any more.
     for (const { provider } of this.peers.values()) if (provider !== undefined) provider.pacer.paused = true;
     for (const peer of this.peers.values()) this.clustering.wake(peer);
     const inFlight = () => this.queueMessages.inFlightCount > 0;
@@ -466,7 +473,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     this.statics.close();
     this.peerTable.former.close();
     this.core.bulkTasks.runUntil(() => false);
-    // lingering streams have no subscriber whose session would end them
+    // Close the remaining streams explicitly, because lingering streams have no session whose end would close them.
     this.recorder.close();
     this.admin.close();
     this.registry.close();
@@ -482,5 +489,5 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
 }
 
 function noOptions(): never {
-  throw new TrunklineError('OPTION_INVALID', 'this dispatcher declares no queues at run time');
+  throw new TrunklineError('OPTION_INVALID', 'this dispatcher does not support declaring queues at run time');
 }

@@ -3,7 +3,7 @@ import { type QueueOptions, queueDefaults } from './options.js';
 import type { Range } from './ranges.js';
 
 /**
- * What AMQP clients call a queue.
+ * The virtual host and name under which AMQP clients address a queue.
  * @internal
  */
 export interface QueueName {
@@ -13,31 +13,31 @@ export interface QueueName {
 
 /** @internal */
 export interface QueueDeclaration {
-  /** Service code. */
+  /** The service code that addresses the queue. */
   readonly code: number;
-  /** For people. */
+  /** Display name used in logs and admin views. */
   readonly name: string;
   readonly options: QueueOptions;
-  /** Without it the queue has its code only. */
+  /** The queue's AMQP name. If omitted, the queue can be addressed only by its code. */
   readonly amqp?: QueueName | undefined;
 }
 
 /**
- * Who declared a queue: the configuration file, or at run time an operator or an AMQP client.
+ * The origin of a queue: the configuration file, or a run-time declaration by an operator or AMQP client.
  * @internal
  */
 export type DeclaredBy = 'configuration' | 'admin' | 'amqp';
 
 /**
- * What is stored of a queue beside its messages.
+ * The queue metadata that is stored alongside the declaration.
  * @internal
  */
 export interface QueueState {
   readonly last: number;
   readonly floor: number;
-  /** Removed messages, where they have no records of their own: in stores of format 1 and 2. */
+  /** Removed messages. Used only by store formats 1 and 2, which have no separate records for them. */
   readonly removed: readonly Range[];
-  /** Bytes of chunks that were deleted above the floor. */
+  /** Size of the chunks that were deleted from the middle of the queue, in bytes. */
   readonly freed?: number;
 }
 
@@ -45,7 +45,7 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true });
 
 /**
- * A queue's declaration, which is stored together with what has to be known of the queue beside its messages.
+ * A queue's declaration with defaults applied, and the codec for the queue's metadata record.
  * @internal
  */
 export class Declaration implements QueueDeclaration {
@@ -71,7 +71,7 @@ export class Declaration implements QueueDeclaration {
     return keys.every((key) => options[key] === other.options[key]);
   }
 
-  /** Whether AMQP clients call both the same. */
+  /** Whether both declarations have the same AMQP virtual host and name. */
   hasSameName({ amqp }: Declaration): boolean {
     return this.amqp?.vhost === amqp?.vhost && this.amqp?.name === amqp?.name;
   }
@@ -82,12 +82,15 @@ export class Declaration implements QueueDeclaration {
     return encoder.encode(JSON.stringify(record));
   }
 
-  /** @throws TrunklineError STORE_DAMAGED */
+  /**
+   * Decodes a queue's metadata record.
+   * @throws TrunklineError STORE_DAMAGED if the record is malformed.
+   */
   static decode(bytes: Uint8Array): { declaration: Declaration; state: QueueState } {
     try {
       const record = JSON.parse(decoder.decode(bytes));
       const { code, name, amqp, by, options, last, floor, removed = [], freed = 0 } = record;
-      if (!Number.isInteger(code) || !Number.isInteger(last) || !Number.isInteger(floor)) throw new Error('no numbers');
+      if (!Number.isInteger(code) || !Number.isInteger(last) || !Number.isInteger(floor)) throw new Error('code, last and floor must be integers');
       const declaration = new Declaration({ code, name, options, amqp }, by);
       return { declaration, state: { last, floor, removed, freed } };
     } catch (cause) {

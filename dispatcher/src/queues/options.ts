@@ -1,28 +1,28 @@
 import type { TrunklineError } from '@trunkline/proto';
 
 /**
- * Options of a queue. Times are milliseconds; 0 means "no bound" or "never" everywhere.
+ * Options of a queue. Durations are in ms, and 0 always means no limit.
  * @internal
  */
 export interface QueueOptions {
-  /** Messages of a queue in `memory` end with the process; those on `disk` are in the store. */
+  /** Where messages are stored. Messages in `memory` are lost when the process exits. */
   readonly storage: 'memory' | 'disk';
   readonly maxMessages: number;
   readonly maxBytes: number;
   readonly maxAge: number;
-  /** Messages that every group has consumed are kept for so long, for groups that come later. */
+  /** How long to retain messages that all groups have consumed, for groups created later. */
   readonly retain: number;
-  /** Older messages are delivered no more: they are dead letters. A message may have a shorter time of its own. */
+  /** Time after which an undelivered message expires and is dead-lettered. A message can set a shorter TTL. */
   readonly messageTtl?: number;
-  /** What happens to a publish over `maxMessages` or `maxBytes`. */
+  /** The policy for a publish that would exceed `maxMessages` or `maxBytes`. */
   readonly full: 'dropOldest' | 'refuse';
-  /** A message that is not acknowledged in this time is delivered again. */
+  /** Time after which an unacknowledged message is redelivered. */
   readonly ackTimeout: number;
-  /** After so many deliveries without an acknowledgement a message becomes a dead letter. */
+  /** Number of failed delivery attempts after which a message is dead-lettered. */
   readonly maxDeliveries: number;
-  /** Service code of the dead letter queue. Without one, dead letters are dropped. */
+  /** Service code of the dead letter queue. If 0, dead letters are dropped. */
   readonly deadLetter: number;
-  /** Largest message with header, bytes. */
+  /** Maximum size of a message including its header, in bytes. */
   readonly maxMessage: number;
 }
 
@@ -44,19 +44,19 @@ export const queueDefaults: Required<QueueOptions> = {
 };
 
 /**
- * A group's filter.
+ * The compiled filter of a consumer group.
  * @internal
  */
 export interface MessageFilter {
   readonly text: string;
-  /** Never throws. */
+  /** Whether the message at offset `at` passes the filter. Never throws. */
   matches(bytes: Uint8Array, at: number): boolean;
-  /** Why a stored filter does not compile. No consumer may join a group that has it. */
+  /** The compile error of a stored filter that is no longer valid. Consumers cannot join a group with such a filter. */
   readonly broken?: TrunklineError;
 }
 
 /**
- * Where a new group begins.
+ * The start position of a new consumer group.
  * @internal
  */
 export type GroupStart = 'earliest' | 'latest' | { readonly after: number };

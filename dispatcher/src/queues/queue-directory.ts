@@ -8,19 +8,19 @@ import type { Queue } from './queue.js';
 export interface QueueEntry {
   readonly queue: Queue;
   declaration: Declaration;
-  /** False for a queue that was taken out of the configuration. It keeps its messages and takes part in nothing. */
+  /** False for a queue that was removed from the configuration. Such a queue keeps its messages but is inaccessible. */
   served: boolean;
-  /** Whether the store has a record of the queue, or gets one with the next commit. */
+  /** Whether the queue has a record in the store, or will get one with the next commit. */
   recorded: boolean;
 }
 
-/** Finds queues by service code, by the name that AMQP clients know, and by themselves. */
+/** Indexes queues by service code, by AMQP name and by `Queue` instance. */
 export class QueueDirectory {
   private readonly byCode = new Map<number, QueueEntry>();
   private readonly byQueue = new Map<Queue, QueueEntry>();
-  /** By virtual host, then by name. */
+  /** Queues by virtual host and AMQP name. */
   private readonly byName = new Map<string, Map<string, QueueEntry>>();
-  /** The code that was free last. */
+  /** The code that `freeCode` returned last. */
   private lastFree = 0;
 
   get size(): number {
@@ -55,7 +55,7 @@ export class QueueDirectory {
     this.deleteName(entry);
   }
 
-  /** Gives a queue another declaration, with the same code. */
+  /** Replaces a queue's declaration with one that has the same code. */
   redeclare(entry: QueueEntry, declaration: Declaration): void {
     this.deleteName(entry);
     entry.declaration = declaration;
@@ -81,7 +81,9 @@ export class QueueDirectory {
     if (names.size === 0) this.byName.delete(amqp.vhost);
   }
 
-  /** A code of a range that no queue has. Codes are used in turn, so one that has become free is not used again at once. */
+  /**
+   * Returns an unused code from a range. Codes are allocated round-robin, so a released code is not reused immediately.
+   */
   freeCode(from: number, to: number): number | undefined {
     const start = this.lastFree >= from && this.lastFree < to ? this.lastFree + 1 : from;
     for (let step = 0; step <= to - from; step++) {

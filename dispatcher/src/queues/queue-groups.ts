@@ -9,13 +9,15 @@ import type { Queue } from './queue.js';
 
 const MAX_GROUPS = 10_000;
 
-/** The groups of a queue, and how far all of them are. */
+/** Manages a queue's consumer groups and tracks the lowest position among them. */
 export class QueueGroups {
   readonly named = new Map<string, Group>();
-  /** Private groups, each with its only member. */
+  /** Private groups, each of which serves one consumer that named no group. */
   readonly unnamed = new Set<Group>();
   private readonly detached: DetachedGroups;
-  /** The lowest position of all groups, and how many groups are there. It is looked for when the last of them moves on. */
+  /**
+   * The lowest position of any group. Recomputed when the last of the `groupsAtMin` groups at that position advances.
+   */
   private minPosition = Number.POSITIVE_INFINITY;
   private groupsAtMin = 0;
 
@@ -33,9 +35,9 @@ export class QueueGroups {
   }
 
   /**
-   * Adds a consumer to a group, which is created if it does not exist. Without a name the consumer gets a private group
-   * that ends with it. A group has the filter of its first member; further members ask for none or for the same.
-   * @throws TrunklineError FILTER_INVALID, LIMIT_EXCEEDED
+   * Adds a consumer to a group, creating the group if necessary. An empty name creates a private group. The first
+   * member sets the group's filter, and further members must request the same filter or none.
+   * @throws TrunklineError FILTER_INVALID if the filter is invalid or conflicts, LIMIT_EXCEEDED for too many groups.
    */
   join(name: string, filter: string, start: GroupStart, port: MemberPort, terms: MemberTerms): Member {
     const text = filter.trim();
@@ -45,7 +47,7 @@ export class QueueGroups {
       return group.join(port, terms);
     }
     if (this.named.size >= MAX_GROUPS) {
-      throw new TrunklineError('LIMIT_EXCEEDED', `the queue has ${MAX_GROUPS} groups`, { retryable: true });
+      throw new TrunklineError('LIMIT_EXCEEDED', `the queue has reached its limit of ${MAX_GROUPS} groups`, { retryable: true });
     }
     const compiled = text === '' ? undefined : this.queue.host.compile(text);
     const own = name === '' && typeof start === 'object' ? this.reattach(terms.consumer, start.after) : undefined;
@@ -55,7 +57,7 @@ export class QueueGroups {
     return this.open(name, compiled, after).join(port, terms);
   }
 
-  /** The group with a name, which begins with the oldest message where there was none. From now on it has these rules. */
+  /** Sets the rules of a named group and returns the group. A new group starts at the oldest message. */
   ensure(name: string, rules: Partial<GroupRules>): Group {
     const group = this.named.get(name) ?? this.open(name, undefined, this.queue.floor);
     group.setRules(rules);
@@ -74,16 +76,16 @@ export class QueueGroups {
     if (group.filter?.broken !== undefined) throw group.filter.broken;
   }
 
-  /** Creates a group that reads the messages above `after`. Without a name it is a private group. */
+  /** Creates a group that starts reading after sequence number `after`. An empty name creates a private group. */
   open(name: string, filter: MessageFilter | undefined, after: number): Group {
     const { queue } = this;
     const position = Math.min(queue.last, Math.max(queue.floor, after));
-    // the members are notified of what is gone already of what they asked for
+    // If the requested start has already been deleted, report the missing messages as a gap.
     const lost = after < queue.floor ? { count: queue.floor - after, first: after + 1, last: queue.floor } : undefined;
     return this.add(name, filter, newGroup(position, lost));
   }
 
-  /** Keeps a private group whose consumer lost its session. Returns whether it does. */
+  /** Keeps a private group for a consumer that lost its session. Returns false if the group cannot be kept. */
   detach(group: Group, consumer: string | undefined): boolean {
     if (consumer === undefined || this.queue.closed) return false;
     this.unnamed.delete(group);
@@ -91,7 +93,7 @@ export class QueueGroups {
     return true;
   }
 
-  /** The group of a consumer that is back and is done with everything up to `after`. */
+  /** Resumes the private group of a reconnected consumer that has processed all messages up to `after`. */
   private reattach(consumer: string | undefined, after: number): Group | undefined {
     const group = consumer === undefined ? undefined : this.detached.take(consumer);
     if (group === undefined) return undefined;
@@ -106,7 +108,7 @@ export class QueueGroups {
     return group;
   }
 
-  /** Adds a group with the state that the store has of it. `restored` follows when all are added. */
+  /** Adds a group with the given state, without storing it. After restoring all groups, call `restored`. */
   attach(name: string, filter: MessageFilter | undefined, state: GroupState): Group {
     const group = new Group(this.queue, name, filter, state);
     if (name === '') this.unnamed.add(group);
@@ -117,14 +119,14 @@ export class QueueGroups {
     return group;
   }
 
-  /** Notifies restored groups of messages that were deleted meanwhile, and deletes what all of them have consumed. */
+  /** Reports deleted messages to the restored groups, and deletes the messages that all groups have consumed. */
   restored(): void {
     const { queue } = this;
     for (const group of this.named.values()) {
       if (group.position < queue.floor) group.skipTo(0, queue.floor, 'retention');
       group.changed();
     }
-    // the stored floor may be behind what all groups have consumed
+    // The stored floor may lag behind the position that all groups have reached.
     this.findMinPosition();
   }
 
@@ -136,7 +138,8 @@ export class QueueGroups {
   }
 
   /**
-   * A group's position went up from `before`. Deletes messages that every group has consumed, unless they are retained.
+   * Called when a group's position has advanced from `before`. Deletes fully consumed messages unless they are
+   * retained.
    */
   advanced(before: number): void {
     if (before === this.minPosition && --this.groupsAtMin <= 0) this.findMinPosition();
@@ -155,18 +158,18 @@ export class QueueGroups {
     if (this.queue.options.retain === 0) this.queue.trimConsumed();
   }
 
-  /** The last message that every group has consumed. */
+  /** Returns the sequence number up to which all groups have consumed the queue. */
   consumedUpTo(): number {
-    // without a named group every message is kept for groups that come later: private ones alone delete nothing
+    // Without a named group, keep all messages for future groups. Private groups alone never cause deletion.
     return this.named.size === 0 ? this.queue.floor : Math.min(this.minPosition, this.queue.last);
   }
 
-  /** Ends private groups whose consumers have been away for too long. */
+  /** Closes the private groups whose consumers did not reconnect in time. */
   endDetached(): void {
     if (this.detached.size > 0) this.detached.endOld();
   }
 
-  /** Ends all consumers. Named groups stay. */
+  /** Ends all consumers of the queue. Named groups keep their state. */
   endMembers(reason: string): void {
     for (const group of [...this.all()]) {
       for (const member of [...group.members]) {
@@ -176,7 +179,7 @@ export class QueueGroups {
     }
   }
 
-  /** Deletes a group. Returns whether there was one. */
+  /** Deletes a group. Returns false if the group does not exist. */
   delete(name: string): boolean {
     const group = this.named.get(name);
     if (group === undefined) return false;
@@ -190,7 +193,7 @@ export class QueueGroups {
     this.detached.clear();
   }
 
-  /** Ends all groups and their members. */
+  /** Closes all groups and ends their members. */
   end(reason: string): void {
     for (const group of [...this.all()]) {
       const members = [...group.members];

@@ -6,39 +6,42 @@ import type { Queue } from './queue.js';
 import type { Store } from './storage/store.js';
 import type { NativeReader } from './storage/stored-message.js';
 
-/** What a queue needs from its surroundings. */
+/** The services that the queue engine provides to each queue. */
 export interface QueueHost {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
   readonly store: Store | undefined;
   readonly readNative: NativeReader | undefined;
-  /** Milliseconds since 1970. They never go back, even if the system's clock is set back. */
+  /** Returns the queue time in ms since the Unix epoch. Never decreases, even if the system clock is set back. */
   time(): number;
-  /** Why the store takes no messages at the moment; undefined if it does. */
+  /** Returns the reason why the store currently rejects messages, or undefined if the store is healthy. */
   refusal(): PublishRefusal | undefined;
-  /** Includes the queue in the next commit. If it is not `urgent`, it may wait for a commit that takes place anyway. */
+  /** Schedules the queue for the next commit. A change that is not `urgent` may wait for another commit. */
   queueChanged(queue: Queue, urgent: boolean): void;
   groupChanged(group: Group, urgent: boolean): void;
   publisherChanged(queue: Queue, publisher: Publisher): void;
   publisherForgotten(queue: Queue, publisher: Publisher): void;
-  /** Publishes a message into the dead letter queue that the queue's options name. */
+  /** Publishes a message to the queue's configured dead letter queue. */
   deadLetter(queue: Queue, message: DeadLetter, confirm: Confirm): void;
-  /** @throws TrunklineError FILTER_INVALID */
+  /**
+   * Compiles a filter expression.
+   * @throws TrunklineError FILTER_INVALID if the expression is invalid.
+   */
   compile(filter: string): MessageFilter;
 }
 
 /**
- * A message that a group could not get done with.
+ * A message that a consumer group failed to process.
  * @internal
  */
 export interface DeadLetter {
-  /** The message begins at `at` of these bytes. */
+  /** The buffer that contains the message, starting at offset `at`. */
   readonly bytes: Uint8Array;
   readonly at: number;
   readonly group: string;
   readonly sequence: number;
-  /** How often it was delivered. */
+  /** Number of delivery attempts. */
   readonly count: number;
   readonly reason: string;
 }

@@ -1,35 +1,34 @@
 import type { Clock, Log, Uptime } from '@trunkline/proto';
 import { RecordReader, RecordWriter } from './storage/record-bytes.js';
 
-/** The time is stored once in this interval, so a restart goes on at least so much later, ms. */
+/** Minimum interval between writes of the queue time, in ms. A restart advances the time by at least this much. */
 const STEP = 1000;
-/** A shorter sleep of the machine is not noticed, as some systems tell their uptime in whole seconds, ms. */
+/** Shortest system suspend that is detected, in ms. Some systems report their uptime only in whole seconds. */
 const MIN_SLEEP = 5000;
-/** It is told when a date was wrong by more than this, ms. */
+/** A warning is logged if the system date turns out to have been wrong by at least this much, in ms. */
 const MIN_MISTAKE = 60_000;
 
 export interface TimeSources {
   readonly clock: Clock;
-  /** The system's date, ms since 1970. It may be wrong, and be set at any moment. */
+  /** Returns the system date in ms since the Unix epoch. The date may be wrong and can jump at any time. */
   readonly date: () => number;
   readonly uptime?: (() => Uptime) | undefined;
   readonly log: Log;
 }
 
 /**
- * The time by which messages grow old, become due and expire, in ms; for a new store it begins with the date. It never goes back,
- * and setting the date does not move it. How long the dispatcher was off is told by the machine's uptime, and only where the
- * machine was off, too, by the date.
+ * The clock for message ages, delays and TTLs, in ms. Starts at the system date for a new store, never decreases and
+ * ignores changes of the date. Downtime is measured by the system uptime, or by the date if the machine rebooted.
  */
 export class QueueTime {
-  /** The time is so much ahead of the clock. */
+  /** Queue time minus the monotonic clock, in ms. */
   private offset: number;
-  /** The uptime is so much ahead of the clock, which stands still while the machine sleeps. */
+  /** System uptime minus the monotonic clock, in ms. Grows while the machine is suspended. */
   private asleep: number;
-  /** When the time was stored last, and by how much the date was ahead of it then. */
+  /** The queue time last stored. `storedLead` is how far the system date was ahead of it at that moment. */
   private storedTime = 0;
   private storedLead: number;
-  /** What was added at the start because the date says so. */
+  /** Downtime that was added at startup on the evidence of the system date alone, in ms. */
   private believed = 0;
 
   constructor(private readonly sources: TimeSources) {
@@ -52,12 +51,15 @@ export class QueueTime {
     return uptime === undefined ? 0 : uptime().ms - clock.now();
   }
 
-  /** Goes on from the stored time. @throws TrunklineError STORE_DAMAGED */
+  /**
+   * Continues from the stored queue time.
+   * @throws TrunklineError STORE_DAMAGED if the record is malformed.
+   */
   restore(record: Uint8Array): void {
     const { clock, date, uptime } = this.sources;
     const reader = new RecordReader(record);
     const time = reader.integer();
-    // records of the first format have the time only, which was the date
+    // A record in the first format holds only the queue time, which then equalled the date.
     const then = reader.done ? time : reader.integer();
     const [ms, run] = reader.done ? [0, ''] : [reader.integer(), reader.text()];
     const up = uptime?.();
@@ -68,12 +70,12 @@ export class QueueTime {
     this.storedLead = this.lead;
   }
 
-  /** The date was set, or the machine slept, since the time was stored: what is stored would mislead a restart. */
+  /** Whether the date was changed or the machine was suspended since the last write, which invalidates the record. */
   get isOutdated(): boolean {
     return Math.abs(this.lead - this.storedLead) >= STEP;
   }
 
-  /** The record for a commit, if it is time to store it. */
+  /** Returns the time record for the next commit, or undefined if no write is due. */
   takeRecord(): Uint8Array | undefined {
     const time = this.now();
     if (time - this.storedTime < STEP && !this.isOutdated) return undefined;
@@ -83,7 +85,7 @@ export class QueueTime {
     if (mistake >= MIN_MISTAKE) {
       this.sources.log.warn(
         { ms: mistake },
-        'the date was ahead at the start, so older messages count as older than they are',
+        'the system date was ahead at startup, so the age of older messages is overestimated',
       );
       this.believed = 0;
     }
@@ -98,12 +100,12 @@ export class QueueTime {
       .finish();
   }
 
-  /** The record that was taken last was not stored. */
+  /** Forces a rewrite of the time record after a failed commit. */
   notStored(): void {
     this.storedTime = 0;
   }
 
-  /** Adds the time in which the machine slept since the last call. Returns whether it did. */
+  /** Adds any time that the machine was suspended since the last call. Returns true if the machine was suspended. */
   addSleep(): boolean {
     const { ahead } = this;
     const slept = ahead - this.asleep;

@@ -16,12 +16,14 @@ import { Retention } from './storage/retention.js';
 import { SettledPieces } from './storage/settled-pieces.js';
 
 /**
- * One stored copy of messages, and any number of groups that read it. A queue knows neither service codes nor sessions.
- * Sequences begin with 1 and have no gaps.
+ * A log of messages, stored once and read by any number of consumer groups. Sequence numbers start at 1 and have no
+ * gaps. A queue knows nothing about service codes or sessions.
  * @internal
  */
 export class Queue extends DeprecatedQueue {
-  /** Messages above the floor that no group gets any more: an operator removed them, or every group is done with them. */
+  /**
+   * Messages above the floor that are no longer delivered, because an operator removed them or all groups settled them.
+   */
   readonly removed: RemovedMessages;
   readonly groupSet: QueueGroups;
   readonly counters = new QueueCounters();
@@ -109,13 +111,13 @@ export class Queue extends DeprecatedQueue {
     return this.host.time();
   }
 
-  /** When a message that is delivered now is redelivered if it is not acknowledged, by the clock. */
+  /** Returns the acknowledgement deadline for a message delivered now, on the monotonic clock. */
   deadline(): number {
     const { ackTimeout } = this.options;
     return ackTimeout === 0 ? Number.POSITIVE_INFINITY : Math.floor(this.clock.now()) + ackTimeout;
   }
 
-  /** Whether there is a place for dead letters. Otherwise they are dropped. */
+  /** Whether the queue has a dead letter destination. Without one, dead letters are dropped. */
   get hasDeadLetters(): boolean {
     return this.options.deadLetter !== 0 || this.onDeadLetter !== undefined;
   }
@@ -132,18 +134,18 @@ export class Queue extends DeprecatedQueue {
     return this.chunkSizes.freed;
   }
 
-  /** The first message from `sequence` on that was not removed. */
+  /** Returns the first sequence number at or after `sequence` whose message has not been removed. */
   firstFrom(sequence: number): number {
     const gone = this.removed.size === 0 ? undefined : this.removed.rangeOf(sequence);
     return gone === undefined ? sequence : gone.last + 1;
   }
 
-  /** The queues' time has moved on at once: delays may be over. */
+  /** Reschedules the groups' timers after the queue time has jumped forward. */
   arm(): void {
     for (const group of this.allGroups()) group.arm();
   }
 
-  /** Applies changed options. */
+  /** Applies changed options, enforcing any lower limits immediately. */
   reconfigure(options: QueueOptions): void {
     this.currentOptions = { ...queueDefaults, ...options };
     this.retention.watch();
@@ -154,7 +156,7 @@ export class Queue extends DeprecatedQueue {
     }
   }
 
-  /** Takes over what the store has of the queue. */
+  /** Initializes the queue from its stored metadata and its range of stored messages. */
   restore(state: QueueState, stored: { first: number; last: number; bytes: number } | undefined): void {
     this.lastStored = Math.max(state.last, stored?.last ?? 0);
     this.lastAssigned = this.last;
@@ -167,7 +169,7 @@ export class Queue extends DeprecatedQueue {
     this.chunkSizes.append(stored.first, stored.last, stored.bytes - freed, stored.last > stored.first, freed);
   }
 
-  /** Notes that the store cannot read a part of the queue. The other parts can still be read. */
+  /** Records that part of the queue is unreadable in the store. The remaining messages can still be consumed. */
   restoreDamage(last: number, message: string): void {
     this.damageReason ??= message;
     this.lastDeleted = this.storedFloor;
@@ -175,14 +177,14 @@ export class Queue extends DeprecatedQueue {
     this.lastAssigned = this.last;
   }
 
-  // ---- storing ----
+  // ---- Storage ----
 
   /** Records that a batch ending at sequence number `last` has entered a commit. */
   assignUpTo(last: number): void {
     this.lastAssigned = last;
   }
 
-  /** A batch is stored. Batches are stored in the order in which they were taken. */
+  /** Confirms and delivers a batch that has been stored. Batches must be reported in commit order. */
   stored({ chunk, runs }: PublishBatch): void {
     this.lastStored = chunk.last;
     this.counters.published += chunk.last - chunk.first + 1;
@@ -194,19 +196,19 @@ export class Queue extends DeprecatedQueue {
     this.firstArriving = chunk.first;
     for (const group of this.allGroups()) group.pump();
     this.firstArriving = Number.POSITIVE_INFINITY;
-    // what nobody took may have expired
+    // A message with a TTL of 0 expires now if no consumer took it on arrival.
     for (const group of this.allGroups()) if (group.rules.expireHead) group.pump();
   }
 
-  /** Neither a batch nor any later one was stored. */
+  /** Rolls back a batch whose commit failed. All later batches fail too. */
   failed({ chunk, runs }: PublishBatch, refusal: PublishRefusal): void {
     this.lastAssigned = Math.min(this.assigned, chunk.first - 1);
     this.publishBuffer.failed(runs, refusal);
   }
 
-  // ---- groups ----
+  // ---- Groups ----
 
-  /** Groups with a name. */
+  /** The named consumer groups, by name. */
   get groups(): Map<string, Group> {
     return this.groupSet.named;
   }
@@ -219,7 +221,7 @@ export class Queue extends DeprecatedQueue {
     return this.groupSet.all();
   }
 
-  // ---- what is deleted ----
+  // ---- Deletion ----
 
   /** Deletes the messages that every group has consumed. */
   trimConsumed(): void {
@@ -227,7 +229,7 @@ export class Queue extends DeprecatedQueue {
     if (consumed > this.floor) this.raiseFloor(consumed);
   }
 
-  /** Deletes the messages up to `to`, and tells groups that had yet to do with them. */
+  /** Deletes the messages up to `to`, and reports the loss to groups that had not settled them. */
   raiseFloor(to: number, reason = 'retention'): void {
     const upTo = this.firstFrom(to + 1) - 1;
     this.lastDeleted = upTo;
@@ -240,15 +242,15 @@ export class Queue extends DeprecatedQueue {
     this.changed(false);
   }
 
-  /** Has the queue's record stored. */
+  /** Schedules a write of the queue's metadata record. */
   changed(urgent = true): void {
     this.pending.add();
     if (this.durable) this.host.queueChanged(this, urgent);
   }
 
-  // ---- operation ----
+  // ---- Administration ----
 
-  /** Deletes all messages. Returns how many there were. */
+  /** Deletes all messages and returns their number. */
   purge(): number {
     const count = this.depth;
     this.raiseFloor(this.last, 'purged');
@@ -279,7 +281,7 @@ export class Queue extends DeprecatedQueue {
     this.groupSet.stopTimers();
   }
 
-  /** Ends the queue and its consumers, and refuses messages that are not stored yet. */
+  /** Closes the queue, ends its consumers and rejects the messages that have not been stored yet. */
   close(reason: string): void {
     this.isClosed = true;
     this.retention.stop();

@@ -22,7 +22,7 @@ import { Restorer } from './storage/restorer.js';
 import type { Damage, Store } from './storage/store.js';
 import { isAmqpForm, type NativeReader, nativeCopy, withAttributes } from './storage/stored-message.js';
 
-/** How often it is looked whether the date was set or the machine slept, ms. */
+/** Interval for detecting a change of the system date or a system suspend, in ms. */
 const TIME_CHECK = 10_000;
 
 /** @internal */
@@ -31,20 +31,23 @@ export interface QueuesOptions {
   readonly timers: Timers;
   readonly flusher: Flusher;
   readonly log: Log;
-  /** The store of queues on disk. Without one, queues can only be in memory. */
+  /** The store for disk queues. Without a store, only in-memory queues are available. */
   readonly store?: Store | undefined;
-  /** The system's date, ms since 1970. */
+  /** Returns the system date in ms since the Unix epoch. */
   readonly date: () => number;
-  /** Without it a restart goes by the date alone. */
+  /** Returns the system uptime. If omitted, downtime is measured by the system date alone. */
   readonly uptime?: (() => Uptime) | undefined;
-  /** @throws TrunklineError FILTER_INVALID */
+  /**
+   * Compiles a filter expression.
+   * @throws TrunklineError FILTER_INVALID if the expression is invalid.
+   */
   readonly compile: (filter: string) => MessageFilter;
-  /** For filters and consumers that are no AMQP clients. Without it they see such messages as they are stored. */
+  /** Converts AMQP-format messages for filters and native consumers. If omitted, messages are passed on as stored. */
   readonly readNative?: NativeReader | undefined;
 }
 
 /**
- * Is notified of queues that are served from now on, or no more. Calls are synchronous and must not throw.
+ * Observes queues being added and removed. Methods are called synchronously and must not throw.
  * @internal
  */
 export interface QueuesListener {
@@ -53,7 +56,7 @@ export interface QueuesListener {
 }
 
 /**
- * All queues by service code, and the store that they share.
+ * The queue engine: manages all queues by service code, and the store that they share.
  * @internal
  */
 export class Queues extends DeprecatedQueues implements QueueHost {
@@ -66,9 +69,9 @@ export class Queues extends DeprecatedQueues implements QueueHost {
   readonly damages: Damage[] = [];
   listener: QueuesListener | undefined = undefined;
   private readonly entries = new QueueDirectory();
-  /** Records of the store that are not those of queues. */
+  /** Stored records that belong to other modules, such as the AMQP broker. */
   private foreign = new Map<string, Uint8Array>();
-  /** The last error code of each dead letter queue that refuses messages at the moment. */
+  /** The last error code of each dead letter queue that is currently rejecting messages. */
   private readonly deadLetterFailures = new Map<number, string>();
   private nextId = 1;
   private readonly queueTime: QueueTime;
@@ -92,7 +95,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     });
   }
 
-  // ---- what queues need ----
+  // ---- QueueHost ----
 
   time(): number {
     return this.queueTime.now();
@@ -126,7 +129,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
   }
 
   publisherChanged(queue: Queue, publisher: Publisher): void {
-    // the records of a deleted queue were deleted with it
+    // Do not recreate the publisher records of a deleted queue.
     if (queue.durable && !queue.closed) this.committer.publisherChanged(queue, publisher);
   }
 
@@ -140,7 +143,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     if (target === undefined) {
       this.deadLetterRefused(
         deadLetter,
-        { code: 'UNKNOWN_SERVICE', message: 'there is no such queue', retryable: true },
+        { code: 'UNKNOWN_SERVICE', message: 'the queue does not exist', retryable: true },
         confirm,
       );
       return;
@@ -166,17 +169,20 @@ export class Queues extends DeprecatedQueues implements QueueHost {
 
   private deadLetterRefused(deadLetter: number, refusal: PublishRefusal, confirm: Confirm): void {
     const { code, message } = refusal;
-    // the group retries every second, and one line in the log is enough
+    // Log each kind of failure only once, because the group retries every second.
     if (this.deadLetterFailures.get(deadLetter) !== code) {
-      this.log.error({ deadLetter, code, error: message }, 'messages cannot be brought to their dead letter queue');
+      this.log.error({ deadLetter, code, error: message }, 'failed to move messages to the dead letter queue');
     }
     this.deadLetterFailures.set(deadLetter, code);
     confirm.refused(0, 1, refusal);
   }
 
-  // ---- the store ----
+  // ---- Store ----
 
-  /** Opens the store and restores the queues in it. @throws TrunklineError STORE_DAMAGED, STORE_LOCKED, STORE_FAILED */
+  /**
+   * Opens the store and restores its queues.
+   * @throws TrunklineError STORE_DAMAGED, STORE_LOCKED or STORE_FAILED if the store cannot be opened.
+   */
   async open(): Promise<void> {
     if (this.store === undefined) return;
     const contents = await this.store.open();
@@ -200,7 +206,9 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     this.storeTime();
   }
 
-  /** With the new date, so that a restart long after it was set does not count by the old one. */
+  /**
+   * Rewrites the time record after the system date has changed, so that a restart does not miscalculate the downtime.
+   */
   private storeTime(): void {
     const record = this.store !== undefined && this.queueTime.isOutdated ? this.queueTime.takeRecord() : undefined;
     if (record !== undefined) this.committer.record(TIME_RECORD, record);
@@ -208,20 +216,20 @@ export class Queues extends DeprecatedQueues implements QueueHost {
 
   private addDamage(damage: Damage): void {
     this.damages.push(damage);
-    this.log.error({ ...damage }, 'a part of the store cannot be read');
+    this.log.error({ ...damage }, 'part of the store cannot be read');
   }
 
-  /** What changed of a queue beside its messages, groups and publishers. */
+  /** Yields the queue's metadata record and its changed records of removed messages. */
   private *recordsOf(queue: Queue): Generator<readonly [key: string, record: Uint8Array | null]> {
     const entry = this.entries.of(queue);
-    if (entry === undefined) throw new TrunklineError('STATE_INVALID', 'a queue without an entry is stored');
+    if (entry === undefined) throw new TrunklineError('STATE_INVALID', 'cannot store a queue that is not registered');
     yield [queueRecord(queue.id), entry.declaration.encode(queue)];
     for (const [page, record] of queue.removed.takeChanges()) yield [removedRecord(queue.id, page), record];
   }
 
   /**
-   * Hands out the records with keys that begin so, as the store had them when it was opened. They are written with
-   * `committer.record`; no key of a queue begins as theirs do.
+   * Hands another module the records with a key prefix, as loaded when the store was opened. The module writes its
+   * records with `committer.record`, and its prefix must not collide with the queue engine's keys.
    */
   takeRecords(prefix: string): Map<string, Uint8Array> {
     const taken = new Map<string, Uint8Array>();
@@ -238,9 +246,9 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     if (!this.timeTimer.active) this.timers.start(this.timeTimer, TIME_CHECK);
   }
 
-  // ---- the queues ----
+  // ---- Queue management ----
 
-  /** The queue behind a code, if it is served. */
+  /** Returns the active queue with the given code. */
   find(code: number): Queue | undefined {
     return this.entry(code)?.queue;
   }
@@ -250,13 +258,13 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     return entry?.served ? entry : undefined;
   }
 
-  /** The queue that AMQP clients know by a name, if it is served. */
+  /** Returns the active queue with the given AMQP virtual host and name. */
   named(vhost: string, name: string): QueueEntry | undefined {
     const entry = this.entries.named(vhost, name);
     return entry?.served ? entry : undefined;
   }
 
-  /** A code of a range that no queue has. */
+  /** Returns a code from the range that no queue uses. */
   freeCode(from: number, to: number): number | undefined {
     return this.entries.freeCode(from, to);
   }
@@ -265,31 +273,34 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     for (const entry of this.entries) if (entry.served) yield entry;
   }
 
-  /** @throws TrunklineError OPTION_INVALID: these declarations cannot be applied; nothing was changed */
+  /**
+   * Validates declarations without changing anything.
+   * @throws TrunklineError OPTION_INVALID if a declaration cannot be applied.
+   */
   checkConfiguration(declarations: readonly QueueDeclaration[]): void {
     for (const declaration of declarations) this.check(declaration);
   }
 
-  /** Applies the queues of the configuration. Queues that it does not contain any more are not served from then on. */
+  /** Applies the configured queues. Queues that are no longer in the configuration become inaccessible. */
   configure(declarations: readonly QueueDeclaration[]): void {
     const wanted = new Set(declarations.map(({ code }) => code));
     for (const entry of [...this.entries]) {
       const { code, by } = entry.declaration;
       if (by !== 'configuration' || !entry.served || wanted.has(code)) continue;
       if (!entry.queue.durable) {
-        this.forget(entry, 'the queue was taken out of the configuration');
+        this.forget(entry, 'the queue was removed from the configuration');
         continue;
       }
       entry.served = false;
-      entry.queue.groupSet.endMembers('the queue was taken out of the configuration');
+      entry.queue.groupSet.endMembers('the queue was removed from the configuration');
       this.listener?.removed(entry);
     }
     for (const declaration of declarations) this.put(new Declaration(declaration, 'configuration'));
   }
 
   /**
-   * Declares a queue at run time, which survives restarts. If the queue exists, its options are changed.
-   * @throws TrunklineError OPTION_INVALID, LIMIT_EXCEEDED, STORE_FULL, STORE_FAILED
+   * Declares a queue at run time, or updates its options. The declaration survives restarts.
+   * @throws TrunklineError OPTION_INVALID, LIMIT_EXCEEDED, STORE_FULL or STORE_FAILED.
    */
   async declare(declared: QueueDeclaration): Promise<Queue> {
     const existing = this.entry(declared.code);
@@ -300,8 +311,9 @@ export class Queues extends DeprecatedQueues implements QueueHost {
   }
 
   /**
-   * Declares a queue for AMQP clients, at once. It survives restarts if it is on disk: its record is in the next commit, and
-   * `committer.flushed` waits for that. @throws TrunklineError OPTION_INVALID
+   * Declares a queue for an AMQP client without waiting for the store. A disk queue is durable once `committer.flushed`
+   * resolves.
+   * @throws TrunklineError OPTION_INVALID if the code is in use or the declaration is invalid.
    */
   add(declared: QueueDeclaration): Queue {
     const existing = this.entry(declared.code);
@@ -317,7 +329,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
       this.redeclare(known, declaration);
       return known.queue;
     }
-    if (known !== undefined) this.forget(known, 'the queue was declared anew');
+    if (known !== undefined) this.forget(known, 'the queue was redeclared');
     const entry = { queue: new Queue(this, this.nextId++, options), declaration, served: true, recorded: false };
     this.enter(entry);
     this.storeDeclaration(entry);
@@ -339,7 +351,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     if (!served || renamed) this.listener?.declared(entry);
   }
 
-  /** @throws TrunklineError OPTION_INVALID: the declaration cannot be applied */
+  /** @throws TrunklineError OPTION_INVALID if the declaration cannot be applied. */
   private check({ code, options, amqp }: QueueDeclaration): void {
     const known = this.entry(code);
     if (known !== undefined && known.queue.options.storage !== options.storage) {
@@ -348,7 +360,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     const other = amqp && this.named(amqp.vhost, amqp.name);
     if (other !== undefined && other !== known) {
       const name = `${JSON.stringify(amqp?.name)} in the virtual host ${JSON.stringify(amqp?.vhost)}`;
-      throw new TrunklineError('OPTION_INVALID', `queue ${code} cannot be ${name}: that is ${other.declaration.code}`);
+      throw new TrunklineError('OPTION_INVALID', `queue ${code} cannot be named ${name}: queue ${other.declaration.code} has that name`);
     }
     if (options.storage === 'disk' && this.store === undefined) {
       throw new TrunklineError('OPTION_INVALID', `queue ${code} is on disk and no dataDirectory is configured`);
@@ -358,7 +370,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     }
   }
 
-  /** Stores a queue's declaration. Of queues in memory only those come back that an operator has declared. */
+  /** Stores a queue's declaration. An in-memory queue is stored only if an operator declared it. */
   private storeDeclaration(entry: QueueEntry): void {
     const { queue, declaration, recorded } = entry;
     if (this.store === undefined) return;
@@ -367,14 +379,17 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     else if (recorded) this.committer.record(queueRecord(queue.id), null);
   }
 
-  /** Deletes a queue that was declared at run time, with its messages. @throws TrunklineError as `declare` */
+  /** Deletes a queue that was declared at run time, including its messages. Throws the same errors as `declare`. */
   async delete(code: number): Promise<boolean> {
     if (!this.remove(code, 'the queue was deleted')) return false;
     await this.committer.flushed();
     return true;
   }
 
-  /** As `delete`, and does not wait for the store. @throws TrunklineError OPTION_INVALID */
+  /**
+   * Like `delete`, but does not wait for the store.
+   * @throws TrunklineError OPTION_INVALID if the queue is declared in the configuration.
+   */
   remove(code: number, reason: string): boolean {
     const entry = this.entry(code);
     if (entry === undefined) return false;
@@ -399,7 +414,10 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     this.committer.dropMessages(id);
   }
 
-  /** Deletes a group and its position. @throws TrunklineError STORE_FULL, STORE_FAILED */
+  /**
+   * Deletes a consumer group and its stored position.
+   * @throws TrunklineError STORE_FULL or STORE_FAILED if the deletion cannot be stored.
+   */
   async deleteGroup(queue: Queue, name: string): Promise<boolean> {
     const group = queue.groups.get(name);
     if (group === undefined) return false;
@@ -409,7 +427,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     return true;
   }
 
-  /** Stores what is not stored yet and closes the store. Always resolves. */
+  /** Commits pending changes and closes the store. Never rejects. */
   async close(): Promise<void> {
     this.timers.stop(this.timeTimer);
     this.storeTime();

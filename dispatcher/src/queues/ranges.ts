@@ -1,5 +1,5 @@
 /**
- * Sequences from `first` to `last`, both included.
+ * An inclusive range of sequence numbers.
  * @internal
  */
 export interface Range {
@@ -8,7 +8,7 @@ export interface Range {
 }
 
 /**
- * A set of integers, kept as sorted ranges that neither overlap nor touch.
+ * A set of integers, stored as sorted ranges that are neither overlapping nor adjacent.
  * @internal
  */
 export class Ranges {
@@ -17,7 +17,7 @@ export class Ranges {
   /** Number of integers in the set. */
   size = 0;
 
-  /** Number of ranges. */
+  /** Number of ranges in the set. */
   get length(): number {
     return this.starts.length;
   }
@@ -26,7 +26,7 @@ export class Ranges {
     return this.ends[this.ends.length - 1];
   }
 
-  /** Index of the first range that ends at or above `value`. */
+  /** Returns the index of the first range that ends at or above `value`. */
   private find(value: number): number {
     const { ends } = this;
     let high = ends.length;
@@ -45,7 +45,7 @@ export class Ranges {
     return index < this.starts.length && this.starts[index]! <= value;
   }
 
-  /** The range that has a value. */
+  /** Returns the range that contains `value`, if any. */
   rangeOf(value: number): Range | undefined {
     const index = this.find(value);
     if (index === this.starts.length || this.starts[index]! > value) return undefined;
@@ -77,7 +77,7 @@ export class Ranges {
     }
   }
 
-  /** Removes the integers of a range that are in the set. */
+  /** Removes all integers from `first` to `last` from the set. */
   remove(first: number, last: number): void {
     const { starts, ends } = this;
     const from = this.find(first);
@@ -104,13 +104,13 @@ export class Ranges {
     ends.splice(from, to - from, ...keptEnds);
   }
 
-  /** The lowest range, cut to at most `max` integers. */
+  /** Returns the lowest range, truncated to at most `max` integers. */
   head(max = Number.MAX_SAFE_INTEGER): Range | undefined {
     const first = this.starts[0];
     return first === undefined ? undefined : { first, last: Math.min(this.ends[0]!, first + max - 1) };
   }
 
-  /** Number of integers of a range that are in the set. */
+  /** Counts the members of the set between `first` and `last`, inclusive. */
   countIn(first: number, last: number): number {
     let count = 0;
     for (let index = this.find(first); index < this.starts.length && this.starts[index]! <= last; index++) {
@@ -119,14 +119,14 @@ export class Ranges {
     return count;
   }
 
-  /** The ranges of the set that have a part in a range, whole. */
+  /** Yields the ranges of the set that overlap the given range, without truncating them. */
   *overlapping(first: number, last: number): Generator<Range> {
     for (let index = this.find(first); index < this.starts.length && this.starts[index]! <= last; index++) {
       yield { first: this.starts[index]!, last: this.ends[index]! };
     }
   }
 
-  /** The parts of a range that are not in the set. */
+  /** Yields the parts of the given range that are not in the set. */
   *holes(first: number, last: number): Generator<Range> {
     let next = first;
     for (let index = this.find(first); index < this.starts.length && this.starts[index]! <= last; index++) {

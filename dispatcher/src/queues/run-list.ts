@@ -1,23 +1,23 @@
 import type { Range } from './ranges.js';
 
 /**
- * Ranges in order that do not overlap, in blocks: with 30,000 of them a change in the middle takes 0.1 µs, and not 15 as in one array.
- * `seek` chooses the current one, which the other methods are about.
+ * Sorted list of non-overlapping ranges with a cursor, which `seek` positions. The list is split into blocks: with
+ * 30,000 ranges, a change in the middle takes 0.1 µs instead of 15 µs in a single array.
  */
 export class RunList<Run extends Range> implements Iterable<Run> {
-  /** None is empty but the only one. */
+  /** The blocks of ranges. A block is empty only if the whole list is empty. */
   private blocks: Run[][] = [[]];
   private block = 0;
   private index = 0;
-  /** Number of runs. */
+  /** Number of ranges in the list. */
   size = 0;
 
   constructor(
-    /** A block with more runs is halved. */
+    /** Maximum number of ranges per block. A larger block is split in half. */
     private readonly maxBlock = 512,
   ) {}
 
-  /** Chooses the first run that ends at or above a sequence, or the end. */
+  /** Moves the cursor to the first range that ends at or above `sequence`, or to the end of the list. */
   seek(sequence: number): Run | undefined {
     const { blocks } = this;
     let block = blocks.length - 1;
@@ -43,20 +43,20 @@ export class RunList<Run extends Range> implements Iterable<Run> {
     return runs[index];
   }
 
-  /** The run before the current one. */
+  /** The range before the cursor. */
   get before(): Run | undefined {
     if (this.index > 0) return this.blocks[this.block]![this.index - 1];
     const previous = this.blocks[this.block - 1];
     return previous?.[previous.length - 1];
   }
 
-  /** Moves on to the next run. */
+  /** Advances the cursor and returns the range at its new position. */
   next(): Run | undefined {
     this.index++;
     return this.current;
   }
 
-  /** Puts a run before the current one, which stays the current one. */
+  /** Inserts a range before the cursor. The cursor stays on the same range. */
   insert(run: Run): void {
     const runs = this.blocks[this.block]!;
     if (this.index === runs.length) runs.push(run);
@@ -66,7 +66,7 @@ export class RunList<Run extends Range> implements Iterable<Run> {
     if (runs.length > this.maxBlock) this.halve(runs);
   }
 
-  /** Removes the current run. The next one is the current one then. */
+  /** Removes the range at the cursor, and returns the next range, to which the cursor moves. */
   remove(): Run | undefined {
     const runs = this.blocks[this.block]!;
     if (this.index === 0) runs.shift();
@@ -80,7 +80,7 @@ export class RunList<Run extends Range> implements Iterable<Run> {
     return this.current;
   }
 
-  /** Replaces the current run by one in the same place. */
+  /** Replaces the range at the cursor. The new range must keep the sort order. */
   replace(run: Run): void {
     this.blocks[this.block]![this.index] = run;
   }
@@ -90,7 +90,7 @@ export class RunList<Run extends Range> implements Iterable<Run> {
     this.index = this.blocks[this.block]!.length;
   }
 
-  /** The current run. Behind the end of a block it is the first of the next one. */
+  /** The range at the cursor. A cursor at the end of a block moves to the start of the next block. */
   private get current(): Run | undefined {
     if (this.index === this.blocks[this.block]!.length && this.block + 1 < this.blocks.length) {
       this.block++;
@@ -107,7 +107,7 @@ export class RunList<Run extends Range> implements Iterable<Run> {
     this.index -= half;
   }
 
-  /** Removes all runs and returns them. */
+  /** Removes and returns all ranges. */
   takeAll(): Run[] {
     const runs = this.blocks.length === 1 ? this.blocks[0]! : this.blocks.flat();
     this.blocks = [[]];

@@ -3,7 +3,9 @@ import type { Declaration, QueueDeclaration } from '../queues/declaration.js';
 import type { Configuration } from './configuration.js';
 import type { ServiceDefinition } from './service.js';
 
-/** Who has a service code. A range has only what neither a queue nor a single code or narrower range has. */
+/**
+ * The queue or service that owns a service code. Queues, single codes and narrower ranges take precedence over a range.
+ */
 export type CodeOwner =
   | { readonly kind: 'queue'; readonly queue: Declaration }
   | { readonly kind: 'service' | 'range'; readonly service: ServiceDefinition };
@@ -12,20 +14,20 @@ interface Services {
   service(code: number): { readonly definition: ServiceDefinition } | undefined;
 }
 
-/** The queues that are served. */
+/** The active queues, as seen by `CodeOwners`. */
 interface ServedQueues {
   all(): Iterable<{ readonly declaration: Declaration }>;
   entry(code: number): { readonly declaration: Declaration } | undefined;
 }
 
-/** The configuration wants a code for itself that a queue has. */
+/** A conflict between the configuration and a queue that was declared at run time with the same code. */
 export interface CodeClash {
   readonly code: number;
-  /** Names both owners, and says how to mend it. */
+  /** Error message that names both owners and explains how to resolve the conflict. */
   readonly message: string;
 }
 
-/** From service code to owner: what the configuration names, and the queues that were declared at run time. */
+/** Resolves service codes to their owners, covering both the configuration and queues declared at run time. */
 export class CodeOwners {
   constructor(
     private readonly services: Services,
@@ -40,8 +42,8 @@ export class CodeOwners {
   }
 
   /**
-   * Codes of a configuration that queues have which were declared at run time. Within the file no code is named twice:
-   * that is checked as it is read.
+   * Returns the conflicts between a configuration and the queues declared at run time. Duplicate codes within the
+   * configuration are rejected earlier, during validation.
    */
   clashes({ services, queues }: Pick<Configuration, 'services' | 'queues'>): CodeClash[] {
     const declared = [...this.queues.all()]
@@ -54,7 +56,7 @@ export class CodeOwners {
       const { code } = queue;
       const service = live.get(code);
       if (service !== undefined) return [clash(queue, `the live service ${JSON.stringify(service.name)}`)];
-      // The configuration takes over an operator's queue that is kept in the same place.
+      // A configured queue takes over an operator's queue if both use the same kind of storage.
       const other = configured.get(code);
       const takesOver = queue.by === 'admin' && other?.options.storage === queue.options.storage;
       return other === undefined || takesOver ? [] : [clash(queue, textOf(other))];
@@ -62,8 +64,8 @@ export class CodeOwners {
   }
 
   /**
-   * A clash that is there since the start stops no reload: its message is logged again.
-   * @throws TrunklineError CONFIG_INVALID: a change of the configuration adds one
+   * Rejects a reload that introduces a conflict. A conflict that has existed since startup is only logged again.
+   * @throws TrunklineError CONFIG_INVALID for a new conflict.
    */
   refuseAdded(clashes: readonly CodeClash[], current: Configuration): void {
     if (clashes.length === 0) return;
@@ -73,7 +75,7 @@ export class CodeOwners {
   }
 }
 
-/** The queues of a configuration that have their codes for themselves. */
+/** Returns the configured queues whose codes are not in conflict. */
 export function withoutClashes({ queues }: Configuration, clashes: readonly CodeClash[]): Configuration['queues'] {
   return queues.filter((queue) => !clashes.some(({ code }) => code === queue.code));
 }
@@ -84,6 +86,6 @@ function textOf({ name, options }: QueueDeclaration): string {
 
 function clash(queue: QueueDeclaration, other: string): CodeClash {
   const { code } = queue;
-  const mend = `delete it with "trunkline delete ${code}" and reload, or give the other one another code`;
+  const mend = `delete it with "trunkline delete ${code}" and reload, or change the code in the configuration`;
   return { code, message: `${textOf(queue)}, declared at run time, has the code ${code} of ${other}: ${mend}` };
 }

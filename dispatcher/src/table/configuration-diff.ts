@@ -8,7 +8,7 @@ import type {
 import type { ServiceDefinition } from './service.js';
 
 /**
- * A changed entry of the forwarding table. An entry is identified by its range.
+ * A changed entry of the forwarding table. Entries are identified by their code range.
  * @internal
  */
 export interface ServiceChange {
@@ -26,9 +26,8 @@ export interface TableDiff {
 }
 
 /**
- * Compares two tables by value, so another order or layout is no change. A code can move to another entry although neither
- * entry changed, as a narrower range came or went. To see that, compare `before.find(code)` with `after.find(code)` by
- * `changedFields`.
+ * Compares two forwarding tables by value, ignoring order. Adding or removing a narrower range can move a code between
+ * two unchanged entries. To detect that, pass `before.find(code)` and `after.find(code)` to `changedFields`.
  * @internal
  */
 export function diffTables(
@@ -52,7 +51,7 @@ export function diffTables(
 }
 
 /**
- * Names of the fields in which two definitions differ by value. Without any they are the same service.
+ * Returns the names of the fields whose values differ between two service definitions.
  * @internal
  */
 export function changedFields(a: ServiceDefinition, b: ServiceDefinition): string[] {
@@ -64,22 +63,23 @@ export function changedFields(a: ServiceDefinition, b: ServiceDefinition): strin
 export interface ConfigurationDiff {
   readonly services: TableDiff;
   /**
-   * Changed settings outside the table that a reload applies: `access`, `limits`, `tokens` and `token` (for later HELLOs), `serverKey`,
-   * `curve.allowedKeysFile`, `listen.origins`, `listen.certificateFile`, `amqp.tls.certificateFile` (for later connections), `queues`, `drain`,
-   * `log.level`.
+   * Changed settings outside the forwarding table that a reload applies: `access`, `limits`, `queues`, `drain` and
+   * `log.level`, and for new connections `tokens`, `token`, `serverKey`, `curve.allowedKeysFile`, `listen.origins`,
+   * `listen.certificateFile` and `amqp.tls.certificateFile`.
    */
   readonly live: readonly string[];
   /**
-   * Changed settings that need a restart: `listen`, `http`, `amqp`, `cluster`, `curve…`, `dataDirectory`, `session.…`, `modules.<kind>.<name>`.
+   * Changed settings that need a restart: `listen`, `http`, `amqp`, `cluster`, `curve…`, `dataDirectory`, `session.…`
+   * and `modules.<kind>.<name>`.
    */
   readonly restart: readonly string[];
-  /** Nothing differs at all. */
+  /** Whether the two configurations are equivalent. */
   readonly unchanged: boolean;
 }
 
 /**
- * Tells what a reload would change. WELCOME has told the sessions `session.…`, sockets are bound to `listen`, and a loaded
- * module cannot be unloaded: these settings keep their values until a restart. The order of `listen` does not matter.
+ * Reports what a reload would change. Session settings, listen addresses and modules need a restart, because they were
+ * already sent in WELCOME, bound or loaded. The order of `listen` is ignored.
  * @internal
  */
 export function diffConfigurations(before: Configuration, after: Configuration): ConfigurationDiff {
@@ -117,8 +117,8 @@ export function diffConfigurations(before: Configuration, after: Configuration):
 }
 
 /**
- * Compares CURVE settings. Bound sockets have their keys, and whether there is a list of allowed keys. The keys on the list
- * are looked up at each handshake, so a reload can change them.
+ * Compares CURVE settings. Changing the key pair, or adding or removing the allowlist, needs a restart. The entries of
+ * the allowlist are checked on each handshake, so a reload can change them.
  */
 function diffCurve(
   before: CurveDefinition | undefined,
@@ -138,8 +138,7 @@ function diffCurve(
 const keySet = ({ allowedKeys = [] }: CurveDefinition): string[] => [...new Set(allowedKeys)].sort();
 
 /**
- * The CURVE settings in force after a reload. Only the keys on the list of allowed ones change; all else needs a
- * restart.
+ * Returns the CURVE settings in effect after a reload. Only the entries of the allowlist can change.
  * @internal
  */
 export function keptCurve(
@@ -151,7 +150,7 @@ export function keptCurve(
 }
 
 /**
- * The ports for AMQP after a reload. Only the certificate changes, for later connections.
+ * Returns the AMQP settings in effect after a reload. Only the TLS certificate can change, for new connections.
  * @internal
  */
 export function keptAmqp(
@@ -176,7 +175,7 @@ const byCode = ({ queues }: Configuration): object => Object.fromEntries(queues.
 const addressesOf = (configuration: Configuration): string[] =>
   configuration.listen.map(({ address }) => address).sort();
 
-/** What differs between equal addresses that are listened at. */
+/** Returns the names of the listener options that differ between the same addresses in two configurations. */
 function changedListening(before: Configuration, after: Configuration): string[] {
   const kept = keptListen(before.listen, after.listen);
   const differs = (field: 'origins' | 'tls') =>
@@ -185,7 +184,7 @@ function changedListening(before: Configuration, after: Configuration): string[]
 }
 
 /**
- * What is listened at after a reload: the same addresses, with what the new configuration says of them.
+ * Returns the listeners in effect after a reload: the existing addresses with their new options.
  * @internal
  */
 export function keptListen(
@@ -195,7 +194,7 @@ export function keptListen(
   return before.map((one) => after.find(({ address }) => address === one.address) ?? one);
 }
 
-/** Equality of JSON values: the order of keys does not matter, the order of elements does. */
+/** Deep equality of JSON values. The order of object keys is ignored, but the order of array elements matters. */
 function sameValue(a: unknown, b: unknown): boolean {
   if (Object.is(a, b)) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;

@@ -5,63 +5,65 @@ import type { ServiceDefinition } from './service.js';
 
 /** @internal */
 export interface ConfiguredQueue extends QueueDeclaration {
-  /** The node of the cluster that has it. Undefined: the home of the cluster. */
+  /** The cluster node that stores the queue. Defaults to the cluster's home node. */
   readonly home?: string;
 }
 
 /**
- * A module named in the configuration, by the name its users use.
+ * A handler module, with the name under which the configuration refers to it.
  * @internal
  */
 export interface ModuleReference {
   readonly name: string;
-  /** Path, resolved against the configuration file. */
+  /** Path of the module, resolved relative to the configuration file. */
   readonly path: string;
   readonly options: unknown;
 }
 
 /**
- * The dispatcher's own keys and those that it lets in, in Z85.
+ * The dispatcher's CURVE key pair and the allowlist of client keys, in Z85 encoding.
  * @internal
  */
 export interface CurveDefinition {
   readonly publicKey: string;
   readonly secretKey: string;
-  /** Keys of the clients that may connect. Undefined lets in everybody who knows the public key. */
+  /** Public keys of the clients that may connect. If undefined, any client that knows the server's key may connect. */
   readonly allowedKeys: readonly string[] | undefined;
 }
 
 /**
- * A certificate with its chain, and its secret key, both in PEM.
+ * A TLS certificate chain and its private key, in PEM format.
  * @internal
  */
 export interface TlsDefinition {
   readonly certificate: string;
   readonly key: string;
-  /** Certificates of those who sign certificates of clients, PEM. Undefined: clients are asked for none. */
+  /**
+   * CA certificates for verifying client certificates, in PEM format. If undefined, no client certificate is requested.
+   */
   readonly clientCertificates?: string;
 }
 
 /** @internal */
 export interface ListenDefinition {
   readonly address: string;
-  /** Of a WebSocket: origins of pages that may come in beside its own. */
+  /** Additional browser origins that may connect to a WebSocket listener. */
   readonly origins?: readonly string[];
-  /** Of a WebSocket with TLS. */
+  /** The certificate of a secure WebSocket listener. */
   readonly tls?: TlsDefinition;
 }
 
 /**
- * The cluster that the dispatcher is a node of. Times are milliseconds.
+ * The cluster settings of a dispatcher. Durations are in ms.
  * @internal
  */
 export interface ClusterDefinition {
   readonly name: string;
   readonly node: string;
-  /** Addresses of NATS servers. */
+  /** URLs of the NATS servers. */
   readonly servers: readonly string[];
   readonly credentialsFile: string | undefined;
-  /** Paths of PEM files. */
+  /** Paths of the PEM files for TLS connections to NATS. */
   readonly tls:
     | {
         readonly caFile: string | undefined;
@@ -69,11 +71,11 @@ export interface ClusterDefinition {
         readonly keyFile: string | undefined;
       }
     | undefined;
-  /** The node that has the broker for AMQP clients, and all queues that name no other one. */
+  /** The node that runs the AMQP broker and stores all queues that do not name another node. */
   readonly home: string | undefined;
-  /** Servers that keep the leases. */
+  /** Number of NATS servers that replicate the leases. */
   readonly replicas: number;
-  /** Where other nodes reach this one without NATS. */
+  /** Address at which other nodes can connect to this node directly, bypassing NATS. */
   readonly address: string | undefined;
   readonly lease: number;
   readonly grace: number;
@@ -81,104 +83,104 @@ export interface ClusterDefinition {
 }
 
 /**
- * The HTTP port for operators and monitoring.
+ * Settings of the HTTP listener for administration and monitoring.
  * @internal
  */
 export interface HttpDefinition {
-  /** HOST:PORT. The host `*` is every interface. */
+  /** Listen address as HOST:PORT. The host `*` means all interfaces. */
   readonly address: string;
-  /** Names under which it is asked for beside those of the address, with or without a port. */
+  /** Additional values accepted in the `Host` header, with or without a port. */
   readonly hosts: readonly string[];
-  /** Origins of pages that may ask, beside those that come from here. */
+  /** Additional browser origins that may send requests. */
   readonly origins: readonly string[];
-  /** What happens if something else has the port. */
+  /** Whether to fail or to use any free port if the port is already in use. */
   readonly ifTaken: 'fail' | 'anyPort';
 }
 
 /**
- * The port for AMQP over TLS.
+ * Settings of the listener for AMQP over TLS.
  * @internal
  */
 export interface AmqpTlsDefinition extends TlsDefinition {
-  /** HOST:PORT. */
+  /** Listen address as HOST:PORT. */
   readonly address: string;
 }
 
 /**
- * The ports for AMQP 0-9-1.
+ * Settings of the AMQP 0-9-1 listeners.
  * @internal
  */
 export interface AmqpDefinition {
-  /** HOST:PORT. The host `*` is every interface, `localhost` both loopback addresses. */
+  /** Listen address as HOST:PORT. The host `*` means all interfaces, and `localhost` both loopback addresses. */
   readonly address: string;
   readonly tls: AmqpTlsDefinition | undefined;
-  /** What happens if something else has a port. */
+  /** Whether to fail or to use any free port if a port is already in use. */
   readonly ifTaken: 'fail' | 'anyPort';
-  /** Service codes for queues that are declared over AMQP. */
+  /** Range of service codes assigned to queues that are declared over AMQP. */
   readonly codes: { readonly from: number; readonly to: number };
-  /** Virtual hosts, exchanges, queues and bindings that are declared at each start, in the form that RabbitMQ exports. */
+  /** Virtual hosts, exchanges, queues and bindings to declare at startup, in RabbitMQ's definitions format. */
   readonly definitions?: object;
 }
 
 /**
- * A whole configuration after defaults were filled in and every rule was checked.
+ * A complete, validated configuration with defaults applied.
  * @internal
  */
 export interface Configuration {
   readonly listen: readonly ListenDefinition[];
-  /** Undefined: there is no HTTP port. */
+  /** The HTTP listener. Undefined if HTTP is disabled. */
   readonly http?: HttpDefinition | undefined;
-  /** Undefined: nobody speaks AMQP here. */
+  /** The AMQP listeners. Undefined if AMQP is disabled. */
   readonly amqp?: AmqpDefinition | undefined;
-  /** Undefined: the dispatcher is on its own. */
+  /** The cluster settings. Undefined for a standalone dispatcher. */
   readonly cluster?: ClusterDefinition | undefined;
-  /** Live services. */
+  /** The live services of the forwarding table. */
   readonly services: readonly ServiceDefinition[];
   readonly queues: readonly ConfiguredQueue[];
-  /** Folder of the store for queues on disk. Without one there are no such queues. */
+  /** Directory of the store for disk queues. If undefined, only in-memory queues are available. */
   readonly dataDirectory: string | undefined;
   readonly modules: {
     readonly sendHandlers: readonly ModuleReference[];
     readonly returnHandlers: readonly ModuleReference[];
     readonly onProbe: readonly ModuleReference[];
-    /** Handlers of application message types; `type` is 128..255. */
+    /** Handlers for application-defined message types. `type` is 128 to 255. */
     readonly messageTypes: readonly (ModuleReference & { readonly type: number })[];
   };
   readonly session: {
     readonly heartbeat: number;
-    /** Silence after which a peer is busy, as a multiple of its heartbeat. */
+    /** Number of heartbeat intervals without traffic after which a peer counts as unresponsive. */
     readonly livenessFactor: number;
-    /** Silence after which the session of a busy peer ends, ms. */
+    /** Time without traffic after which the session of an unresponsive peer is closed, in ms. */
     readonly patience?: number;
     readonly maxMessageBytes: number;
-    /** Credit the dispatcher grants each peer, in bytes. */
+    /** Flow control credit that the dispatcher grants each peer, in bytes. */
     readonly receiveWindow: number;
-    /** Bound of the outbox per session, in bytes, beyond the credit of its peer. */
+    /** Maximum bytes buffered per session once the peer's credit is used up. */
     readonly outboxBytes: number;
     readonly maxSessions: number;
     readonly maxSubscriptions: number;
-    /** Most different filters of one session. */
+    /** Maximum number of distinct filters per session. */
     readonly maxFilters?: number;
-    /** How long a connection may have no session, ms. */
+    /** Time within which a new connection must complete the handshake, in ms. */
     readonly helloWithin?: number;
   };
-  /** Undefined: there are none. */
+  /** Per-client rate limits. Undefined if there are no rate limits. */
   readonly limits?: RateLimits;
-  /** Tokens a HELLO may carry; empty: none is asked for. */
+  /** Tokens accepted in HELLO. If empty, no token is required. */
   readonly tokens: readonly string[];
-  /** Who may do what; undefined: whoever is let in may do everything. */
+  /** Roles and permissions. If undefined, every authenticated client has full access. */
   readonly access?: AccessDefinition | undefined;
-  /** Where the audit log is written to; undefined: only the newest entries are kept, in memory. */
+  /** Path of the audit log. If undefined, only the latest entries are kept, in memory. */
   readonly auditFile?: string | undefined;
-  /** What static providers are shown in HELLO; empty: nothing. */
+  /** Token sent to static providers in HELLO, or an empty string for none. */
   readonly token: string;
-  /** What other dispatchers are shown instead, by address. */
+  /** Tokens sent to upstream dispatchers instead of `token`, by address. */
   readonly relayTokens?: Readonly<Record<string, string>>;
-  /** Undefined: nothing is encrypted. */
+  /** The CURVE encryption settings. Undefined if CURVE is disabled. */
   readonly curve: CurveDefinition | undefined;
-  /** Public keys that static providers must have, by address; one without is dialled in plain text. */
+  /** Expected public keys of static providers, by address. Connections to providers without a key are not encrypted. */
   readonly serverKeys: Readonly<Record<string, string>>;
-  /** Longest a stop may take. */
+  /** Timeout for graceful shutdown, in ms. */
   readonly drain: number;
   readonly log: { readonly level: 'debug' | 'info' | 'warn' | 'error' };
 }

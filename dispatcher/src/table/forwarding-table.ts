@@ -4,37 +4,39 @@ import type { ServiceDefinition } from './service.js';
 const maxCode = 0xffff_ffff;
 
 /**
- * Maps service codes to service definitions. A table never changes: a reload builds a new one, and the old one is used
- * until it is ready. `find` takes O(log n), whatever the ranges look like.
+ * Immutable map from service codes to service definitions. A reload builds a new table. `find` takes O(log n) time,
+ * however the ranges overlap.
  * @internal
  */
 export class ForwardingTable {
   readonly services: readonly ServiceDefinition[];
-  /** Starts of the pieces of the code space, ascending. `owners[k]` serves the codes from `starts[k]` on. */
+  /**
+   * First code of each segment of the code space, ascending. `owners[k]` serves the segment that starts at `starts[k]`.
+   */
   readonly #starts: Float64Array;
   readonly #owners: readonly (ServiceDefinition | undefined)[];
 
   /**
-   * The narrowest range with a code serves it. Of equally narrow ranges the first one does, but the configuration is
-   * refused before if it has such an overlap.
-   * @throws TrunklineError CONFIG_INVALID for a range that is empty or outside 1..4294967295
+   * Builds the table. Each code is served by the narrowest range that contains it. Among equally narrow ranges the
+   * first wins, although configuration validation rejects such overlaps.
+   * @throws TrunklineError CONFIG_INVALID if a range is empty or outside 1 to 4294967295.
    */
   constructor(services: readonly ServiceDefinition[]) {
     for (const { from, to } of services) {
       if (!Number.isInteger(from) || !Number.isInteger(to) || from < 1 || to > maxCode || from > to) {
-        throw new TrunklineError('CONFIG_INVALID', `${from}-${to} is no range of service codes`);
+        throw new TrunklineError('CONFIG_INVALID', `${from}-${to} is not a valid range of service codes`);
       }
     }
     this.services = [...services];
     [this.#starts, this.#owners] = paint(this.services);
   }
 
-  /** The definition that serves a code, if any. */
+  /** Returns the service definition for a code, if any. */
   find(code: number): ServiceDefinition | undefined {
     return Number.isInteger(code) ? this.#owners[this.#piece(code)] : undefined;
   }
 
-  /** Whether any code of a range is served. */
+  /** Whether any code in the range belongs to a service. */
   hasWithin(from: number, to: number): boolean {
     if (this.find(from) !== undefined) return true;
     for (let piece = this.#piece(from) + 1; (this.#starts[piece] ?? to + 1) <= to; piece++) {
@@ -43,7 +45,7 @@ export class ForwardingTable {
     return false;
   }
 
-  /** Every part of the code space that has a service, in the order of the codes. */
+  /** Returns the segments of the code space that belong to a service, in ascending order. */
   pieces(): { readonly from: number; readonly to: number; readonly service: ServiceDefinition }[] {
     const starts = this.#starts;
     return this.#owners.flatMap((service, piece) => {
@@ -52,7 +54,7 @@ export class ForwardingTable {
     });
   }
 
-  /** Index of the piece that a code is in; -1 before the first one. */
+  /** Returns the index of the segment that contains a code, or -1 if the code precedes the first segment. */
   #piece(code: number): number {
     const starts = this.#starts;
     let low = 0;
@@ -66,7 +68,7 @@ export class ForwardingTable {
   }
 }
 
-/** Cuts the code space at every border and lets the services claim the pieces, the narrowest first. */
+/** Splits the code space at every range boundary, and assigns each segment to the narrowest service that covers it. */
 function paint(services: readonly ServiceDefinition[]): [Float64Array, (ServiceDefinition | undefined)[]] {
   const borders = new Set<number>();
   for (const { from, to } of services) borders.add(from).add(to + 1);
@@ -74,7 +76,7 @@ function paint(services: readonly ServiceDefinition[]): [Float64Array, (ServiceD
   const pieceAt = new Map<number, number>();
   for (const [piece, start] of starts.entries()) pieceAt.set(start, piece);
   const owners = new Array<ServiceDefinition | undefined>(starts.length).fill(undefined);
-  // next[k] leads to the first unclaimed piece from k on, so that each piece is visited about once
+  // Union-find: next[k] leads to the first unassigned segment at or after k, so each segment is visited about once.
   const next = Int32Array.from({ length: starts.length + 1 }, (_, piece) => piece);
   const free = (piece: number): number => {
     let root = piece;

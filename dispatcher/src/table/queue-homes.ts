@@ -1,15 +1,15 @@
 import type { Configuration } from './configuration.js';
 
 /**
- * Which node of a cluster has which queue. The configuration alone says so, not who is a member: a queue whose node is away is
- * waited for, and no other node begins a second one.
+ * Assigns queues to cluster nodes. The assignment depends only on the configuration, so a queue is unavailable while
+ * its node is down and never fails over.
  */
 export class QueueHomes {
-  /** The other node that has the broker for AMQP clients and the queues that are declared at run time. */
+  /** The node that runs the AMQP broker and stores queues declared at run time. Undefined if that is the local node. */
   readonly main: string | undefined = undefined;
-  /** The same text at all nodes that agree about homes. */
+  /** Canonical form of the assignment, equal on all nodes whose configurations agree. */
   readonly text: string;
-  /** All other nodes that have queues. */
+  /** Names of all other nodes that store queues. */
   readonly others: ReadonlySet<string>;
   private readonly configured = new Map<number, string | undefined>();
 
@@ -22,17 +22,17 @@ export class QueueHomes {
     this.text = [cluster?.home, ...homes.sort()].join();
   }
 
-  /** Whether the configuration has a queue with the code, at whatever node. */
+  /** Whether the configuration defines a queue with this code on any node. */
   has(code: number): boolean {
     return this.configured.has(code);
   }
 
-  /** Whether a queue that both know is at another node than before. */
+  /** Whether any queue in both assignments has moved to a different node. */
   movesFrom(before: QueueHomes): boolean {
     return [...this.configured].some(([code, home]) => before.has(code) && before.of(code) !== home);
   }
 
-  /** The other node that has the queue, if there is such a queue. Undefined: it would be here. */
+  /** Returns the other node that would store the queue with this code, or undefined if the queue would be local. */
   of(code: number): string | undefined {
     return this.configured.has(code) ? this.configured.get(code) : this.main;
   }

@@ -1,10 +1,10 @@
-/** Stands before the address of a provider that is another dispatcher: the same address may be a provider's, too. */
+/** Prefix that distinguishes an upstream dispatcher from an ordinary provider with the same address. */
 const PREFIX = 'dispatcher ';
 
-/** How `ServiceDefinition.providers` names the dispatcher at an address. */
+/** Returns the name of an upstream dispatcher as listed in `ServiceDefinition.providers`. */
 export const relayName = (address: string): string => PREFIX + address;
 
-/** The address of a provider of the table, and whether it is another dispatcher. */
+/** Parses a provider name into its address and whether it names an upstream dispatcher. */
 export function placeOf(provider: string): { readonly address: string; readonly isRelay: boolean } {
   const isRelay = provider.startsWith(PREFIX);
   return { address: isRelay ? provider.slice(PREFIX.length) : provider, isRelay };

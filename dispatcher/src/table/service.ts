@@ -1,7 +1,7 @@
 import type { QueueName } from '../queues/declaration.js';
 
 /**
- * The responses that a stream keeps for late joiners (rule 9).
+ * Which responses a stream retains for late subscribers (protocol rule 9).
  * @internal
  */
 export type Keep =
@@ -11,7 +11,7 @@ export type Keep =
   | { mode: 'ring'; size: number };
 
 /**
- * What happens to a subscriber's responses over the bound of its outbox (PROTOCOL.md §6).
+ * The policy that applies when a subscriber's outbox is full (PROTOCOL.md §6).
  * @internal
  */
 export type Overflow = 'dropOldest' | 'latest' | 'disconnect' | 'block';
@@ -19,63 +19,64 @@ export type Overflow = 'dropOldest' | 'latest' | 'disconnect' | 'block';
 export const overflows: readonly Overflow[] = ['dropOldest', 'latest', 'disconnect', 'block'];
 
 /**
- * One entry of the forwarding table: a service code, or a range of them, and how its streams live. Times are
- * milliseconds. Plain data: two definitions are the same service exactly if they are deeply equal.
+ * One entry of the forwarding table: a service code or code range, with the options for its streams. Durations are in
+ * ms. Definitions are plain data and are compared by deep equality.
  * @internal
  */
 export interface ServiceDefinition {
-  /** First and last code of the range, equal for a single code. The narrowest range with a code serves it. */
+  /** First code of the range, equal to `to` for a single code. The narrowest range that contains a code serves it. */
   readonly from: number;
   readonly to: number;
   readonly name: string;
   /**
-   * `dynamic`: whoever dials in and OFFERs the code. Otherwise addresses that the dispatcher dials, in order of
-   * preference; that of another dispatcher as `relayName` writes it.
+   * Either `dynamic`, for providers that connect and offer the code, or the addresses of static providers in order of
+   * preference. Upstream dispatchers are listed in the form that `relayName` returns.
    */
   readonly providers: 'dynamic' | readonly string[];
   /** Name of a send handler: `failover`, `roundRobin`, `hash`, `all` or one of `modules.sendHandlers`. */
   readonly sendHandler: string;
-  /** Names of return handlers a subscriber may ask for; the first is the default. */
+  /** Names of the return handlers that subscribers may request. The first is the default. */
   readonly returnHandlers: readonly string[];
-  /** Overflow policies a subscriber may ask for; the first is the default. */
+  /** The overflow policies that subscribers may request. The first is the default. */
   readonly overflow: readonly Overflow[];
-  /** Wait for an answer before a REQUEST is sent again (rule 3), and the bound to which the wait doubles. */
+  /** Initial delay before resending an unanswered REQUEST (protocol rule 3). The delay doubles up to `resendCap`. */
   readonly resendAfter: number;
   readonly resendCap: number;
   /**
-   * Silence before a live stream is probed (0: never), and the number of unanswered probes that make it stale (rule 5).
+   * Idle time before a live stream is probed, or 0 for never. After `probeMisses` unanswered probes, the stream becomes
+   * stale (protocol rule 5).
    */
   readonly probeAfter: number;
   readonly probeMisses: number;
-  /** Bound of the unanswered requests of each provider (rule 4). */
+  /** Maximum number of unanswered requests per provider (protocol rule 4). */
   readonly requestWindow: number;
-  /** How long the upstream subscription outlives the last subscriber (rule 8). */
+  /** How long an upstream subscription stays open after its last subscriber leaves (protocol rule 8). */
   readonly linger: number;
   readonly keep: Keep;
-  /** Messages a second per key of the return handler `latest` where the subscriber names no rate. */
+  /** Default rate of the `latest` return handler, in messages per second and key. */
   readonly latestRate: number;
   readonly limits: {
     readonly maxStreams: number;
     readonly maxSubscribers: number;
-    /** Bytes of params in a request. */
+    /** Maximum size of a request's params, in bytes. */
     readonly maxParams: number;
-    /** Bytes that one stream keeps for late joiners. */
+    /** Maximum size of the responses that one stream retains, in bytes. */
     readonly maxKept: number;
   };
-  /** Name of one of `modules.onProbe`, or empty. */
+  /** Name of the probe listener from `modules.onProbe`, or an empty string for none. */
   readonly onProbe: string;
-  /** In a cluster: each node asks providers for itself. Undefined: the owner asks for all. */
+  /** With `each`, every cluster node subscribes at providers itself. By default, only the owner node subscribes. */
   readonly upstream?: 'each';
-  /** Where responses are written to, if they are recorded. */
+  /** The queue or exchange into which responses are recorded, if any. */
   readonly record?: RecordDefinition;
 }
 
 /** @internal */
 export interface RecordDefinition {
-  /** Service code of a queue; undefined with `exchange`. */
+  /** Service code of the target queue. Undefined if `exchange` is set. */
   readonly queue?: number | undefined;
-  /** An exchange of AMQP clients. The key of a response is its routing key. */
+  /** The target AMQP exchange. Each response's key becomes its routing key. */
   readonly exchange?: QueueName | undefined;
-  /** Params of the requests that are recorded even if nobody subscribes. */
+  /** Params of the streams that are recorded even when they have no subscribers. */
   readonly params: readonly unknown[];
 }

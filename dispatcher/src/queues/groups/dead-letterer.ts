@@ -4,19 +4,17 @@ import type { CachedChunk } from '../storage/chunk-cache.js';
 import { ChunkLoader } from './chunk-loader.js';
 import type { Group } from './group.js';
 
-/**
- * At most so many messages and bytes are on their way to the dead letter queue at a time; one message always may be.
- */
+/** Limits on the messages and bytes in flight to the dead letter queue. One message of any size is always allowed. */
 const MAX_SENDING = 256;
 const MAX_SENDING_BYTES = 4 * 1024 * 1024;
 
-/** Why a message becomes a dead letter, and how often it was delivered before. */
+/** The reason for dead-lettering a message, and the message's delivery count. */
 interface DeadLetterCause {
   readonly count: number;
   readonly reason: string;
 }
 
-/** Moves messages of a group to the dead letter queue, or drops them where the queue has none. */
+/** Moves a consumer group's failed messages to the dead letter queue, or drops them if none is configured. */
 export class DeadLetterer {
   private readonly waiting = new Map<number, DeadLetterCause>();
   private sending = 0;
@@ -43,7 +41,7 @@ export class DeadLetterer {
   private run(): void {
     if (this.running || this.loader.loading || this.loader.retrying || this.loader.closed) return;
     this.running = true;
-    // a refused message is added behind the others and starts the retry timer, which ends this loop
+    // A rejected dead letter is re-added to this map, but also starts the retry timer, which ends the loop.
     for (const [sequence, cause] of this.waiting) {
       if (this.sending >= MAX_SENDING || (this.sending > 0 && this.sendingBytes >= MAX_SENDING_BYTES)) break;
       if (this.loader.retrying || this.loader.closed || !this.process(sequence, cause)) break;
@@ -52,7 +50,7 @@ export class DeadLetterer {
     if (this.size === 0) this.chunk = undefined;
   }
 
-  /** Returns false if the message has to be read from the store first. */
+  /** Dead-letters one message. Returns false if the message must be loaded from the store first. */
   private process(sequence: number, cause: DeadLetterCause): boolean {
     const { group } = this;
     if (group.isDone(sequence)) {
@@ -84,7 +82,8 @@ export class DeadLetterer {
     const { queue } = group;
     const message = { ...cause, bytes: chunk.bytes, at, group: group.name, sequence };
     const confirm: Confirm = {
-      // the dead letter and the group's records are in one commit: after a kill the message is in exactly one queue
+      // Commit the dead letter together with the group's state, so that after a crash the message is in exactly one
+      // queue.
       assigned: () => {
         group.states.deadLetter(sequence, true);
         group.changed();

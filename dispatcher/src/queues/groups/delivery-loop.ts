@@ -7,26 +7,26 @@ import type { Member } from './member.js';
 import { MemberChoice } from './member-choice.js';
 import type { ReadyRun } from './message-states.js';
 
-/** Messages are delivered together up to this size; a single message may be larger. */
+/** Maximum size of one delivery batch, in bytes. A single message may exceed the limit. */
 const RUN_BYTES = 65536;
-/** The loop reads no new messages while so many wait for a dead letter queue that takes none. */
+/** Delivery of new messages pauses while this many messages are waiting for the dead letter queue. */
 const MAX_DEAD = 100_000;
-/** After skipping so many messages that are not for the group, the loop lets others have their turn. */
+/** The delivery loop yields to the event loop after skipping this many messages. */
 const MAX_SKIPPED = 2048;
-/** Wait before a message that is too large for the members with room is offered again, ms. */
+/** Delay before retrying a message that is too large for every available consumer, in ms. */
 const TOO_LARGE_RETRY = 1000;
-/** While no member takes messages as large as that, they wait for so long before they become dead letters, ms. */
+/** A message that is too large for every consumer of the group is dead-lettered after this time, in ms. */
 const TOO_LARGE_LIMIT = 60_000;
 
-/** A member that asked for one message, and how it hears whether there was one. */
+/** A member's pending request for a single message, as with AMQP `basic.get`. */
 interface SingleTake {
   readonly member: Member;
   readonly done: (found: boolean) => void;
-  /** Set when everything that was published before has become a message, or was refused. */
+  /** True once all messages published before the request have been stored or rejected. */
   settled: boolean;
 }
 
-/** Delivers the messages of a group to its members. */
+/** Delivers a consumer group's messages to its members. */
 export class DeliveryLoop {
   /** The time since which a pending message has been too large for every member, or undefined. */
   tooLargeSince: number | undefined = undefined;
@@ -37,7 +37,7 @@ export class DeliveryLoop {
   private readonly choice: MemberChoice;
   private takes: SingleTake[] = [];
   private readonly later = new Timer({ onTimer: () => this.run() });
-  /** The first message that no member took, and when it expires. */
+  /** Cached expiry time of the first undelivered message. */
   private head = { sequence: 0, messageTtl: 0, expires: 0 };
   private readonly headTimer = new Timer({ onTimer: () => this.run() });
 
@@ -59,7 +59,7 @@ export class DeliveryLoop {
     this.group.readyMessages.check();
   }
 
-  /** Makes one delivery or one preparation for it. Returns whether there may be more to do. */
+  /** Performs one delivery or one preparatory step. Returns true if more work may be possible. */
   private step(): boolean {
     const { group } = this;
     const take = this.takes[0];
@@ -73,7 +73,7 @@ export class DeliveryLoop {
     return group.states.readyCount > 0 ? this.redeliver(member) : this.deliverNew(member);
   }
 
-  /** Has one message delivered to a member, before others get any. */
+  /** Requests a single message for a member, ahead of deliveries to other members. */
   take(member: Member, done: (found: boolean) => void): void {
     const take = { member, done, settled: false };
     this.takes.push(take);
@@ -83,14 +83,14 @@ export class DeliveryLoop {
     });
   }
 
-  /** A member has left. What it asked for is not answered. */
+  /** Discards the single-message requests of a member that has left, without answering them. */
   forget(member: Member): void {
     if (this.takes.length > 0) this.takes = this.takes.filter((take) => take.member !== member);
   }
 
   /**
-   * While no member takes messages: settles the first one if its time is over, and otherwise waits for that. Returns whether there
-   * may be more to do.
+   * Expires the first undelivered message, or sets a timer for its expiry. Used while no member has capacity. Returns
+   * true if more work may be possible.
    */
   private expireHead(): boolean {
     const { group, head } = this;
@@ -120,7 +120,7 @@ export class DeliveryLoop {
     return true;
   }
 
-  /** How many messages the member gets now. */
+  /** Returns the number of messages to deliver to the member in this batch. */
   private share(member: Member, available: number): number {
     return this.takes.length > 0 ? 1 : this.choice.share(member, available);
   }
@@ -171,13 +171,13 @@ export class DeliveryLoop {
     return true;
   }
 
-  /** Whether the message matches the group's filter, which may have changed since it was read, and was not removed. */
+  /** Whether the message has not been removed and matches the group's current filter. */
   private isWanted(bytes: Uint8Array, at: number, sequence: number): boolean {
     const { queue, filter } = this.group;
     return !queue.removed.has(sequence) && (filter === undefined || filter.matches(bytes, at));
   }
 
-  /** Whether the group gets the message now: it is wanted, its delay is over and its ttl is not. */
+  /** Whether the message can be delivered now: it matches the filter, its delay has elapsed and it has not expired. */
   private isDue({ bytes }: CachedChunk, at: number, sequence: number): boolean {
     const { queue, rules } = this.group;
     const { messageTtl } = queue.options;
@@ -188,14 +188,14 @@ export class DeliveryLoop {
     return due <= now && (now < expires || (rules.expireHead && sequence >= queue.arriving));
   }
 
-  /** Passes over a message that is not due: it is delayed, has expired, or is settled as not wanted. */
+  /** Advances past a message that is delayed, expired or filtered out. */
   private skip(chunk: CachedChunk, at: number, sequence: number): void {
     this.skipped++;
     this.reader.advance(chunk, sequence + 1, at + readU32(chunk.bytes, at));
     this.putAside(chunk, at, sequence, true);
   }
 
-  /** `fresh`: no consumer ever got the message. */
+  /** Settles, delays or expires a message that cannot be delivered now. `fresh` is true if it was never delivered. */
   private putAside({ bytes }: CachedChunk, at: number, sequence: number, fresh: boolean): void {
     const { group } = this;
     if (!this.isWanted(bytes, at, sequence)) {
@@ -209,8 +209,8 @@ export class DeliveryLoop {
   }
 
   /**
-   * Delivers a message that is too large for the next member to another one. It waits for a member that takes it, and holds up
-   * nothing behind it.
+   * Delivers a message that is too large for the chosen member to another member. If no member can take the message, it
+   * is delayed so that later messages are not blocked.
    */
   private deliverLarge(chunk: CachedChunk, at: number, { first, count, fresh }: ReadyRun): void {
     const { group } = this;
@@ -227,10 +227,10 @@ export class DeliveryLoop {
     if (takers.length === 0 && this.tooLargeSince === undefined) {
       this.tooLargeSince = now;
       const fields = { group: group.name, sequence: first, bytes: end - at };
-      group.queue.log.warn(fields, 'no consumer of the group takes a message of this size');
+      group.queue.log.warn(fields, 'a message exceeds the maximum message size of every consumer in the group');
     }
     const waited = now - (this.tooLargeSince ?? now);
-    // without a dead letter queue it would be dropped, and nobody has seen it
+    // Without a dead letter queue, keep retrying instead of dropping a message that no consumer has seen.
     if (waited < TOO_LARGE_LIMIT || !group.queue.hasDeadLetters) {
       group.delay(first, now + TOO_LARGE_RETRY, fresh);
     } else group.deadLetterer.add(first, count, 'too large for every consumer');
@@ -247,7 +247,7 @@ export class DeliveryLoop {
       return false;
     }
     if (maxDeliveries > 0 && count >= maxDeliveries) {
-      // it became one before a restart, or the queue allows fewer deliveries than before
+      // The delivery limit was reached before a restart, or `maxDeliveries` has been lowered.
       group.deadLetterer.add(first, count, 'delivered too often');
       return true;
     }
@@ -295,7 +295,7 @@ export class DeliveryLoop {
     if (!member.noAck) member.inFlight.add(first, last, deadline);
     member.delivered += count;
     group.arm(deadline);
-    // the record names what handlers have begun with
+    // The group's stored record lists the messages that handlers have started, so it must be rewritten.
     group.changed(false);
     const take = this.takes[0]?.member === member ? this.takes.shift() : undefined;
     if (take === undefined) this.choice.served();

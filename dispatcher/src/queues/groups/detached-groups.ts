@@ -1,8 +1,8 @@
 import type { Group } from './group.js';
 
-/** A private group waits so long for its consumer, ms. */
+/** How long a private group is kept after its consumer disconnects, in ms. */
 const KEEP_FOR = 60_000;
-/** So many wait in one queue. Beyond that the one that has waited for the longest time ends. */
+/** Maximum number of detached groups per queue. Above the limit, the oldest detached group is closed. */
 const MAX_DETACHED = 10_000;
 
 interface DetachedGroup {
@@ -11,11 +11,11 @@ interface DetachedGroup {
 }
 
 /**
- * Private groups whose consumers lost their sessions. A consumer that comes back goes on with its group: how often messages
- * were delivered, what became a dead letter and what was dropped meanwhile is known.
+ * Keeps the private groups of consumers that lost their session. A reconnecting consumer resumes its group with the
+ * delivery counts, dead letters and losses intact.
  */
 export class DetachedGroups {
-  /** By the name that the consumer is known by, the first that ends first. */
+  /** Detached groups by consumer ID, oldest first. */
   private readonly groups = new Map<string, DetachedGroup>();
 
   constructor(
@@ -35,7 +35,7 @@ export class DetachedGroups {
     this.endOld();
   }
 
-  /** The group of a consumer that is back. */
+  /** Removes and returns the group of a consumer that has reconnected. */
   take(consumer: string): Group | undefined {
     const found = this.groups.get(consumer);
     this.groups.delete(consumer);
@@ -54,7 +54,7 @@ export class DetachedGroups {
     }
   }
 
-  /** Ends groups that have waited for too long. They do no harm before a message comes, so they need no timer. */
+  /** Closes expired groups. No timer is needed, because an expired group has no effect until the next publish. */
   endOld(): void {
     for (const [consumer, { group, until }] of this.groups) {
       if (until > this.now()) return;

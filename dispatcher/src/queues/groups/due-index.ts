@@ -1,18 +1,18 @@
-/** Entries that are out of date are taken out when there are more than so many beside the valid ones. */
+/** Number of stale heap entries tolerated, beyond twice the valid entries, before the heap is rebuilt. */
 const SPARE = 1024;
 
-/** Delayed messages in a heap by the time at which they are due. A million of them are 16 MB and no object each. */
+/** Min-heap of delayed messages, ordered by due time. Uses typed arrays, so a million entries take 16 MB. */
 export class DueIndex {
   private dues = new Float64Array(16);
   private sequences = new Float64Array(16);
   private length = 0;
 
   constructor(
-    /** Whether a message still is delayed until that time. Entries of others are out of date. */
+    /** Returns whether a message is still delayed until `due`. Heap entries that fail this check are stale. */
     private readonly isDelayed: (sequence: number, due: number) => boolean,
   ) {}
 
-  /** `delayed`: how many messages are delayed, this one counted. */
+  /** Adds a message to the heap. `delayed` is the total number of delayed messages, including this one. */
   add(sequence: number, due: number, delayed: number): void {
     if (this.length > 2 * delayed + SPARE) this.tidy();
     if (this.length === this.dues.length) this.grow();
@@ -36,7 +36,7 @@ export class DueIndex {
     this.sequences.set(sequences);
   }
 
-  /** When the next message is due. */
+  /** Due time of the earliest delayed message. */
   get earliest(): number | undefined {
     while (this.length > 0) {
       if (this.isDelayed(this.sequences[0]!, this.dues[0]!)) return this.dues[0];
@@ -45,7 +45,7 @@ export class DueIndex {
     return undefined;
   }
 
-  /** Removes and returns the next message that is due at `now`. */
+  /** Removes and returns the earliest message that is due at `now`, if any. */
   take(now: number): number | undefined {
     const { earliest } = this;
     if (earliest === undefined || earliest > now) return undefined;
@@ -59,7 +59,7 @@ export class DueIndex {
     if (last > 0) this.sink(0, this.dues[last]!, this.sequences[last]!);
   }
 
-  /** Puts an entry at `from`, or below it where its place is. */
+  /** Places an entry at index `from` and sifts it down to restore the heap order. */
   private sink(from: number, due: number, sequence: number): void {
     const { dues, sequences, length } = this;
     let index = from;

@@ -2,23 +2,25 @@ import type { CachedChunk } from '../storage/chunk-cache.js';
 import { ChunkLoader } from './chunk-loader.js';
 import type { Group } from './group.js';
 
-/** Finds the messages of a group: in memory, or in the store for a group that is behind. */
+/** Reads a consumer group's messages from the queue's cache, or from the store if the group is lagging. */
 export class GroupReader {
-  /** Chunks that were read from the store because the queue does not keep them in memory. */
+  /** Chunks read from the store for this group because they are not in the queue's cache. */
   private fetched: readonly CachedChunk[] = [];
-  /** Where the next unread message begins, as long as its chunk is in memory. */
+  /** Position of the next unread message, while its chunk is in memory. */
   private cursor: { chunk: CachedChunk; sequence: number; at: number } | undefined = undefined;
   private readonly loader: ChunkLoader;
 
   constructor(
     private readonly group: Group,
-    /** Called when what was missing is there, or is known to be lost. */
+    /** Called when a chunk has been loaded or found to be damaged. */
     resume: () => void,
   ) {
     this.loader = new ChunkLoader(group.queue, resume);
   }
 
-  /** The chunk with a message if it is in memory. Otherwise it is read, and `resume` is called when it is there. */
+  /**
+   * Returns the chunk that holds a message if it is in memory. Otherwise starts loading it and later calls `resume`.
+   */
   chunkAt(sequence: number): CachedChunk | undefined {
     const { cursor } = this;
     if (cursor !== undefined && cursor.chunk.first <= sequence && cursor.chunk.last >= sequence) return cursor.chunk;
@@ -38,21 +40,21 @@ export class GroupReader {
     return chunk.offsetOf(sequence);
   }
 
-  /** The next unread message is `sequence`, which begins at `at` if the chunk has it. */
+  /** Moves the read position to message `sequence`, which starts at offset `at` if it lies in `chunk`. */
   advance(chunk: CachedChunk, sequence: number, at: number): void {
     this.group.advanceTo(sequence);
     if (sequence <= chunk.last) this.cursor = { chunk, sequence, at };
     else this.release(chunk);
   }
 
-  /** Forgets a chunk that was read to its end, so that a group at the end of its queue keeps none in memory. */
+  /** Releases a fully read chunk, so that a group that has caught up holds no chunks in memory. */
   private release({ last }: CachedChunk): void {
     this.cursor = undefined;
     const newest = this.fetched[this.fetched.length - 1];
     if (newest !== undefined && newest.last <= last) this.fetched = [];
   }
 
-  /** Forgets what was read from the store, as nobody wants it for now. */
+  /** Releases the chunks read from the store while the group is idle. */
   rest(): void {
     if (this.fetched.length === 0) return;
     this.fetched = [];
@@ -70,7 +72,7 @@ export class GroupReader {
         if (first > sequence && sequence > queue.floor) group.skipTo(sequence, first - 1, 'damaged');
       },
       failed: (damage, error) => {
-        queue.log.error({ group: group.name, sequence, error: String(error) }, 'a queue cannot be read');
+        queue.log.error({ group: group.name, sequence, error: String(error) }, 'failed to read a queue from the store');
         if (damage === undefined || damage.last < sequence) return false;
         group.skipTo(Math.max(sequence, damage.first), damage.last, 'damaged');
         return true;

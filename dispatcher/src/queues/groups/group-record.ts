@@ -2,32 +2,34 @@ import type { Range } from '../ranges.js';
 import { RecordReader, RecordWriter } from '../storage/record-bytes.js';
 import { MessageStates } from './message-states.js';
 
-/** Messages that were dropped before a group got them, and of which no member was notified yet. */
+/** Messages that were dropped before a group received them and have not been reported to a member yet. */
 export interface LostMessages {
   readonly count: number;
   readonly first: number;
   readonly last: number;
 }
 
-/** What is stored of a group beside the states of its messages. */
+/** The stored record of a consumer group. Per-message states are stored separately, in pages. */
 export interface GroupHead {
   readonly filter: string;
-  /** Every message up to this sequence is settled. */
+  /** Sequence number up to which all messages are settled. */
   readonly position: number;
-  /** The first message that the group had not read. */
+  /** Sequence number of the first message that the group has not read. */
   readonly next: number;
-  /** No message above this sequence was ever delivered. */
+  /** Upper limit on the sequence numbers that may have been delivered. */
   readonly reserved: number;
-  /** Messages in flight that a handler had begun with: if nothing later is stored, that delivery was in vain. */
+  /** In-flight messages that a handler had started. After a crash, each counts as a failed delivery attempt. */
   readonly begun: readonly Range[];
   readonly lost: LostMessages;
-  /** The group had members, so delayed messages may have been delivered since. */
+  /**
+   * Whether the group had members, in which case delayed messages may have been delivered since the record was written.
+   */
   readonly active: boolean;
-  /** An operator has paused the group. */
+  /** Whether an operator has paused the group. */
   readonly paused: boolean;
 }
 
-/** A group as it begins, or as it goes on after a restart. */
+/** The initial state of a consumer group, either new or restored from the store. */
 export interface GroupState {
   readonly next: number;
   readonly reserved: number;
@@ -38,7 +40,7 @@ export interface GroupState {
 
 const NOTHING_LOST: LostMessages = Object.freeze({ count: 0, first: 0, last: 0 });
 
-/** The state of a new group that reads the messages above `position`. */
+/** Returns the state of a new group that starts reading after `position`. */
 export function newGroup(position: number, lost = NOTHING_LOST): GroupState {
   return { next: position + 1, reserved: position, lost, states: new MessageStates(position) };
 }
@@ -58,22 +60,25 @@ export function encodeGroup({ filter, position, next, reserved, begun, lost, act
     last = range.last;
   }
   writer.integer(active ? 1 : 0);
-  // without it the record is one that earlier versions write, and they pass over it
+  // Write the flag only when set, so that the record otherwise matches older versions, which ignore the flag.
   if (paused) writer.integer(1);
   return writer.finish();
 }
 
-/** What a group's record of the first format has instead of pages. */
+/** The per-message state that a version 1 group record holds instead of pages. */
 export interface FirstFormat {
-  /** Settled messages above the position. */
+  /** Settled messages above the group's position. */
   readonly settled: readonly Range[];
-  /** How often messages were delivered. Those without an entry were delivered once if `reserved` includes them. */
+  /** Delivery counts by sequence number. A message up to `reserved` without an entry counts as delivered once. */
   readonly counts: ReadonlyMap<number, number>;
-  /** When messages are due that a consumer rejected with a delay. */
+  /** Due times of messages that a consumer rejected with a delay, by sequence number. */
   readonly delays: ReadonlyMap<number, number>;
 }
 
-/** @throws TrunklineError STORE_DAMAGED */
+/**
+ * Decodes a consumer group's record.
+ * @throws TrunklineError STORE_DAMAGED if the record is malformed.
+ */
 export function decodeGroup(bytes: Uint8Array): GroupHead & { readonly firstFormat?: FirstFormat } {
   const reader = new RecordReader(bytes);
   const version = reader.integer();
@@ -99,7 +104,7 @@ export function decodeGroup(bytes: Uint8Array): GroupHead & { readonly firstForm
   const reserved = next - 1 + reader.integer();
   const lost = decodeLost(reader);
   const begun = decodeRanges(reader, position);
-  // the first records of this format end here
+  // The `active` and `paused` flags are optional, because early version 2 records end here.
   const active = !reader.done && reader.integer() === 1;
   const paused = !reader.done && reader.integer() === 1;
   return { filter, position, next, reserved, begun, lost, active, paused };
@@ -131,7 +136,7 @@ function decodeFirstFormat(reader: RecordReader, position: number): FirstFormat 
     for (let index = 0; index < length; index++) counts.set(next + index, count);
   }
   const delays = new Map<number, number>();
-  // the first records had no delays
+  // The delays are optional, because early version 1 records end here.
   let left = reader.done ? 0 : reader.integer();
   const earliest = left > 0 ? reader.integer() : 0;
   for (next = position; left > 0; left--) {
@@ -142,8 +147,8 @@ function decodeFirstFormat(reader: RecordReader, position: number): FirstFormat 
 }
 
 /**
- * Turns what a record of the first format says into states. `once`: the count of a message that may have been delivered
- * once, or not at all.
+ * Converts the contents of a version 1 group record to message states.
+ * @param once The delivery count to assume for a message that was delivered at most once.
  */
 export function applyFirstFormat(
   states: MessageStates,
@@ -156,7 +161,7 @@ export function applyFirstFormat(
     if (states.isSettled(sequence)) continue;
     const count = counts.get(sequence) ?? once;
     if (count > 0) states.setCount(sequence, count);
-    // one with a delay of its own was never delivered: when it is due stands in the message, and is looked up there
+    // A count of 0 marks a message published with a delay. Make it due now, and the delivery loop reads the real delay.
     const due = delays.get(sequence) ?? (counts.get(sequence) === 0 ? 1 : undefined);
     if (due !== undefined) states.delay(sequence, due, count === 0);
   }

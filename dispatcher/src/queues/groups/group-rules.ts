@@ -1,23 +1,23 @@
 /**
- * In what a group differs from others. Rules are not stored: who wants others than these sets them again after each start.
+ * Delivery options of a consumer group. Rules are not stored, so the group's owner must set them after each restart.
  * @internal
  */
 export interface GroupRules {
   /**
-   * `share`: the consumer with the fewest messages in flight gets the next ones, many at once. `turns`: one message each, in
-   * turn, among those with the highest priority that have room.
+   * How messages are distributed. `share` sends batches to the consumer with the fewest unacknowledged messages.
+   * `turns` sends single messages round-robin to the highest-priority consumers that have capacity.
    */
   readonly deal: 'share' | 'turns';
-  /** The first message that waits expires by itself. Otherwise that is seen when a consumer has room for it. */
+  /** Whether the first waiting message expires on a timer. Otherwise expiry is checked only on delivery. */
   readonly expireHead: boolean;
-  /** So many messages may wait for a consumer. Beyond it the oldest become dead letters; 0: no bound. */
+  /** Maximum number of ready messages, or 0 for no limit. Above the limit, the oldest messages are dead-lettered. */
   readonly maxReady: number;
-  /** The same for their bytes, as `sizeOf` counts them: without it, with everything that is stored of a message. */
+  /** Maximum total size of ready messages in bytes, or 0 for no limit. Uses `sizeOf`, or else the stored size. */
   readonly maxReadyBytes: number;
   sizeOf?(bytes: Uint8Array, at: number): number;
-  /** Called when messages have waited, and none does any more. */
+  /** Called when the group's backlog of ready messages becomes empty. */
   drained?(): void;
-  /** Called whenever members have got what they take: for bounds that span several queues. */
+  /** Called after each delivery round. Used to enforce limits that span several queues. */
   checked?(): void;
   /** Called when an operator has paused or resumed the group. */
   pauseChanged?(paused: boolean): void;

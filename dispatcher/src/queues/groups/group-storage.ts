@@ -3,14 +3,14 @@ import type { Group } from './group.js';
 import { encodeGroup } from './group-record.js';
 import type { PageRecords } from './message-states.js';
 
-/** A group's record reserves twice its members' windows and this many messages beyond what was delivered. */
+/** A group's record reserves this many undelivered messages, plus twice the sum of its members' windows. */
 const RESERVE_AHEAD = 1024;
-/** A larger window counts as this one: its member gets the rest with the next records. */
+/** Cap on a member's window when computing the reservation. A member with a larger window waits for later commits. */
 const MAX_RESERVED_WINDOW = 8192;
-/** A record names at most so many ranges of messages that a handler had begun with. */
+/** Maximum number of ranges of started messages in a group's record. */
 const MAX_BEGUN = 1024;
 
-/** The records of a group in a commit, and what the group does when the commit was stored or failed. */
+/** A group's records for one commit, with callbacks for the commit's success or failure. */
 export interface GroupCommit {
   readonly head: Uint8Array;
   readonly pages: PageRecords;
@@ -18,22 +18,25 @@ export interface GroupCommit {
   failed(): void;
 }
 
-/** What the store has of a group, and what may be delivered because it has that. */
+/** Persists a consumer group's state, and limits deliveries to the messages that the stored state allows. */
 export class GroupStorage {
-  /** Whether the store has the group. Before that no consumer may be accepted, as a restart would forget the group. */
+  /**
+   * Whether the group exists in the store. Consumers are not accepted before that, because a crash would lose the
+   * group.
+   */
   hasGroup: boolean;
-  /** The highest sequence that the newest stored record allows to be delivered, and those of records under way. */
+  /** Highest sequence number reserved by the last stored record. `reservations` holds those of in-flight commits. */
   private storedReservation: number;
   private readonly reservations: number[] = [];
-  /** Whether the newest stored record says that the group has members, and those of records under way. */
+  /** Whether the last stored record marks the group as having members. `activities` covers in-flight commits. */
   private storedActive = false;
   private readonly activities: boolean[] = [];
-  /** Called when the group's record, with everything that happened so far, is stored. */
+  /** Callbacks to run once the group's current state has been stored. */
   private listeners: (() => void)[] = [];
 
   constructor(
     private readonly group: Group,
-    /** Messages up to here may have been delivered before the dispatcher was killed. */
+    /** Messages up to this sequence number may have been delivered before a crash. */
     readonly maybeDelivered: number,
   ) {
     this.storedReservation = maybeDelivered;
@@ -41,8 +44,8 @@ export class GroupStorage {
   }
 
   /**
-   * The highest sequence that may be delivered: whichever record a kill leaves in the store, it has to say that the
-   * message may have been delivered.
+   * The highest sequence number that may be delivered. Every record that could survive a crash must reserve the
+   * message, so that it is flagged as redelivered after a restart.
    */
   get reserved(): number {
     if (!this.group.durable) return Number.POSITIVE_INFINITY;
@@ -52,8 +55,8 @@ export class GroupStorage {
   }
 
   /**
-   * Whether a message may be delivered that was put aside before anybody got it. Whichever record a kill leaves in the
-   * store, it has to say that the group had members.
+   * Whether a delayed message that was never delivered may be delivered now. Every record that could survive a crash
+   * must mark the group as having members, so that the message is flagged as redelivered after a restart.
    */
   get mayDeliverFresh(): boolean {
     return !this.group.durable || (this.storedActive && !this.activities.includes(false));
@@ -64,7 +67,7 @@ export class GroupStorage {
     this.hasGroup = true;
   }
 
-  /** Calls `done` once everything that happened to the group so far is stored. */
+  /** Calls `done` once the group's current state has been stored. */
   whenStored(done: () => void): void {
     if (!this.group.durable || this.group.closed) {
       done();
@@ -74,7 +77,7 @@ export class GroupStorage {
     this.group.changed();
   }
 
-  /** Encodes what changed for the commit that is being put together. */
+  /** Encodes the group's changes for the next commit. */
   prepareCommit(): GroupCommit {
     const { listeners, group } = this;
     const { states, next, lost, paused } = group;
@@ -108,7 +111,7 @@ export class GroupStorage {
     };
   }
 
-  /** Messages in flight that a handler has begun with, in order. */
+  /** Returns the in-flight messages that handlers have started, in sequence order. */
   private begun(): Range[] {
     const { members } = this.group;
     const begun: Range[] = [];
@@ -122,8 +125,8 @@ export class GroupStorage {
   }
 
   /**
-   * The highest sequence that may be delivered once the record is stored. Without members it is the last that was
-   * delivered, so after a stop in good order nothing is taken for delivered that was not.
+   * Computes the highest sequence number that the next record reserves. A group without members reserves nothing extra,
+   * so after a graceful shutdown no message is wrongly flagged as redelivered.
    */
   private reservation(): number {
     const { members, next, queue } = this.group;

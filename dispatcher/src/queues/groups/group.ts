@@ -13,16 +13,16 @@ import { Member, type MemberPort, type MemberTerms } from './member.js';
 import type { MessageStates } from './message-states.js';
 import { ReadyMessages } from './ready-messages.js';
 
-/** So many delays are ended at once. Others have their turn before the next ones. */
+/** Maximum number of delayed messages released per timer event, so that other work is not starved. */
 const MAX_DUE_AT_ONCE = 4096;
 /**
- * Consumers that share one read position of a queue. A message is always in exactly one of these states: not read yet
- * (from `next` on), in flight to a member, or one of those that `states` names.
+ * A consumer group: consumers that share one read position in a queue. Each message is either unread (from `next` on),
+ * in flight to a member, or in one of the states tracked by `states`.
  * @internal
  */
 export class Group extends DeprecatedGroup implements TimerOwner {
   readonly states: MessageStates;
-  /** By priority, the highest first. */
+  /** The group's members, sorted by descending priority. */
   readonly members: Member[] = [];
   readonly deadLetterer: DeadLetterer;
   readonly readyMessages = new ReadyMessages(this);
@@ -38,7 +38,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
 
   constructor(
     readonly queue: Queue,
-    /** The name of a private group, which ends with its only member and is never stored, is empty. */
+    /** The group's name. Empty for a private group, which has one member and is never stored. */
     readonly name: string,
     private currentFilter: MessageFilter | undefined,
     { next, reserved, lost, states, paused = false }: GroupState,
@@ -102,7 +102,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     return this.name !== '' && this.queue.durable;
   }
 
-  /** Every message up to this sequence is settled. The position never goes back. */
+  /** Sequence number up to which all messages are settled. Never decreases. */
   get position(): number {
     return this.states.position;
   }
@@ -113,7 +113,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     return sum;
   }
 
-  /** Number of members that get messages without asking for each. */
+  /** Number of push consumers, excluding members that only fetch single messages. */
   get consumerCount(): number {
     let count = 0;
     for (const { window } of this.members) if (window > 0) count++;
@@ -131,7 +131,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     return this.unreadCount + this.states.waitingCount;
   }
 
-  /** Number of messages that the next consumer may get. */
+  /** Number of messages that are ready for delivery. */
   get readyCount(): number {
     return this.unreadCount + this.states.readyCount;
   }
@@ -166,9 +166,9 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     this.queue.counters.deadLettered += count;
   }
 
-  // ---- members ----
+  // ---- Members ----
 
-  /** Adds a member, which gets no message before its `start` is called. */
+  /** Adds a member. Deliveries begin when the caller invokes the member's `start`. */
   join(port: MemberPort | FirstMemberPort, terms: MemberTerms | number): Member {
     const member = new Member(this, currentPort(port), typeof terms === 'number' ? { window: terms } : terms);
     const { members } = this;
@@ -178,7 +178,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     return member;
   }
 
-  /** Notifies the members of messages that were dropped while the group had none. */
+  /** Reports to the members any messages that were dropped while the group had no members. */
   notifyLost(): void {
     const { count, first, last } = this.lost;
     if (count === 0) return;
@@ -187,7 +187,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     this.changed();
   }
 
-  /** Removes a member; its messages in flight go to the others at once. */
+  /** Removes a member and immediately requeues its in-flight messages for the other members. */
   leave(member: Member, lost = true): void {
     const at = this.members.indexOf(member);
     if (at < 0) return;
@@ -206,7 +206,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     if (!this.closed) this.deliveryLoop.run();
   }
 
-  /** Stops deliveries, or lets them go on. Restarts remember it. Returns whether that is a change. */
+  /** Pauses or resumes deliveries. The state survives restarts. Returns false if the state was already set. */
   pause(paused: boolean): boolean {
     if (this.paused === paused) return false;
     this.isPaused = paused;
@@ -216,15 +216,15 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     return true;
   }
 
-  /** Has the next message delivered to a member, whatever its window. `done` says whether there was one. */
+  /** Delivers one message to a member regardless of its window. `done` receives whether a message was available. */
   takeOne(member: Member, done: (found: boolean) => void): void {
     this.deliveryLoop.take(member, done);
     this.pump();
   }
 
-  // ---- what becomes of messages ----
+  // ---- Message outcomes ----
 
-  /** Marks messages as done with. A restart remembers that once the group's record is stored. */
+  /** Marks messages as settled. The change becomes durable when the group's record is next stored. */
   settle(first: number, last: number): void {
     const before = this.states.position;
     this.states.settle(first, last);
@@ -234,9 +234,9 @@ export class Group extends DeprecatedGroup implements TimerOwner {
   }
 
   /**
-   * Takes back messages that were rejected, timed out, or whose member left. One rule covers all of them: they are
-   * delivered again before new messages, after `delay` ms, or become dead letters after `maxDeliveries`. `counted`: a
-   * handler had begun with them.
+   * Requeues messages that were rejected, timed out or held by a member that left. They are redelivered ahead of new
+   * messages after `delay` ms, or dead-lettered once they reach `maxDeliveries`.
+   * @param counted True if a handler had started on the messages, so the delivery counts as an attempt.
    */
   requeue(parts: readonly Range[], delay: number, reason: string, counted = true): void {
     if (parts.length === 0) return;
@@ -259,14 +259,14 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     this.changed(false);
   }
 
-  /** Drops the oldest messages that wait for a consumer. Returns how many there were. */
+  /** Drops up to `count` of the oldest ready messages. Returns the number dropped. */
   dropReady(count: number, reason: 'purged' | 'maxlen'): number {
     const dropped = this.readyMessages.drop(count, reason);
     this.pump();
     return dropped;
   }
 
-  /** Makes dead letters of messages, or drops them where the queue has no place for those. */
+  /** Dead-letters messages, or drops them if the queue has no dead letter destination. */
   reject(parts: readonly Range[], reason: string, deliveries = 0): void {
     const { states, queue } = this;
     for (const { first, last } of parts) {
@@ -286,30 +286,30 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     this.requeue(buffered, 0, reason, false);
   }
 
-  /** Delivers a message at `due` at the earliest. `fresh`: no consumer ever got it. */
+  /** Delays a message until `due`. `fresh` is true if the message has never been delivered. */
   delay(sequence: number, due: number, fresh: boolean): void {
     this.states.delay(sequence, due, fresh);
     this.changed(false);
     this.arm();
   }
 
-  /** Settles a message whose ttl is over, as a dead letter if there is a queue for them. */
+  /** Dead-letters a message whose TTL has expired, or drops it if the queue has no dead letter destination. */
   expire(sequence: number): void {
     this.totals.expired++;
     if (!this.queue.hasDeadLetters) this.settle(sequence, sequence);
     else this.deadLetterer.add(sequence, this.states.countOf(sequence), 'expired');
   }
 
-  /** Settles a message that is stored in the dead letter queue, or that is dropped as there is none. */
+  /** Settles a message after it was stored in the dead letter queue, or dropped for lack of one. */
   finishDeadLetter(sequence: number): void {
     this.countDeadLetters(1);
-    // a consumer without a group says where it goes on, so it has to know that the message does not come again
+    // A consumer without a group tracks its own position, so it must learn that the message will not be redelivered.
     if (this.name === '') for (const { port } of this.members) port.lost(0, sequence, sequence, 'dead letter');
     this.settle(sequence, sequence);
     this.pump();
   }
 
-  /** Requeues every message that is in flight or delayed, for an operator. Returns how many messages that are. */
+  /** Requeues all in-flight and delayed messages at an operator's request. Returns the number of messages. */
   redeliver(): number {
     let count = this.states.endDelays(Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY);
     for (const { inFlight, port } of this.members) {
@@ -323,9 +323,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     return count;
   }
 
-  /**
-   * Settles the messages from `from` to `to`, which the queue dropped or cannot read, and notifies members of the loss.
-   */
+  /** Settles a range of messages that the queue has dropped or cannot read, and reports the loss to the members. */
   skipTo(from: number, to: number, reason: string): void {
     const { states } = this;
     const start = Math.max(from, states.position + 1);
@@ -343,9 +341,11 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     this.unreported = { count: before.count + lost, first: before.first || unread, last: to };
   }
 
-  // ---- time ----
+  // ---- Timers ----
 
-  /** Makes sure that the timer fires at `deadline` at the latest, which is when the next delay is over unless given. */
+  /**
+   * Ensures that the timer fires no later than `deadline`, which defaults to the due time of the next delayed message.
+   */
   arm(deadline = this.nextDue()): void {
     const { timer, queue } = this;
     if (this.closed || deadline === Number.POSITIVE_INFINITY) return;
@@ -354,7 +354,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     if (!timer.active || timer.deadline > now + wait) queue.timers.start(timer, wait);
   }
 
-  /** When the next delay is over, by the clock. */
+  /** Returns the due time of the next delayed message on the monotonic clock. */
   private nextDue(): number {
     const { earliestDue } = this.states;
     const { clock } = this.queue;
@@ -377,9 +377,9 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     this.pump();
   }
 
-  // ---- the record ----
+  // ---- Persistence ----
 
-  /** Has the group's record stored. If it is not `urgent`, the record waits for a commit that takes place anyway. */
+  /** Schedules a write of the group's record. A write that is not `urgent` may wait for another commit. */
   changed(urgent = true): void {
     if (this.durable && !this.closed) this.queue.host.groupChanged(this, urgent);
   }
@@ -390,7 +390,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     this.deadLetterer.close();
   }
 
-  /** Ends the group. The caller notifies its members. */
+  /** Closes the group. The caller is responsible for notifying the members. */
   close(): void {
     this.isClosed = true;
     this.stopTimers();

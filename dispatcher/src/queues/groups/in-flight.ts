@@ -1,66 +1,66 @@
 import type { Range } from '../ranges.js';
 import { RunList } from '../run-list.js';
 
-/** Consecutive messages that were delivered one behind the other. */
+/** Messages with consecutive sequence numbers that were delivered consecutively to one member. */
 interface DeliveredRun extends Range {
   first: number;
   last: number;
-  /** The deliveries of a member are numbered from 1 on: this is the number of the first. */
+  /** Delivery number of the first message. Each member's deliveries are numbered from 1. */
   number: number;
-  /** When they are taken back. Those that no handler has begun with have none. */
+  /** Acknowledgement deadline of the messages. Infinity until a handler starts on them. */
   deadline: number;
 }
 
-/** What a member has no more. A delivery counts if a handler has begun with the message. */
+/** Messages reclaimed from a member. Only `begun` messages, which a handler had started, count as delivery attempts. */
 export interface TakenBack {
   readonly begun: readonly Range[];
   readonly buffered: readonly Range[];
 }
 
-/** With more runs of messages in flight than this, their time begins when it is their turn. */
+/** Above this many runs in flight, deadlines are not reset when the consumer reports that a handler has started. */
 const MAX_RESTARTED = 256;
 
 const NOTHING: TakenBack = Object.freeze({ begun: [], buffered: [] });
 
 /**
- * Messages that were delivered to one member and are not acknowledged yet. Handlers are busy with the first of them, or
- * about to begin; the others are buffered at the consumer, in the order in which they were delivered.
+ * Tracks one member's unacknowledged messages. The earliest deliveries are being handled and have a deadline. The rest
+ * are buffered at the consumer in delivery order.
  */
 export class InFlight {
-  /** By sequence. */
+  /** Messages that a handler has started or is about to start, ordered by sequence number. */
   private readonly begun = new RunList<DeliveredRun>();
   private begunCount = 0;
-  /** In the order of their delivery. */
+  /** Messages buffered at the consumer, in delivery order. */
   private buffered: DeliveredRun[] = [];
-  /** Number of messages. */
+  /** Number of unacknowledged messages. */
   size = 0;
-  /** Number of the last delivery. */
+  /** Delivery number of the most recent delivery. */
   private delivered = 0;
-  /** The last delivery that a handler has begun with, as the consumer says. */
+  /** Delivery number of the last message that the consumer has reported as started. */
   private reported: number;
-  /** Handlers that may still be busy with messages that were taken back. */
+  /** Number of handlers that may still be working on messages that have timed out. */
   private late = 0;
-  /** When what a busy consumer has buffered is taken back. */
+  /** Time at which the buffered messages of a stuck consumer are reclaimed, in ms. */
   private bufferedDeadline = Number.POSITIVE_INFINITY;
 
   constructor(
-    /** How many messages the consumer handles at once. 0: it does not say, and each delivery counts as begun. */
+    /** Number of messages that the consumer handles concurrently. If 0 (unknown), every delivery counts as started. */
     private readonly concurrency = 0,
   ) {
     this.reported = concurrency === 0 ? Number.POSITIVE_INFINITY : 0;
   }
 
-  /** Messages that no handler has begun with. */
+  /** Number of in-flight messages that no handler has started. */
   get bufferedCount(): number {
     return this.size - this.begunCount;
   }
 
-  /** Whether all handlers of the consumer are over their time. */
+  /** Whether all of the consumer's handlers have exceeded the acknowledgement timeout. */
   get isStuck(): boolean {
     return this.concurrency > 0 && this.late >= this.concurrency;
   }
 
-  /** `deadline`: when a message is taken back that a handler begins with now. */
+  /** Records a delivery. `deadline` applies to the messages that a handler can start right away. */
   add(first: number, last: number, deadline: number): void {
     const number = this.delivered + 1;
     this.delivered += last - first + 1;
@@ -76,16 +76,16 @@ export class InFlight {
     this.beginNext(deadline);
   }
 
-  /** A consumer handles so many messages at once, so the first ones have their turn, and their time begins. */
+  /** Starts the acknowledgement timeout of buffered messages for which the consumer has a free handler. */
   private beginNext(deadline: number): void {
     while (this.buffered.length > 0 && this.begunCount + this.late < this.concurrency) {
       this.beginUpTo(this.buffered[0]!.number + this.concurrency - this.begunCount - this.late - 1, deadline);
     }
   }
 
-  /** The consumer says that handlers have begun with the first `number` messages that were delivered to it. */
+  /** Records the consumer's report that handlers have started its first `number` deliveries. */
   begin(number: number, deadline: number): void {
-    // one that begins with another message had a free handler
+    // A consumer that starts another message has at least one handler that is not stuck.
     if (number > this.reported) {
       this.late = Math.min(this.late, this.concurrency - 1);
       if (this.begun.size <= MAX_RESTARTED) this.restart(number, deadline);
@@ -96,7 +96,7 @@ export class InFlight {
     this.beginNext(deadline);
   }
 
-  /** The time of messages whose turn it was begins with the handler, which may have come a little later. */
+  /** Resets the deadlines of newly reported messages, because a handler may start later than the dispatcher assumed. */
   private restart(number: number, deadline: number): void {
     const restarted: Range[] = [];
     for (const run of this.begun) {
@@ -129,18 +129,18 @@ export class InFlight {
   }
 
   /**
-   * Removes the messages of a range. Returns, in order, the parts of it that were in flight. `received`: how many messages
-   * the consumer had received when it said so; what was delivered later is not meant.
+   * Removes a range of messages and returns the parts that were in flight, in order.
+   * @param received Number of deliveries that the consumer had received. Later deliveries are not affected.
    */
   take(first: number, last: number, received: number, deadline: number): Range[] {
     const taken = this.takeRuns(first, last, received, deadline);
-    // a handler that was late has ended
+    // A settlement that matches nothing means that a timed-out handler has finished.
     if (taken.length === 0 && this.late > 0) this.late--;
     this.beginNext(deadline);
     return taken;
   }
 
-  /** As `take`, and gives the messages that were in flight another deadline. */
+  /** Sets a new deadline for the in-flight messages of a range, and returns those messages. */
   extend(first: number, last: number, received: number, deadline: number): Range[] {
     const taken = this.takeRuns(first, last, received, deadline);
     for (const run of taken) {
@@ -184,7 +184,7 @@ export class InFlight {
     return taken;
   }
 
-  /** Handlers begin in order: one that is done with a message has begun with all that were delivered before it. */
+  /** Handlers start in delivery order, so settling a message implies that all earlier deliveries have been started. */
   private beginWith(first: number, last: number, received: number, deadline: number): void {
     let number = 0;
     for (const run of this.buffered) {
@@ -194,8 +194,7 @@ export class InFlight {
   }
 
   /**
-   * Removes the messages whose deadline has passed. Where there is one, the consumer is too slow for those that it has
-   * buffered, too.
+   * Removes the messages whose deadline has passed. If there are any, the consumer's buffered messages are removed too.
    */
   takeDue(now: number): TakenBack {
     const due = [...this.begun].filter(({ deadline }) => deadline <= now);
@@ -210,14 +209,14 @@ export class InFlight {
     return this.takeBack(due, this.reported);
   }
 
-  /** `lost`: the consumer is gone without a word, so a handler may have begun with the messages whose turn it was. */
+  /** Removes all messages. If the consumer was `lost`, messages that a handler could have started count as started. */
   takeAll(lost: boolean): TakenBack {
     const begun = this.begun.takeAll();
     this.begunCount = 0;
     return this.takeBack(begun, lost ? Number.POSITIVE_INFINITY : this.reported);
   }
 
-  /** Adds what is buffered to these runs. Those up to the delivery `last` count. */
+  /** Reclaims the given runs and all buffered messages. Deliveries up to number `last` count as started. */
   private takeBack(runs: readonly DeliveredRun[], last: number): TakenBack {
     const { buffered } = this;
     this.buffered = [];
@@ -232,7 +231,7 @@ export class InFlight {
     return earliest;
   }
 
-  /** Messages that a handler has begun with, by sequence. */
+  /** Returns the messages that a handler has started, ordered by sequence number. */
   begunRanges(): Iterable<Range> {
     return this.reported === Number.POSITIVE_INFINITY ? this.begun : begunOf([...this.begun], this.reported);
   }
@@ -243,7 +242,7 @@ export class InFlight {
   }
 }
 
-/** The part of these runs up to a delivery. */
+/** Returns the parts of the runs with a delivery number up to `delivery`. */
 function begunOf(runs: readonly DeliveredRun[], delivery: number): readonly Range[] {
   if (delivery === Number.POSITIVE_INFINITY) return runs;
   const begun: Range[] = [];
@@ -254,7 +253,7 @@ function begunOf(runs: readonly DeliveredRun[], delivery: number): readonly Rang
   return begun;
 }
 
-/** The part of these runs behind a delivery. */
+/** Returns the parts of the runs with a delivery number above `delivery`. */
 function restOf(runs: readonly DeliveredRun[], delivery: number): readonly Range[] {
   const rest: Range[] = [];
   for (const { first, last, number } of runs) {

@@ -1,12 +1,12 @@
 import type { Group } from './group.js';
 import type { Member } from './member.js';
 
-/** While several members have room, one of them gets at most this many messages at a time. */
+/** Batch size per member while several members have capacity. */
 const MAX_AT_ONCE = 64;
 
-/** Chooses who gets the next messages of a group, and how many of them. */
+/** Load balancer of a consumer group: chooses the member for the next delivery and the batch size. */
 export class MemberChoice {
-  /** Index of the member that is asked first. */
+  /** Index of the member at which the round-robin search starts. */
   private turn = 0;
   private chosen = 0;
 
@@ -16,12 +16,12 @@ export class MemberChoice {
     return this.group.rules.deal === 'turns' ? this.inTurn() : this.idlest();
   }
 
-  /** The member has got its messages. */
+  /** Advances the round-robin position after a delivery to the chosen member. */
   served(): void {
     this.turn = this.chosen + 1;
   }
 
-  /** The member with room and the fewest messages in flight, one that is stuck only if there is no other. */
+  /** Returns the available member with the fewest unacknowledged messages. A stuck member is the last resort. */
   private idlest(): Member | undefined {
     const { members } = this.group;
     let best: Member | undefined;
@@ -36,7 +36,7 @@ export class MemberChoice {
     return best;
   }
 
-  /** The next one with room of those with the highest priority. */
+  /** Returns the next available member in round-robin order, among the highest priority that has capacity. */
   private inTurn(): Member | undefined {
     const { members } = this.group;
     for (let from = 0, to = 0; from < members.length; from = to) {
@@ -52,7 +52,7 @@ export class MemberChoice {
     return undefined;
   }
 
-  /** Members stand in the order of their priorities. Returns the end of those with the same one. */
+  /** Returns the index after the last member with the same priority as the member at `from`. */
   private endOfPriority(from: number): number {
     const { members } = this.group;
     const { priority } = members[from]!;
@@ -62,7 +62,7 @@ export class MemberChoice {
     return to;
   }
 
-  /** How many of `available` new messages the member gets before the others are considered again. */
+  /** Returns how many of the `available` new messages to deliver to the member before choosing again. */
   share(member: Member, available: number): number {
     if (this.group.rules.deal === 'turns') return this.isAlone(member) ? member.room : 1;
     let others = 0;
@@ -79,16 +79,16 @@ export class MemberChoice {
     return Math.min(room, Math.max(slice, load - inFlight.size));
   }
 
-  /** How many messages the member gets again before the others are considered. */
+  /** Returns how many messages to redeliver to the member before choosing again. */
   shareAgain(member: Member): number {
     return this.group.rules.deal === 'turns' ? this.share(member, 1) : Math.min(member.room, MAX_AT_ONCE);
   }
 
-  /** Whether no other member of the same priority has room. */
+  /** Whether no other member with the same priority has capacity. */
   private isAlone({ priority }: Member): boolean {
     const { members } = this.group;
     const { chosen } = this;
-    // the one behind it is the likeliest, as it is the next in turn
+    // Start with the next member in round-robin order, which is the most likely to have capacity.
     for (let step = 1; step < members.length; step++) {
       const other = members[(chosen + step) % members.length]!;
       if (other.priority === priority && other.room > 0) return false;

@@ -4,78 +4,86 @@ import type { Group } from './group.js';
 import { InFlight } from './in-flight.js';
 
 /**
- * What all messages of one delivery have in common.
+ * Properties shared by all messages in one delivery batch.
  * @internal
  */
 export interface DeliveryTerms {
-  /** Number of messages. */
+  /** Number of messages in the batch. */
   readonly count: number;
-  /** How often they were delivered, this time counted. Deliveries that no handler began with do not count. */
+  /** Delivery count, including this delivery. Deliveries that no handler started are not counted. */
   readonly delivery: number;
-  /** Whether a consumer may have got them before. */
+  /** Whether the messages may have been delivered before. */
   readonly redelivered: boolean;
 }
 
 /**
- * Receives a member's messages. Calls are synchronous and must not throw.
+ * The receiving end of a group member. Methods are called synchronously and must not throw.
  * @internal
  */
 export interface MemberPort {
-  /** How many messages the receiver takes now. When that rises from 0, the receiver calls the member's `wake`. */
+  /**
+   * Number of messages that the receiver can accept now. When it rises from 0, the receiver must call `Member.wake`.
+   */
   readonly room: number;
-  /** The largest message that the receiver takes, bytes. */
+  /** Maximum message size that the receiver accepts, in bytes. */
   readonly maxMessage: number;
-  /** Stored messages back to back in `bytes`, which must not be written. */
+  /** Delivers consecutive stored messages. The receiver must not modify `bytes`. */
   deliver(bytes: Uint8Array, start: number, end: number, terms: DeliveryTerms): void;
-  /** The member has these messages no more: one took too long, and those behind it go to others, too. */
+  /** Reports that messages were taken away from the member for redelivery, for example after a timeout. */
   recall(ranges: readonly Range[]): void;
-  /** `count` messages in this range were dropped before any member of the group got them. */
+  /** Reports that `count` messages in the range were dropped before any member of the group received them. */
   lost(count: number, first: number, last: number, reason: string): void;
-  /** The queue or the group is gone, and no message follows. */
+  /** Reports that the queue or group no longer exists. No further messages follow. */
   ended(reason: string): void;
 }
 
 /**
- * What a consumer asks for when it joins a group.
+ * The options with which a consumer joins a group.
  * @internal
  */
 export interface MemberTerms {
-  /** The member has at most so many messages in flight. With 0 it gets those only that it asks for one by one. */
+  /**
+   * Maximum number of unacknowledged messages. With 0, the member receives only messages that it fetches one by one.
+   */
   readonly window: number;
-  /** With deals in turns, members with a lower one get what those with a higher one have no room for. Default: 0. */
+  /**
+   * Priority in round-robin mode (default 0). A member receives messages only when higher priorities have no capacity.
+   */
   readonly priority?: number;
-  /** What is delivered is settled: the member acknowledges nothing, and its window is no bound. */
+  /**
+   * Whether messages are settled on delivery. The member then sends no acknowledgements, and its window never fills.
+   */
   readonly noAck?: boolean;
-  /** How many messages it handles at once. 0: it does not say when it begins with one, so each delivery counts. */
+  /** Number of messages that the consumer handles concurrently. If 0 (unknown), every delivery counts as an attempt. */
   readonly concurrency?: number;
-  /** Names a consumer without a group through its sessions. Its group waits for it when a session is lost. */
+  /** ID of a consumer without a group, stable across sessions. Lets the consumer resume after a reconnect. */
   readonly consumer?: string;
 }
 
-/** What a consumer says of itself with each settlement. */
+/** The progress that a consumer reports with each acknowledgement. */
 export interface MemberProgress {
-  /** How many of the messages that were delivered to it, in their order, a handler has begun with. */
+  /** Number of deliveries that handlers have started, counted in delivery order. */
   readonly begun: number;
-  /** How many messages it had received. 0: it does not say. */
+  /** Number of deliveries that the consumer has received, or 0 if not reported. */
   readonly received: number;
 }
 
 const UNKNOWN: MemberProgress = Object.freeze({ begun: 0, received: 0 });
 
 /**
- * One consumer of a group, and its messages in flight.
+ * One consumer in a group, with its unacknowledged messages.
  * @internal
  */
 export class Member extends DeprecatedMember {
   readonly inFlight: InFlight;
-  /** The member has at most so many messages in flight. */
+  /** Maximum number of unacknowledged messages. */
   window: number;
   readonly priority: number;
   readonly noAck: boolean;
   readonly consumer: string | undefined = undefined;
   acked = 0;
   delivered = 0;
-  /** How many messages the consumer had received when it sent what is being handled. */
+  /** Number of deliveries that the consumer had received when it sent the acknowledgement being processed. */
   private received = Number.POSITIVE_INFINITY;
 
   constructor(
@@ -92,8 +100,8 @@ export class Member extends DeprecatedMember {
   }
 
   /**
-   * How many messages the member may get now. One whose handlers are all over their time gets one, to try it: a consumer
-   * that acknowledges by itself may have free handlers and others of its messages for long.
+   * Number of messages that can be delivered to the member now. A stuck member gets one message as a probe, because a
+   * consumer with manual acknowledgements may have free handlers despite its overdue messages.
    */
   get room(): number {
     const { size, bufferedCount, isStuck } = this.inFlight;
@@ -102,7 +110,7 @@ export class Member extends DeprecatedMember {
     return room <= 0 ? 0 : Math.min(room, this.port.room);
   }
 
-  /** The consumer was accepted and is ready for its first messages. */
+  /** Starts deliveries after the consumer has been accepted. */
   start(): void {
     this.group.notifyLost();
     this.group.pump();
@@ -112,7 +120,7 @@ export class Member extends DeprecatedMember {
     this.group.pump();
   }
 
-  /** How far the consumer is. It counts for the settlements that are handled until the next call. */
+  /** Records the consumer's reported progress, which applies to the acknowledgements processed until the next call. */
   progress({ begun, received }: MemberProgress = UNKNOWN): void {
     this.received = received === 0 ? Number.POSITIVE_INFINITY : received;
     if (received === 0) return;
@@ -122,8 +130,8 @@ export class Member extends DeprecatedMember {
   }
 
   /**
-   * Acknowledges messages. `done` is called when that is stored, with the ranges that were not in flight to the member:
-   * late, repeated, foreign and unknown ones. They do not affect the others.
+   * Acknowledges messages and calls `done` once the acknowledgement is stored. `done` receives the ranges that were not
+   * in flight to this member, such as late or duplicate acknowledgements. The other ranges still succeed.
    */
   ack(ranges: readonly Range[], done: (failed: readonly Range[]) => void): void {
     const { group } = this;
@@ -149,14 +157,14 @@ export class Member extends DeprecatedMember {
     return taken;
   }
 
-  /** The member is done with these messages. */
+  /** Settles messages and counts them as acknowledged. */
   settled(first: number, last: number): void {
     this.group.settle(first, last);
     this.acked += last - first + 1;
     this.group.queue.counters.acknowledged += last - first + 1;
   }
 
-  /** Requeues messages, for a redelivery after `delay` ms. Returns the ranges that were not in flight to the member. */
+  /** Requeues messages for redelivery after `delay` ms. Returns the ranges that were not in flight to the member. */
   nack(ranges: readonly Range[], delay: number, reason: string): readonly Range[] {
     const taken = this.take(ranges);
     this.group.requeue(taken.parts, delay, reason || 'rejected');
@@ -164,10 +172,7 @@ export class Member extends DeprecatedMember {
     return taken.failed;
   }
 
-  /**
-   * Gives messages back that no consumer shall get again: they become dead letters. Returns the ranges that were not in flight to
-   * the member.
-   */
+  /** Dead-letters messages without redelivering them. Returns the ranges that were not in flight to the member. */
   reject(ranges: readonly Range[]): readonly Range[] {
     const taken = this.take(ranges);
     this.group.reject(taken.parts, 'rejected', 1);
@@ -176,29 +181,29 @@ export class Member extends DeprecatedMember {
   }
 
   /**
-   * Asks for one message, whatever the member's window. `done` is called after it was delivered, or with `false` where none
-   * waits: at once, or when what was published before is stored and read.
+   * Fetches one message regardless of the member's window. Calls `done(true)` after the delivery, or `done(false)` if
+   * no message is ready once all earlier publishes have been stored.
    */
   takeOne(done: (found: boolean) => void): void {
     this.group.takeOne(this, done);
   }
 
-  /** The member gets no more messages, and keeps those in flight until it leaves. */
+  /** Stops deliveries to the member. Its in-flight messages stay assigned to it until it leaves. */
   retire(): void {
     this.window = 0;
     this.group.pump();
   }
 
   /**
-   * Moves the deadline of messages to `time` ms from now, or by the queue's `ackTimeout` if `time` is 0. Returns the
-   * ranges that were not in flight to the member.
+   * Sets the acknowledgement deadline of messages to `time` ms from now, or to the queue's `ackTimeout` if `time` is 0.
+   * Returns the ranges that were not in flight to the member.
    */
   extend(ranges: readonly Range[], time: number): readonly Range[] {
     const { queue } = this.group;
     return this.take(ranges, time > 0 ? queue.clock.now() + time : queue.deadline()).failed;
   }
 
-  /** `extended`: the messages stay in flight until then. */
+  /** Removes messages from the in-flight set. If `extended` is given, sets that deadline on the messages instead. */
   private take(ranges: readonly Range[], extended?: number): TakenRanges {
     const { inFlight, received, group } = this;
     const deadline = group.queue.deadline();
@@ -217,12 +222,12 @@ export class Member extends DeprecatedMember {
       }
       if (next <= last) failed.push({ first: next, last });
     }
-    // the next ones are begun with now
+    // Settling may have started the acknowledgement timeout of buffered messages.
     group.arm(Math.min(deadline, extended ?? deadline));
     return { parts, failed };
   }
 
-  /** `lost`: the consumer is gone without a word. Otherwise it has said before what it had begun with. */
+  /** Leaves the group. `lost` is true if the consumer disconnected without reporting which messages it had started. */
   leave(lost = true): void {
     this.group.leave(this, lost);
   }

@@ -1,41 +1,41 @@
 import { TrunklineError } from '@trunkline/proto';
 import { RecordReader, RecordWriter } from '../storage/record-bytes.js';
 
-/** A page has the states of so many consecutive messages. */
+/** Number of consecutive messages whose states share one page. */
 export const PAGE_MESSAGES = 2048;
 export const pageOf = (sequence: number): number => Math.floor(sequence / PAGE_MESSAGES);
 
-/** What a group makes of a message. */
+/** The states of a message within a consumer group. */
 export const State = {
-  /** Not read yet, or in flight. A restart takes those that were read for messages to deliver again. */
+  /** Unread or in flight. After a restart, open messages that had been read are redelivered. */
   OPEN: 0,
   SETTLED: 1,
-  /** Delivered before new messages. */
+  /** Waiting for redelivery, which takes priority over new messages. */
   READY: 2,
   DELAYED: 3,
-  /** On its way to the dead letter queue. */
+  /** Waiting to be moved to the dead letter queue. */
   DEAD: 4,
-  /** A dead letter in a commit under way. The page in the same commit has it as settled. */
+  /** Dead letter in an in-flight commit. The page written by the same commit records the message as settled. */
   MOVING: 5,
 } as const;
 
-/** Added to the state of a message that was read and never delivered. */
+/** State flag for a message that was read but never delivered. */
 const FRESH = 8;
 const STATE = 7;
 const STATES = 6;
 
 const ALL_SETTLED = new Uint8Array(PAGE_MESSAGES).fill(State.SETTLED);
 
-/** Bits of a run in the record of a page. */
+/** Flags in a page record that mark a run as having a delivery count or a due time. */
 const HAS_COUNT = 16;
 const HAS_DUE = 32;
 
-/** The states of consecutive messages of a group, how often each was delivered in vain, and when delayed ones are due. */
+/** The states, failed delivery counts and due times of a fixed-size block of a consumer group's messages. */
 export class MessagePage {
   /** Number of messages in each state. */
   readonly tally = new Uint16Array(STATES);
   private states = new Uint8Array(PAGE_MESSAGES);
-  /** Deliveries of each message that count. Undefined while all are 0, as the times are. */
+  /** Failed delivery attempts per message. Allocated lazily, like `dues`. */
   private counts: Uint32Array | undefined = undefined;
   private dues: Float64Array | undefined = undefined;
 
@@ -77,7 +77,7 @@ export class MessagePage {
     this.dues[offset] = due;
   }
 
-  /** Whether every message is settled. Such a page takes no memory for its messages. */
+  /** Whether all messages in the page are settled. If so, the page's arrays are released. */
   get isSettled(): boolean {
     if (this.tally[State.SETTLED] !== PAGE_MESSAGES) return false;
     this.states = ALL_SETTLED;
@@ -86,7 +86,7 @@ export class MessagePage {
     return true;
   }
 
-  /** The first message from `offset` on that is not settled; `PAGE_MESSAGES` if there is none. */
+  /** Returns the offset of the first unsettled message at or after `offset`, or `PAGE_MESSAGES` if there is none. */
   firstOpen(offset: number): number {
     if (this.isSettled) return PAGE_MESSAGES;
     let next = offset;
@@ -94,7 +94,7 @@ export class MessagePage {
     return next;
   }
 
-  /** The end of the messages from `offset` on with the same state, the same count and without a break up to `end`. */
+  /** Returns the end of the run of messages with the same state and count that starts at `offset`, at most `end`. */
   endOfRun(offset: number, end: number): number {
     const { states, counts } = this;
     const state = states[offset];
@@ -104,7 +104,7 @@ export class MessagePage {
     return next;
   }
 
-  /** What a restart has to know, in runs of equal messages from `offset` on. Undefined if that is nothing. */
+  /** Run-length encodes the page from `offset` on. Returns undefined if there is nothing to store. */
   encode(offset: number): Uint8Array | undefined {
     const writer = new RecordWriter().integer(1).integer(offset);
     let last = 0;
@@ -119,7 +119,7 @@ export class MessagePage {
       writer.integer(end - at).integer(state | (count > 0 ? HAS_COUNT : 0) | (due > 0 ? HAS_DUE : 0));
       if (count > 0) writer.integer(count);
       if (due > 0) {
-        // times of neighbours are close to each other, in either direction
+        // Store a zigzag-encoded delta, because adjacent due times are close but not ordered.
         writer.integer(due >= last ? 2 * (due - last) : 2 * (last - due) - 1);
         last = due;
       }
@@ -141,7 +141,10 @@ export class MessagePage {
     return this.countOf(offset) === count && (due === 0 || this.dueOf(offset) === due);
   }
 
-  /** @throws TrunklineError STORE_DAMAGED */
+  /**
+   * Decodes a page record.
+   * @throws TrunklineError STORE_DAMAGED if the record is malformed.
+   */
   static decode(bytes: Uint8Array): MessagePage {
     const page = new MessagePage();
     const reader = new RecordReader(bytes);
@@ -154,7 +157,7 @@ export class MessagePage {
       const step = kind & HAS_DUE ? reader.integer() : 0;
       if (kind & HAS_DUE) last += step % 2 === 0 ? step / 2 : -(step + 1) / 2;
       if (length === 0 || at + length > PAGE_MESSAGES || (kind & STATE) > State.DELAYED) {
-        throw new TrunklineError('STORE_DAMAGED', 'the states of messages cannot be read');
+        throw new TrunklineError('STORE_DAMAGED', 'the stored message states cannot be read');
       }
       for (const end = at + length; at < end; at++) {
         page.set(at, kind & STATE, (kind & FRESH) !== 0);
@@ -166,6 +169,6 @@ export class MessagePage {
   }
 }
 
-/** Stands for every page without a message that is not settled: behind one that waits for days there are very many. */
+/** Shared instance for fully settled pages. Many such pages pile up after a message that is delayed for days. */
 export const SETTLED_PAGE = new MessagePage();
 for (let offset = 0; offset < PAGE_MESSAGES; offset++) SETTLED_PAGE.set(offset, State.SETTLED);

@@ -2,39 +2,39 @@ import type { Range } from '../ranges.js';
 import { DueIndex } from './due-index.js';
 import { MessagePage, PAGE_MESSAGES, pageOf, SETTLED_PAGE, State } from './message-page.js';
 
-/** Consecutive messages to deliver again that were delivered equally often. */
+/** Consecutive messages that are ready for redelivery and have the same delivery count. */
 export interface ReadyRun {
   readonly first: number;
   readonly last: number;
-  /** Deliveries that count, without the next one. */
+  /** Number of failed delivery attempts so far. */
   readonly count: number;
-  /** Whether no consumer ever got them. */
+  /** Whether the messages have never been delivered. */
   readonly fresh: boolean;
 }
 
-/** The records of the pages that changed, by page; null for one that says nothing any more. */
+/** Encoded records of changed pages, by page index. Null means that the record is to be deleted. */
 export type PageRecords = ReadonlyMap<number, Uint8Array | null>;
 
 /**
- * What a group makes of the messages above its position. Their states are in pages, and a page exists only where a
- * message's state is another than "not read" or "in flight". A commit stores the pages that changed since the last one,
- * so it costs the same however many messages wait.
+ * Tracks the states of the messages above a consumer group's position. States are stored in pages, which exist only for
+ * messages that are neither unread nor in flight. A commit writes only the changed pages, so its cost does not depend
+ * on the size of the backlog.
  */
 export class MessageStates {
   private readonly pages = new Map<number, MessagePage>();
   private readonly dues = new DueIndex((sequence, due) => this.isDelayedUntil(sequence, due));
-  /** Number of messages in each state. Those of settled and of open ones are not kept: not all of them have a page. */
+  /** Number of messages in each state. The entries for settled and open messages are not meaningful. */
   private readonly tally = new Float64Array(6);
-  /** No page below has a message that is ready. */
+  /** Lowest page index that may contain a ready message. */
   private readyFrom = Number.POSITIVE_INFINITY;
   private lastPage = -1;
-  /** Pages whose records are out of date. */
+  /** Pages that have changed since the last commit. */
   private changed = new Set<number>();
-  /** Pages that have a record in the store, or in a commit under way. */
+  /** Pages that have a record in the store or in an in-flight commit. */
   private readonly stored = new Set<number>();
 
   constructor(
-    /** Every message up to this sequence is settled. It never goes back. */
+    /** Sequence number up to which all messages are settled. Never decreases. */
     public position: number,
   ) {}
 
@@ -60,7 +60,7 @@ export class MessageStates {
     return this.stateOf(sequence) === State.SETTLED;
   }
 
-  /** How many deliveries of a message count. */
+  /** Returns the number of failed delivery attempts of a message. */
   countOf(sequence: number): number {
     return this.pages.get(pageOf(sequence))?.countOf(sequence % PAGE_MESSAGES) ?? 0;
   }
@@ -70,7 +70,7 @@ export class MessageStates {
     return this.pages.get(pageOf(sequence))!.dueOf(sequence % PAGE_MESSAGES) === due;
   }
 
-  /** Number of messages of a range that are not settled. */
+  /** Counts the unsettled messages in a range. */
   countOpen(first: number, last: number): number {
     let count = 0;
     for (let next = Math.max(first, this.position + 1); next <= last; ) {
@@ -86,14 +86,14 @@ export class MessageStates {
     return count;
   }
 
-  // ---- changes ----
+  // ---- State changes ----
 
   private pageFor(sequence: number): MessagePage {
     const index = pageOf(sequence);
     let page = this.pages.get(index);
     if (page !== undefined) return page;
     page = new MessagePage();
-    // a page that the position has reached is settled up to there
+    // Mark the messages at or below the group's position as settled in the new page.
     const settled = this.position + 1 - index * PAGE_MESSAGES;
     for (let offset = 0; offset < settled; offset++) page.set(offset, State.SETTLED);
     this.pages.set(index, page);
@@ -113,7 +113,7 @@ export class MessageStates {
     return this.pages.get(pageOf(sequence))?.isFresh(sequence % PAGE_MESSAGES) ?? false;
   }
 
-  /** Settles messages. The position moves on over everything that is settled behind it. */
+  /** Settles messages, and advances the position past all consecutive settled messages. */
   settle(first: number, last: number): void {
     const from = Math.max(first, this.position + 1);
     if (from > last) return;
@@ -132,7 +132,7 @@ export class MessageStates {
           const state = page.stateOf(each % PAGE_MESSAGES);
           if (state === State.SETTLED) continue;
           this.put(each, State.SETTLED);
-          // below the position nothing is looked up, and the record has a dead letter as settled already
+          // No rewrite is needed for messages below the new position, or for dead letters already stored as settled.
           if (!existing && state !== State.MOVING) this.changed.add(index);
         }
         if (page.isSettled) this.pages.set(index, SETTLED_PAGE);
@@ -155,7 +155,7 @@ export class MessageStates {
     this.dropPages(before, pageOf(this.position + 1));
   }
 
-  /** Forgets the pages that the position has left behind. */
+  /** Drops the pages that lie entirely below the position. */
   private dropPages(from: number, to: number): void {
     if (this.pages.size + this.stored.size === 0) return;
     const existing = to - from > this.pages.size + this.stored.size;
@@ -173,10 +173,7 @@ export class MessageStates {
     else this.changed.delete(index);
   }
 
-  /**
-   * Has messages delivered before new ones. Settled ones stay settled. `counted`: their last delivery was in vain, and
-   * counts.
-   */
+  /** Marks unsettled messages as ready for redelivery. If `counted` is true, increments their failed delivery count. */
   requeue(first: number, last: number, counted: boolean): void {
     for (let next = Math.max(first, this.position + 1); next <= last; next++) {
       if (this.isSettled(next)) continue;
@@ -192,7 +189,7 @@ export class MessageStates {
     this.changed.add(pageOf(sequence));
   }
 
-  /** Delays a message until `due`. `fresh`: no consumer ever got it. */
+  /** Delays a message until `due`. `fresh` is true if the message has never been delivered. */
   delay(sequence: number, due: number, fresh: boolean): void {
     this.put(sequence, State.DELAYED, fresh);
     this.pageFor(sequence).setDue(sequence % PAGE_MESSAGES, due);
@@ -200,12 +197,12 @@ export class MessageStates {
     this.changed.add(pageOf(sequence));
   }
 
-  /** When the next delayed message is due. */
+  /** Due time of the earliest delayed message. */
   get earliestDue(): number | undefined {
     return this.delayedCount === 0 ? undefined : this.dues.earliest;
   }
 
-  /** Makes up to `max` messages ready whose delay is over at `now`. Returns how many it were. */
+  /** Marks up to `max` delayed messages that are due at `now` as ready. Returns the number of such messages. */
   endDelays(now: number, max: number): number {
     let ended = 0;
     for (; ended < max && this.delayedCount > 0; ended++) {
@@ -217,7 +214,7 @@ export class MessageStates {
     return ended;
   }
 
-  /** The first messages to deliver again, at most `max`. */
+  /** Returns the first run of up to `max` messages that are ready for redelivery. */
   firstReady(max: number): ReadyRun | undefined {
     if (this.readyCount === 0) return undefined;
     for (let index = Math.max(this.readyFrom, pageOf(this.position + 1)); index <= this.lastPage; index++) {
@@ -234,7 +231,7 @@ export class MessageStates {
     return undefined;
   }
 
-  /** All messages to deliver again, in order. */
+  /** Yields the sequence numbers of all messages that are ready for redelivery, in order. */
   *ready(): Generator<number> {
     let left = this.readyCount;
     for (let index = Math.max(this.readyFrom, pageOf(this.position + 1)); left > 0 && index <= this.lastPage; index++) {
@@ -248,7 +245,7 @@ export class MessageStates {
     }
   }
 
-  /** Messages that were ready or read are in flight from now on. */
+  /** Marks a range of messages as in flight. */
   deliver(first: number, last: number): void {
     for (let next = first; next <= last; next++) {
       if (this.isFresh(next)) this.changed.add(pageOf(next));
@@ -256,7 +253,7 @@ export class MessageStates {
     }
   }
 
-  /** `moving`: the dead letter is in the commit that is being put together. */
+  /** Marks a message as a dead letter. `moving` is true once the dead letter is part of the next commit. */
   deadLetter(sequence: number, moving: boolean): void {
     const before = this.stateOf(sequence);
     if (before === State.SETTLED) return;
@@ -264,9 +261,9 @@ export class MessageStates {
     if (moving || before === State.MOVING || before === State.DELAYED) this.changed.add(pageOf(sequence));
   }
 
-  // ---- the store ----
+  // ---- Persistence ----
 
-  /** The records of what changed since they were asked for the last time. */
+  /** Encodes the pages that have changed since the last call. */
   takeChanges(): PageRecords {
     const records = new Map<number, Uint8Array | null>();
     for (const index of this.changed) {
@@ -281,7 +278,7 @@ export class MessageStates {
     return records;
   }
 
-  /** These records were not stored. */
+  /** Marks pages as changed again after their commit failed. */
   notStored(records: PageRecords): void {
     for (const index of records.keys()) {
       this.changed.add(index);
@@ -289,14 +286,14 @@ export class MessageStates {
     }
   }
 
-  /** Pages that may have a record in the store. */
+  /** Returns the indexes of the pages that may have a record in the store. */
   storedPages(): Iterable<number> {
     return this.stored;
   }
 
   /**
-   * Takes over a page from the store. Messages above `last` are lost with the end of their queue. One that nobody had got
-   * may have been delivered since if it was due at the time `delivered`.
+   * Loads a page from the store. States above `last` are reset, because the queue has lost those messages. A message
+   * that was never delivered counts as possibly delivered if it was due by the time `delivered`.
    */
   restorePage(index: number, page: MessagePage, last: number, delivered: number): void {
     this.stored.add(index);
@@ -325,8 +322,8 @@ export class MessageStates {
   }
 
   /**
-   * Everything is restored. What was read and is not settled is delivered again; `begun` was in the hands of handlers, so
-   * its last delivery counts.
+   * Finishes restoring by requeuing every message that was read but not settled. The messages in `begun` had been
+   * started by a handler, so their last delivery counts as a failed attempt.
    */
   restored(next: number, begun: readonly Range[]): void {
     this.moveTo(this.position);

@@ -2,23 +2,26 @@ import { readU32 } from '@trunkline/proto';
 import type { Group } from './group.js';
 import { PAGE_MESSAGES, pageOf } from './message-page.js';
 
-/** The sizes of consecutive messages, and their sum. */
+/** The sizes of a block of consecutive messages, and their sum. */
 class SizePage {
   readonly sizes = new Uint32Array(PAGE_MESSAGES);
   sum = 0;
 }
 
-/** How many bytes wait in a group for a consumer. Only groups with a bound for that have one: it takes 4 bytes a message. */
+/**
+ * Tracks the total size of a group's ready messages. Costs 4 bytes per message, so only groups with a byte limit use
+ * it.
+ */
 export class ReadyBytes {
   private readonly pages = new Map<number, SizePage>();
-  /** The sizes up to this message are known. */
+  /** Sequence number up to which message sizes have been recorded. */
   private known: number;
 
   constructor(private readonly group: Group) {
     this.known = group.position;
   }
 
-  /** Bytes of everything that waits. */
+  /** Total size of the ready messages, in bytes. */
   get total(): number {
     const { group } = this;
     this.update();
@@ -31,7 +34,7 @@ export class ReadyBytes {
     return bytes;
   }
 
-  /** How many of the oldest messages that wait are more than `max` bytes allow. */
+  /** Returns how many of the oldest ready messages must be dropped to get down to `max` bytes. */
   excess(max: number): number {
     const { group } = this;
     let over = this.total - max;
@@ -55,7 +58,7 @@ export class ReadyBytes {
     return this.pages.get(pageOf(sequence))?.sizes[sequence % PAGE_MESSAGES] ?? 0;
   }
 
-  /** Looks at what was stored since the last time. */
+  /** Records the sizes of the messages stored since the last call. */
   private update(): void {
     const { queue, position, rules } = this.group;
     this.known = Math.max(this.known, position);
@@ -63,7 +66,7 @@ export class ReadyBytes {
       const next = this.known + 1;
       const chunk = queue.chunks.find(next);
       if (chunk === undefined) {
-        // of an earlier process: the middle size has to do, until these messages are gone
+        // The message was stored before a restart and is not cached, so estimate its size as the queue's average.
         this.add(next, Math.ceil(queue.bytes / Math.max(1, queue.depth)));
         continue;
       }

@@ -2,10 +2,10 @@ import type { Range } from '../ranges.js';
 import type { Group } from './group.js';
 import { ReadyBytes } from './ready-bytes.js';
 
-/** A bound makes no more dead letters while so many are on their way. */
+/** Length limits stop dead-lettering while this many dead letters are pending. */
 const MAX_DEAD = 10_000;
 
-/** The messages of a group that wait for a consumer: what is dropped of them, and who is notified when none waits. */
+/** Enforces the length limits on a group's ready messages, and reports when the backlog becomes empty. */
 export class ReadyMessages {
   private waited = false;
   private checking = false;
@@ -13,7 +13,7 @@ export class ReadyMessages {
 
   constructor(private readonly group: Group) {}
 
-  /** The group has delivered what its members take. */
+  /** Applies the limits and invokes the rule callbacks. Called after each delivery round. */
   check(): void {
     const { group } = this;
     const { maxReady, maxReadyBytes, drained, checked } = group.rules;
@@ -36,14 +36,14 @@ export class ReadyMessages {
     return this.readyBytes;
   }
 
-  /** Bytes of the messages that wait, for a group with a bound for them. */
+  /** Total size of the ready messages, in bytes. Intended for groups with a byte limit. */
   get bytes(): number {
     return this.sizes.total;
   }
 
   /**
-   * Drops the oldest messages that wait, and none that is in flight. Unless they were `purged` they become dead letters. Returns how
-   * many there were.
+   * Drops the oldest ready messages and returns their number. The messages are dead-lettered unless the reason is
+   * `purged`. In-flight messages are not affected.
    */
   drop(count: number, reason: string): number {
     const { group } = this;
@@ -63,7 +63,7 @@ export class ReadyMessages {
     return dropped;
   }
 
-  /** The first messages that the group has not read yet, at most `max`. */
+  /** Returns the ranges of the first `max` unread messages. */
   private unread(max: number): Range[] {
     const { queue, next } = this.group;
     const found: Range[] = [];

@@ -4,25 +4,25 @@ import { CachedChunk } from '../storage/chunk-cache.js';
 import { OWN_FLAGS, PUBLISHER_FLAGS, stamp } from '../storage/stored-message.js';
 import { type Confirm, Publisher, type PublishRefusal, type Run } from './publisher.js';
 
-/** A queue remembers at most so many publishers, and forgets the one that was idle for the longest time first. */
+/** Maximum number of publishers that a queue tracks for deduplication. The least recently used one is evicted first. */
 export const MAX_PUBLISHERS = 1024;
 
-/** Messages of one queue in one commit. */
+/** The messages of one queue that are written in one commit. */
 export interface PublishBatch {
   readonly queue: Queue;
   readonly chunk: CachedChunk;
   readonly runs: readonly Run[];
 }
 
-/** The room that is left in a commit. */
+/** The remaining capacity of the commit being assembled. */
 export interface CommitBudget {
   bytes: number;
   messages: number;
 }
 
 /**
- * Published messages of one queue that are not stored yet. It accepts or refuses them, gives them their sequences, and
- * confirms them to their publishers.
+ * Buffers a queue's published messages until they are stored. Applies the queue's limits, deduplicates, assigns
+ * sequence numbers and confirms messages to their publishers.
  */
 export class PublishBuffer {
   readonly publishers = new Map<string, Publisher>();
@@ -30,12 +30,12 @@ export class PublishBuffer {
   private pending: Run[] = [];
   private pendingCount = 0;
   private pendingBytes = 0;
-  /** Bytes of messages in commits under way. */
+  /** Size of the messages in in-flight commits, in bytes. */
   private committingBytes = 0;
-  /** How many messages were ever taken, and of how many the outcome is known. */
+  /** Total number of accepted messages. `answered` counts those that have since been stored or rejected. */
   private taken = 0;
   private answered = 0;
-  /** Who waits for the outcome of the first so many messages, in order. */
+  /** Callbacks of `whenSettled`, each with the number of accepted messages that it waits for. */
   private readonly waiting = new Fifo<{ readonly taken: number; readonly done: () => void }>();
 
   constructor(private readonly queue: Queue) {}
@@ -44,7 +44,7 @@ export class PublishBuffer {
     if (this.lastUsed?.id === id) return this.lastUsed;
     const { publishers } = this;
     const publisher = publishers.get(id) ?? new Publisher(id);
-    // the map is in order of use: who published last is forgotten last
+    // Reinsert the publisher to keep the map in least-recently-used order.
     publishers.delete(id);
     publishers.set(id, publisher);
     this.lastUsed = publisher;
@@ -62,8 +62,8 @@ export class PublishBuffer {
   }
 
   /**
-   * Takes messages back to back, with publish numbers from `number` on. The caller must not write the bytes any more.
-   * A message that is stored already is confirmed with its sequence, and not stored again.
+   * Publishes consecutive messages with publish numbers starting at `number`. A duplicate is confirmed with its
+   * original sequence number and not stored again. The caller must not modify the buffer afterwards.
    */
   publish(
     publisher: Publisher,
@@ -94,19 +94,19 @@ export class PublishBuffer {
   }
 
   /**
-   * Takes messages back to back whose publisher is not remembered: one that is sent again is stored again. The caller must not
-   * write the bytes any more. `confirm` gets the numbers from `number` on.
+   * Publishes consecutive messages without deduplication. `confirm` receives numbers starting at `number`. The caller
+   * must not modify the buffer afterwards.
    */
   append(buffer: Uint8Array, start: number, end: number, count: number, number: number, confirm: Confirm): void {
     this.accept(undefined, buffer, start, end, count, number, confirm);
   }
 
-  /** Number of messages that are taken and not stored yet. */
+  /** Number of accepted messages that have not been stored yet. */
   get count(): number {
     return this.pendingCount + this.queue.assigned - this.queue.last;
   }
 
-  /** Calls `done` when everything that was taken so far is stored or refused, at once if it is. */
+  /** Calls `done` once all messages accepted so far have been stored or rejected, which may be immediately. */
   whenSettled(done: () => void): void {
     if (this.answered === this.taken) done();
     else this.waiting.push({ taken: this.taken, done });
@@ -141,7 +141,7 @@ export class PublishBuffer {
     this.queue.host.queueChanged(this.queue, true);
   }
 
-  /** Accepts a run message by message, as a part of it may still fit. */
+  /** Accepts a run message by message, because part of the run may still fit in the queue. */
   private acceptEach(
     publisher: Publisher | undefined,
     buffer: Uint8Array,
@@ -161,7 +161,7 @@ export class PublishBuffer {
     if (queue.closed) return { code: 'UNKNOWN_SERVICE', message: 'the queue was deleted', retryable: false };
     const { maxMessage, maxMessages, maxBytes, full } = queue.options;
     if (bytes > maxMessage && count === 1) {
-      const message = `the message has ${bytes} bytes, the queue takes at most ${maxMessage}`;
+      const message = `the message is ${bytes} bytes long, but the queue accepts at most ${maxMessage}`;
       return { code: 'MESSAGE_TOO_LARGE', message, retryable: false };
     }
     if (queue.damage !== undefined) return { code: 'STORE_DAMAGED', message: queue.damage, retryable: false };
@@ -169,11 +169,11 @@ export class PublishBuffer {
       const refusal = queue.host.refusal();
       if (refusal !== undefined) return refusal;
     }
-    // any refusal of a run makes the caller try its messages one by one, and only the large one is refused then
+    // Rejecting the run makes the caller retry message by message, so that only an oversized message fails.
     if (bytes > maxMessage) return QUEUE_FULL;
     if (full === 'dropOldest') return undefined;
     if (this.fits(bytes, count, maxMessages, maxBytes)) return undefined;
-    // messages that are retained for future groups make room for new ones
+    // Free space by deleting consumed messages that are retained only for future groups.
     queue.trimConsumed();
     return this.fits(bytes, count, maxMessages, maxBytes) ? undefined : QUEUE_FULL;
   }
@@ -189,7 +189,7 @@ export class PublishBuffer {
     return this.pending.length > 0;
   }
 
-  /** Takes messages for a commit, as one chunk in which the messages of a publisher stand together. */
+  /** Moves buffered messages into one chunk for a commit, grouped by publisher, and assigns their sequence numbers. */
   takeBatch(budget: CommitBudget): PublishBatch | undefined {
     const taken = this.takePending(budget);
     if (taken.length === 0) return undefined;
@@ -229,7 +229,7 @@ export class PublishBuffer {
 
   private takePending(budget: CommitBudget): Run[] {
     const { maxBytes } = this.queue.options;
-    // a small queue gets small chunks, so that dropping the oldest chunk does not drop everything
+    // Use small chunks for a small queue, so that dropping the oldest chunk does not empty the queue.
     let room = maxBytes > 0 ? Math.min(budget.bytes, Math.ceil(maxBytes / 8)) : budget.bytes;
     let taken = 0;
     while (taken < this.pending.length) {
@@ -246,7 +246,7 @@ export class PublishBuffer {
     return this.pending.splice(0, taken);
   }
 
-  /** A batch is stored. */
+  /** Confirms the messages of a batch that has been stored. */
   stored(runs: readonly Run[]): void {
     for (const run of runs) {
       this.committingBytes -= run.end - run.start;
@@ -256,7 +256,7 @@ export class PublishBuffer {
     this.settled(runs);
   }
 
-  /** Nothing of a batch was stored. */
+  /** Rejects the messages of a batch whose commit failed. */
   failed(runs: readonly Run[], refusal: PublishRefusal): void {
     for (const run of runs) {
       this.committingBytes -= run.end - run.start;
@@ -270,7 +270,7 @@ export class PublishBuffer {
     this.settled(runs);
   }
 
-  /** Refuses all messages that are not in a commit yet. */
+  /** Rejects all buffered messages that are not part of a commit yet. */
   refuse(refusal: PublishRefusal): void {
     this.pendingBytes = 0;
     this.pendingCount = 0;
@@ -285,16 +285,16 @@ export class PublishBuffer {
 
 const QUEUE_FULL: PublishRefusal = Object.freeze({
   code: 'QUEUE_FULL',
-  message: 'the queue is at its bound',
+  message: 'the queue is full',
   retryable: true,
 });
 const FORGOTTEN: PublishRefusal = Object.freeze({
   code: 'REQUEST_INVALID',
-  message: 'the publish number is older than what the queue remembers of the publisher',
+  message: 'the publish number is too old for the queue to check whether it is a duplicate',
   retryable: false,
 });
 
-/** Answers both publishes of a message that was sent again before the first one was stored. */
+/** Combines two callbacks, for a message that was resent before the original was stored. */
 function both(one: Confirm, other: Confirm): Confirm {
   return {
     stored(...outcome) {

@@ -7,32 +7,32 @@ interface PublishedRange {
   sequence: number;
 }
 
-/** A queue remembers at most so many ranges of publish numbers of a publisher, and forgets the oldest first. */
+/** Maximum number of ranges of publish numbers remembered per publisher. The oldest range is evicted first. */
 export const PUBLISHER_RANGES = 1024;
-/** With more ranges than this in the record that every commit writes, the older ones move into one of their own. */
+/** Maximum number of ranges in the record that is rewritten on every commit. Older ranges move to a second record. */
 const MAX_NEWER = 64;
-/** So many stay, as the last one still grows, and a number that was refused and sent again comes between them. */
+/** Number of ranges that stay in the frequently written record, because the newest ranges can still change. */
 const KEPT_NEWER = 8;
 
-/** The records of one publisher: `newer` changes with each of its commits, `older` now and then. */
+/** The two stored records of a publisher. `newer` is rewritten on each commit and `older` only occasionally. */
 export interface PublisherRecords {
   readonly newer: Uint8Array;
-  /** Undefined where the one in the store still holds. */
+  /** Undefined if the stored `older` record is still current. */
   readonly older: Uint8Array | undefined;
 }
 
-/** Which publish numbers of a publisher were stored, and with which sequences. */
+/** Maps a publisher's stored publish numbers to queue sequence numbers, for deduplication. */
 export class PublishedRanges {
-  /** Of numbers up to here nothing is known but what `ranges` say. */
+  /** Publish numbers up to this value are forgotten unless `ranges` lists them. */
   private floor = 0;
-  /** In the order of their numbers. */
+  /** The stored ranges, sorted by publish number. */
   private ranges: PublishedRange[] = [];
-  /** So many of them are as the older record in the store has them. */
+  /** Number of leading ranges that the stored `older` record covers. */
   private older = 0;
-  /** Whether the store may have an older record. */
+  /** Whether the store may contain an `older` record for this publisher. */
   hasOlder = false;
 
-  /** The highest number that is known of. */
+  /** The highest known publish number. */
   get last(): number {
     return endOf(this.ranges, this.floor);
   }
@@ -41,7 +41,7 @@ export class PublishedRanges {
     return this.ranges.reduce((last, { sequence, count }) => Math.max(last, sequence + count - 1), 0);
   }
 
-  /** The sequence of a number; undefined if it was never stored. */
+  /** Returns the sequence number for a publish number, or undefined if that message was never stored. */
   find(number: number): number | 'forgotten' | undefined {
     const { ranges } = this;
     for (let index = ranges.length - 1; index >= 0; index--) {
@@ -73,7 +73,7 @@ export class PublishedRanges {
   private forgetOldest(): void {
     while (this.ranges.length > PUBLISHER_RANGES) {
       const { number, count } = this.ranges.shift()!;
-      // the dropped range may be below the floor: a number that was refused once may be stored late
+      // The evicted range can lie below the floor, because a rejected message may be stored later on a retry.
       this.floor = Math.max(this.floor, number + count - 1);
       if (this.older > 0) this.older--;
     }
@@ -94,7 +94,7 @@ export class PublishedRanges {
     });
   }
 
-  /** Forgets messages above `sequence`. Returns whether there were any. */
+  /** Forgets the messages with a sequence number above `sequence`. Returns true if there were any. */
   forgetAbove(sequence: number): boolean {
     if (this.lastSequence <= sequence) return false;
     this.older = 0;
@@ -105,7 +105,7 @@ export class PublishedRanges {
     return true;
   }
 
-  // ---- the store ----
+  // ---- Persistence ----
 
   /** Encodes all ranges as one record, which `decode` reads. */
   encode(): Uint8Array {
@@ -125,12 +125,15 @@ export class PublishedRanges {
     return { newer: encode(before.number + before.count - 1, newer), older };
   }
 
-  /** Records that were taken last were not stored. */
+  /** Invalidates the `older` record after a failed commit. */
   notStored(): void {
     this.older = 0;
   }
 
-  /** @throws TrunklineError STORE_DAMAGED */
+  /**
+   * Decodes a publisher's record.
+   * @throws TrunklineError STORE_DAMAGED if the record is malformed.
+   */
   static decode(newer: Uint8Array): PublishedRanges {
     const decoded = new PublishedRanges();
     const reader = new RecordReader(newer);
@@ -151,11 +154,14 @@ export class PublishedRanges {
     return decoded;
   }
 
-  /** Adds what the older record has. @throws TrunklineError STORE_DAMAGED */
+  /**
+   * Prepends the ranges from the `older` record.
+   * @throws TrunklineError STORE_DAMAGED if the record is malformed.
+   */
   restoreOlder(record: Uint8Array): void {
     this.hasOlder = true;
     const { floor, ranges } = PublishedRanges.decode(record);
-    // one that does not end where the newer one begins was left over when that took back everything
+    // Ignore an obsolete `older` record, which does not end where the `newer` record begins.
     if (ranges.length === 0 || endOf(ranges, 0) !== this.floor) return;
     this.floor = floor;
     this.older = ranges.length;
@@ -164,7 +170,7 @@ export class PublishedRanges {
   }
 }
 
-/** The last number of some ranges. */
+/** Returns the highest publish number in the ranges, or `floor` if that is higher. */
 function endOf(ranges: readonly PublishedRange[], floor: number): number {
   const last = ranges[ranges.length - 1];
   return last === undefined ? floor : Math.max(floor, last.number + last.count - 1);
@@ -175,7 +181,7 @@ function encode(floor: number, ranges: readonly PublishedRange[]): Uint8Array {
   let number = floor;
   let sequence = 0;
   for (const range of ranges) {
-    // sequences may go back: a message that was refused and sent again has a higher one than its successors
+    // The delta can be negative, because a rejected and retried message is stored after its successors.
     const back = range.sequence < sequence ? 1 : 0;
     writer.integer(range.number - number).integer(range.count * 2 + back);
     writer.integer(back ? sequence - range.sequence : range.sequence - sequence);

@@ -3,17 +3,17 @@ import { DeprecatedPublisher } from '../../deprecated.js';
 import { PublishedRanges } from './published-ranges.js';
 
 /**
- * Receives the outcome of published messages. Calls are synchronous and must not throw.
+ * Receives the outcome of published messages. Methods are called synchronously and must not throw.
  * @internal
  */
 export interface Confirm {
   /**
-   * Called for messages of the dispatcher's own when they go into the commit that is being put together. Records that are
-   * changed in this call go into the same commit. `stored` or `refused` follows.
+   * Called when internally published messages enter a commit, before `stored` or `refused`. Records changed during this
+   * call are written in the same commit.
    */
   assigned?(): void;
   stored(number: number, count: number, sequence: number): void;
-  /** None of these messages was stored. */
+  /** Called when the messages were rejected. None of them was stored. */
   refused(number: number, count: number, reason: PublishRefusal): void;
 }
 
@@ -25,7 +25,7 @@ export interface PublishRefusal {
 }
 
 /**
- * Messages of one publisher with consecutive publish numbers that are not stored yet.
+ * A run of unstored messages from one publisher, with consecutive publish numbers.
  * @internal
  */
 export interface Run {
@@ -37,22 +37,22 @@ export interface Run {
   readonly number: number;
   readonly count: number;
   confirm: Confirm;
-  /** Sequence of the first message; 0 until it has one. */
+  /** Sequence number of the first message, or 0 until one is assigned. */
   sequence: number;
 }
 
 /**
- * What a queue remembers of one publisher, so that a message that is sent again is stored only once. For each publish
- * number that is not too long ago it knows whether it was stored, and with which sequence.
+ * A queue's deduplication state for one publisher. Records which recent publish numbers were stored, and under which
+ * sequence numbers, so that a resent message is stored only once.
  * @internal
  */
 export class Publisher extends DeprecatedPublisher {
-  /** The highest publish number that came. */
+  /** The highest publish number received. */
   last: number;
   private readonly pending = new Set<Run>();
 
   constructor(
-    /** Identifies the publisher within the queue. The caller chooses it. */
+    /** Caller-chosen ID that identifies the publisher within the queue. */
     readonly id: string,
     readonly ranges = new PublishedRanges(),
   ) {
@@ -69,7 +69,7 @@ export class Publisher extends DeprecatedPublisher {
     this.last = Math.max(this.last, run.number + run.count - 1);
   }
 
-  /** The outcome of a publish number up to `last`; undefined if it was never stored. */
+  /** Returns the pending run or the sequence number for a publish number. Undefined if the message was never stored. */
   find(number: number): Run | number | 'forgotten' | undefined {
     for (const run of this.pending) if (number >= run.number && number < run.number + run.count) return run;
     return this.ranges.find(number);

@@ -1,20 +1,20 @@
 import type { Confirm, PublishRefusal } from './publisher.js';
 
 /**
- * Gathers what several queues answer for the same messages. Each message is confirmed once, when all have answered: with the
- * sequence 0, or refused if one of them refused it.
+ * Combines the confirmations of several queues for the same messages. Once all queues have answered, each message is
+ * confirmed with sequence number 0, or rejected if any queue rejected it.
  * @internal
  */
 export class SharedConfirm implements Confirm {
   private unassigned: number;
   private refusal: PublishRefusal | undefined = undefined;
-  /** One for each message, as soon as a queue has answered for a part of them only. */
+  /** Per-message state, created when a queue answers for only some of the messages. */
   private parts: SharedConfirm[] | undefined = undefined;
 
   constructor(
-    /** Queues that have yet to answer. */
+    /** Number of queues that have not answered yet. */
     private unanswered: number,
-    /** The first message's number, and how many there are. */
+    /** Publish number of the first message. */
     private readonly number: number,
     private readonly count: number,
     private readonly confirm: Confirm,
@@ -22,7 +22,9 @@ export class SharedConfirm implements Confirm {
     this.unassigned = unanswered;
   }
 
-  /** The last one is in the commit, so what is changed now is stored only with or behind all of them. */
+  /**
+   * Forwards `assigned` after the last queue, so that records changed by the callback are never stored before a copy.
+   */
   assigned(): void {
     if (--this.unassigned === 0) this.confirm.assigned?.();
   }

@@ -2,7 +2,7 @@ import { OFFSET, readU32, readU53 } from '@trunkline/proto';
 import { ChunkList } from './chunk-list.js';
 import type { Chunk } from './store.js';
 
-/** A chunk in memory that finds its messages by their sequence. */
+/** A chunk of messages in memory, with a lazily built index from sequence number to offset. */
 export class CachedChunk implements Chunk {
   private offsets: Uint32Array | undefined = undefined;
 
@@ -12,7 +12,7 @@ export class CachedChunk implements Chunk {
     readonly bytes: Uint8Array,
   ) {}
 
-  /** Offset of a message in `bytes`. */
+  /** Returns the offset of a message in `bytes`. */
   offsetOf(sequence: number): number {
     if (sequence === this.first) return 0;
     this.offsets ??= this.index();
@@ -27,9 +27,7 @@ export class CachedChunk implements Chunk {
   }
 }
 
-/**
- * Whether the messages of a chunk are whole and have its sequences. Readers of a sound chunk never read beyond its end.
- */
+/** Validates a chunk's message lengths and sequence numbers, so that readers never run past the end of the chunk. */
 export function isSound({ first, last, bytes }: Chunk): boolean {
   let at = 0;
   for (let sequence = first; sequence <= last; sequence++) {
@@ -41,7 +39,7 @@ export function isSound({ first, last, bytes }: Chunk): boolean {
   return at === bytes.length;
 }
 
-/** The newest chunks of a queue. Beyond `maxBytes` the oldest are forgotten. */
+/** Cache of a queue's newest chunks. Evicts the oldest chunks when it exceeds `maxBytes`. */
 export class ChunkCache extends ChunkList<CachedChunk> {
   constructor(private readonly maxBytes: number) {
     super();

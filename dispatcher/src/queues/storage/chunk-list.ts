@@ -2,7 +2,7 @@ import { Fifo } from '@trunkline/proto';
 import type { Range } from '../ranges.js';
 import type { Chunk } from './store.js';
 
-/** Chunks of one queue in memory, in the order of their sequences. */
+/** In-memory list of one queue's chunks, in sequence order. */
 export class ChunkList<Item extends Chunk> {
   private readonly chunks = new Fifo<Item>();
   bytes = 0;
@@ -24,17 +24,17 @@ export class ChunkList<Item extends Chunk> {
     this.chunks.push(chunk);
   }
 
-  /** Forgets the oldest chunk. */
+  /** Removes the oldest chunk. */
   shift(): void {
     this.bytes -= this.chunks.shift()?.bytes.byteLength ?? 0;
   }
 
-  /** Forgets chunks that end at or below a sequence. */
+  /** Removes the chunks that end at or below sequence number `upTo`. */
   trim(upTo: number): void {
     while (this.oldest !== undefined && this.oldest.last <= upTo) this.shift();
   }
 
-  /** Forgets the chunks that lie wholly within a range. */
+  /** Removes the chunks that lie entirely within a range. */
   free({ first, last }: Range): void {
     let from = this.indexOf(first);
     if (from < this.size && this.chunks.at(from)!.first < first) from++;
@@ -43,7 +43,7 @@ export class ChunkList<Item extends Chunk> {
     this.chunks.remove(from, to - from);
   }
 
-  /** The chunk with a message. */
+  /** Returns the chunk that contains the given sequence number, if any. */
   find(sequence: number): Item | undefined {
     const { oldest } = this;
     if (oldest === undefined || oldest.first > sequence) return undefined;
@@ -51,12 +51,12 @@ export class ChunkList<Item extends Chunk> {
     return chunk !== undefined && chunk.first <= sequence ? chunk : undefined;
   }
 
-  /** The chunks from the one with a message on, or from the first one above it. */
+  /** Yields the chunks that end at or above the given sequence number. */
   *from(sequence: number): Generator<Item> {
     for (let index = this.indexOf(sequence); index < this.size; index++) yield this.chunks.at(index)!;
   }
 
-  /** Index of the first chunk that ends at or above a sequence. */
+  /** Returns the index of the first chunk that ends at or above the given sequence number. */
   private indexOf(sequence: number): number {
     let low = 0;
     let high = this.size;

@@ -3,26 +3,26 @@ import type { Range } from '../ranges.js';
 interface SizedPart {
   readonly first: number;
   readonly last: number;
-  /** What is there of it. */
+  /** Bytes of this part that are still stored. */
   readonly bytes: number;
-  /** What was deleted of it. */
+  /** Bytes of this part that have been deleted. */
   readonly freed: number;
-  /** Whether the part stands for several chunks whose borders are not known. */
+  /** Whether the part covers several chunks whose boundaries are unknown. */
   readonly coarse: boolean;
 }
 
-/** Beyond so many parts neighbours are joined in pairs: borders between chunks are forgotten, the sum stays exact. */
+/** Above this many parts, adjacent parts are merged in pairs. Chunk boundaries are lost, but the total stays exact. */
 const MAX_PARTS = 4096;
-/** A part with unknown borders is deleted in steps of so many messages. */
+/** A part with unknown chunk boundaries is trimmed in steps of this many messages. */
 const COARSE_STEP = 1024;
-/** A part with unknown borders is freed in pieces of so many messages. */
+/** A part with unknown chunk boundaries is freed in pieces of this many messages. */
 const COARSE_PIECE = 4096;
 
-/** The sizes of a queue's stored chunks, from the oldest on, and their sum. */
+/** Tracks the sizes of a queue's stored chunks, oldest first, and their total. */
 export class ChunkSizes {
   private parts: SizedPart[] = [];
   bytes = 0;
-  /** Bytes of chunks that were deleted behind older ones that are there. */
+  /** Size of the chunks that were deleted from the middle of the queue, in bytes. */
   freed = 0;
 
   append(first: number, last: number, bytes: number, coarse = false, freed = 0): void {
@@ -32,7 +32,7 @@ export class ChunkSizes {
     if (this.parts.length > MAX_PARTS) this.join();
   }
 
-  /** Halves the number of parts. All parts are joined, so an append costs the same however many chunks there are. */
+  /** Merges all parts in pairs, which keeps the amortized cost of an append constant. */
   private join(): void {
     const joined: SizedPart[] = [];
     for (let index = 0; index < this.parts.length; index += 2) {
@@ -48,7 +48,7 @@ export class ChunkSizes {
     this.parts = joined;
   }
 
-  /** The last sequence that is deleted with the oldest chunk; undefined if there is no chunk beside it. */
+  /** The sequence number up to which dropping the oldest chunk deletes. Undefined if no other chunk would remain. */
   get oldestEnd(): number | undefined {
     const oldest = this.parts[0];
     if (oldest === undefined) return undefined;
@@ -56,14 +56,14 @@ export class ChunkSizes {
     return this.parts.length > 1 ? oldest.last : undefined;
   }
 
-  /** Whether the store can delete at least one chunk if the messages up to `floor` are not needed. */
+  /** Whether the store could delete at least one chunk if the messages up to `floor` were trimmed. */
   isWorthTrimming(floor: number): boolean {
     const oldest = this.parts[0];
     if (oldest === undefined || floor < oldest.first) return false;
     return oldest.last <= floor || (oldest.coarse && floor - oldest.first + 1 >= COARSE_STEP);
   }
 
-  /** What can be deleted at once around a message. */
+  /** Returns the unit of deletion that contains a message: its chunk, or a fixed-size piece of a merged part. */
   pieceOf(sequence: number): Range | undefined {
     const part = this.parts[this.find(sequence)];
     if (part === undefined || part.first > sequence) return undefined;
@@ -72,7 +72,7 @@ export class ChunkSizes {
     return { first: Math.max(part.first, start), last: Math.min(part.last, start + COARSE_PIECE - 1) };
   }
 
-  /** Index of the first part that ends at or above a sequence. */
+  /** Returns the index of the first part that ends at or above the given sequence number. */
   private find(sequence: number): number {
     let low = 0;
     let high = this.parts.length;
@@ -84,7 +84,7 @@ export class ChunkSizes {
     return low;
   }
 
-  /** A piece was deleted. */
+  /** Records that a range returned by `pieceOf` has been deleted. */
   free({ first, last }: Range): void {
     const index = this.find(first);
     const part = this.parts[index]!;
@@ -104,7 +104,7 @@ export class ChunkSizes {
     if (gone > 0) this.parts.splice(0, gone);
     const oldest = this.parts[0];
     if (oldest === undefined || !oldest.coarse || floor < oldest.first) return;
-    // the part's messages are taken to be equally large, as their borders are not known
+    // Assume that all messages in the part have the same size, because the chunk boundaries are unknown.
     const share = (floor - oldest.first + 1) / (oldest.last - oldest.first + 1);
     const bytes = Math.floor(oldest.bytes * share);
     const freed = Math.floor(oldest.freed * share);

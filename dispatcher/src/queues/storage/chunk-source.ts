@@ -4,12 +4,12 @@ import type { Queue } from '../queue.js';
 import { CachedChunk, ChunkCache, isSound } from './chunk-cache.js';
 import { storedAt } from './stored-message.js';
 
-/** So many bytes of a disk queue's newest messages stay in memory, for readers near its end. */
+/** Size of the in-memory cache of a disk queue's newest messages, in bytes. */
 const CACHE_BYTES = 8 * MIB;
-/** So many bytes are read from the store at once for a reader that is behind. */
+/** Bytes read from the store at once for a lagging consumer group. */
 const READ_BYTES = MIB;
 
-/** Finds the messages of a queue: in memory for readers near its end, in the store for readers that are behind. */
+/** Reads a queue's messages from the cache of recent chunks, or from the store on a cache miss. */
 export class ChunkSource {
   readonly cache: ChunkCache;
 
@@ -22,8 +22,8 @@ export class ChunkSource {
   }
 
   /**
-   * Reads chunks from the store, beginning with the one that has `sequence`. @throws TrunklineError STORE_DAMAGED,
-   * STORE_FAILED
+   * Reads chunks from the store, starting with the chunk that contains `sequence`.
+   * @throws TrunklineError STORE_DAMAGED or STORE_FAILED if the chunks cannot be read.
    */
   async read(sequence: number, maxBytes = READ_BYTES): Promise<CachedChunk[]> {
     if (!this.queue.durable || this.queue.host.store === undefined) return [];
@@ -41,7 +41,7 @@ export class ChunkSource {
     return sound;
   }
 
-  /** The chunk with a message, from memory or from the store; undefined if the message is deleted. */
+  /** Returns the chunk that contains a message, from the cache or the store. Undefined if the message was deleted. */
   async load(sequence: number): Promise<CachedChunk | undefined> {
     const cached = this.find(sequence);
     if (cached !== undefined) return cached;
@@ -50,7 +50,10 @@ export class ChunkSource {
     return chunk !== undefined && chunk.first <= sequence && chunk.last >= sequence ? chunk : undefined;
   }
 
-  /** The oldest chunk that can be read: damaged ones before it are passed over. @throws TrunklineError STORE_FAILED */
+  /**
+   * Returns the oldest readable chunk, skipping damaged chunks.
+   * @throws TrunklineError STORE_FAILED if the store cannot be read.
+   */
   async loadOldest(): Promise<CachedChunk | undefined> {
     const { queue } = this;
     for (let next = queue.firstFrom(queue.floor + 1); next <= queue.last; ) {
@@ -67,7 +70,9 @@ export class ChunkSource {
     return undefined;
   }
 
-  /** When the oldest message that can be read was stored, in the queues' time; undefined when there is none. */
+  /**
+   * Returns the queue time at which the oldest readable message was stored, or undefined if there is no such message.
+   */
   async oldest(): Promise<number | undefined> {
     const chunk = await this.loadOldest();
     if (chunk === undefined) return undefined;
@@ -76,7 +81,7 @@ export class ChunkSource {
   }
 }
 
-/** The range of messages that is lost with a read error; undefined if another attempt may succeed. */
+/** Returns the range of messages that a read error has made unreadable, or undefined if a retry may succeed. */
 export function damageOf(error: unknown): { first: number; last: number } | undefined {
   if (!(error instanceof TrunklineError) || error.code !== 'STORE_DAMAGED') return undefined;
   return (error as TrunklineError & { damage?: { first: number; last: number } }).damage;

@@ -9,13 +9,13 @@ import type { QueueTime } from '../queue-time.js';
 import type { Range } from '../ranges.js';
 import type { Commit, Store } from './store.js';
 
-/** The bounds of one commit. */
+/** Size limits of one commit. */
 const COMMIT_BYTES = MIB;
 const COMMIT_MESSAGES = 2048;
 const MAX_UNDER_WAY = 2;
-/** Wait before a store that failed is tried again, ms. */
+/** Delay before retrying a failed store, in ms. */
 export const STORE_RETRY = 500;
-/** Records that nobody waits for are stored with the next messages, and after this time if none come, ms. */
+/** Maximum time for which a non-urgent record waits to join another commit, in ms. */
 const LAZY_COMMIT_DELAY = 50;
 export const TIME_RECORD = 'time';
 
@@ -27,12 +27,12 @@ export function groupRecord(id: number, name: string): string {
   return `group/${id}/${name}`;
 }
 
-/** The record of removed messages of a queue. */
+/** Returns the store key for one page of a queue's removed messages. */
 export function removedRecord(id: number, page: number): string {
   return `removed/${id}/${page}`;
 }
 
-/** The record of consecutive messages of a group. */
+/** Returns the store key for one page of a consumer group's message states. */
 export function pageRecord(id: number, name: string, page: number): string {
   return `page/${id}/${page}/${name}`;
 }
@@ -41,7 +41,7 @@ export function publisherRecord(id: number, publisher: string): string {
   return `publisher/${id}/${publisher}`;
 }
 
-/** The record of what a publisher published longer ago. */
+/** Returns the store key for a publisher's older ranges of publish numbers. */
 export function publishedRecord(id: number, publisher: string): string {
   return `published/${id}/${publisher}`;
 }
@@ -52,20 +52,20 @@ export interface CommitterOptions {
   readonly timers: Timers;
   readonly log: Log;
   readonly time: QueueTime;
-  /** The records of a queue that changed. */
+  /** Returns the queue's changed records for the next commit. */
   takeRecords(queue: Queue): Iterable<readonly [key: string, record: Uint8Array | null]>;
 }
 
-/** Queues of which a commit deletes messages. */
+/** The message deletions included in a commit. */
 interface ChangedQueues {
   readonly trimmed: readonly Queue[];
-  /** Queues of which the commit deletes all messages. */
+  /** Queues whose messages the commit deletes entirely. */
   readonly emptied: readonly Queue[];
-  /** Ranges within which the commit deletes chunks. */
+  /** Ranges in the middle of queues whose chunks the commit deletes. */
   readonly freed: readonly (Range & { readonly queue: Queue })[];
 }
 
-/** A commit that the store works on, and who is notified of its outcome. */
+/** An in-flight commit, with everything that must be notified or rolled back when the commit finishes. */
 interface CommitUnderWay {
   readonly batches: readonly PublishBatch[];
   readonly groups: ReadonlyMap<Group, GroupCommit>;
@@ -77,29 +77,29 @@ interface CommitUnderWay {
 }
 
 /**
- * Puts commits together: everything that came while earlier commits were under way goes into the next one. Messages of
- * queues in memory are stored at the end of the step in which they came.
+ * Group commit: batches all changes made while earlier commits are in flight into the next commit. Messages for
+ * in-memory queues are stored at the end of the event-loop iteration.
  */
 export class Committer implements Flushable {
-  /** Why publishes are refused while the store fails. */
+  /** The error returned to publishers while the store is failing. */
   refusal: PublishRefusal | undefined = undefined;
   commits = 0;
   private readonly queues = new Set<Queue>();
   private readonly groups = new Set<Group>();
   private publishers = new Map<Publisher, Queue>();
   private records = new Map<string, Uint8Array | null>();
-  /** The newest version of each record of failed commits. It is stored again unless a newer one waits. */
+  /** The latest version of each record from failed commits. Rewritten unless a newer version is pending. */
   private readonly failedRecords = new Map<string, Uint8Array | null>();
   private drops: number[] = [];
   private done: ((error?: TrunklineError) => void)[] = [];
   private urgent = false;
   private scheduled = false;
   private underWay = 0;
-  /** Set while commits that were under way with a failed one have not ended: no new commit begins meanwhile. */
+  /** The error of a failed commit. No new commit starts until the other in-flight commits have finished too. */
   private failed: TrunklineError | undefined = undefined;
-  /** Whether the store refuses records, too. */
+  /** Whether all commits are suspended until the next retry, including commits without messages. */
   private blocked = false;
-  /** Code of the failure that was logged last. The log gets one line for each, until the store takes messages again. */
+  /** Error code of the last logged failure. Suppresses repeated log lines until the store recovers. */
   private loggedFailure: string | undefined = undefined;
   private closed = false;
   private readonly retry = new Timer({ onTimer: () => this.retryStore() });
@@ -125,32 +125,35 @@ export class Committer implements Flushable {
     this.publishers.set(publisher, queue);
   }
 
-  /** Deletes what is stored of a publisher. */
+  /** Deletes a publisher's stored records. */
   forgetPublisher(queue: Queue, publisher: Publisher): void {
     this.publishers.delete(publisher);
     this.record(publisherRecord(queue.id, publisher.id), null);
     if (publisher.ranges.hasOlder) this.record(publishedRecord(queue.id, publisher.id), null);
   }
 
-  /** Writes a record with the next commit, or with `null` deletes it. */
+  /** Writes a record in the next commit. A `null` value deletes the record. */
   record(key: string, value: Uint8Array | null): void {
     this.records.set(key, value);
     this.schedule();
   }
 
-  /** Deletes what is stored of a group that was deleted. */
+  /** Deletes the stored records of a deleted consumer group. */
   deleteGroup({ queue, name, states }: Group): void {
     this.record(groupRecord(queue.id, name), null);
     for (const page of states.storedPages()) this.record(pageRecord(queue.id, name, page), null);
   }
 
-  /** Deletes all messages of a queue that was deleted. */
+  /** Deletes all stored messages of a deleted queue. */
   dropMessages(queue: number): void {
     this.drops.push(queue);
     this.schedule();
   }
 
-  /** Resolves when everything up to now is stored. @throws TrunklineError STORE_FULL, STORE_FAILED */
+  /**
+   * Resolves when all changes so far are durable.
+   * @throws TrunklineError STORE_FULL or STORE_FAILED if the commit fails.
+   */
   flushed(): Promise<void> {
     if (this.options.store === undefined) return Promise.resolve();
     return new Promise((resolve, reject) => {
@@ -159,7 +162,7 @@ export class Committer implements Flushable {
     });
   }
 
-  /** Resolves when everything is stored, or when the store takes nothing. */
+  /** Resolves when all changes are durable, or when the store has stopped accepting commits. */
   settled(): Promise<void> {
     if (this.groups.size + this.queues.size > 0) this.schedule();
     if (!this.scheduled && this.underWay === 0 && !this.hasWork()) return Promise.resolve();
@@ -199,7 +202,7 @@ export class Committer implements Flushable {
   private hasWork(): boolean {
     if (this.options.store === undefined) return false;
     const { queues, groups, records, drops, done } = this;
-    // with nothing to store nothing is urgent: the next change that may wait has to start its timer
+    // Clear the flag when idle, so that the next non-urgent change starts the lazy commit timer.
     if (queues.size + groups.size + records.size + drops.length + done.length === 0) this.urgent = false;
     return this.urgent;
   }
@@ -230,7 +233,7 @@ export class Committer implements Flushable {
     const time = this.options.time.takeRecord();
     if (time !== undefined) put.set(TIME_RECORD, time);
     const commit: Commit = {
-      // the store may transfer the bytes to another thread, and readers here still need them
+      // Copy the bytes, because the store may transfer them to another thread while consumers still read the chunk.
       append: batches.map(({ queue, chunk: { first, last, bytes } }) => ({
         queue: queue.id,
         first,
@@ -258,22 +261,22 @@ export class Committer implements Flushable {
       if (!queue.durable) continue;
       if (budget.bytes <= 0 || budget.messages <= 0) break;
       this.queues.delete(queue);
-      // a commit deletes after it has appended, so a queue that is to be emptied must not append in the same commit
+      // A commit applies deletions after appends, so a queue that is being emptied must not append in the same commit.
       const batch = queue.pending.deletion === 'drop' ? undefined : queue.publishBuffer.takeBatch(budget);
       if (queue.publishBuffer.hasPending) more.push(queue);
       if (queue.pending.hasRecord) this.changedRecords.push(queue);
       if (batch === undefined) continue;
       batches.push(batch);
-      // messages are delivered only if the group's stored record reserves them, so both are stored at once
+      // Store the groups' records in the same commit, because a message is delivered only once a record reserves it.
       for (const group of queue.groups.values()) if (group.members.length > 0) this.groups.add(group);
     }
-    // queues with messages left go to the end, so that none waits for ever
+    // Move queues with remaining messages to the end, so that no queue is starved.
     for (const queue of more) this.queues.add(queue);
     if (this.queues.size > 0) this.urgent = true;
     return batches;
   }
 
-  /** Encodes the records of queues that changed. Returns the queues of which messages are deleted. */
+  /** Encodes the records of changed queues, and returns the deletions that the commit must perform. */
   private takeQueueRecords(): ChangedQueues {
     const trimmed: Queue[] = [];
     const emptied: Queue[] = [];
@@ -299,7 +302,7 @@ export class Committer implements Flushable {
   private commitStored({ batches, groups, done }: CommitUnderWay): void {
     this.underWay--;
     if (batches.length > 0) this.storeRecovered();
-    // groups come first: otherwise they would see messages that are not reserved yet, and ask for another commit
+    // Update the groups first. Otherwise they would see unreserved messages and request another commit.
     for (const commit of groups.values()) commit.flushed();
     for (const batch of batches) batch.queue.stored(batch);
     for (const notify of done) notify();
@@ -308,7 +311,7 @@ export class Committer implements Flushable {
 
   private storeRecovered(): void {
     this.refusal = undefined;
-    if (this.loggedFailure !== undefined) this.options.log.info({}, 'the store takes messages again');
+    if (this.loggedFailure !== undefined) this.options.log.info({}, 'the store accepts writes again');
     this.loggedFailure = undefined;
   }
 
@@ -320,7 +323,7 @@ export class Committer implements Flushable {
     this.failed ??= error;
     if (this.loggedFailure !== error.code) {
       this.loggedFailure = error.code;
-      this.options.log.error({ code: error.code, error: error.message }, 'the store takes nothing');
+      this.options.log.error({ code: error.code, error: error.message }, 'failed to write to the store');
     }
     const refusal = refusalOf(error);
     this.refusal = refusal;
@@ -342,7 +345,7 @@ export class Committer implements Flushable {
     this.drops.unshift(...drops);
     this.urgent = true;
     for (const notify of done) notify(error);
-    // a commit without messages failed, so the store has no room for records either
+    // Even a commit without messages failed, so suspend all commits until the retry.
     if (batches.length === 0) this.blocked = true;
     this.commitEnded();
   }
@@ -354,7 +357,7 @@ export class Committer implements Flushable {
       this.failed = undefined;
       this.records = new Map([...this.failedRecords, ...this.records]);
       this.failedRecords.clear();
-      // publishers are notified now, rather than by their timeout
+      // Reject buffered publishes now instead of letting them time out.
       if (refusal !== undefined)
         for (const queue of this.queues) if (queue.durable) queue.publishBuffer.refuse(refusal);
       if (!this.closed) this.options.timers.start(this.retry, STORE_RETRY);
@@ -365,7 +368,7 @@ export class Committer implements Flushable {
     }
   }
 
-  /** Accepts publishes again. The first ones show whether the store takes them. */
+  /** Accepts publishes again after a failure. The next commit shows whether the store has recovered. */
   private retryStore(): void {
     this.refusal = undefined;
     this.blocked = false;

@@ -3,7 +3,7 @@ import { FieldReader, TrunklineError } from '@trunkline/proto';
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true });
 
-/** Writes the records of a store: integers as varints up to 2^53-1, text and bytes with their length in front. */
+/** Encodes store records. Integers up to 2^53-1 are varints, and strings and byte arrays are length-prefixed. */
 export class RecordWriter {
   private buffer = new Uint8Array(64);
   private at = 0;
@@ -43,7 +43,7 @@ export class RecordWriter {
   }
 }
 
-/** Reads what a `RecordWriter` wrote. @throws TrunklineError STORE_DAMAGED from every method */
+/** Decodes records written by `RecordWriter`. Methods throw TrunklineError STORE_DAMAGED on malformed input. */
 export class RecordReader {
   private readonly fields = new FieldReader();
 

@@ -4,11 +4,11 @@ import { Ranges } from '../ranges.js';
 import { RecordReader, RecordWriter } from './record-bytes.js';
 
 /**
- * Messages in the middle of a queue that no group gets any more. Ranges that begin in the same page share a record, however far
- * they reach, so a change costs one or two small records.
+ * The set of messages removed from the middle of a queue. Each range is stored in the record of the page in which it
+ * starts, so a change rewrites only one or two small records.
  */
 export class RemovedMessages extends Ranges {
-  /** Pages whose records have to be written. */
+  /** Pages whose records must be rewritten. */
   private readonly changed = new Set<number>();
 
   constructor(private readonly durable: boolean) {
@@ -27,19 +27,19 @@ export class RemovedMessages extends Ranges {
     this.changing(last + 1, last + 1);
   }
 
-  /** Notes where the ranges begin that have a part in this one. */
+  /** Marks as changed the start page of every range that overlaps the given range. */
   private changing(first: number, last: number): void {
     if (!this.durable) return;
     for (const range of this.overlapping(first, last)) this.changed.add(pageOf(range.first));
   }
 
-  /** The records of what changed since they were asked for the last time, by page; `null` where nothing is left. */
+  /** Yields the records of the pages that changed since the last call. A `null` record means that the page is empty. */
   *takeChanges(): Generator<readonly [page: number, record: Uint8Array | null]> {
     for (const page of this.changed) yield [page, this.encode(page)];
     this.changed.clear();
   }
 
-  /** Pages that may have a record. */
+  /** Returns the indexes of the pages that may have a record in the store. */
   storedPages(): Set<number> {
     const pages = new Set(this.changed);
     for (const { first } of this) pages.add(pageOf(first));
@@ -60,14 +60,17 @@ export class RemovedMessages extends Ranges {
     return empty ? null : writer.finish();
   }
 
-  /** @throws TrunklineError STORE_DAMAGED */
+  /**
+   * Loads one page's record.
+   * @throws TrunklineError STORE_DAMAGED if the record is malformed.
+   */
   restore(page: number, record: Uint8Array): void {
     const reader = new RecordReader(record);
     reader.integer();
     for (let end = page * PAGE_MESSAGES; !reader.done; ) {
       const first = end + reader.integer();
       end = first + reader.integer();
-      if (!Number.isSafeInteger(end)) throw new TrunklineError('STORE_DAMAGED', 'removed messages cannot be read');
+      if (!Number.isSafeInteger(end)) throw new TrunklineError('STORE_DAMAGED', 'the record of removed messages cannot be read');
       super.add(first, end);
     }
   }

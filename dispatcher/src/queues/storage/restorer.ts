@@ -18,7 +18,7 @@ import { TIME_RECORD } from './committer.js';
 import type { Damage, StoreContents, StoredQueue } from './store.js';
 
 type Records = readonly (readonly [name: string, bytes: Uint8Array, key: string])[];
-/** The records of queues: their keys begin with the kind and the queue's number. */
+/** The kinds of records that the queue engine stores. Each key starts with the kind and the queue ID. */
 const KINDS = ['queue', 'publisher', 'published', 'group', 'page', 'removed'] as const;
 type RecordKind = (typeof KINDS)[number];
 
@@ -30,22 +30,22 @@ export interface Restored {
 
 /** Restores queues, their publishers and their groups from the contents of a store. */
 export class Restorer {
-  /** An id above those of all queues in the store, damaged ones included. */
+  /** The next free queue ID, above the IDs of all stored queues including damaged ones. */
   nextId = 1;
-  /** Records by the beginning of their keys: what they are and of which queue. */
+  /** Records grouped by their key prefix, which consists of the kind and the queue ID. */
   private readonly records = new Map<string, [string, Uint8Array, string][]>();
-  /** Keys of records that belong to no group or publisher. */
+  /** Keys of leftover records whose group or publisher no longer exists. */
   readonly orphans: string[] = [];
-  /** Records that are not the engine's. */
+  /** Records that belong to other modules than the queue engine. */
   readonly foreign = new Map<string, Uint8Array>();
 
   constructor(
     private readonly host: QueueHost,
     private readonly contents: StoreContents,
-    /** Called for everything that cannot be restored. */
+    /** Called for each record or range of messages that cannot be restored. */
     private readonly onDamage: (damage: Damage) => void,
   ) {
-    // records are grouped by queue in one pass: searching all of them for each queue would take quadratic time
+    // Group the records in one pass, because searching them once per queue would take quadratic time.
     for (const [key, bytes] of contents.records) {
       const [kind, id] = key.split('/', 2);
       if (!KINDS.includes(kind as RecordKind)) {
@@ -67,7 +67,7 @@ export class Restorer {
     return this.records.get(`${kind}/${queue}`) ?? [];
   }
 
-  /** Decodes a record. One that cannot be read is reported as damage, and the others are restored all the same. */
+  /** Decodes a record. An unreadable record is reported as damage and does not prevent restoring the other records. */
   decoded<T>(key: string, decode: () => T): T | undefined {
     try {
       return decode();
@@ -101,7 +101,7 @@ export class Restorer {
       restored.push({ queue, declaration: record.declaration });
     }
     for (const { queue, first, last } of stored.values()) {
-      this.onDamage({ queue, first, last, message: 'messages of a queue whose record is missing' });
+      this.onDamage({ queue, first, last, message: 'the store contains messages of a queue whose record is missing' });
     }
     return restored;
   }
@@ -116,7 +116,7 @@ export class Restorer {
       const forgot = ranges.forgetAbove(queue.last);
       const publisher = new Publisher(id, ranges);
       queue.publishBuffer.publishers.set(id, publisher);
-      // the sequences go to other messages, and the next restart must not take those for this publisher's
+      // Store the truncated ranges, because the lost sequence numbers will be reused for other messages.
       if (forgot) this.host.publisherChanged(queue, publisher);
     }
     const pages = this.readPages(queue.id, groups);
@@ -146,7 +146,7 @@ export class Restorer {
     return publishers;
   }
 
-  /** The pages of a queue's groups, by group. */
+  /** Decodes the state pages of a queue's groups, keyed by group name. */
   private readPages(queue: number, groups: ReadonlyMap<string, unknown>): Map<string, [number, MessagePage][]> {
     const read = new Map<string, [number, MessagePage][]>();
     for (const [place, bytes, key] of this.recordsOf('page', queue)) {
@@ -165,8 +165,8 @@ export class Restorer {
   }
 
   /**
-   * The state of a group, limited to the end of its queue. If the end of the queue is lost, new messages get the sequences
-   * of the lost ones, and the group must not take them for settled or delivered.
+   * Restores a group's state, truncated to the end of its queue. If the queue's tail was lost, new messages reuse those
+   * sequence numbers and must not count as settled or delivered.
    */
   private stateOf(
     { id, last, options }: Queue,
@@ -177,7 +177,7 @@ export class Restorer {
     const { firstFormat, lost, paused } = head;
     const known = firstFormat === undefined ? head.next - 1 : Math.max(head.position, lastSettled(firstFormat));
     if (known > last) {
-      const message = `the group ${name} had read message ${known}, and the queue ends at ${last}`;
+      const message = `the group ${name} had read message ${known}, but the queue ends at ${last}`;
       this.onDamage({ queue: id, first: last + 1, last: known, message });
     }
     const next = Math.min(head.next, last + 1);
@@ -185,7 +185,7 @@ export class Restorer {
     const states = new MessageStates(Math.min(head.position, last));
     const delivered = head.active ? this.host.time() : Number.NEGATIVE_INFINITY;
     for (const [index, page] of pages) states.restorePage(index, page, last, delivered);
-    // a message that was delivered once, or not at all, is not a dead letter because of that
+    // With `maxDeliveries: 1`, assume no delivery, so that a possibly undelivered message is not dead-lettered.
     if (firstFormat !== undefined) applyFirstFormat(states, firstFormat, reserved, options.maxDeliveries === 1 ? 0 : 1);
     states.restored(next, head.begun);
     return { next, reserved, lost, states, paused };
@@ -197,13 +197,15 @@ export class Restorer {
       return this.host.compile(text);
     } catch (error) {
       if (!(error instanceof TrunklineError)) throw error;
-      this.host.log.error({ filter: text, error: error.message }, 'a stored filter does not compile any more');
+      this.host.log.error({ filter: text, error: error.message }, 'the stored filter of a consumer group is no longer valid');
       return { text, matches: () => false, broken: error };
     }
   }
 }
 
-/** The last sequence of a damaged queue. If the store does not know it, publishers' and groups' records show it. */
+/**
+ * Returns the last sequence number of a damaged queue, using publisher and group records if the store does not know it.
+ */
 function lastKnownSequence(
   { last }: Damage,
   publishers: Iterable<PublishedRanges>,

@@ -5,7 +5,7 @@ import { storedAt } from './stored-message.js';
 const MIN_AGE_CHECK = 50;
 const MAX_AGE_CHECK = 60_000;
 
-/** Deletes the oldest messages of a queue: those over its bounds, and those that are too old. */
+/** Deletes a queue's oldest messages when they exceed its size or age limits. */
 export class Retention {
   private readonly timer = new Timer({ onTimer: () => this.checkAge() });
   private checking = false;
@@ -24,7 +24,7 @@ export class Retention {
     }
   }
 
-  /** The last of the oldest `count` messages. */
+  /** Returns the sequence number of the last of the `count` oldest messages. */
   private endOfOldest(count: number): number {
     const { queue } = this;
     let left = count;
@@ -58,14 +58,14 @@ export class Retention {
     try {
       while (!queue.closed && (await this.dropExpired()));
     } catch (error) {
-      queue.log.warn({ queue: queue.id, error: String(error) }, 'the age of messages cannot be read');
+      queue.log.warn({ queue: queue.id, error: String(error) }, 'failed to check the age of stored messages');
     }
     this.checking = false;
   }
 
   /**
-   * Drops messages of the oldest chunk that are too old, and with them what lies before it and cannot be read. Returns
-   * whether the whole chunk was dropped.
+   * Deletes the messages in the oldest readable chunk that exceed the age limit, along with any unreadable messages
+   * before them. Returns true if the whole chunk was deleted.
    */
   private async dropExpired(): Promise<boolean> {
     const { queue } = this;

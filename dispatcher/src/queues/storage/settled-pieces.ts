@@ -2,20 +2,20 @@ import { Timer } from '@trunkline/proto';
 import type { Queue } from '../queue.js';
 import type { Range } from '../ranges.js';
 
-/** Chunks behind older messages are deleted so long after groups have settled them, ms. */
+/** Delay before deleting settled chunks from the middle of a queue, in ms. */
 const FREE_AFTER = 100;
 
-/** Pieces of a queue with settled messages behind older ones, which are deleted when every group is done with them. */
+/** Frees chunks in the middle of a queue once all groups have settled them, even though older messages remain. */
 export class SettledPieces {
-  /** By their first sequence. */
+  /** Candidate ranges for deletion, keyed by their first sequence number. */
   private readonly pieces = new Map<number, Range>();
   private readonly timer = new Timer({ onTimer: () => this.free() });
-  /** The next commit deletes the chunks within these ranges. */
+  /** Ranges whose chunks the next commit deletes. */
   due: Range[] = [];
 
   constructor(private readonly queue: Queue) {}
 
-  /** A group settled messages behind others that it is not done with. */
+  /** Records that a group has settled messages ahead of older unsettled messages. */
   add(first: number, last: number): void {
     if (this.queue.options.retain > 0 || this.queue.groups.size === 0) return;
     for (const sequence of first === last ? [first] : [first, last]) {
@@ -25,12 +25,12 @@ export class SettledPieces {
     if (this.pieces.size > 0 && !this.timer.active) this.queue.timers.start(this.timer, FREE_AFTER);
   }
 
-  /** Deletes what every group is done with, though older messages are still there. */
+  /** Deletes the candidate ranges that all groups have settled. */
   private free(): void {
     const { queue } = this;
     let freed = false;
     for (const piece of [...this.pieces.values()]) {
-      // the newest chunk stays, as the next one continues it
+      // Keep the newest chunk, because the store checks that the next chunk continues it.
       if (piece.last >= queue.last) continue;
       this.pieces.delete(piece.first);
       if (piece.first <= queue.floor || !this.isSettledByAll(piece)) continue;
@@ -38,7 +38,7 @@ export class SettledPieces {
       freed = true;
       queue.removed.add(piece.first, piece.last);
       queue.chunkSizes.free(piece);
-      // where neighbours were freed before, a chunk that lies in both pieces can go
+      // Free the whole merged range, so that a chunk that spans this piece and a freed neighbour is deleted too.
       const hole = queue.removed.rangeOf(piece.first)!;
       queue.chunks.cache.free(hole);
       if (queue.durable) this.due.push(hole);

@@ -1,54 +1,54 @@
 import { TrunklineError } from '@trunkline/proto/errors';
 
 /**
- * The interface of stores for queues. A store knows chunks of messages and small named records; only the queue engine
- * knows what they mean. Every implementation passes the same contract tests.
+ * The storage interface for queues. A store holds chunks of messages and small key-value records, and does not
+ * interpret either. All implementations pass the same contract tests.
  */
 
 /**
- * Messages of one queue that one commit stored, back to back as on the wire.
+ * The messages of one queue that were stored by one commit, concatenated in wire format.
  * @internal
  */
 export interface Chunk {
-  /** Sequences of the first and the last message. There are `last - first + 1` messages, without a gap. */
+  /** Sequence number of the first message. The chunk contains every message from `first` to `last`. */
   readonly first: number;
   readonly last: number;
   readonly bytes: Uint8Array;
 }
 
 /**
- * Changes that are stored together or not at all. They are applied in the order of the fields.
+ * A set of changes that is stored atomically. The changes are applied in the order of the fields.
  * @internal
  */
 export interface Commit {
   /**
-   * New chunks; `first` continues where the queue ends, or is any number where the queue has no chunk. The bytes
-   * belong to the store from now on, and an ArrayBuffer that they fill wholly may be detached: whoever wants to go on
-   * reading them gives a copy, a view of a larger buffer, or a view of a SharedArrayBuffer.
+   * New chunks. Each must continue its queue's sequence, unless the queue has no chunks. The store takes ownership of
+   * the bytes and may detach an ArrayBuffer that they fill completely. To keep reading them, pass a copy, a view of a
+   * larger buffer, or a view of a SharedArrayBuffer.
    */
   readonly append: readonly (Chunk & { readonly queue: number })[];
-  /** Records to write, or with `null` to delete: declarations, groups, publishers. */
+  /** Records to write, such as declarations, groups and publishers. A `null` value deletes the record. */
   readonly put: ReadonlyMap<string, Uint8Array | null>;
-  /** Deletes chunks that end at or below `upTo`. A chunk that reaches beyond it stays whole. */
+  /** Deletes the chunks that end at or below `upTo`. A chunk that extends past `upTo` is kept whole. */
   readonly trim: readonly { readonly queue: number; readonly upTo: number }[];
-  /** Deletes all chunks of these queues. */
+  /** IDs of the queues whose chunks are all deleted. */
   readonly drop: readonly number[];
   /**
-   * Deletes chunks in the middle of queues: those that lie wholly within a range. The newest chunk of a queue stays, as the
-   * next one continues it.
+   * Deletes the chunks that lie entirely within a range. A queue's newest chunk is kept, because the next chunk must
+   * continue it.
    */
   readonly free?: readonly { readonly queue: number; readonly first: number; readonly last: number }[];
 }
 
 /**
- * The chunks of a queue that a store has when it is opened.
+ * The range of messages that a store holds for one queue when the store is opened.
  * @internal
  */
 export interface StoredQueue {
   readonly queue: number;
   readonly first: number;
   readonly last: number;
-  /** From the beginning of the first chunk to the end of the last; those that were deleted in between are counted. */
+  /** Total size from the first chunk to the last in bytes, including chunks deleted in between. */
   readonly bytes: number;
 }
 
@@ -57,16 +57,16 @@ export interface StoredQueue {
  * @internal
  */
 export interface Damage {
-  /** Undefined if the damage is in a record, or in the store as a whole. */
+  /** ID of the affected queue. Undefined if the damage affects a record or the whole store. */
   readonly queue: number | undefined;
   readonly first: number;
-  /** 2^53-1 where it is not known how far the queue reached. */
+  /** Last affected sequence number, or 2^53-1 if the end of the queue is unknown. */
   readonly last: number;
   readonly message: string;
 }
 
 /**
- * Rejection of `read` for a damaged range. The chunks on both sides of the range can still be read.
+ * The error with which `Store.read` rejects for a damaged range. Chunks outside the range remain readable.
  * @internal
  */
 export class StoreDamage extends TrunklineError {
@@ -78,32 +78,36 @@ export class StoreDamage extends TrunklineError {
 /** @internal */
 export interface StoreContents {
   readonly records: ReadonlyMap<string, Uint8Array>;
-  /** Queues that have chunks and can be written and read. */
+  /** The queues that have chunks and are readable and writable. */
   readonly queues: readonly StoredQueue[];
   /**
-   * Damaged parts. A queue that is named here and not in `queues` takes no chunk until it is dropped; its chunks that are
-   * not damaged can be read.
+   * The damaged parts of the store. A queue listed here but not in `queues` accepts no new chunks until it is dropped.
+   * Its undamaged chunks remain readable.
    */
   readonly damages: readonly Damage[];
 }
 
 /** @internal */
 export interface Store {
-  /** @throws TrunklineError STORE_DAMAGED, STORE_LOCKED, STORE_FULL, STORE_FAILED; nothing stored was changed then */
+  /**
+   * Opens the store and returns its contents. A failure leaves the stored data unchanged.
+   * @throws TrunklineError STORE_DAMAGED, STORE_LOCKED, STORE_FULL or STORE_FAILED.
+   */
   open(): Promise<StoreContents>;
   /**
-   * Resolves when everything is on the device. Commits are applied in the order of the calls; several may be under
-   * way. @throws TrunklineError STORE_FULL, STORE_FAILED; nothing of this commit, or of a later one that was already
-   * under way, was applied then
+   * Resolves when the changes have been flushed to disk. Several commits may be in flight, and they are applied in call
+   * order. If a commit fails, neither that commit nor any later in-flight commit is applied.
+   * @throws TrunklineError STORE_FULL or STORE_FAILED.
    */
   commit(commit: Commit): Promise<void>;
   /**
-   * Chunks from the one that holds `from`, or the first above it, up to about `maxBytes`, at least one if there is
-   * any. @throws StoreDamage; TrunklineError STORE_FAILED
+   * Reads about `maxBytes` of chunks, starting with the first chunk that ends at or above `from`. Returns at least one
+   * chunk if any exists.
+   * @throws StoreDamage if the range is damaged, or TrunklineError STORE_FAILED.
    */
   read(queue: number, from: number, maxBytes: number): Promise<readonly Chunk[]>;
-  /** Bytes on the device, and what may still be written before it is full, where that is known. */
+  /** Returns the store's size on disk and, if known, the remaining free space, in bytes. */
   usage(): Promise<{ readonly bytes: number; readonly free: number | undefined }>;
-  /** Finishes the commits under way and closes the store. Always resolves. */
+  /** Waits for in-flight commits and closes the store. Never rejects. */
   close(): Promise<void>;
 }

@@ -16,31 +16,30 @@ import {
 } from '@trunkline/proto';
 
 /*
- * A stored message is the RESPONSE that consumers get, with its sequence. Only a delivery knows the line and the
- * generation, so these header fields contain, in the store, the time at which the message was stored: milliseconds of the
- * queues' time, as two u32.
+ * A message is stored as the RESPONSE that consumers receive, including its sequence number. The line ID and generation
+ * are set only on delivery, so in the store these two u32 header fields hold the time of storage, in ms of queue time.
  */
 
 /**
- * Only in the store: the body is what AMQP clients read, with exchange, routing key and properties in front. The flag is on no
- * wire, so no publisher can set it.
+ * Header flag for a stored message in AMQP format, with the exchange, routing key and properties before the body. The
+ * flag exists only in the store, so publishers cannot set it.
  * @internal
  */
 export const AMQP_FORM = 128;
-/** The flags that a publisher sets. The dispatcher sets all others. */
+/** The header flags that a publisher may set. The dispatcher controls all other flags. */
 export const PUBLISHER_FLAGS = Flag.JSON | Flag.TIMED;
-/** The flags that messages without a publisher come with. */
+/** The header flags allowed on messages that the dispatcher publishes internally. */
 export const OWN_FLAGS = PUBLISHER_FLAGS | AMQP_FORM;
 const NO_META: Meta = Object.freeze({ tag: '', key: '', attrs: Object.freeze(Object.create(null)), contentType: '' });
 
-/** What stored messages get: sequences from the first one on, the time, and those of these flags that they came with. */
+/** The values written into messages when they are stored: first sequence number, time, and a mask of allowed flags. */
 interface Stamp {
   readonly sequence: number;
   readonly time: number;
   readonly flags: number;
 }
 
-/** Turns published messages in `bytes` into stored ones, in place. Returns the sequence after the last. */
+/** Converts published messages to their stored format in place. Returns the next sequence number. */
 export function stamp(bytes: Uint8Array, start: number, end: number, { sequence, time, flags }: Stamp): number {
   const low = time >>> 0;
   const high = Math.floor(time / 4294967296);
@@ -63,17 +62,14 @@ export function isTimed(bytes: Uint8Array, at: number): boolean {
   return (bytes[at + OFFSET.flags]! & Flag.TIMED) !== 0;
 }
 
-/**
- * The time from which a message may be delivered and the time at which it expires, in the queues' time. `messageTtl` is that of
- * its queue.
- */
+/** Returns a message's due time and expiry time in queue time. `messageTtl` is the queue's default TTL. */
 export function timesOf(bytes: Uint8Array, at: number, messageTtl: number): { due: number; expires: number } {
   const { ttlMs = Number.POSITIVE_INFINITY, delayMs = 0 } = (isTimed(bytes, at) && metaOf(bytes, at)) || NO_META;
   const time = storedAt(bytes, at);
   return { due: time + delayMs, expires: time + Math.min(ttlMs, messageTtl || Number.POSITIVE_INFINITY) };
 }
 
-/** The meta of a message, or undefined where it cannot be read. */
+/** Decodes a message's meta. Returns undefined if the meta is malformed. */
 export function metaOf(bytes: Uint8Array, at: number): Meta | undefined {
   try {
     return decodeMeta(bytes, metaStart(bytes, at), bodyStart(bytes, at));
@@ -85,13 +81,13 @@ export function metaOf(bytes: Uint8Array, at: number): Meta | undefined {
 export interface DeliveryFields {
   readonly code: number;
   readonly line: number;
-  /** How often the message was delivered, this time counted. */
+  /** Delivery count of the message, including this delivery. */
   readonly count: number;
   readonly redelivered?: boolean;
 }
 
 /**
- * Makes a message of its own, in native words, of the stored one in AMQP's form that begins at `at`.
+ * Converts the stored AMQP-format message at offset `at` to a new message in Trunkline's native format.
  * @internal
  */
 export type NativeReader = (bytes: Uint8Array, at: number) => Uint8Array;
@@ -107,7 +103,7 @@ function hasAmqpForm(bytes: Uint8Array, start: number, end: number): boolean {
 }
 
 /**
- * A copy of stored messages, those in AMQP's form in native words.
+ * Copies stored messages, converting any AMQP-format messages to the native format.
  * @internal
  */
 export function nativeCopy(bytes: Uint8Array, start: number, end: number, read: NativeReader | undefined): Uint8Array {
@@ -130,7 +126,7 @@ export function nativeCopy(bytes: Uint8Array, start: number, end: number, read: 
 }
 
 /**
- * A copy of stored messages as a native consumer gets them.
+ * Copies stored messages and fills in the header fields for delivery to a native consumer.
  * @internal
  */
 export function deliveryCopy(
@@ -153,8 +149,8 @@ export function deliveryCopy(
 }
 
 /**
- * A copy of a message with more attributes, to be published into another queue. If the meta has no room for them, the
- * message's own meta is left out.
+ * Copies a message with additional attributes, for publishing to another queue. If the combined meta would be too
+ * large, the message's original meta is dropped.
  */
 export function withAttributes(bytes: Uint8Array, at: number, attrs: Meta['attrs']): Uint8Array {
   const { ttlMs: _ttl, delayMs: _delay, ...meta } = metaOf(bytes, at) ?? NO_META;
