@@ -18,7 +18,7 @@ export class AuditFile {
    * file that cannot be opened is logged as an error and does not stop the dispatcher.
    */
   use(path: string | undefined): void {
-    if (path === this.path && (path === undefined || this.isThere(path))) return;
+    if (path === this.path && (path === undefined || this.isSameFile(path))) return;
     const { fd, output } = this;
     // Close the old file descriptor only after the buffered lines have been written.
     void output?.end().then((written) => written && closeSync(fd));
@@ -28,7 +28,11 @@ export class AuditFile {
     try {
       mkdirSync(dirname(path), { recursive: true });
       this.fd = openSync(path, 'a', 0o600);
-      const notify = (dropped: number) => this.log.warn({ file: path, dropped }, 'dropped audit log lines because the file could not be written fast enough');
+      const notify = (dropped: number) =>
+        this.log.warn(
+          { file: path, dropped },
+          'dropped audit log lines because the file could not be written fast enough',
+        );
       this.output = new LogOutput(notify, this.fd);
     } catch (error) {
       this.path = undefined;
@@ -36,7 +40,7 @@ export class AuditFile {
     }
   }
 
-  private isThere(path: string): boolean {
+  private isSameFile(path: string): boolean {
     const now = statSync(path, { throwIfNoEntry: false });
     return now !== undefined && now.ino === fstatSync(this.fd).ino;
   }

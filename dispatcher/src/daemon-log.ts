@@ -10,7 +10,9 @@ export interface DaemonLog extends Log {
 
 /** Creates a logger that writes JSON lines to standard error and never blocks on a slow reader. */
 export function createLog(): { readonly log: DaemonLog; readonly output: LogOutput } {
-  const output = new LogOutput((lines) => log.warn({ lines }, 'dropped log lines because the reader of the log was too slow'));
+  const output = new LogOutput((lines) =>
+    log.warn({ lines }, 'dropped log lines because the reader of the log was too slow'),
+  );
   const options = {
     base: null,
     timestamp: pino.stdTimeFunctions.isoTime,

@@ -63,8 +63,8 @@ export class Daemon extends DeprecatedDaemon {
     const handlers = await loadHandlers(configuration);
     const curve = curveOf(configuration.curve, configuration);
     const { helloWithin } = configuration.session;
-    const stranger = helloWithin === undefined ? {} : { strangerMs: helloWithin };
-    const transport = openTransport({ log, curve, web: webOf(configuration), ...stranger });
+    const handshakeTimeout = helloWithin === undefined ? {} : { strangerMs: helloWithin };
+    const transport = openTransport({ log, curve, web: webOf(configuration), ...handshakeTimeout });
     const cluster = await openNodes(configuration, transport, log);
     let dispatcher: Dispatcher | undefined;
     let daemon: Daemon | undefined;
@@ -76,7 +76,8 @@ export class Daemon extends DeprecatedDaemon {
     const store = dataDirectory === undefined ? {} : { store: new SqliteStore({ directory: dataDirectory }) };
     const date = () => Date.now();
     const reread = (dryRun: boolean) => {
-      if (daemon === undefined) throw new TrunklineError('CONFIG_INVALID', 'the dispatcher is still starting', { retryable: true });
+      if (daemon === undefined)
+        throw new TrunklineError('CONFIG_INVALID', 'the dispatcher is still starting', { retryable: true });
       return dryRun ? daemon.planReload() : daemon.reloadOrThrow();
     };
     const audit = new AuditFile(log);
@@ -166,7 +167,10 @@ export class Daemon extends DeprecatedDaemon {
       return report;
     } catch (error) {
       const problems = error instanceof Error && 'problems' in error ? error.problems : undefined;
-      this.log.error({ problems, error: (error as Error).message }, 'reload: refused, keeping the previous configuration');
+      this.log.error(
+        { problems, error: (error as Error).message },
+        'reload: refused, keeping the previous configuration',
+      );
       throw error;
     }
   }
@@ -253,9 +257,9 @@ async function openScrapes(dispatcher: Dispatcher): Promise<Scrapes | undefined>
 async function openAmqp(dispatcher: Dispatcher): Promise<AmqpEndpoint | undefined> {
   if (dispatcher.configuration.amqp === undefined) return undefined;
   const { openAmqpDoor } = await import('./amqp/index.js');
-  const door = await openAmqpDoor(dispatcher);
-  dispatcher.amqpAddresses = door.addresses;
-  return door;
+  const endpoint = await openAmqpDoor(dispatcher);
+  dispatcher.amqpAddresses = endpoint.addresses;
+  return endpoint;
 }
 
 function summary({ services }: ReloadReport['diff']): object {
@@ -307,7 +311,7 @@ function logWarnings(log: DaemonLog): void {
 }
 
 /** Exits immediately. If the log writer is blocked, `process.exit` would hang, so the signal is re-raised instead. */
-function leave(signal: NodeJS.Signals, output: LogOutput | undefined): void {
+function exitNow(signal: NodeJS.Signals, output: LogOutput | undefined): void {
   if (output?.stuck !== true) process.exit(1);
   process.removeAllListeners(signal);
   process.kill(process.pid, signal);
@@ -333,7 +337,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
   const stop = (signal: NodeJS.Signals) => {
     if (stoppedBy !== undefined) {
       log.warn({ signal }, 'second signal: exiting at once');
-      leave(signal, output);
+      exitNow(signal, output);
     }
     stoppedBy = signal;
     once((started) => void started.stop().then(finish));
@@ -351,5 +355,5 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
   } finally {
     await output?.end();
   }
-  if (output?.stuck === true && stoppedBy !== undefined) leave(stoppedBy, output);
+  if (output?.stuck === true && stoppedBy !== undefined) exitNow(stoppedBy, output);
 }

@@ -172,8 +172,8 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     );
     this.relays = new Relays(this.core, this.providers, () => this.configuration.services);
     const { transport, prove } = options;
-    const dialling = { transport, prove, events: this.events, configuration: () => this.configuration };
-    this.providerSessions = new ProviderSessions(this.core, this.registry, this.relays, dialling);
+    const connectContext = { transport, prove, events: this.events, configuration: () => this.configuration };
+    this.providerSessions = new ProviderSessions(this.core, this.registry, this.relays, connectContext);
     this.recorder = new Recorder(this.core, this.registry, this.queues, this.providers.currentHold);
     const { core, registry, queues, owners, statics, relays, recorder, authenticator, application, offers, peers } =
       this;
@@ -314,7 +314,10 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     if (this.clustering.dropIfNode(peer)) return;
     peer.busyChanged();
     this.clustering.wake(peer);
-    this.core.log.info({ session: id, peer: name }, busy ? 'session unresponsive: the peer may be busy' : 'session responsive again');
+    this.core.log.info(
+      { session: id, peer: name },
+      busy ? 'session unresponsive: the peer may be busy' : 'session responsive again',
+    );
     if (provider !== undefined && !this.core.stopping) this.providerSessions.busyChanged(provider, busy);
   }
 
@@ -426,7 +429,8 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
   /** Reloads the configuration file through the `reread` option, or with `dryRun` only reports what would change. */
   async reloadFile(dryRun = false): Promise<ReloadReport> {
     const { reread } = this.options;
-    if (reread === undefined) throw new TrunklineError('OPTION_INVALID', 'this dispatcher has no configuration file to reload');
+    if (reread === undefined)
+      throw new TrunklineError('OPTION_INVALID', 'this dispatcher has no configuration file to reload');
     return reread(dryRun);
   }
 

@@ -1,6 +1,6 @@
 import type { Connection } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
-import { placeOf } from '../table/relay-name.js';
+import { parseProviderName } from '../table/relay-name.js';
 import type { ServiceDefinition } from '../table/service.js';
 import { Provider } from './provider.js';
 
@@ -17,7 +17,7 @@ export class StaticProviders {
   get(name: string): Provider {
     let entry = this.providers.get(name);
     if (entry === undefined) {
-      const { address } = placeOf(name);
+      const { address } = parseProviderName(name);
       entry = { provider: new Provider(this.core, name, address, address), connection: undefined };
       this.providers.set(name, entry);
     }

@@ -90,7 +90,8 @@ export class Declaration implements QueueDeclaration {
     try {
       const record = JSON.parse(decoder.decode(bytes));
       const { code, name, amqp, by, options, last, floor, removed = [], freed = 0 } = record;
-      if (!Number.isInteger(code) || !Number.isInteger(last) || !Number.isInteger(floor)) throw new Error('code, last and floor must be integers');
+      if (!Number.isInteger(code) || !Number.isInteger(last) || !Number.isInteger(floor))
+        throw new Error('code, last and floor must be integers');
       const declaration = new Declaration({ code, name, options, amqp }, by);
       return { declaration, state: { last, floor, removed, freed } };
     } catch (cause) {

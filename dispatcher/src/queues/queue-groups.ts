@@ -47,7 +47,9 @@ export class QueueGroups {
       return group.join(port, terms);
     }
     if (this.named.size >= MAX_GROUPS) {
-      throw new TrunklineError('LIMIT_EXCEEDED', `the queue has reached its limit of ${MAX_GROUPS} groups`, { retryable: true });
+      throw new TrunklineError('LIMIT_EXCEEDED', `the queue has reached its limit of ${MAX_GROUPS} groups`, {
+        retryable: true,
+      });
     }
     const compiled = text === '' ? undefined : this.queue.host.compile(text);
     const own = name === '' && typeof start === 'object' ? this.reattach(terms.consumer, start.after) : undefined;

@@ -6,7 +6,7 @@ const STEP = 1000;
 /** Shortest system suspend that is detected, in ms. Some systems report their uptime only in whole seconds. */
 const MIN_SLEEP = 5000;
 /** A warning is logged if the system date turns out to have been wrong by at least this much, in ms. */
-const MIN_MISTAKE = 60_000;
+const MIN_DATE_ERROR_MS = 60_000;
 
 export interface TimeSources {
   readonly clock: Clock;
@@ -24,18 +24,18 @@ export class QueueTime {
   /** Queue time minus the monotonic clock, in ms. */
   private offset: number;
   /** System uptime minus the monotonic clock, in ms. Grows while the machine is suspended. */
-  private asleep: number;
+  private uptimeOffset: number;
   /** The queue time last stored. `storedLead` is how far the system date was ahead of it at that moment. */
   private storedTime = 0;
   private storedLead: number;
   /** Downtime that was added at startup on the evidence of the system date alone, in ms. */
-  private believed = 0;
+  private assumedDowntime = 0;
 
   constructor(private readonly sources: TimeSources) {
     const { clock, date } = sources;
     this.offset = date() - clock.now();
     this.storedLead = this.lead;
-    this.asleep = this.ahead;
+    this.uptimeOffset = this.currentUptimeOffset;
   }
 
   now(): number {
@@ -46,7 +46,7 @@ export class QueueTime {
     return Math.floor(this.sources.date()) - this.now();
   }
 
-  private get ahead(): number {
+  private get currentUptimeOffset(): number {
     const { uptime, clock } = this.sources;
     return uptime === undefined ? 0 : uptime().ms - clock.now();
   }
@@ -65,7 +65,7 @@ export class QueueTime {
     const up = uptime?.();
     const isSameRun = up !== undefined && run !== '' && up.run === run && up.ms >= ms;
     const passed = Math.max(STEP, isSameRun ? up.ms - ms : date() - then);
-    this.believed = isSameRun ? 0 : passed;
+    this.assumedDowntime = isSameRun ? 0 : passed;
     this.offset = time + passed - clock.now();
     this.storedLead = this.lead;
   }
@@ -81,13 +81,13 @@ export class QueueTime {
     if (time - this.storedTime < STEP && !this.isOutdated) return undefined;
     const { date, uptime } = this.sources;
     const { lead } = this;
-    const mistake = Math.min(this.believed, this.storedLead - lead);
-    if (mistake >= MIN_MISTAKE) {
+    const dateError = Math.min(this.assumedDowntime, this.storedLead - lead);
+    if (dateError >= MIN_DATE_ERROR_MS) {
       this.sources.log.warn(
-        { ms: mistake },
+        { ms: dateError },
         'the system date was ahead at startup, so the age of older messages is overestimated',
       );
-      this.believed = 0;
+      this.assumedDowntime = 0;
     }
     this.storedTime = time;
     this.storedLead = lead;
@@ -107,9 +107,9 @@ export class QueueTime {
 
   /** Adds any time that the machine was suspended since the last call. Returns true if the machine was suspended. */
   addSleep(): boolean {
-    const { ahead } = this;
-    const slept = ahead - this.asleep;
-    this.asleep = ahead;
+    const ahead = this.currentUptimeOffset;
+    const slept = ahead - this.uptimeOffset;
+    this.uptimeOffset = ahead;
     if (slept < MIN_SLEEP) return false;
     this.offset += slept;
     return true;

@@ -304,7 +304,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
    */
   async declare(declared: QueueDeclaration): Promise<Queue> {
     const existing = this.entry(declared.code);
-    if (existing !== undefined && existing.declaration.by !== 'admin') throw notYours(existing);
+    if (existing !== undefined && existing.declaration.by !== 'admin') throw declaredElsewhereError(existing);
     const queue = this.put(new Declaration(declared, 'admin'));
     await this.committer.flushed();
     return queue;
@@ -317,7 +317,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
    */
   add(declared: QueueDeclaration): Queue {
     const existing = this.entry(declared.code);
-    if (existing !== undefined) throw notYours(existing);
+    if (existing !== undefined) throw declaredElsewhereError(existing);
     return this.put(new Declaration(declared, 'amqp'));
   }
 
@@ -360,7 +360,10 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     const other = amqp && this.named(amqp.vhost, amqp.name);
     if (other !== undefined && other !== known) {
       const name = `${JSON.stringify(amqp?.name)} in the virtual host ${JSON.stringify(amqp?.vhost)}`;
-      throw new TrunklineError('OPTION_INVALID', `queue ${code} cannot be named ${name}: queue ${other.declaration.code} has that name`);
+      throw new TrunklineError(
+        'OPTION_INVALID',
+        `queue ${code} cannot be named ${name}: queue ${other.declaration.code} has that name`,
+      );
     }
     if (options.storage === 'disk' && this.store === undefined) {
       throw new TrunklineError('OPTION_INVALID', `queue ${code} is on disk and no dataDirectory is configured`);
@@ -393,7 +396,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
   remove(code: number, reason: string): boolean {
     const entry = this.entry(code);
     if (entry === undefined) return false;
-    if (entry.declaration.by === 'configuration') throw notYours(entry);
+    if (entry.declaration.by === 'configuration') throw declaredElsewhereError(entry);
     this.forget(entry, reason);
     return true;
   }
@@ -438,7 +441,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
   }
 }
 
-function notYours({ declaration: { code, by } }: QueueEntry): TrunklineError {
+function declaredElsewhereError({ declaration: { code, by } }: QueueEntry): TrunklineError {
   const text = { configuration: 'in the configuration', admin: 'by an operator', amqp: 'by an AMQP client' }[by];
   return new TrunklineError('OPTION_INVALID', `queue ${code} is declared ${text}`);
 }

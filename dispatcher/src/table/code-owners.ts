@@ -86,6 +86,6 @@ function textOf({ name, options }: QueueDeclaration): string {
 
 function clash(queue: QueueDeclaration, other: string): CodeClash {
   const { code } = queue;
-  const mend = `delete it with "trunkline delete ${code}" and reload, or change the code in the configuration`;
-  return { code, message: `${textOf(queue)}, declared at run time, has the code ${code} of ${other}: ${mend}` };
+  const remedy = `delete it with "trunkline delete ${code}" and reload, or change the code in the configuration`;
+  return { code, message: `${textOf(queue)}, declared at run time, has the code ${code} of ${other}: ${remedy}` };
 }

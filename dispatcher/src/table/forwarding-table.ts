@@ -28,7 +28,7 @@ export class ForwardingTable {
       }
     }
     this.services = [...services];
-    [this.#starts, this.#owners] = paint(this.services);
+    [this.#starts, this.#owners] = buildSegments(this.services);
   }
 
   /** Returns the service definition for a code, if any. */
@@ -69,7 +69,7 @@ export class ForwardingTable {
 }
 
 /** Splits the code space at every range boundary, and assigns each segment to the narrowest service that covers it. */
-function paint(services: readonly ServiceDefinition[]): [Float64Array, (ServiceDefinition | undefined)[]] {
+function buildSegments(services: readonly ServiceDefinition[]): [Float64Array, (ServiceDefinition | undefined)[]] {
   const borders = new Set<number>();
   for (const { from, to } of services) borders.add(from).add(to + 1);
   const starts = Float64Array.from(borders).sort();

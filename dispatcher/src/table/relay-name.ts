@@ -5,7 +5,7 @@ const PREFIX = 'dispatcher ';
 export const relayName = (address: string): string => PREFIX + address;
 
 /** Parses a provider name into its address and whether it names an upstream dispatcher. */
-export function placeOf(provider: string): { readonly address: string; readonly isRelay: boolean } {
+export function parseProviderName(provider: string): { readonly address: string; readonly isRelay: boolean } {
   const isRelay = provider.startsWith(PREFIX);
   return { address: isRelay ? provider.slice(PREFIX.length) : provider, isRelay };
 }

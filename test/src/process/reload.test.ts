@@ -69,8 +69,8 @@ test('a failed reload keeps the old configuration and reports the same error as 
   for (const [what, { break: spoil, says }] of Object.entries(bad)) {
     spoil(system.file, system);
     system.dispatcher.signal('SIGHUP');
-    await system.logged('reload: refused, the old table stays', ++refusals);
-    const said = JSON.stringify(system.logs('reload: refused, the old table stays').at(-1));
+    await system.logged('reload: refused, keeping the previous configuration', ++refusals);
+    const said = JSON.stringify(system.logs('reload: refused, keeping the previous configuration').at(-1));
     assert.match(said, says, what);
     const second = system.spawnDispatcher();
     assert.equal((await second.ended()).code, 1, what);

@@ -3,7 +3,7 @@ import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import type { Provider } from '../../providers/provider.js';
 import type { Ending } from '../../providers/upstream.js';
-import { placeOf } from '../../table/relay-name.js';
+import { parseProviderName } from '../../table/relay-name.js';
 import type { ServiceDefinition } from '../../table/service.js';
 import type { ProviderMessages } from '../provider-messages.js';
 import { Relay, type RelayRouting } from './relay.js';
@@ -40,7 +40,7 @@ export class Relays implements RelayRouting {
 
   /** Creates the relay for a static provider, or returns undefined if the provider is not a dispatcher. */
   at(provider: Provider): Relay | undefined {
-    if (!placeOf(provider.id).isRelay) return undefined;
+    if (!parseProviderName(provider.id).isRelay) return undefined;
     const relay = new Relay(this.core, this.messages, this, provider.id, provider.label);
     provider.relay = relay;
     provider.pacer.unlimited = true;

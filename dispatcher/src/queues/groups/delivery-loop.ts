@@ -107,7 +107,7 @@ export class DeliveryLoop {
     }
     const left = this.head.expires - queue.time();
     if (left > 0) {
-      if (group.members.length === 0) this.reader.rest();
+      if (group.members.length === 0) this.reader.releaseFetched();
       if (left < Number.POSITIVE_INFINITY) queue.timers.start(this.headTimer, Math.min(left, MAX_DELAY));
       return false;
     }
@@ -143,7 +143,7 @@ export class DeliveryLoop {
     const chunk = this.reader.chunkAt(next);
     if (chunk === undefined) return false;
     const { bytes } = chunk;
-    const careful = group.filter !== undefined || queue.removed.size > 0 || queue.options.messageTtl > 0;
+    const needsChecks = group.filter !== undefined || queue.removed.size > 0 || queue.options.messageTtl > 0;
     const { maybeDelivered } = group.storage;
     const redelivered = next <= maybeDelivered;
     const same = redelivered ? Math.min(end, maybeDelivered) : end;
@@ -156,7 +156,7 @@ export class DeliveryLoop {
     while (sequence <= bound) {
       const length = readU32(bytes, at);
       if (length > member.port.maxMessage || (sequence > next && at + length - start > maxBytes)) break;
-      skip = (careful || isTimed(bytes, at)) && !this.isDue(chunk, at, sequence);
+      skip = (needsChecks || isTimed(bytes, at)) && !this.isDue(chunk, at, sequence);
       if (skip) break;
       at += length;
       sequence++;
@@ -192,11 +192,11 @@ export class DeliveryLoop {
   private skip(chunk: CachedChunk, at: number, sequence: number): void {
     this.skipped++;
     this.reader.advance(chunk, sequence + 1, at + readU32(chunk.bytes, at));
-    this.putAside(chunk, at, sequence, true);
+    this.deferOrSettle(chunk, at, sequence, true);
   }
 
   /** Settles, delays or expires a message that cannot be delivered now. `fresh` is true if it was never delivered. */
-  private putAside({ bytes }: CachedChunk, at: number, sequence: number, fresh: boolean): void {
+  private deferOrSettle({ bytes }: CachedChunk, at: number, sequence: number, fresh: boolean): void {
     const { group } = this;
     if (!this.isWanted(bytes, at, sequence)) {
       group.settle(sequence, sequence);
@@ -239,7 +239,7 @@ export class DeliveryLoop {
   private redeliver(member: Member): boolean {
     const { group } = this;
     const { states } = group;
-    const run = states.firstReady(this.takes.length > 0 ? 1 : this.choice.shareAgain(member))!;
+    const run = states.firstReady(this.takes.length > 0 ? 1 : this.choice.redeliveryShare(member))!;
     const { first, last, count, fresh } = run;
     const { maxDeliveries, messageTtl } = group.queue.options;
     if (fresh && !group.storage.mayDeliverFresh) {
@@ -257,7 +257,7 @@ export class DeliveryLoop {
     const start = chunk.offsetOf(first);
     if (!this.isDue(chunk, start, first)) {
       this.skipped++;
-      this.putAside(chunk, start, first, fresh);
+      this.deferOrSettle(chunk, start, first, fresh);
       return true;
     }
     const length = readU32(bytes, start);

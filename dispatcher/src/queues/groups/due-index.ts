@@ -1,5 +1,5 @@
 /** Number of stale heap entries tolerated, beyond twice the valid entries, before the heap is rebuilt. */
-const SPARE = 1024;
+const MAX_STALE = 1024;
 
 /** Min-heap of delayed messages, ordered by due time. Uses typed arrays, so a million entries take 16 MB. */
 export class DueIndex {
@@ -14,7 +14,7 @@ export class DueIndex {
 
   /** Adds a message to the heap. `delayed` is the total number of delayed messages, including this one. */
   add(sequence: number, due: number, delayed: number): void {
-    if (this.length > 2 * delayed + SPARE) this.tidy();
+    if (this.length > 2 * delayed + MAX_STALE) this.rebuild();
     if (this.length === this.dues.length) this.grow();
     let index = this.length++;
     while (index > 0) {
@@ -56,11 +56,11 @@ export class DueIndex {
 
   private removeFirst(): void {
     const last = --this.length;
-    if (last > 0) this.sink(0, this.dues[last]!, this.sequences[last]!);
+    if (last > 0) this.siftDown(0, this.dues[last]!, this.sequences[last]!);
   }
 
   /** Places an entry at index `from` and sifts it down to restore the heap order. */
-  private sink(from: number, due: number, sequence: number): void {
+  private siftDown(from: number, due: number, sequence: number): void {
     const { dues, sequences, length } = this;
     let index = from;
     for (;;) {
@@ -76,7 +76,7 @@ export class DueIndex {
     sequences[index] = sequence;
   }
 
-  private tidy(): void {
+  private rebuild(): void {
     const { dues, sequences } = this;
     let kept = 0;
     for (let index = 0; index < this.length; index++) {
@@ -85,6 +85,6 @@ export class DueIndex {
       sequences[kept++] = sequences[index]!;
     }
     this.length = kept;
-    for (let index = (kept >>> 1) - 1; index >= 0; index--) this.sink(index, dues[index]!, sequences[index]!);
+    for (let index = (kept >>> 1) - 1; index >= 0; index--) this.siftDown(index, dues[index]!, sequences[index]!);
   }
 }

@@ -55,7 +55,7 @@ export class GroupReader {
   }
 
   /** Releases the chunks read from the store while the group is idle. */
-  rest(): void {
+  releaseFetched(): void {
     if (this.fetched.length === 0) return;
     this.fetched = [];
     this.cursor = undefined;

@@ -8,7 +8,7 @@ import { DeliveryLoop } from './delivery-loop.js';
 import type { GroupState, LostMessages } from './group-record.js';
 import { type GroupRules, groupDefaults } from './group-rules.js';
 import { GroupStorage } from './group-storage.js';
-import type { TakenBack } from './in-flight.js';
+import type { Reclaimed } from './in-flight.js';
 import { Member, type MemberPort, type MemberTerms } from './member.js';
 import type { MessageStates } from './message-states.js';
 import { ReadyMessages } from './ready-messages.js';
@@ -197,7 +197,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
       this.queue.groupSet.close(this);
       return;
     }
-    this.takeBack(member.inFlight.takeAll(lost), 'the consumer left');
+    this.requeueReclaimed(member.inFlight.takeAll(lost), 'the consumer left');
     this.changed(false);
     this.pump();
   }
@@ -281,7 +281,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     }
   }
 
-  private takeBack({ begun, buffered }: TakenBack, reason: string): void {
+  private requeueReclaimed({ begun, buffered }: Reclaimed, reason: string): void {
     this.requeue(begun, 0, reason);
     this.requeue(buffered, 0, reason, false);
   }
@@ -315,7 +315,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     for (const { inFlight, port } of this.members) {
       count += inFlight.size;
       const taken = inFlight.takeAll(false);
-      this.takeBack(taken, 'redelivered by an operator');
+      this.requeueReclaimed(taken, 'redelivered by an operator');
       port.recall([...taken.begun, ...taken.buffered]);
     }
     this.changed(false);
@@ -367,7 +367,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     for (const { inFlight, port } of this.members) {
       const taken = inFlight.takeDue(now);
       if (taken.begun.length + taken.buffered.length > 0) {
-        this.takeBack(taken, 'not acknowledged in time');
+        this.requeueReclaimed(taken, 'not acknowledged in time');
         port.recall([...taken.begun, ...taken.buffered]);
       }
       next = Math.min(next, inFlight.earliestDeadline);

@@ -12,7 +12,7 @@ interface DeliveredRun extends Range {
 }
 
 /** Messages reclaimed from a member. Only `begun` messages, which a handler had started, count as delivery attempts. */
-export interface TakenBack {
+export interface Reclaimed {
   readonly begun: readonly Range[];
   readonly buffered: readonly Range[];
 }
@@ -20,7 +20,7 @@ export interface TakenBack {
 /** Above this many runs in flight, deadlines are not reset when the consumer reports that a handler has started. */
 const MAX_RESTARTED = 256;
 
-const NOTHING: TakenBack = Object.freeze({ begun: [], buffered: [] });
+const NOTHING: Reclaimed = Object.freeze({ begun: [], buffered: [] });
 
 /**
  * Tracks one member's unacknowledged messages. The earliest deliveries are being handled and have a deadline. The rest
@@ -196,7 +196,7 @@ export class InFlight {
   /**
    * Removes the messages whose deadline has passed. If there are any, the consumer's buffered messages are removed too.
    */
-  takeDue(now: number): TakenBack {
+  takeDue(now: number): Reclaimed {
     const due = [...this.begun].filter(({ deadline }) => deadline <= now);
     if (due.length === 0 && this.bufferedDeadline > now) return NOTHING;
     for (const { first } of due) {
@@ -206,18 +206,18 @@ export class InFlight {
     const count = countOf(due);
     this.begunCount -= count;
     this.late = Math.min(this.concurrency, this.late + Math.max(1, count));
-    return this.takeBack(due, this.reported);
+    return this.reclaim(due, this.reported);
   }
 
   /** Removes all messages. If the consumer was `lost`, messages that a handler could have started count as started. */
-  takeAll(lost: boolean): TakenBack {
+  takeAll(lost: boolean): Reclaimed {
     const begun = this.begun.takeAll();
     this.begunCount = 0;
-    return this.takeBack(begun, lost ? Number.POSITIVE_INFINITY : this.reported);
+    return this.reclaim(begun, lost ? Number.POSITIVE_INFINITY : this.reported);
   }
 
   /** Reclaims the given runs and all buffered messages. Deliveries up to number `last` count as started. */
-  private takeBack(runs: readonly DeliveredRun[], last: number): TakenBack {
+  private reclaim(runs: readonly DeliveredRun[], last: number): Reclaimed {
     const { buffered } = this;
     this.buffered = [];
     this.bufferedDeadline = Number.POSITIVE_INFINITY;

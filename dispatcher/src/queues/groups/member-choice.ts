@@ -2,7 +2,7 @@ import type { Group } from './group.js';
 import type { Member } from './member.js';
 
 /** Batch size per member while several members have capacity. */
-const MAX_AT_ONCE = 64;
+const MAX_BATCH = 64;
 
 /** Load balancer of a consumer group: chooses the member for the next delivery and the batch size. */
 export class MemberChoice {
@@ -13,7 +13,7 @@ export class MemberChoice {
   constructor(private readonly group: Group) {}
 
   next(): Member | undefined {
-    return this.group.rules.deal === 'turns' ? this.inTurn() : this.idlest();
+    return this.group.rules.deal === 'turns' ? this.roundRobin() : this.leastLoaded();
   }
 
   /** Advances the round-robin position after a delivery to the chosen member. */
@@ -22,7 +22,7 @@ export class MemberChoice {
   }
 
   /** Returns the available member with the fewest unacknowledged messages. A stuck member is the last resort. */
-  private idlest(): Member | undefined {
+  private leastLoaded(): Member | undefined {
     const { members } = this.group;
     let best: Member | undefined;
     for (let step = 0; step < members.length; step++) {
@@ -37,7 +37,7 @@ export class MemberChoice {
   }
 
   /** Returns the next available member in round-robin order, among the highest priority that has capacity. */
-  private inTurn(): Member | undefined {
+  private roundRobin(): Member | undefined {
     const { members } = this.group;
     for (let from = 0, to = 0; from < members.length; from = to) {
       to = this.endOfPriority(from);
@@ -75,13 +75,13 @@ export class MemberChoice {
     const { room, window, inFlight } = member;
     if (others === 0) return room;
     const fair = Math.floor(available / (others + 1));
-    const slice = Math.max(1, Math.min(fair, window >>> 2, MAX_AT_ONCE));
+    const slice = Math.max(1, Math.min(fair, window >>> 2, MAX_BATCH));
     return Math.min(room, Math.max(slice, load - inFlight.size));
   }
 
   /** Returns how many messages to redeliver to the member before choosing again. */
-  shareAgain(member: Member): number {
-    return this.group.rules.deal === 'turns' ? this.share(member, 1) : Math.min(member.room, MAX_AT_ONCE);
+  redeliveryShare(member: Member): number {
+    return this.group.rules.deal === 'turns' ? this.share(member, 1) : Math.min(member.room, MAX_BATCH);
   }
 
   /** Whether no other member with the same priority has capacity. */

@@ -33,14 +33,14 @@ const HAS_DUE = 32;
 /** The states, failed delivery counts and due times of a fixed-size block of a consumer group's messages. */
 export class MessagePage {
   /** Number of messages in each state. */
-  readonly tally = new Uint16Array(STATES);
+  readonly stateCounts = new Uint16Array(STATES);
   private states = new Uint8Array(PAGE_MESSAGES);
   /** Failed delivery attempts per message. Allocated lazily, like `dues`. */
   private counts: Uint32Array | undefined = undefined;
   private dues: Float64Array | undefined = undefined;
 
   constructor() {
-    this.tally[State.OPEN] = PAGE_MESSAGES;
+    this.stateCounts[State.OPEN] = PAGE_MESSAGES;
   }
 
   stateOf(offset: number): number {
@@ -60,7 +60,7 @@ export class MessagePage {
   }
 
   set(offset: number, state: number, fresh = false): void {
-    const { tally, states } = this;
+    const { stateCounts: tally, states } = this;
     tally[states[offset]! & STATE]!--;
     tally[state]!++;
     states[offset] = fresh ? state | FRESH : state;
@@ -79,7 +79,7 @@ export class MessagePage {
 
   /** Whether all messages in the page are settled. If so, the page's arrays are released. */
   get isSettled(): boolean {
-    if (this.tally[State.SETTLED] !== PAGE_MESSAGES) return false;
+    if (this.stateCounts[State.SETTLED] !== PAGE_MESSAGES) return false;
     this.states = ALL_SETTLED;
     this.counts = undefined;
     this.dues = undefined;

@@ -24,7 +24,7 @@ export class MessageStates {
   private readonly pages = new Map<number, MessagePage>();
   private readonly dues = new DueIndex((sequence, due) => this.isDelayedUntil(sequence, due));
   /** Number of messages in each state. The entries for settled and open messages are not meaningful. */
-  private readonly tally = new Float64Array(6);
+  private readonly stateCounts = new Float64Array(6);
   /** Lowest page index that may contain a ready message. */
   private readyFrom = Number.POSITIVE_INFINITY;
   private lastPage = -1;
@@ -39,16 +39,16 @@ export class MessageStates {
   ) {}
 
   get readyCount(): number {
-    return this.tally[State.READY]!;
+    return this.stateCounts[State.READY]!;
   }
 
   get delayedCount(): number {
-    return this.tally[State.DELAYED]!;
+    return this.stateCounts[State.DELAYED]!;
   }
 
   /** Number of messages that were read and are neither in flight nor settled. */
   get waitingCount(): number {
-    return this.readyCount + this.delayedCount + this.tally[State.DEAD]! + this.tally[State.MOVING]!;
+    return this.readyCount + this.delayedCount + this.stateCounts[State.DEAD]! + this.stateCounts[State.MOVING]!;
   }
 
   stateOf(sequence: number): number {
@@ -104,8 +104,8 @@ export class MessageStates {
   private put(sequence: number, state: number, fresh = false): void {
     const page = this.pageFor(sequence);
     const offset = sequence % PAGE_MESSAGES;
-    this.tally[page.stateOf(offset)]!--;
-    this.tally[state]!++;
+    this.stateCounts[page.stateOf(offset)]!--;
+    this.stateCounts[state]!++;
     page.set(offset, state, fresh);
   }
 
@@ -219,7 +219,7 @@ export class MessageStates {
     if (this.readyCount === 0) return undefined;
     for (let index = Math.max(this.readyFrom, pageOf(this.position + 1)); index <= this.lastPage; index++) {
       const page = this.pages.get(index);
-      if (page === undefined || page.tally[State.READY] === 0) continue;
+      if (page === undefined || page.stateCounts[State.READY] === 0) continue;
       this.readyFrom = index;
       let offset = 0;
       while (page.stateOf(offset) !== State.READY) offset++;
@@ -236,7 +236,7 @@ export class MessageStates {
     let left = this.readyCount;
     for (let index = Math.max(this.readyFrom, pageOf(this.position + 1)); left > 0 && index <= this.lastPage; index++) {
       const page = this.pages.get(index);
-      if (page === undefined || page.tally[State.READY] === 0) continue;
+      if (page === undefined || page.stateCounts[State.READY] === 0) continue;
       for (let offset = 0; offset < PAGE_MESSAGES; offset++) {
         if (page.stateOf(offset) !== State.READY) continue;
         yield index * PAGE_MESSAGES + offset;
@@ -316,7 +316,7 @@ export class MessageStates {
         page.set(offset, state);
         this.changed.add(index);
       }
-      this.tally[state]!++;
+      this.stateCounts[state]!++;
       if (state === State.DELAYED) this.dues.add(start + offset, page.dueOf(offset), Number.POSITIVE_INFINITY);
     }
   }

@@ -21,8 +21,8 @@ export class ReadyMessages {
     this.checking = true;
     let excess = maxReady === 0 ? 0 : group.readyCount - maxReady;
     if (maxReadyBytes > 0) excess = Math.max(excess, this.sizes.excess(maxReadyBytes));
-    const room = MAX_DEAD - group.deadLetterer.size;
-    if (excess > 0 && room > 0) this.drop(Math.min(excess, room), 'maxlen');
+    const capacity = MAX_DEAD - group.deadLetterer.size;
+    if (excess > 0 && capacity > 0) this.drop(Math.min(excess, capacity), 'maxlen');
     group.rules.checked?.();
     this.checking = false;
     const waits = group.readyCount > 0;

@@ -230,13 +230,13 @@ export class PublishBuffer {
   private takePending(budget: CommitBudget): Run[] {
     const { maxBytes } = this.queue.options;
     // Use small chunks for a small queue, so that dropping the oldest chunk does not empty the queue.
-    let room = maxBytes > 0 ? Math.min(budget.bytes, Math.ceil(maxBytes / 8)) : budget.bytes;
+    let space = maxBytes > 0 ? Math.min(budget.bytes, Math.ceil(maxBytes / 8)) : budget.bytes;
     let taken = 0;
     while (taken < this.pending.length) {
       const run = this.pending[taken]!;
       const size = run.end - run.start;
-      if (taken > 0 && (size > room || run.count > budget.messages)) break;
-      room -= size;
+      if (taken > 0 && (size > space || run.count > budget.messages)) break;
+      space -= size;
       budget.bytes -= size;
       budget.messages -= run.count;
       this.pendingBytes -= size;

@@ -12,7 +12,7 @@ export const PUBLISHER_RANGES = 1024;
 /** Maximum number of ranges in the record that is rewritten on every commit. Older ranges move to a second record. */
 const MAX_NEWER = 64;
 /** Number of ranges that stay in the frequently written record, because the newest ranges can still change. */
-const KEPT_NEWER = 8;
+const MIN_NEWER = 8;
 
 /** The two stored records of a publisher. `newer` is rewritten on each commit and `older` only occasionally. */
 export interface PublisherRecords {
@@ -116,7 +116,7 @@ export class PublishedRanges {
     const { ranges, floor } = this;
     let older: Uint8Array | undefined;
     if (ranges.length - this.older > MAX_NEWER) {
-      this.older = ranges.length - KEPT_NEWER;
+      this.older = ranges.length - MIN_NEWER;
       this.hasOlder = true;
       older = encode(floor, ranges.slice(0, this.older));
     }

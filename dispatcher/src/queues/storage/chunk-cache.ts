@@ -28,7 +28,7 @@ export class CachedChunk implements Chunk {
 }
 
 /** Validates a chunk's message lengths and sequence numbers, so that readers never run past the end of the chunk. */
-export function isSound({ first, last, bytes }: Chunk): boolean {
+export function isValidChunk({ first, last, bytes }: Chunk): boolean {
   let at = 0;
   for (let sequence = first; sequence <= last; sequence++) {
     if (bytes.length - at < 32) return false;

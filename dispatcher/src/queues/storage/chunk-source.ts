@@ -1,7 +1,7 @@
 import { TrunklineError } from '@trunkline/proto';
 import { MIB } from '../options.js';
 import type { Queue } from '../queue.js';
-import { CachedChunk, ChunkCache, isSound } from './chunk-cache.js';
+import { CachedChunk, ChunkCache, isValidChunk } from './chunk-cache.js';
 import { storedAt } from './stored-message.js';
 
 /** Size of the in-memory cache of a disk queue's newest messages, in bytes. */
@@ -28,17 +28,17 @@ export class ChunkSource {
   async read(sequence: number, maxBytes = READ_BYTES): Promise<CachedChunk[]> {
     if (!this.queue.durable || this.queue.host.store === undefined) return [];
     const chunks = await this.queue.host.store.read(this.queue.id, sequence, maxBytes);
-    const sound: CachedChunk[] = [];
+    const valid: CachedChunk[] = [];
     for (const chunk of chunks) {
-      if (!isSound(chunk)) {
-        if (sound.length > 0) break;
+      if (!isValidChunk(chunk)) {
+        if (valid.length > 0) break;
         const { first, last } = chunk;
         const error = new TrunklineError('STORE_DAMAGED', `messages ${first} to ${last} of a queue cannot be read`);
         throw Object.assign(error, { damage: { first, last } });
       }
-      sound.push(new CachedChunk(chunk.first, chunk.last, chunk.bytes));
+      valid.push(new CachedChunk(chunk.first, chunk.last, chunk.bytes));
     }
-    return sound;
+    return valid;
   }
 
   /** Returns the chunk that contains a message, from the cache or the store. Undefined if the message was deleted. */

@@ -12,7 +12,7 @@ import type { Commit, Store } from './store.js';
 /** Size limits of one commit. */
 const COMMIT_BYTES = MIB;
 const COMMIT_MESSAGES = 2048;
-const MAX_UNDER_WAY = 2;
+const MAX_IN_FLIGHT = 2;
 /** Delay before retrying a failed store, in ms. */
 export const STORE_RETRY = 500;
 /** Maximum time for which a non-urgent record waits to join another commit, in ms. */
@@ -66,7 +66,7 @@ interface ChangedQueues {
 }
 
 /** An in-flight commit, with everything that must be notified or rolled back when the commit finishes. */
-interface CommitUnderWay {
+interface InFlightCommit {
   readonly batches: readonly PublishBatch[];
   readonly groups: ReadonlyMap<Group, GroupCommit>;
   readonly publishers: ReadonlyMap<Publisher, Queue>;
@@ -94,7 +94,7 @@ export class Committer implements Flushable {
   private done: ((error?: TrunklineError) => void)[] = [];
   private urgent = false;
   private scheduled = false;
-  private underWay = 0;
+  private inFlight = 0;
   /** The error of a failed commit. No new commit starts until the other in-flight commits have finished too. */
   private failed: TrunklineError | undefined = undefined;
   /** Whether all commits are suspended until the next retry, including commits without messages. */
@@ -165,7 +165,7 @@ export class Committer implements Flushable {
   /** Resolves when all changes are durable, or when the store has stopped accepting commits. */
   settled(): Promise<void> {
     if (this.groups.size + this.queues.size > 0) this.schedule();
-    if (!this.scheduled && this.underWay === 0 && !this.hasWork()) return Promise.resolve();
+    if (!this.scheduled && this.inFlight === 0 && !this.hasWork()) return Promise.resolve();
     if (this.blocked) return Promise.resolve();
     return new Promise((resolve) => this.settledListeners.push(resolve));
   }
@@ -185,8 +185,8 @@ export class Committer implements Flushable {
   flush(): void {
     this.scheduled = false;
     for (const queue of this.queues) if (!queue.durable) this.storeInMemory(queue);
-    while (this.hasWork() && this.underWay < MAX_UNDER_WAY && this.failed === undefined && !this.blocked) this.commit();
-    if (this.blocked || (this.underWay === 0 && !this.hasWork()))
+    while (this.hasWork() && this.inFlight < MAX_IN_FLIGHT && this.failed === undefined && !this.blocked) this.commit();
+    if (this.blocked || (this.inFlight === 0 && !this.hasWork()))
       for (const resolve of this.settledListeners.splice(0)) resolve();
   }
 
@@ -245,12 +245,12 @@ export class Committer implements Flushable {
       drop: [...drops, ...changed.emptied.map(({ id }) => id)],
       free: changed.freed.map(({ queue, first, last }) => ({ queue: queue.id, first, last })),
     };
-    const underWay = { batches, groups, publishers, records, changed, drops, done };
-    this.underWay++;
+    const inFlight = { batches, groups, publishers, records, changed, drops, done };
+    this.inFlight++;
     this.commits++;
     store.commit(commit).then(
-      () => this.commitStored(underWay),
-      (error: unknown) => this.commitFailed(underWay, error),
+      () => this.commitStored(inFlight),
+      (error: unknown) => this.commitFailed(inFlight, error),
     );
   }
 
@@ -293,14 +293,14 @@ export class Committer implements Flushable {
   }
 
   private prepareGroups(): Map<Group, GroupCommit> {
-    const cuts = new Map<Group, GroupCommit>();
-    for (const group of this.groups) if (!group.closed) cuts.set(group, group.storage.prepareCommit());
+    const commits = new Map<Group, GroupCommit>();
+    for (const group of this.groups) if (!group.closed) commits.set(group, group.storage.prepareCommit());
     this.groups.clear();
-    return cuts;
+    return commits;
   }
 
-  private commitStored({ batches, groups, done }: CommitUnderWay): void {
-    this.underWay--;
+  private commitStored({ batches, groups, done }: InFlightCommit): void {
+    this.inFlight--;
     if (batches.length > 0) this.storeRecovered();
     // Update the groups first. Otherwise they would see unreserved messages and request another commit.
     for (const commit of groups.values()) commit.flushed();
@@ -315,9 +315,9 @@ export class Committer implements Flushable {
     this.loggedFailure = undefined;
   }
 
-  private commitFailed(underWay: CommitUnderWay, cause: unknown): void {
-    const { batches, groups, publishers, records, changed, drops, done } = underWay;
-    this.underWay--;
+  private commitFailed(inFlight: InFlightCommit, cause: unknown): void {
+    const { batches, groups, publishers, records, changed, drops, done } = inFlight;
+    this.inFlight--;
     const error =
       cause instanceof TrunklineError ? cause : new TrunklineError('STORE_FAILED', String(cause), { cause });
     this.failed ??= error;
@@ -351,7 +351,7 @@ export class Committer implements Flushable {
   }
 
   private commitEnded(): void {
-    if (this.failed !== undefined && this.underWay === 0) {
+    if (this.failed !== undefined && this.inFlight === 0) {
       const { refusal } = this;
       if (this.failed.code !== 'STORE_FULL') this.blocked = true;
       this.failed = undefined;

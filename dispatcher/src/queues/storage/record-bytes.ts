@@ -9,7 +9,7 @@ export class RecordWriter {
   private at = 0;
 
   integer(value: number): this {
-    this.room(8);
+    this.reserve(8);
     let rest = value;
     while (rest > 127) {
       this.buffer[this.at++] = (rest % 128) | 128;
@@ -21,7 +21,7 @@ export class RecordWriter {
 
   bytes(value: Uint8Array): this {
     this.integer(value.length);
-    this.room(value.length);
+    this.reserve(value.length);
     this.buffer.set(value, this.at);
     this.at += value.length;
     return this;
@@ -35,7 +35,7 @@ export class RecordWriter {
     return this.buffer.slice(0, this.at);
   }
 
-  private room(length: number): void {
+  private reserve(length: number): void {
     if (this.at + length <= this.buffer.length) return;
     const larger = new Uint8Array(Math.max(this.buffer.length * 2, this.at + length));
     larger.set(this.buffer);

@@ -70,7 +70,8 @@ export class RemovedMessages extends Ranges {
     for (let end = page * PAGE_MESSAGES; !reader.done; ) {
       const first = end + reader.integer();
       end = first + reader.integer();
-      if (!Number.isSafeInteger(end)) throw new TrunklineError('STORE_DAMAGED', 'the record of removed messages cannot be read');
+      if (!Number.isSafeInteger(end))
+        throw new TrunklineError('STORE_DAMAGED', 'the record of removed messages cannot be read');
       super.add(first, end);
     }
   }

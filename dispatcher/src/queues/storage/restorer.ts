@@ -55,10 +55,10 @@ export class Restorer {
       const queue = Number(id);
       if (id === undefined || !Number.isSafeInteger(queue)) continue;
       this.nextId = Math.max(this.nextId, queue + 1);
-      const place = `${kind}/${id}`;
-      const found = this.records.get(place) ?? [];
-      found.push([key.slice(place.length + 1), bytes, key]);
-      this.records.set(place, found);
+      const prefix = `${kind}/${id}`;
+      const found = this.records.get(prefix) ?? [];
+      found.push([key.slice(prefix.length + 1), bytes, key]);
+      this.records.set(prefix, found);
     }
     for (const { queue } of contents.queues) this.nextId = Math.max(this.nextId, queue + 1);
   }
@@ -197,7 +197,10 @@ export class Restorer {
       return this.host.compile(text);
     } catch (error) {
       if (!(error instanceof TrunklineError)) throw error;
-      this.host.log.error({ filter: text, error: error.message }, 'the stored filter of a consumer group is no longer valid');
+      this.host.log.error(
+        { filter: text, error: error.message },
+        'the stored filter of a consumer group is no longer valid',
+      );
       return { text, matches: () => false, broken: error };
     }
   }

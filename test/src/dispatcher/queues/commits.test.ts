@@ -146,7 +146,7 @@ test('a store that goes on failing is told of once, and that it takes something 
   world.disk.failCommits(0);
   await world.advance(1000);
   assert.equal((await world.store('y')).refusals.size, 0);
-  assert.deepEqual(said, ['the store takes nothing', 'the store takes messages again']);
+  assert.deepEqual(said, ['failed to write to the store', 'the store accepts writes again']);
 });
 
 test('what groups and publishers know of messages that are lost with the end of the queue counts for no later ones', async () => {
@@ -174,7 +174,7 @@ test('what groups and publishers know of messages that are lost with the end of 
     for (const id of ['p', 'q']) records.set(`publisher/1/${id}`, published.takeChanges().newer);
     return { ...found, records };
   });
-  assert.match(world.queues.damages[0]!.message, /had read message 8, and the queue ends at 3/);
+  assert.match(world.queues.damages[0]!.message, /had read message 8, but the queue ends at 3/);
   const next = world.consume('g', 20);
   await world.settle();
   const again = new Confirms();

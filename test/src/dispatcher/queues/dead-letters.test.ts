@@ -109,7 +109,7 @@ test('a missing dead letter queue is told once, not each time', async () => {
   await world.store('a', 'b', 'c');
   one.nack(1, 3);
   for (let round = 0; round < 5; round++) await world.advance(1000);
-  assert.deepEqual(said, ['messages cannot be brought to their dead letter queue']);
+  assert.deepEqual(said, ['failed to move messages to the dead letter queue']);
   const { options } = world.second;
   await Promise.all([world.queues.declare({ code: 4999, name: 'dead', options }), world.settle()]);
   await world.advance(1000);

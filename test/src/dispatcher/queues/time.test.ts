@@ -64,7 +64,7 @@ test('a date that was ahead when the machine started is told when it is set righ
   assert.deepEqual(said, []);
   world.date -= HOUR / 2;
   await world.advance(20_000);
-  assert.deepEqual(said, ['the date was ahead at the start, so older messages count as older than they are']);
+  assert.deepEqual(said, ['the system date was ahead at startup, so the age of older messages is overestimated']);
 });
 
 test('the time in which the machine slept counts for delays, and not for what is with a consumer (F56)', async () => {
