@@ -101,7 +101,7 @@ test('a missing param, a missing command and a line beyond the limit are told', 
     defaults: { limits: { maxParams: '1KiB' } },
     session: { heartbeat: '200ms', maxMessage: '64KiB' },
   });
-  await provide(context, daemon, '3001', ['echo', '{name}']);
+  await provide(context, daemon, '3001', [node, '-p', 'process.argv[1]', '--', '{name}']);
   await provide(context, daemon, '3002', [join(daemon.folder, 'nothing-here')]);
   const long = await provide(context, daemon, '3003', [
     node,

@@ -42,7 +42,7 @@ test('commands come in with keys and a token, from options or the environment, a
     TRUNKLINE_CURVE_SECRET_KEY_FILE: secret,
     TRUNKLINE_TOKEN: 'right',
   };
-  const provider = trunkline(context, ['provide', '3001', '--', 'echo', 'hello'], { env });
+  const provider = trunkline(context, ['provide', '3001', '--', process.execPath, '-p', '"hello"'], { env });
   await provider.until(() => provider.out.includes('-- providing'), 'it provides');
   const run = async (args: string[], more: Record<string, string> = env) => {
     const command = trunkline(context, args, { env: { TRUNKLINE_DISPATCHER: daemon.address, ...more } });

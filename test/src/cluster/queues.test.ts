@@ -206,7 +206,7 @@ test(
     const isRefused = () =>
       b.client({ timeoutMs: 500 }).then(
         () => false,
-        ({ message }) => /stopping/.test(message),
+        ({ message }) => /shutting down/.test(message),
       );
     await until(isRefused, 'the node rejects new clients');
     await got[0]!.ack();
