@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { type DaemonProcess, startDaemon } from '../support/cli-daemon.js';
@@ -101,7 +101,9 @@ test('a missing param, a missing command and a line beyond the limit are told', 
     defaults: { limits: { maxParams: '1KiB' } },
     session: { heartbeat: '200ms', maxMessage: '64KiB' },
   });
-  await provide(context, daemon, '3001', [node, '-p', 'process.argv[1]', '--', '{name}']);
+  const echo = join(daemon.folder, 'echo.mjs');
+  writeFileSync(echo, 'console.log(process.argv[2]);');
+  await provide(context, daemon, '3001', [node, echo, '{name}']);
   await provide(context, daemon, '3002', [join(daemon.folder, 'nothing-here')]);
   const long = await provide(context, daemon, '3003', [
     node,

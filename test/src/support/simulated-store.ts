@@ -96,7 +96,7 @@ export class SimulatedDisk {
 
   /** @internal */
   open(store: SimulatedStore): StoreContents {
-    if (this.holder !== undefined) throw new TrunklineError('STORE_LOCKED', 'another process has the store');
+    if (this.holder !== undefined) throw new TrunklineError('STORE_LOCKED', 'the store is locked by another process');
     this.holder = store;
     return { records: new Map(this.image.records), queues: this.image.stored(), damages: [] };
   }
@@ -179,7 +179,7 @@ export class SimulatedDisk {
       return new TrunklineError('STORE_FAILED', 'storing: the device fails');
     }
     if (!this.fits(commit)) {
-      return new TrunklineError('STORE_FULL', 'storing: the device is full', { retryable: true });
+      return new TrunklineError('STORE_FULL', 'storing: the disk is full', { retryable: true });
     }
     try {
       this.image.apply(commit);
@@ -208,7 +208,7 @@ export class SimulatedStore implements Store {
   constructor(private readonly disk: SimulatedDisk) {}
 
   async open(): Promise<StoreContents> {
-    if (this.state !== 'new') throw new TrunklineError('STORE_FAILED', 'the store was opened before');
+    if (this.state !== 'new') throw new TrunklineError('STORE_FAILED', 'the store has already been opened');
     const contents = this.disk.open(this);
     this.state = 'open';
     return contents;
