@@ -7,11 +7,11 @@ import { SimProcess, SimulatedRuntime } from '../../support/simulated-runtime.js
 
 const LEASE = 6000;
 const GRACE = 1000;
-/** A provider gives up a silent node after that, ms. */
+/** Time after which a provider disconnects an unresponsive node, in ms. */
 const PATIENCE = 4000;
 const REQUESTS = Array.from({ length: 60 }, (_, index) => `${index}`);
 
-/** A node that holds upstream subscriptions as a dispatcher does, and lets them go with a delay. */
+/** A simulated node that holds upstream subscriptions like a dispatcher, and releases them after a delay. */
 class Holder {
   readonly held = new Set<string>();
   readonly process: SimProcess;
@@ -66,13 +66,13 @@ class Holder {
     this.process.resume();
   }
 
-  /** Whether providers still see it. */
+  /** Whether providers still consider the node connected. */
   get isSeen(): boolean {
     return this.process.alive && !(this.process.paused && this.world.now - this.pausedAt > PATIENCE);
   }
 }
 
-/** Plays moves such as `start a b`, `wait 500`, `cut a`. Returns who holds something in the end, and how much is held. */
+/** Runs a script of steps such as `start a b, wait 500, cut a`. Returns the nodes that hold streams and their total. */
 async function play(moves: string, alone: 'keep' | 'stop', seed: number): Promise<string> {
   const world = new SimulatedRuntime(seed);
   const log = new LeaseLog(world, 30);
@@ -102,7 +102,7 @@ async function play(moves: string, alone: 'keep' | 'stop', seed: number): Promis
         void holder!.membership.leave().then(() => {
           holder!.left = true;
         });
-      } else throw new Error(`no move ${what}`);
+      } else throw new Error(`unknown step ${what}`);
     }
   }
   const holding = [...holders.values()].filter(({ held, isSeen }) => isSeen && held.size > 0);
@@ -112,31 +112,31 @@ async function play(moves: string, alone: 'keep' | 'stop', seed: number): Promis
 
 const ALL = REQUESTS.length;
 
-/** What happens, and who holds how many requests then. */
+/** Test cases: title, script, and the expected holders and stream count. */
 const rows: readonly [string, string, string][] = [
-  ['a node alone owns everything at once', 'start a, wait 500', `a ${ALL}`],
-  ['three nodes that begin together', 'start a b c, wait 6000', `abc ${ALL}`],
-  ['a node joins', 'start a, wait 1000, start b, wait 4000', `ab ${ALL}`],
-  ['a node is killed: it is gone after grace', 'start a b c, wait 6000, kill b, wait 1800', `ac ${ALL}`],
-  ['a node begins again within its lease', 'start a b, wait 6000, kill b, start b, wait 4000', `ab ${ALL}`],
-  ['two nodes are killed at once', 'start a b c, wait 6000, kill a c, wait 2000', `b ${ALL}`],
-  ['all nodes are killed, and one is back', 'start a b c, wait 6000, kill a b c, start a, wait 4000', `a ${ALL}`],
-  ['a node leaves: nobody waits for its lease', 'start a b, wait 6000, leave b, wait 500', `a ${ALL}`],
-  ['two nodes leave one after the other', 'start a b c, wait 6000, leave b, wait 30, leave c, wait 800', `a ${ALL}`],
-  ['the last node leaves', 'start a, wait 500, leave a, wait 500', ' 0'],
+  ['a single node owns all streams immediately', 'start a, wait 500', `a ${ALL}`],
+  ['three nodes that start together share all streams', 'start a b c, wait 6000', `abc ${ALL}`],
+  ['a joining node takes over a share of the streams', 'start a, wait 1000, start b, wait 4000', `ab ${ALL}`],
+  ['a killed node is evicted after the grace period', 'start a b c, wait 6000, kill b, wait 1800', `ac ${ALL}`],
+  ['a node that restarts within its lease rejoins', 'start a b, wait 6000, kill b, start b, wait 4000', `ab ${ALL}`],
+  ['the remaining node takes over when two nodes are killed at once', 'start a b c, wait 6000, kill a c, wait 2000', `b ${ALL}`],
+  ['one restarted node takes over after all nodes were killed', 'start a b c, wait 6000, kill a b c, start a, wait 4000', `a ${ALL}`],
+  ['a leaving node hands over without waiting for its lease to expire', 'start a b, wait 6000, leave b, wait 500', `a ${ALL}`],
+  ['the remaining node takes over when two nodes leave in quick succession', 'start a b c, wait 6000, leave b, wait 30, leave c, wait 800', `a ${ALL}`],
+  ['the last node releases all streams when it leaves', 'start a, wait 500, leave a, wait 500', ' 0'],
   [
-    'a node stands still for less than its lease',
+    'a node that pauses for less than its lease keeps its streams',
     'start a b, wait 6000, freeze b, wait 2000, thaw b, wait 2000',
     `ab ${ALL}`,
   ],
-  ['a node stands still for long', 'start a b, wait 6000, freeze b, wait 7000', `a ${ALL}`],
-  ['it goes on, and joins again', 'start a b, wait 6000, freeze b, wait 9000, thaw b, wait 6000', `ab ${ALL}`],
+  ['a node that pauses for longer than its lease is evicted', 'start a b, wait 6000, freeze b, wait 7000', `a ${ALL}`],
+  ['an evicted node rejoins when it resumes', 'start a b, wait 6000, freeze b, wait 9000, thaw b, wait 6000', `ab ${ALL}`],
   [
-    'a node that lets go slowly holds up what it had',
+    'a new owner waits for a node that releases its streams slowly',
     'start a, wait 1000, slow b, wait 20000, start c, wait 20000',
     `abc ${ALL}`,
   ],
-  ['the log is away for a moment', 'start a b, wait 6000, cut a b, wait 300, mend a b, wait 1000', `ab ${ALL}`],
+  ['a short outage of the lease store changes no owners', 'start a b, wait 6000, cut a b, wait 300, mend a b, wait 1000', `ab ${ALL}`],
 ];
 
 for (const [name, moves, expected] of rows) {
@@ -145,7 +145,7 @@ for (const [name, moves, expected] of rows) {
   });
 }
 
-test('cut off for longer, "stop" owns nothing, and "keep" everything that it had', async () => {
+test('during a long lease store outage, alone "stop" releases all streams and "keep" retains them', async () => {
   const alone = 'start a, wait 500, cut a, wait 9000';
   assert.equal(await play(alone, 'stop', 1), ' 0');
   assert.equal(await play(alone, 'keep', 1), `a ${ALL}`);
@@ -156,7 +156,7 @@ test('cut off for longer, "stop" owns nothing, and "keep" everything that it had
   assert.equal(await play(`${all}, mend a b c, wait 6000`, 'stop', 1), `abc ${ALL}`);
 });
 
-test('with "stop" a node that is cut off lets go before the others take over', async () => {
+test('with alone "stop", a partitioned node releases its streams before other nodes take over', async () => {
   assert.equal(await play('start a b c, wait 6000, cut b, wait 2000', 'stop', 1), `ac ${ALL}`);
   assert.equal(await play('start a b c, wait 6000, cut b, wait 2000, mend b, wait 6000', 'stop', 1), `abc ${ALL}`);
 });

@@ -17,13 +17,13 @@ const ownersBy = (...candidates: Candidate[]) => {
   return REQUESTS.map((params) => table.ownerOf(7, params)?.node);
 };
 
-/** How many have another owner, and who the new ones are. */
+/** Returns the number of streams whose owner changed, and their new owners. */
 function moved(before: (string | undefined)[], after: (string | undefined)[]): [number, (string | undefined)[]] {
   const changed = after.filter((owner, index) => owner !== before[index]);
   return [changed.length, [...new Set(changed)]];
 }
 
-test('all nodes find the same owner, and each node has its part', () => {
+test('all nodes compute the same owner, and streams are spread evenly', () => {
   const owners = ownersBy(node('a'), node('b'), node('c'));
   assert.deepEqual(ownersBy(node('c'), node('a'), node('b')), owners);
   for (const name of ['a', 'b', 'c']) {
@@ -32,7 +32,7 @@ test('all nodes find the same owner, and each node has its part', () => {
   }
 });
 
-test('who comes takes a part of everybody, who leaves gives his part to all, and nothing else moves', () => {
+test('a node that joins or leaves moves only its own share of the streams', () => {
   const three = ownersBy(node('a'), node('b'), node('c'));
   const [count, to] = moved(three, ownersBy(node('a'), node('b'), node('c'), node('d')));
   assert.deepEqual(to, ['d']);
@@ -41,7 +41,7 @@ test('who comes takes a part of everybody, who leaves gives his part to all, and
   assert.ok(three.every((owner, index) => owner === 'c' || owner === without[index]));
 });
 
-test('a node takes its share in steps, each of which keeps what the one before took', () => {
+test('a joining node takes its share in steps and keeps the streams from earlier steps', () => {
   const before = ownersBy(node('a'), node('b'));
   let last = before;
   for (const share of [1, 2, 4, WHOLE_SHARE]) {
@@ -54,7 +54,7 @@ test('a node takes its share in steps, each of which keeps what the one before t
   }
 });
 
-test('only nodes with a provider for the code own its requests; without one they wait at the same node', () => {
+test('only nodes with a provider own the streams of a code, and any node can if no node has a provider', () => {
   const table = new OwnerTable([
     node('a', { codes: [1, 5, 9, 9] }),
     node('b', { codes: [6, 9] }),

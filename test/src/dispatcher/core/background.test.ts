@@ -8,7 +8,7 @@ import {
 } from '../../../../dispatcher/dist/core/background.js';
 import { MemoryRuntime } from '../../support/memory-link.js';
 
-/** Work of `count` items that take `ms` each. Returns the turns of the event loop that it had so far, with their lengths. */
+/** Starts background work on `count` items, each of which advances the clock by `ms`. */
 function start(world: MemoryRuntime, background: Background, count: number, ms: number): Promise<void> {
   return background.each(Array.from({ length: count }).values(), () => {
     world.time += ms;
@@ -16,7 +16,7 @@ function start(world: MemoryRuntime, background: Background, count: number, ms: 
   });
 }
 
-test('however much there is to do in the background, all of it shares one short turn', async () => {
+test('all background work shares one short time budget per round', async () => {
   const world = new MemoryRuntime();
   const context = world.context();
   const background = new Background(context);
@@ -29,14 +29,14 @@ test('however much there is to do in the background, all of it shares one short 
   };
   const before = world.time;
   const all = Promise.all(Array.from({ length: 20 }, () => start(world, background, 50, 0.05)));
-  assert.ok(world.time - before <= BACKGROUND_TURN + 0.06, 'what begins at once shares a turn, too');
+  assert.ok(world.time - before <= BACKGROUND_TURN + 0.06, 'work that starts synchronously shares the budget too');
   await world.advance(500);
   await all;
   assert.ok(lengths.length > 100, `${lengths.length} turns`);
   assert.ok(Math.max(...lengths) <= BACKGROUND_TURN + 0.11, `${Math.max(...lengths)} ms without a pause`);
 });
 
-test('short work in the background does not wait for long work before it', async () => {
+test('short background work does not wait for earlier long work', async () => {
   const world = new MemoryRuntime();
   const background = new Background(world.context());
   const done: string[] = [];
@@ -47,7 +47,7 @@ test('short work in the background does not wait for long work before it', async
   assert.deepEqual(done, ['short', 'long']);
 });
 
-test('a fault in the background reaches whoever asked for the work, and nobody else', async () => {
+test('an exception in background work rejects only the promise for that work', async () => {
   const world = new MemoryRuntime();
   const background = new Background(world.context());
   const other = start(world, background, 100, 0.1);
@@ -60,7 +60,7 @@ test('a fault in the background reaches whoever asked for the work, and nobody e
   await Promise.all([other, refused]);
 });
 
-test('what arrives is handled between the slices of a turn', async () => {
+test('input is handled between the time slices of background work', async () => {
   const world = new MemoryRuntime();
   const slices: number[] = [];
   const afterInput = (run: () => void) =>
@@ -76,7 +76,7 @@ test('what arrives is handled between the slices of a turn', async () => {
   assert.ok(Math.max(...slices) <= 1.5 * BACKGROUND_SLICE, `${Math.max(...slices)} ms`);
 });
 
-test('work in the background has its share where everything else takes long turns, and no more', async () => {
+test('background work gets its share of the time under foreground load, and no more', async () => {
   for (const others of [2, 5, 20, 40, 1000]) {
     const world = new MemoryRuntime();
     const slices: number[] = [];
@@ -91,7 +91,7 @@ test('work in the background has its share where everything else takes long turn
     await world.advance(10_000 * others);
     await done;
     const own = slices[1]!;
-    assert.ok(own >= Math.min(others / 7, MAX_BACKGROUND_SLICE), `${own} ms after ${others} ms of others`);
-    assert.ok(own <= Math.min((others + 1) / 5, MAX_BACKGROUND_SLICE + 0.1), `${own} ms after ${others} ms of others`);
+    assert.ok(own >= Math.min(others / 7, MAX_BACKGROUND_SLICE), `${own} ms after ${others} ms of foreground work`);
+    assert.ok(own <= Math.min((others + 1) / 5, MAX_BACKGROUND_SLICE + 0.1), `${own} ms after ${others} ms of foreground work`);
   }
 });

@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { TextMap } from '../../../../dispatcher/dist/core/text-map.js';
 
-test('texts of any length are kept apart, and nothing is left of those that are gone', () => {
-  // around one and two pieces, alike but for the first, a middle or the last character
+test('TextMap behaves like a Map for keys of any length', () => {
+  // Keys near one and two segments in length that differ only in the first, middle or last character.
   const lengths = [0, 1, 15_999, 16_000, 16_001, 32_000, 32_001, 65_536];
   const texts = lengths.flatMap((length) => [
     ...new Set([

@@ -20,9 +20,9 @@ for (const [what, open] of [
     },
   ],
   ['returns nothing', () => undefined as unknown as LaneDelivery],
-  ['returns something else', () => ({}) as LaneDelivery],
+  ['returns an invalid object', () => ({}) as LaneDelivery],
 ] as const) {
-  test(`a return handler whose open ${what} refuses the request, which leaves nothing`, async () => {
+  test(`refuses the request and leaks nothing when the open method of a return handler ${what}`, async () => {
     const made = await withReturn({ open });
     await made.provider(100);
     const subscriber = await made.peer();
@@ -43,7 +43,7 @@ for (const [what, open] of [
   });
 }
 
-test('a return handler that keeps its lane and members after they are gone reaches nobody and starts no timer', async () => {
+test('a return handler cannot send or start a timer through a closed lane', async () => {
   let lane: LaneView | undefined;
   const made = await withReturn({
     open(opened) {
@@ -71,7 +71,7 @@ test('a return handler that keeps its lane and members after they are gone reach
   assert.equal(made.world.timers.size, timers);
 });
 
-test('return handlers that throw with every response are counted, and the rest of the stream goes on', async () => {
+test('counts exceptions from a return handler and keeps serving the other subscribers', async () => {
   const fail = () => {
     throw new Error('a bug');
   };
@@ -94,7 +94,7 @@ test('return handlers that throw with every response are counted, and the rest o
   assert.deepEqual(made.leftovers(), nothing);
 });
 
-test('a send handler that throws, or chooses what it was not offered, falls back on the first provider', async () => {
+test('falls back to the first provider when a send handler throws or returns an invalid choice', async () => {
   const answers: (() => unknown)[] = [
     () => {
       throw new Error('a bug');
@@ -118,7 +118,7 @@ test('a send handler that throws, or chooses what it was not offered, falls back
   assert.equal(made.dispatcher.core.counters.handlerErrors, 2);
 });
 
-test('an answer to an application message has a type of one, and goes nowhere once the sender is gone', async () => {
+test('a reply to an application message requires an application type and is dropped once the sender disconnects', async () => {
   const seen: unknown[] = [];
   let later: (() => boolean) | undefined;
   const handlers: Handlers = {

@@ -6,7 +6,7 @@ import { MemoryDispatcher, noHandlers } from '../../support/memory-dispatcher.js
 
 const service = { code: 100, name: 'test', providers: 'dynamic' };
 
-test('a handler whose promise rejects is counted like one that throws, and ends nothing', async () => {
+test('counts a rejected handler promise as a handler error and keeps the session open', async () => {
   const onMessage = async () => {
     throw new Error('later');
   };

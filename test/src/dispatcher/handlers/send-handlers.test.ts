@@ -17,7 +17,7 @@ async function world(sendHandler: string, providers: number, handlers = noHandle
   return { made, all, subscriber: await made.peer() };
 }
 
-test('failover: the first that is up; when it goes, the next; streams that have one stay', async () => {
+test('failover uses the first connected provider, moves to the next when it disconnects, and does not fail back', async () => {
   const { made, all, subscriber } = await world('failover', 2);
   for (let id = 1; id <= 10; id++) subscriber.request(100, id, { params: id });
   await made.settle();
@@ -35,7 +35,7 @@ test('failover: the first that is up; when it goes, the next; streams that have 
   assert.equal(all[1]!.take('REQUEST').length, 1);
 });
 
-test('failover: a provider that is silent to probes loses its streams to one that is up', async () => {
+test('failover moves streams away from a provider that does not answer probes', async () => {
   const { made, all, subscriber } = await world('failover', 2);
   subscriber.request(100, 1);
   await made.settle();
@@ -53,7 +53,7 @@ test('failover: a provider that is silent to probes loses its streams to one tha
   );
 });
 
-test('roundRobin: requests take turns; hash: the same params go to the same provider, and only its share moves', async () => {
+test('roundRobin spreads requests evenly, and hash moves only the streams of a lost provider', async () => {
   const turns = await world('roundRobin', 3);
   for (let id = 1; id <= 9; id++) turns.subscriber.request(100, id, { params: id });
   await turns.made.settle();
@@ -85,7 +85,7 @@ test('roundRobin: requests take turns; hash: the same params go to the same prov
   assert.equal(moved.flat().length, shares[1]!.length);
 });
 
-test('all: every provider, also one that comes later; responses interleave; it ends with the last', async () => {
+test('the send handler "all" subscribes at every provider, including later ones, and ends with the last provider', async () => {
   const { made, all, subscriber } = await world('all', 2);
   subscriber.request(100, 1);
   await made.settle();
@@ -114,7 +114,7 @@ test('all: every provider, also one that comes later; responses interleave; it e
   assert.deepEqual(made.leftovers(), nothing);
 });
 
-test('a refusal of one of several providers does not refuse the stream', async () => {
+test('a refusal from one of several providers does not refuse the stream', async () => {
   const { made, all, subscriber } = await world('all', 2);
   subscriber.request(100, 1);
   await made.settle();
@@ -128,7 +128,7 @@ test('a refusal of one of several providers does not refuse the stream', async (
   );
 });
 
-test('a custom send handler that throws or answers nonsense costs nothing but its say', async () => {
+test('requests still reach a provider when a custom send handler throws or returns an invalid value', async () => {
   let answer: () => never = () => {
     throw new Error('broken');
   };
@@ -143,7 +143,7 @@ test('a custom send handler that throws or answers nonsense costs nothing but it
   assert.equal(made.dispatcher.core.counters.handlerErrors, 1);
 });
 
-test('NOT_PROVIDED keeps the request pending and asks again; an OFFER asks at once (F2)', async () => {
+test('retries a request after NOT_PROVIDED, and immediately after an OFFER (F2)', async () => {
   const made = await MemoryDispatcher.start([{ code: 100, providers: 'dynamic', resendAfter: '300ms' }]);
   const provider = await made.provider(100);
   const subscriber = await made.peer();
@@ -173,7 +173,7 @@ test('NOT_PROVIDED keeps the request pending and asks again; an OFFER asks at on
   );
 });
 
-test('a provider that withdraws a code loses its streams; a later offer gets them', async () => {
+test('a provider that withdraws a code loses its streams and regains them with a new offer', async () => {
   const { made, all, subscriber } = await world('failover', 1);
   subscriber.request(100, 1);
   await made.settle();
@@ -182,7 +182,7 @@ test('a provider that withdraws a code loses its streams; a later offer gets the
   all[0]!.withdraw(100);
   await made.settle();
   const cancelled = all[0]!.take('CANCEL').map(({ line, generation }) => [line, generation]);
-  assert.deepEqual(cancelled, [[request!.line, request!.generation]], 'so that its handler ends');
+  assert.deepEqual(cancelled, [[request!.line, request!.generation]], "CANCEL stops the provider's handler");
   assert.deepEqual(
     subscriber.take().map(({ type, fields }) => `${type} ${fields.state ?? ''}`),
     ['ACCEPTED ', 'STATUS stale'],
@@ -192,7 +192,7 @@ test('a provider that withdraws a code loses its streams; a later offer gets the
   assert.equal(all[0]!.take('REQUEST').length, 1);
 });
 
-test('a provider probing by itself is answered, marked alive and handed to onProbe; a line nobody has is cancelled', async () => {
+test('answers a PROBE from a provider and passes it to onProbe, and cancels a PROBE with an unknown line ID', async () => {
   const seen: object[] = [];
   const probe = new Map([['watch', { onProbe: (event: object) => void seen.push(event) }]]);
   const made = await MemoryDispatcher.start(

@@ -5,7 +5,7 @@ import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
 const service = { code: 100, name: 's100', providers: 'dynamic' };
 const session = { heartbeat: '1s', patience: '30s' };
 
-test('a provider that is silent for a while keeps its session, and what it finishes counts', async () => {
+test('a briefly unresponsive provider keeps its session, and its late responses are delivered', async () => {
   const made = await MemoryDispatcher.start([service], { session });
   const provider = await made.provider(100);
   const client = await made.peer();
@@ -30,7 +30,7 @@ test('a provider that is silent for a while keeps its session, and what it finis
   assert.equal(provider.closed, undefined);
 });
 
-test('another provider takes over from one that is silent, also one that comes later', async () => {
+test('streams fail over from an unresponsive provider, also to a provider that connects later', async () => {
   for (const later of [false, true]) {
     const made = await MemoryDispatcher.start([service], { session });
     const silent = await made.provider(100);
@@ -48,7 +48,7 @@ test('another provider takes over from one that is silent, also one that comes l
   }
 });
 
-test('a request that a silent provider may be at work on goes to another one only after a while', async () => {
+test('an unanswered request fails over from an unresponsive provider only after a delay', async () => {
   const made = await MemoryDispatcher.start([service], { session: { heartbeat: '1s', patience: '60s' } });
   const silent = await made.provider(100);
   const other = await made.provider(100);
@@ -68,7 +68,7 @@ test('a request that a silent provider may be at work on goes to another one onl
   assert.equal(silent.closed, undefined);
 });
 
-test('a silent subscriber that holds up a provider has less time than others', async () => {
+test('an unresponsive subscriber is disconnected sooner if it blocks a provider', async () => {
   for (const [overflow, left] of [
     ['block', 1],
     ['dropOldest', 2],
@@ -90,7 +90,7 @@ test('a silent subscriber that holds up a provider has less time than others', a
   }
 });
 
-test('a subscriber that is silent gets what came meanwhile once it is heard, and is given up after its time', async () => {
+test('an unresponsive subscriber receives its backlog when it recovers, and is disconnected after the timeout', async () => {
   const made = await MemoryDispatcher.start([service], { session });
   const provider = await made.provider(100);
   const client = await made.peer();

@@ -7,42 +7,42 @@ import { FRONT, MemorySystem, record } from '../../support/memory-system.js';
 import { unresponsivePeer } from '../../support/unresponsive-peer.js';
 import { until } from '../../support/wait.js';
 
-test('names are no identity: any number of clients with one name, or of one process, live side by side (F34)', async (t) => {
+test('serves several clients that share a name or a process (F34)', async (t) => {
   const local = await InProcessDaemon.start(t, [{ code: 100 }]);
   const provider = await connectProvider(local.address, { ...quiet, name: 'same' });
   provider.provide(100, (subscription) => void subscription.respond('item'));
   const clients = await Promise.all([1, 2, 3].map(() => connect(local.address, { ...quiet, name: 'same' })));
   const got = clients.map((client) => record(client.subscribe(100, { params: 1 })));
-  await until(() => got.every((lines) => lines.includes('live')), 'all are served');
+  await until(() => got.every((lines) => lines.includes('live')), 'all clients are live');
   assert.equal(local.dispatcher.peers.size, 4);
   await Promise.all([...clients, provider].map((each) => each.close()));
 });
 
-test('foreign clients that chose one routing id live side by side, and one that died is served again at once (F34)', async (t) => {
+test('serves ZeroMQ clients that share a routing ID, including immediate reconnects (F34)', async (t) => {
   const local = await InProcessDaemon.start(t, [{ code: 100 }]);
   const provider = await connectProvider(local.address, quiet);
   provider.provide(100, () => {});
   const first = await unresponsivePeer(local.address, 100, 'fixed');
   for (let life = 0; life < 2; life++) {
     const dealer = await unresponsivePeer(local.address, 100, 'fixed');
-    await until(() => local.dispatcher.peers.size === 3, `life ${life}`);
+    await until(() => local.dispatcher.peers.size === 3, `connection ${life} is open`);
     dealer.close();
-    await until(() => local.dispatcher.peers.size === 2, 'only the first is left');
+    await until(() => local.dispatcher.peers.size === 2, 'only the first client remains');
     assert.equal(provider.subscriptions, 1);
   }
   first.close();
-  await until(() => local.dispatcher.peers.size === 1, 'no session of an earlier life is left');
-  await until(() => provider.subscriptions === 0, 'nor what it asked for');
+  await until(() => local.dispatcher.peers.size === 1, 'all client sessions are closed');
+  await until(() => provider.subscriptions === 0, 'all subscriptions are cancelled');
   await provider.close();
 });
 
-test('a link that is cut on one side only comes back, and the half that stayed is cleaned up (F34)', async () => {
+test('a client reconnects after a half-open connection, and the stale session is cleaned up (F34)', async () => {
   const system = await MemorySystem.start([{ code: 100 }]);
   system.provider().provide(100, (subscription) => void subscription.respond('item'));
   const client = system.client();
   const said = record(client.subscribe(100));
   await system.settle();
-  // the old connection is half dead: the dispatcher hears nothing of its end
+  // Make the old connection half-open, so that the dispatcher does not see it close.
   const [, half] = system.made.network.links(FRONT);
   half!.deaf = true;
   const old = half!.peer!;

@@ -4,7 +4,7 @@ import { MemoryDispatcher, nothing, type RawPeer, type Received } from '../../su
 
 const KIB = 1024;
 
-/** A provider of code 100 whose stream has a slow subscriber with a window of 4 KiB and a fast one. */
+/** Sets up one stream with a fast subscriber and a slow subscriber whose receive window is 4 KiB. */
 async function slowAndFast(overflow: string, outbox = '8KiB') {
   const world = await MemoryDispatcher.start(
     [{ code: 100, providers: 'dynamic', overflow: ['dropOldest', 'latest', 'disconnect', 'block'] }],
@@ -39,11 +39,11 @@ const numbers = (received: Received[]) =>
   received.filter(({ type }) => type === 'RESPONSE').map(({ body }) => Number.parseInt(body, 10));
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, index) => from + index);
 
-test('dropOldest: memory stays in its bound, the gap says how many and which, the fast one misses nothing', async () => {
+test('dropOldest limits the outbox, reports the exact gap and does not affect a fast subscriber', async () => {
   const { world, provider, slow, fast, request } = await slowAndFast('dropOldest');
   await send(world, provider, request, 1, 40);
   const { outbox } = [...world.dispatcher.peers.values()][1]!;
-  assert.ok(outbox.bytes <= 8 * KIB, `${outbox.bytes} bytes wait`);
+  assert.ok(outbox.bytes <= 8 * KIB, `${outbox.bytes} bytes are buffered`);
   slow.resume();
   await world.settle();
   await send(world, provider, request, 41, 42);
@@ -61,7 +61,7 @@ test('dropOldest: memory stays in its bound, the gap says how many and which, th
   const at = got.findIndex(({ type }) => type === 'GAP');
   assert.ok(
     got.slice(0, at).every(({ sequence }) => sequence < Number(gap!.first)),
-    'told in its place',
+    'the GAP arrives in sequence order',
   );
   assert.deepEqual(
     delivered,
@@ -69,7 +69,7 @@ test('dropOldest: memory stays in its bound, the gap says how many and which, th
   );
 });
 
-test('dropOldest: long runs that wait are not mixed up with those that came after them', async () => {
+test('dropOldest does not corrupt buffered runs when later runs arrive', async () => {
   const { world, provider, slow, fast, request } = await slowAndFast('dropOldest', '100KiB');
   const lengths = [20, 33, 17, 20, 40, 25, 18, 20, 60, 30];
   const body = (n: number) => `${n}`.padEnd(960, String.fromCharCode(97 + (n % 26)));
@@ -93,11 +93,11 @@ test('dropOldest: long runs that wait are not mixed up with those that came afte
   await sendRuns();
   await sendRuns();
   const { outbox } = [...world.dispatcher.peers.values()][1]!;
-  assert.ok(outbox.bytes > 0 && outbox.bytes <= 100 * KIB, `${outbox.bytes} bytes wait`);
+  assert.ok(outbox.bytes > 0 && outbox.bytes <= 100 * KIB, `${outbox.bytes} bytes are buffered`);
   slow.resume();
   await world.settle();
   slow.consuming = false;
-  // what was sent may still be with the transport: it must not change while the next runs wait
+  // The transport may still reference sent buffers, so buffering later runs must not overwrite them.
   await sendRuns();
   slow.resume();
   await world.settle();
@@ -108,7 +108,7 @@ test('dropOldest: long runs that wait are not mixed up with those that came afte
   assert.deepEqual(numbers(fast.take()), range(1, sent));
 });
 
-test('latest: without credit only the newest of each key waits, in the order of sequences', async () => {
+test('overflow "latest" buffers only the newest response per key, in sequence order', async () => {
   const { world, provider, slow, request } = await slowAndFast('latest');
   await send(world, provider, request, 1, 40, (n) => `k${n % 3}`);
   slow.resume();
@@ -119,7 +119,7 @@ test('latest: without credit only the newest of each key waits, in the order of 
   assert.equal(world.dispatcher.core.counters.conflated, 40 - delivered.length);
 });
 
-test('disconnect: the session that falls behind is ended with a code, the others go on', async () => {
+test('overflow "disconnect" closes the slow session with SLOW_CONSUMER and does not affect other sessions', async () => {
   const { world, provider, slow, fast, request } = await slowAndFast('disconnect');
   await send(world, provider, request, 1, 40);
   assert.equal(slow.closed, 'SLOW_CONSUMER');
@@ -127,7 +127,7 @@ test('disconnect: the session that falls behind is ended with a code, the others
   assert.equal(world.dispatcher.peers.size, 2);
 });
 
-test('block: nothing is lost, the provider runs out of credit, and goes on when the slow one has taken all', async () => {
+test('overflow "block" withholds the provider\'s credit until the slow subscriber catches up, and loses nothing', async () => {
   const { world, provider, slow, fast, request } = await slowAndFast('block');
   let n = 0;
   while (provider.session.credit > 0) await send(world, provider, request, n + 1, ++n);
@@ -143,7 +143,7 @@ test('block: nothing is lost, the provider runs out of credit, and goes on when 
   assert.deepEqual(numbers(fast.take()), range(1, n + 5));
 });
 
-test('block: a blocked subscriber that dies gives the provider its credit back', async () => {
+test('overflow "block" returns the provider\'s credit when the blocking subscriber disconnects', async () => {
   const { world, provider, slow, request } = await slowAndFast('block');
   let n = 0;
   while (provider.session.credit > 0) await send(world, provider, request, n + 1, ++n);
@@ -152,7 +152,7 @@ test('block: a blocked subscriber that dies gives the provider its credit back',
   assert.ok(provider.session.credit > 32 * KIB);
 });
 
-test('block: the provider waits however long a subscriber takes nothing, and nothing is lost', async () => {
+test('overflow "block" stalls the provider indefinitely instead of dropping responses', async () => {
   const { world, provider, slow, request } = await slowAndFast('block');
   let n = 0;
   while (provider.session.credit > 0) await send(world, provider, request, n + 1, ++n);
@@ -160,7 +160,7 @@ test('block: the provider waits however long a subscriber takes nothing, and not
   assert.ok(provider.session.credit <= 0);
   slow.resume();
   await world.settle();
-  assert.ok(provider.session.credit > 0, 'it goes on');
+  assert.ok(provider.session.credit > 0, 'the provider has credit again');
   const got = slow.take();
   assert.deepEqual(numbers(got), range(1, n));
   assert.equal(
@@ -169,7 +169,7 @@ test('block: the provider waits however long a subscriber takes nothing, and not
   );
 });
 
-test('a subscription that leaves takes its waiting responses with it; the rest of the session goes on', async () => {
+test('cancelling a subscription discards only its own buffered responses', async () => {
   const { world, provider, slow, request } = await slowAndFast('dropOldest');
   slow.request(100, 2, { filter: 'key == "a"' });
   await world.settle();
@@ -187,7 +187,7 @@ test('a subscription that leaves takes its waiting responses with it; the rest o
   assert.equal(world.dispatcher.core.filters.size, 0);
 });
 
-test('a message larger than a subscriber takes is a gap for it alone', async () => {
+test("a response above one subscriber's size limit causes a gap only for that subscriber", async () => {
   const world = await MemoryDispatcher.start([{ code: 100, providers: 'dynamic' }]);
   const provider = await world.provider(100);
   const small = await world.peer({ maxMessage: 1000 });
@@ -208,7 +208,7 @@ test('a message larger than a subscriber takes is a gap for it alone', async () 
   );
 });
 
-test('group: each response goes to one member, the one with the least outstanding', async () => {
+test('a group delivers each response to the member with the least outstanding data', async () => {
   const world = await MemoryDispatcher.start([{ code: 100, providers: 'dynamic' }]);
   const provider = await world.provider(100);
   const window = { receiveWindow: 4 * KIB };
@@ -223,14 +223,14 @@ test('group: each response goes to one member, the one with the least outstandin
     got.flat().sort((a, b) => a - b),
     range(1, 30),
   );
-  assert.ok(got[0]!.length < 3, 'the one that consumes nothing gets hardly any');
+  assert.ok(got[0]!.length < 3, 'a member that does not consume receives few responses');
   members[1]!.link.cut();
   await world.settle();
   await send(world, provider, request!, 31, 34);
   assert.deepEqual(numbers(members[2]!.take()), range(31, 34));
 });
 
-test('latest: at most `rate` a second per key, the newest wins, an END flushes what is held', async () => {
+test('the return handler "latest" rate limits each key, delivers the newest value and flushes before END', async () => {
   const world = await MemoryDispatcher.start([{ code: 100, providers: 'dynamic' }]);
   const provider = await world.provider(100);
   const peer = await world.peer();
@@ -255,11 +255,11 @@ test('latest: at most `rate` a second per key, the newest wins, an END flushes w
 });
 
 for (const overflow of ['dropOldest', 'latest']) {
-  test(`${overflow}: a peer that never takes anything costs a bounded queue, however much is dropped`, async () => {
+  test(`${overflow} keeps the outbox queue short for a subscriber that never reads`, async () => {
     const { world, provider, slow, request } = await slowAndFast(overflow);
     const { outbox } = [...world.dispatcher.peers.values()][1]!;
     await send(world, provider, request, 1, 1200, (n) => `key ${n}`);
-    assert.ok(outbox.length < 600, `${outbox.length} places`);
+    assert.ok(outbox.length < 600, `${outbox.length} entries`);
     slow.resume();
     await world.settle();
     const got = slow.take();
@@ -269,7 +269,7 @@ for (const overflow of ['dropOldest', 'latest']) {
   });
 }
 
-/** A slow subscriber of code 100 whose session has used up its credit, and its outbox. */
+/** Sets up a slow subscriber with a 1 KiB receive window, and returns its outbox. */
 async function exhausted(overflow: string, returnHandler = 'broadcast') {
   const made = await MemoryDispatcher.start(
     [
@@ -292,12 +292,12 @@ async function exhausted(overflow: string, returnHandler = 'broadcast') {
   return { made, provider, slow, outbox, request: provider.take('REQUEST')[0]! };
 }
 
-test('latest: keys that were sent are not remembered, however many there are', async () => {
+test('overflow "latest" forgets a key once its response has been sent', async () => {
   const { made, provider, slow, outbox, request } = await exhausted('latest');
   for (let n = 1; n <= 500; n++) {
     provider.respond(request, `${n}`.padEnd(400, '.'), { key: `key ${n}` });
     await made.settle();
-    // never so much that the queue is empty
+    // Return only enough credit for one response, so that the outbox never empties.
     if (n > 8) slow.session.consume(400);
     await made.settle();
   }
@@ -305,7 +305,7 @@ test('latest: keys that were sent are not remembered, however many there are', a
   assert.ok(outbox.latestKeys <= 40, `${outbox.latestKeys} keys`);
 });
 
-test('a response that is too large for the subscriber is told at once, also when no other follows', async () => {
+test('reports an oversized response as a gap immediately, even if no response follows', async () => {
   const made = await MemoryDispatcher.start([{ code: 100, providers: 'dynamic' }]);
   const provider = await made.provider(100);
   const small = await made.peer({ maxMessage: 500 });
@@ -319,7 +319,7 @@ test('a response that is too large for the subscriber is told at once, also when
   );
 });
 
-test('block with a return handler that sends by its own timer is bounded too: the session ends', async () => {
+test('overflow "block" disconnects a subscriber whose outbox is filled by a return handler\'s timer', async () => {
   const { made, provider, slow, outbox, request } = await exhausted('block', 'latest');
   let most = 0;
   for (let n = 1; n <= 400 && slow.closed === undefined; n++) {
@@ -327,12 +327,12 @@ test('block with a return handler that sends by its own timer is bounded too: th
     await made.advance(3);
     most = Math.max(most, outbox.bytes);
   }
-  // what holds the provider back is bounded by its window, the rest by the outbox
-  assert.ok(most <= (64 + 8 + 1) * KIB, `${most} bytes waited`);
+  // The provider's window limits the responses that hold its credit, and the outbox limit applies to the rest.
+  assert.ok(most <= (64 + 8 + 1) * KIB, `${most} bytes were buffered`);
   assert.equal(slow.closed, 'SLOW_CONSUMER');
 });
 
-test('a subscriber that leaves all its lines with a full outbox gives everything back', async () => {
+test("cancelling all subscriptions empties a full outbox and returns the provider's credit", async () => {
   const { made, provider, slow, outbox } = await exhausted('block');
   const requests = 80;
   for (let n = 2; n <= requests; n++) slow.request(100, n, { overflow: 'block', params: n });
@@ -349,7 +349,7 @@ test('a subscriber that leaves all its lines with a full outbox gives everything
   assert.equal(provider.session.outstanding < 16 * KIB, true, 'the provider has its credit back');
 });
 
-test('group: a member that is about to be ended because it fell behind gets no share any more', async () => {
+test('a group stops choosing a member that is about to be disconnected as a slow consumer', async () => {
   const made = await MemoryDispatcher.start(
     [{ code: 100, providers: 'dynamic', overflow: ['disconnect', 'dropOldest'], returnHandlers: ['group'] }],
     { session: { outbox: '1KiB' } },
@@ -372,6 +372,6 @@ test('group: a member that is about to be ended because it fell behind gets no s
   for (let n = 1; n <= 10; n++) provider.respond(request!, `${n}`.padEnd(300, '.'));
   await made.settle();
   assert.equal(slow.closed, 'SLOW_CONSUMER');
-  // three waited for the slow one and went with it, as did the fourth, which was too much
+  // Responses 1 to 3 were buffered for the slow member and lost with it. Response 4 exceeded its outbox limit.
   assert.deepEqual(numbers(steady.take()), range(5, 10));
 });

@@ -11,7 +11,7 @@ const KIB = 1024;
 const memory = { allocate: (bytes: number) => new Uint8Array(bytes) };
 const memberOf = (overflow: Overflow) => ({ overflow, waiting: undefined }) as unknown as StreamMember;
 
-/** Each byte of a buffer of this size tells where it stood. */
+/** Returns a buffer in which each byte value depends on its offset. */
 function bufferOf(bytes: number): Uint8Array {
   return Uint8Array.from({ length: bytes }, (_, index) => index % 251);
 }
@@ -24,7 +24,7 @@ const contentOf = ({ buffer, start, end }: OutboxEntry) => [...buffer.subarray(s
 const memoryOf = (entries: readonly OutboxEntry[]) =>
   [...new Set(entries.map(({ buffer }) => buffer.buffer))].reduce((sum, { byteLength }) => sum + byteLength, 0);
 
-test('what waits in a small part of a buffer gets one of its own, neighbours share it', () => {
+test('copies entries that use a small part of a buffer into one shared compact buffer', () => {
   const buffer = bufferOf(256 * KIB);
   const members = Array.from({ length: 100 }, () => memberOf('block'));
   const entries = members.map((member, index) => wait(member, buffer, 1000 + index * 10, 1010 + index * 10));
@@ -35,7 +35,7 @@ test('what waits in a small part of a buffer gets one of its own, neighbours sha
   assert.equal(memoryOf(entries), 1004);
 });
 
-test('what has most of a buffer keeps it, and what came before is left alone', () => {
+test('does not copy entries that use most of their buffer, or entries before the start index', () => {
   const buffer = bufferOf(40 * KIB);
   const member = memberOf('dropOldest');
   const entries = [
@@ -49,7 +49,7 @@ test('what has most of a buffer keeps it, and what came before is left alone', (
   assert.equal(entries[0]!.buffer.length, 10);
 });
 
-test('those that replace each other share no buffer, nor do those of different overflow', () => {
+test('entries with overflow "latest" or with different overflow policies do not share a buffer', () => {
   const buffer = bufferOf(64 * KIB);
   const entries = (['latest', 'latest', 'block', 'dropOldest'] as const).map((overflow, index) =>
     wait(memberOf(overflow), buffer, index * 100, index * 100 + 100),
@@ -60,7 +60,7 @@ test('those that replace each other share no buffer, nor do those of different o
   assert.deepEqual(entries.map(contentOf), before);
 });
 
-test('a member knows what waits for it, whatever dies in between', () => {
+test("a member's entry list stays consistent when entries are discarded in any order", () => {
   fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(2), fc.nat(20)), { maxLength: 60 }), (steps) => {
       const members = [memberOf('block'), memberOf('block'), memberOf('latest')];
@@ -87,7 +87,7 @@ test('a member knows what waits for it, whatever dies in between', () => {
   );
 });
 
-test('what stays of a buffer whose other parts were cancelled does not hold all of it for ever', () => {
+test('releases a large buffer after most of its entries were cancelled', () => {
   const flushed: { flush(): void }[] = [];
   const session = { state: 'open', credit: 0, peerMaxMessage: 2 ** 30 };
   const context = { flusher: { add: (item: { flush(): void }) => flushed.push(item) } };
@@ -109,7 +109,7 @@ test('what stays of a buffer whose other parts were cancelled does not hold all 
   assert.ok(memoryOf(small) <= 240 * KIB, `${memoryOf(small)} bytes held`);
 });
 
-/** An outbox whose subscriber drops the oldest, with all that its session was given and all memory that it took. */
+/** An outbox with one `dropOldest` subscriber. Records everything sent and all memory allocated. */
 class Stalled {
   readonly sent: { readonly bytes: Uint8Array; readonly asSent: string }[] = [];
   allocated = 0;
@@ -157,7 +157,7 @@ class Stalled {
     return this.sequence;
   }
 
-  /** A step with one run of responses, each of another length and content. */
+  /** Delivers one run of responses with varying lengths and contents, then flushes. */
   deliver(count: number): void {
     const lengths = Array.from({ length: count }, (_, index) => HEADER_BYTES + ((this.sequence + index) % 50));
     const buffer = new Uint8Array(lengths.reduce((sum, length) => sum + length, 0));
@@ -181,7 +181,7 @@ class Stalled {
     for (const item of this.flushed.splice(0)) item.flush();
   }
 
-  /** Of all that was sent, as it is now. */
+  /** Reads the sequence numbers from the current contents of all sent buffers. */
   sequences(): number[] {
     const found: number[] = [];
     for (const { bytes } of this.sent) {
@@ -191,7 +191,7 @@ class Stalled {
   }
 }
 
-test('a subscriber that takes nothing costs no new memory, however much is dropped', () => {
+test('a stalled subscriber causes no further allocations, however many responses are dropped', () => {
   const stalled = new Stalled(64 * KIB);
   const deliver = (rounds: number) => {
     for (let round = 0; round < rounds; round++) stalled.deliver(1 + ((round * 97) % 250));
@@ -205,7 +205,7 @@ test('a subscriber that takes nothing costs no new memory, however much is dropp
   assert.ok(stalled.outbox.bytes <= 64 * KIB);
 });
 
-test('what was sent is never written to again, and nothing is lost between what is sent and what is dropped', () => {
+test('never overwrites a sent buffer, and every response is either sent or counted as dropped', () => {
   const step = fc.oneof(
     fc.record({ deliver: fc.integer({ min: 1, max: 20 }), times: fc.integer({ min: 1, max: 100 }) }),
     fc.record({ credit: fc.integer({ min: 1, max: 3000 }) }),

@@ -17,7 +17,7 @@ const services = [
   ...service,
 }));
 
-/** A peer that says well-formed things that make no sense: what it was told, what others were told, and numbers. */
+/** A fuzzing peer that sends well-formed but meaningless messages, reusing IDs that it or other peers received. */
 class Hostile {
   private readonly seen: Received[] = [];
 
@@ -35,7 +35,7 @@ class Hostile {
     return from[this.int(from.length - 1)]!;
   }
 
-  /** Header fields of a message that came here, or to somebody else, or of none. */
+  /** Picks header fields from a message that this peer or another peer received, or random values. */
   private target(): { code: number; line: number; generation: number } {
     const told = this.peer.take();
     this.seen.push(...told);
@@ -132,7 +132,9 @@ const LIMITS: Partial<SessionLimits>[] = [
 
 type Counts = Record<string, number>;
 
-/** @returns what was left over once all of them had gone; adds to `counts` what happened */
+/**
+ * Runs one fuzzing round and adds the dispatcher's counters to `counts`. Returns the state left after all peers close.
+ */
 async function run(seed: number, counts: Counts): Promise<object> {
   const random = new SeededRandom(seed);
   const made = await MemoryDispatcher.start(services, {
@@ -155,7 +157,7 @@ async function run(seed: number, counts: Counts): Promise<object> {
   }
   assert.equal(bystander.closed, undefined);
   for (const { peer } of hostile) peer.session.close();
-  // The one timer of notices runs until it has looked at what waited last.
+  // The NOTICE timer keeps running until it has checked the last pending stream.
   await made.advance(1000);
   assert.equal(made.dispatcher.peers.size, 1);
   for (const [name, count] of Object.entries(made.dispatcher.core.counters)) counts[name] = (counts[name] ?? 0) + count;
@@ -163,10 +165,10 @@ async function run(seed: number, counts: Counts): Promise<object> {
   return { ...made.leftovers(), timers: timers.size };
 }
 
-test('peers that say whatever they like break nothing, and leave nothing when they go', async () => {
+test('arbitrary well-formed messages cause no internal errors and leak no state', async () => {
   const counts: Counts = {};
   for (let seed = 1; seed <= 40; seed++) {
-    // the bystander's session has two timers at each end
+    // The remaining four timers belong to the bystander's session, two at each end.
     assert.deepEqual(
       await run(seed, counts).catch((error: Error) => assert.fail(`seed ${seed}: ${error.stack}`)),
       { ...nothing, timers: 4 },
@@ -174,7 +176,7 @@ test('peers that say whatever they like break nothing, and leave nothing when th
     );
   }
   for (const name of ['accepted', 'refusals', 'resends', 'probes', 'outdated', 'unknownLine', 'gaps']) {
-    assert.ok(counts[name]! > 20, `${name}: ${counts[name]}, so the test says little`);
+    assert.ok(counts[name]! > 20, `${name} is only ${counts[name]}, so this path is barely exercised`);
   }
   assert.equal(counts.faults, 0);
 });

@@ -15,13 +15,13 @@ function sendApplication(peer: RawPeer, body: string): void {
   peer.session.target.set(message, at);
 }
 
-/** A handler that does the given thing with each message and notes what came of it. */
+/** Starts a dispatcher whose application message handler is `act`. */
 function world(act: ApplicationHandler['onMessage']): Promise<MemoryDispatcher> {
   const handlers: Handlers = { ...noHandlers, application: new Map([[TYPE, { onMessage: act }]]) };
   return MemoryDispatcher.start([service], {}, handlers);
 }
 
-test('application messages are forwarded while the provider has room, and left out, countably, while it has not', async () => {
+test('forwards application messages only while the provider has credit, and reports the number forwarded', async () => {
   const taken: number[] = [];
   const made = await world((_message, context) => void taken.push(context.forward()));
   const provider = await made.peer({ receiveWindow: 1024 });
@@ -43,7 +43,7 @@ test('application messages are forwarded while the provider has room, and left o
   assert.equal(taken.at(-1), 1);
 });
 
-test('an answer to an application message that its sender has no room for, or cannot take, is not sent', async () => {
+test('drops a reply to an application message if the sender has no credit or the reply is too large', async () => {
   const taken: boolean[] = [];
   let size = 100;
   const made = await world((_message, context) => void taken.push(context.reply(TYPE, new Uint8Array(size))));
@@ -61,7 +61,7 @@ test('an answer to an application message that its sender has no room for, or ca
   assert.equal(sender.closed, undefined);
 });
 
-test('an answer of code 0 that the session has no credit for, or that is too large for it, is refused with its code', async () => {
+test('refuses an admin request if the session has no credit for the reply or the reply is too large', async () => {
   const made = await MemoryDispatcher.start([service]);
   const poor = await made.peer({ receiveWindow: 100 });
   poor.consuming = false;
@@ -83,7 +83,7 @@ test('an answer of code 0 that the session has no credit for, or that is too lar
   assert.deepEqual(made.leftovers(), nothing);
 });
 
-test('a snapshot, its end included, is spent from the credit that its receiver gives back', async () => {
+test('a snapshot consumes session credit, including its SNAPSHOT_END message', async () => {
   const made = await MemoryDispatcher.start([{ ...service, keep: 'last' }]);
   const provider = await made.provider(100);
   const subscriber = await made.peer();

@@ -5,11 +5,11 @@ import type { RawPeer } from '../../support/memory-dispatcher.js';
 import type { MemoryLink } from '../../support/memory-link.js';
 import { FRONT, MemorySystem } from '../../support/memory-system.js';
 
-/** Batches of one message with a 10-byte body whose lengths lie. */
-function lies(): Uint8Array[] {
+/** Returns single-message batches with a 10-byte body and invalid length fields. */
+function invalidBatches(): Uint8Array[] {
   const make = (change: (batch: Uint8Array) => void, type: number = Type.RESPONSE) => {
     const batch = new Uint8Array(HEADER_BYTES + 10);
-    // an old generation: with the current one a CANCEL is right, whatever its payload says
+    // Use an outdated generation, because a CANCEL for the current generation is valid with any payload.
     writeHeader(batch, 0, batch.length, { type, code: 100, line: 1, generation: 0xffffffff });
     change(batch);
     return batch;
@@ -31,7 +31,7 @@ function lies(): Uint8Array[] {
       }),
     );
   }
-  // a payload that says it is longer than it is, in every control message: protobuf length-delimited fields
+  // For every control message type, add a protobuf field whose declared length exceeds the payload.
   for (let type = 0; type < 64; type++) {
     batches.push(
       make((batch) => {
@@ -40,11 +40,11 @@ function lies(): Uint8Array[] {
     );
   }
   for (let cut = 0; cut < HEADER_BYTES; cut++) batches.push(make(() => {}).subarray(0, cut));
-  // BYE and RESET end a session by themselves, whoever sends them
+  // Exclude BYE and RESET, which always close the session.
   return batches.filter((batch) => batch[OFFSET.type] !== Type.BYE && batch[OFFSET.type] !== Type.RESET);
 }
 
-test('lengths that lie are dropped and counted by a dispatcher, and running subscriptions see nothing (F45)', async () => {
+test('the dispatcher drops and counts batches with invalid lengths without affecting subscriptions (F45)', async () => {
   const system = await MemorySystem.start([{ code: 100 }]);
   let respond: (body: string) => void = () => {};
   system.provider().provide(100, (subscription) => {
@@ -56,14 +56,14 @@ test('lengths that lie are dropped and counted by a dispatcher, and running subs
   await system.settle();
   const bad: RawPeer = await system.made.peer();
   const before = process.memoryUsage().arrayBuffers;
-  for (const [index, batch] of lies().entries()) {
+  for (const [index, batch] of invalidBatches().entries()) {
     bad.link.send(batch);
     await system.settle();
     respond(`${index}`);
     await system.settle();
     assert.equal(got.at(-1), `${index}`);
   }
-  assert.equal(got.length, lies().length);
+  assert.equal(got.length, invalidBatches().length);
   assert.ok(process.memoryUsage().arrayBuffers - before < 4e6);
   const faults = [...system.made.dispatcher.peers.values()].map(({ session }) =>
     Object.values(session.faults).reduce((sum, count) => sum + count, 0),
@@ -71,7 +71,7 @@ test('lengths that lie are dropped and counted by a dispatcher, and running subs
   assert.ok(Math.max(...faults) > 40, `${faults}`);
 });
 
-test('the same from a dispatcher is dropped and counted by an SDK, which goes on (F45)', async () => {
+test('the SDKs drop and count batches with invalid lengths and stay connected (F45)', async () => {
   const system = await MemorySystem.start([{ code: 100 }]);
   let respond: (body: string) => void = () => {};
   const provider = system.provider();
@@ -83,7 +83,7 @@ test('the same from a dispatcher is dropped and counted by an SDK, which goes on
   client.subscribe(100, {}, (message) => void got.push(message.text()));
   await system.settle();
   const ends = system.made.network.links(FRONT).map((link) => (link as MemoryLink).peer!);
-  for (const batch of lies()) for (const end of ends) end.send(batch);
+  for (const batch of invalidBatches()) for (const end of ends) end.send(batch);
   await system.settle();
   respond('still here');
   await system.settle();

@@ -10,7 +10,7 @@ const service = (code: number | string, more: object = {}) => ({
   ...more,
 });
 
-test('a malformed batch is dropped whole, counted by reason, and disturbs nobody (F45, F46)', async () => {
+test('drops a malformed batch entirely and counts it by reason, without affecting other peers (F45, F46)', async () => {
   const made = await MemoryDispatcher.start([service(100)]);
   const provider = await made.provider(100);
   const peer = await made.peer();
@@ -22,9 +22,9 @@ test('a malformed batch is dropped whole, counted by reason, and disturbs nobody
   const bad = new Uint8Array(64);
   writeHeader(bad, 0, HEADER_BYTES, { type: 3 });
   writeHeader(bad, 32, 0xffffffff, { type: 1 });
-  const stranger = made.network.dial(ADDRESS, { onBatch: () => {} });
+  const unauthenticated = made.network.dial(ADDRESS, { onBatch: () => {} });
   for (const batch of [bad, new Uint8Array(0), new Uint8Array(1), new Uint8Array(5).fill(255)]) {
-    stranger.send(batch);
+    unauthenticated.send(batch);
     provider.session.link.send(batch);
     await made.settle();
   }

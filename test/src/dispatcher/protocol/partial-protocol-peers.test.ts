@@ -8,9 +8,9 @@ import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
 import { unresponsivePeer } from '../../support/unresponsive-peer.js';
 import { until } from '../../support/wait.js';
 
-// Raw bytes, port scans and wrong frames at a daemon's port are in the process tests. Here: what is right for ZeroMQ,
-// or right for the protocol up to some point.
-test('peers that speak ZeroMQ, or half of the protocol, disturb no running subscription (F46)', async (t) => {
+// Covers input that is valid ZeroMQ or only partly valid Trunkline protocol. The process tests cover raw bytes, port
+// scans and invalid frames.
+test('peers that send plain ZeroMQ or incomplete protocol messages do not affect subscriptions (F46)', async (t) => {
   const local = await InProcessDaemon.start(t, [{ code: 100 }]);
   const provider = await connectProvider(local.address, quiet);
   let source: Subscription | undefined;
@@ -21,9 +21,9 @@ test('peers that speak ZeroMQ, or half of the protocol, disturb no running subsc
   const got: unknown[] = [];
   await client.subscribe(100, {}, (message) => void got.push(message.json())).accepted();
   let sent = 0;
-  const goesOn = async (what: string) => {
+  const assertStillServed = async (what: string) => {
     source!.respond(++sent);
-    await until(() => got.length === sent, `it goes on after ${what}`);
+    await until(() => got.length === sent, `responses still arrive after ${what}`);
   };
   const hello = singleMessage({ type: Type.HELLO }, new Uint8Array([0xff, 0xff, 0xff]));
   const frames: (Uint8Array | string)[][] = [
@@ -43,16 +43,16 @@ test('peers that speak ZeroMQ, or half of the protocol, disturb no running subsc
   for (const each of frames) {
     await dealer.send(each);
     await inSession.send(each);
-    await goesOn(`${each.length} frames`);
+    await assertStillServed(`${each.length} frames`);
   }
   const others = [new Request({ linger: 0 }), new Subscriber({ linger: 0 })];
   for (const other of others) other.connect(local.address);
   await (others[0] as Request).send('hello');
   (others[1] as Subscriber).subscribe('');
-  await goesOn('sockets of other kinds');
+  await assertStillServed('other socket types');
   for (const socket of [dealer, inSession, ...others]) socket.close();
-  await until(() => local.dispatcher.peers.size === 2, 'nobody is left');
-  await goesOn('all');
+  await until(() => local.dispatcher.peers.size === 2, 'all misbehaving sessions are closed');
+  await assertStillServed('all');
   assert.deepEqual(
     got,
     Array.from({ length: sent }, (_, index) => index + 1),

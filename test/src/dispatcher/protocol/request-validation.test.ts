@@ -9,7 +9,7 @@ const service = (code: number | string, more: object = {}) => ({
   ...more,
 });
 
-test('a consumer is refused by a live service, which has no deliveries for it', async () => {
+test('refuses a queue consumer on a live service', async () => {
   const made = await MemoryDispatcher.start([service(100)]);
   const peer = await made.peer();
   peer.request(100, 1, { window: 256 });
@@ -22,7 +22,7 @@ test('a consumer is refused by a live service, which has no deliveries for it', 
 
 const refusals: [string, object, object, string][] = [
   ['a filter that does not compile', {}, { filter: 'attrs.x >' }, 'FILTER_INVALID'],
-  ['a filter that is no condition', {}, { filter: '"text"' }, 'FILTER_INVALID'],
+  ['a filter that is not a boolean expression', {}, { filter: '"text"' }, 'FILTER_INVALID'],
   [
     'a return handler that is not allowed',
     { returnHandlers: ['broadcast'] },
@@ -30,13 +30,13 @@ const refusals: [string, object, object, string][] = [
     'RETURN_HANDLER_NOT_ALLOWED',
   ],
   ['a group without a name', {}, { returnHandler: 'group' }, 'RETURN_HANDLER_NOT_ALLOWED'],
-  ['an overflow policy that was not opted into', {}, { overflow: 'block' }, 'OVERFLOW_NOT_ALLOWED'],
-  ['params beyond the limit', { limits: { maxParams: 10 } }, { params: 'x'.repeat(20) }, 'LIMIT_EXCEEDED'],
-  ['one stream too many', { limits: { maxStreams: 1 } }, { params: 2 }, 'LIMIT_EXCEEDED'],
-  ['one subscriber too many', { limits: { maxSubscribers: 1 } }, {}, 'LIMIT_EXCEEDED'],
+  ['an overflow policy that is not allowed', {}, { overflow: 'block' }, 'OVERFLOW_NOT_ALLOWED'],
+  ['params above maxParams', { limits: { maxParams: 10 } }, { params: 'x'.repeat(20) }, 'LIMIT_EXCEEDED'],
+  ['a stream above maxStreams', { limits: { maxStreams: 1 } }, { params: 2 }, 'LIMIT_EXCEEDED'],
+  ['a subscriber above maxSubscribers', { limits: { maxSubscribers: 1 } }, {}, 'LIMIT_EXCEEDED'],
 ];
 for (const [what, definition, options, code] of refusals) {
-  test(`${what} is refused, and leaves nothing and nobody disturbed`, async () => {
+  test(`refuses ${what} without leaking state or affecting other requests`, async () => {
     const made = await MemoryDispatcher.start([service(100, definition)]);
     const provider = await made.provider(100);
     const peer = await made.peer();
@@ -54,7 +54,7 @@ for (const [what, definition, options, code] of refusals) {
   });
 }
 
-test('request ids: 0 and one in use are refused, a repetition is answered again', async () => {
+test('refuses request ID 0 and an ID in use, and accepts a repeated request again', async () => {
   const made = await MemoryDispatcher.start([service(100)]);
   const provider = await made.provider(100);
   const peer = await made.peer();

@@ -10,7 +10,7 @@ const service = (code: number | string, more: object = {}) => ({
   ...more,
 });
 
-test('rule 1: equal requests share one upstream subscription, different ones do not', async () => {
+test('rule 1: identical requests share one upstream subscription, and different requests do not', async () => {
   const world = await MemoryDispatcher.start([service(100)]);
   const provider = await world.provider(100);
   const [one, two] = [await world.peer(), await world.peer()];
@@ -42,7 +42,7 @@ test('rule 1: equal requests share one upstream subscription, different ones do 
   assert.deepEqual(world.leftovers(), nothing);
 });
 
-test('rule 2: a refusal answers everyone and leaves nothing; a later request goes upstream again', async () => {
+test('rule 2: a refusal reaches all pending subscribers, and a later request goes upstream again', async () => {
   const world = await MemoryDispatcher.start([service(100)]);
   const provider = await world.provider(100);
   const [one, two, three] = [await world.peer(), await world.peer(), await world.peer()];
@@ -67,7 +67,7 @@ test('rule 2: a refusal answers everyone and leaves nothing; a later request goe
   assert.equal(provider.take('REQUEST').length, 1);
 });
 
-test('rule 3: an unanswered request is sent again with a growing wait, same line and generation', async () => {
+test('rule 3: resends an unanswered request with backoff, using the same line ID and generation', async () => {
   const world = await MemoryDispatcher.start([service(100, { resendAfter: '300ms', resendCap: '1s' })]);
   const provider = await world.provider(100);
   const subscriber = await world.peer();
@@ -88,7 +88,7 @@ test('rule 3: an unanswered request is sent again with a growing wait, same line
   assert.equal(subscriber.take('ACCEPTED').length, 1);
 });
 
-test('rule 4: a provider has at most requestWindow unanswered requests, also while they are sent again', async () => {
+test('rule 4: a provider has at most requestWindow unanswered requests, including resent requests', async () => {
   const world = await MemoryDispatcher.start([service(100, { requestWindow: 2, resendAfter: '1s', resendCap: '1s' })]);
   const provider = await world.provider(100);
   const subscriber = await world.peer();
@@ -107,11 +107,11 @@ test('rule 4: a provider has at most requestWindow unanswered requests, also whi
   assert.deepEqual(
     provider.take().map(({ type }) => type),
     ['CANCEL', 'REQUEST'],
-    'a request that is withdrawn gives its place to the next',
+    'a cancelled request frees its slot for the next request',
   );
 });
 
-test('a request that is larger than its provider takes is refused', async () => {
+test("refuses a request that exceeds the provider's maximum message size", async () => {
   const world = await MemoryDispatcher.start([service(100)]);
   const provider = await world.peer({ maxMessage: 1000 });
   provider.offer(100);
@@ -126,7 +126,7 @@ test('a request that is larger than its provider takes is refused', async () => 
   assert.equal(provider.take('REQUEST').length, 1);
 });
 
-test('rule 5: a silent stream is probed, becomes stale after the misses, is probed on, and lives again', async () => {
+test('rule 5: an idle stream is probed, becomes stale after missed probes, and recovers with a response', async () => {
   const world = await MemoryDispatcher.start([service(100, { probeAfter: '1s', probeMisses: 2 })]);
   const provider = await world.provider(100);
   const subscriber = await world.peer();
@@ -159,7 +159,7 @@ test('rule 5: a silent stream is probed, becomes stale after the misses, is prob
   );
 });
 
-test('rules 6 and 7: a provider that restarts gets its streams again, in a new generation with a marked boundary', async () => {
+test('rules 6 and 7: a restarted provider gets its streams back in a new generation, marked by STATUS', async () => {
   const world = await MemoryDispatcher.start([service(100)]);
   const provider = await world.provider(100);
   const subscriber = await world.peer();
@@ -187,7 +187,7 @@ test('rules 6 and 7: a provider that restarts gets its streams again, in a new g
   );
 });
 
-test('rule 7: a response of an older generation is dropped and counted', async () => {
+test('rule 7: drops and counts a response from an older generation', async () => {
   const world = await MemoryDispatcher.start([service(100)]);
   const provider = await world.provider(100);
   const subscriber = await world.peer();
@@ -201,7 +201,7 @@ test('rule 7: a response of an older generation is dropped and counted', async (
   assert.equal(world.dispatcher.core.counters.outdated, 1);
 });
 
-test('rule 8: linger keeps the upstream for a new request; after it CANCEL goes upstream once', async () => {
+test('rule 8: linger keeps the upstream subscription open for a new request, then sends CANCEL once', async () => {
   const world = await MemoryDispatcher.start([service(100, { linger: '1s' })]);
   const provider = await world.provider(100);
   const subscriber = await world.peer();
@@ -257,7 +257,7 @@ for (const [keep, expected] of [
   [{ ring: 2 }, ['b2', 'c3']],
   [{ ring: 5 }, ['a1', 'b2', 'c3']],
 ] as const) {
-  test(`rule 9: a late joiner gets what ${JSON.stringify(keep)} keeps, then SNAPSHOT_END, then live`, async () => {
+  test(`rule 9: with keep ${JSON.stringify(keep)}, a late subscriber gets the snapshot, SNAPSHOT_END, then live responses`, async () => {
     const world = await MemoryDispatcher.start([service(100, { keep })]);
     const provider = await world.provider(100);
     const [early, late] = [await world.peer(), await world.peer()];
@@ -291,7 +291,7 @@ for (const [keep, expected] of [
   });
 }
 
-test('rule 9: resuming from a ring joins without a hole, tells what is gone, and never joins two histories', async () => {
+test('rule 9: resuming from a ring replays retained responses, reports evicted ones and never mixes epochs', async () => {
   const world = await MemoryDispatcher.start([service(100, { keep: { ring: 3 } })]);
   const provider = await world.provider(100);
   const peer = await world.peer();
@@ -323,7 +323,7 @@ test('rule 9: resuming from a ring joins without a hole, tells what is gone, and
   assert.deepEqual(await resume(4, 4, other), { resumed: false, rest: ['3', '4', '5', ''] });
 });
 
-test('rule 10: a FINAL response and END complete the stream for everyone', async () => {
+test('rule 10: a FINAL response or END completes the stream for all subscribers', async () => {
   const world = await MemoryDispatcher.start([service(100)]);
   const provider = await world.provider(100);
   const [one, two] = [await world.peer(), await world.peer()];
@@ -350,10 +350,10 @@ test('rule 10: a FINAL response and END complete the stream for everyone', async
   const [accepted, end] = one.take();
   assert.equal(accepted!.type, 'ACCEPTED');
   assert.deepEqual({ ...end!.fields }, { code: 'EXITED', message: 'gone', exit: 3 });
-  assert.equal(provider.take('CANCEL').length, 0, 'what the provider ended itself is not cancelled');
+  assert.equal(provider.take('CANCEL').length, 0, 'a subscription that the provider ended is not cancelled');
 });
 
-test('rule 12: a session that ends in any way leaves nothing', async () => {
+test('rule 12: a session leaks no state whether it ends by BYE, disconnect or timeout', async () => {
   for (const how of ['bye', 'cut', 'silence'] as const) {
     const session = { heartbeat: '1s', patience: '0s' };
     const world = await MemoryDispatcher.start([service(100, { keep: 'last' })], { session });
@@ -374,7 +374,7 @@ test('rule 12: a session that ends in any way leaves nothing', async () => {
   }
 });
 
-test('rule 14: two requests of one session with different options each get what is theirs', async () => {
+test('rule 14: requests of one session with different options are served independently', async () => {
   const world = await MemoryDispatcher.start([service(100)]);
   const provider = await world.provider(100);
   const peer = await world.peer();

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { BulkTaskQueue } from '../../../../dispatcher/dist/core/bulk-task-queue.js';
 import { configure, MemoryDispatcher, noHandlers, nothing, type RawPeer } from '../../support/memory-dispatcher.js';
 
-/** What each stream costs, ms: ten fit into a turn. */
+/** Simulated processing time per stream, in ms. Ten streams fit in one time slice. */
 const COST = 2;
 const STREAMS = 100;
 const MASS = STREAMS * COST;
@@ -12,7 +12,7 @@ const services = [
   { code: 200, probeAfter: '1h' },
 ];
 
-/** A dispatcher with a provider of many streams, whose mass events take their time. */
+/** Starts a dispatcher with many streams at one provider, and makes each item of a bulk task take `COST` ms. */
 async function busyDispatcher(more: object = {}) {
   const dispatching = await MemoryDispatcher.start([{ ...services[0], ...more }, services[1]!]);
   const provider = await dispatching.provider(100);
@@ -35,7 +35,7 @@ async function subscribeToAll(dispatching: MemoryDispatcher, subscriber: RawPeer
   assert.equal(subscriber.take('ACCEPTED').length, STREAMS);
 }
 
-/** Answers every request; returns how many there were. */
+/** Answers all requests to the provider and returns their number. */
 async function answerAll(dispatching: MemoryDispatcher, provider: RawPeer): Promise<number> {
   let count = 0;
   for (;;) {
@@ -47,13 +47,13 @@ async function answerAll(dispatching: MemoryDispatcher, provider: RawPeer): Prom
   }
 }
 
-test('while a provider with many streams is lost, others are answered', async () => {
+test('answers other requests while processing the loss of a provider with many streams', async () => {
   const { dispatching, provider, subscriber, bulkTasks } = await busyDispatcher();
   const other = await dispatching.peer();
   const began = dispatching.world.time;
   provider.session.close();
   await dispatching.settle();
-  assert.ok(dispatching.world.time - began < MASS / 2, 'the rest waits for later turns');
+  assert.ok(dispatching.world.time - began < MASS / 2, 'the remaining streams are processed in later time slices');
   assert.ok(bulkTasks.behind);
   other.request(7, 1);
   await dispatching.settle();
@@ -65,7 +65,7 @@ test('while a provider with many streams is lost, others are answered', async ()
   );
 });
 
-test('a provider that comes back, or another one, takes over the streams that are not lost yet', async () => {
+test('a provider that connects during a bulk failover takes over all streams', async () => {
   const { dispatching, provider, subscriber } = await busyDispatcher();
   provider.session.close();
   await dispatching.settle();
@@ -76,10 +76,10 @@ test('a provider that comes back, or another one, takes over the streams that ar
   next.session.close();
   const last = await dispatching.provider(100);
   await dispatching.advance(4 * MASS);
-  assert.equal(await answerAll(dispatching, last), STREAMS, 'also when the next one leaves in the middle');
+  assert.equal(await answerAll(dispatching, last), STREAMS, 'the streams also fail over if the next provider disconnects midway');
 });
 
-test('a code that is withdrawn and offered again in the middle is asked for anew', async () => {
+test('resubscribes all streams when a code is offered again while its withdrawal is being processed', async () => {
   const { dispatching, provider } = await busyDispatcher();
   provider.withdraw(100);
   await dispatching.settle();
@@ -88,7 +88,7 @@ test('a code that is withdrawn and offered again in the middle is asked for anew
   assert.equal(await answerAll(dispatching, provider), STREAMS);
 });
 
-test('requests and cancels in the middle of a loss end as they do otherwise', async () => {
+test('handles requests and cancels normally during a bulk failover', async () => {
   const { dispatching, provider, subscriber } = await busyDispatcher();
   provider.session.close();
   await dispatching.settle();
@@ -103,7 +103,7 @@ test('requests and cancels in the middle of a loss end as they do otherwise', as
   assert.deepEqual(dispatching.leftovers(), nothing);
 });
 
-test('a session with many subscribers ends in parts, and its streams are there for the next one', async () => {
+test('closes a session with many subscriptions in time slices, and frees its capacity for the next session', async () => {
   const { dispatching, provider, subscriber, bulkTasks } = await busyDispatcher({
     limits: { maxSubscribers: STREAMS, maxStreams: STREAMS },
   });
@@ -114,13 +114,13 @@ test('a session with many subscribers ends in parts, and its streams are there f
   for (let index = 1; index <= STREAMS; index++) next.request(100, index, { params: `other ${index}` });
   await dispatching.advance(4 * MASS);
   await answerAll(dispatching, provider);
-  assert.equal(next.take('ACCEPTED').length, STREAMS, 'what is gone does not count against a bound');
+  assert.equal(next.take('ACCEPTED').length, STREAMS, 'subscriptions of a closed session do not count against the limits');
   next.session.close();
   await dispatching.advance(4 * MASS);
   assert.deepEqual(dispatching.leftovers(), nothing);
 });
 
-test('a group goes on without the members whose session ended', async () => {
+test('a group ignores members whose session has closed', async () => {
   const { dispatching, provider, subscriber } = await busyDispatcher({
     keep: 'last',
     returnHandlers: ['broadcast', 'group'],
@@ -145,7 +145,7 @@ test('a group goes on without the members whose session ended', async () => {
   );
 });
 
-test('a reload reaches many streams in parts, and its report is complete in the end', async () => {
+test('applies a reload to many streams in time slices, and completes the report afterwards', async () => {
   const { dispatching, subscriber, bulkTasks } = await busyDispatcher();
   const report = dispatching.dispatcher.reload(configure([services[1]!]), noHandlers);
   assert.ok(bulkTasks.behind);
@@ -158,7 +158,7 @@ test('a reload reaches many streams in parts, and its report is complete in the 
   assert.equal(subscriber.take('REFUSED').length, 1);
 });
 
-test('a stop in the middle leaves nothing', async () => {
+test('shutdown during a bulk task leaks no state', async () => {
   const { dispatching, provider, subscriber } = await busyDispatcher({ linger: '1m' });
   provider.session.close();
   subscriber.session.close();

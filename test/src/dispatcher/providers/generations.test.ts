@@ -4,7 +4,7 @@ import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
 
 const HIGHEST = 2 ** 32 - 1;
 
-test('generations go on at 1 after the highest one, and what comes late of that one is told to stop', async () => {
+test('generation numbers wrap around to 1, and a late response from the previous generation triggers CANCEL', async () => {
   const made = await MemoryDispatcher.start([{ code: 100, linger: '1s' }]);
   Reflect.set(made.dispatcher.core, 'generations', HIGHEST - 1);
   const provider = await made.provider(100);

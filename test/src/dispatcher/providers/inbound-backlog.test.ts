@@ -7,7 +7,7 @@ import { MemoryDispatcher, noHandlers } from '../../support/memory-dispatcher.js
 const TYPE = 130;
 const COST = 10;
 
-test('while what a provider sent waits to be handled, its streams are neither probed nor asked for again', async () => {
+test("does not probe or resend while a provider's received messages are waiting to be processed", async () => {
   const onMessage = () => {
     dispatching.world.time += COST;
   };
@@ -39,9 +39,9 @@ test('while what a provider sent waits to be handled, its streams are neither pr
   assert.deepEqual(
     subscriber.take().map(({ type }) => type),
     ['ACCEPTED'],
-    'the one that was live before, and no STATUS',
+    'only the ACCEPTED of the first stream has arrived, and no STATUS',
   );
-  // other sessions go on meanwhile
+  // Other sessions are still served in the meantime.
   subscriber.request(7, 3);
   await world.advance(40);
   assert.deepEqual(
@@ -54,10 +54,10 @@ test('while what a provider sent waits to be handled, its streams are neither pr
     ['ACCEPTED'],
   );
   await world.advance(400);
-  assert.ok(provider.take('PROBE').length >= 2, 'and then both are probed');
+  assert.ok(provider.take('PROBE').length >= 2, 'both streams are probed afterwards');
 });
 
-test('a stop handles what waits first', async () => {
+test('shutdown first processes the messages that were already received', async () => {
   const onMessage = () => {
     dispatching.world.time += COST;
   };

@@ -5,7 +5,7 @@ import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
 
 const service = { code: 100, name: 'test', providers: 'dynamic' };
 
-test('offers end with the session; those of a provider at a static address are none', async () => {
+test('offers end with the session, and offers from a static provider are not registered', async () => {
   const address = 'tcp://127.0.0.1:7501';
   const made = await MemoryDispatcher.start([{ ...service, providers: [address] }]);
   const provider = new Provider();

@@ -12,7 +12,7 @@ function offer(peer: RawPeer, codes: number[], ranges: number[] = [], type: numb
 
 const numbers = (count: number, from = 1) => Array.from({ length: count }, (_, index) => from + index);
 
-test('an offer beyond the bound is refused as a whole, at no great cost', async () => {
+test('refuses an entire offer that exceeds the limits', async () => {
   const made = await MemoryDispatcher.start([service]);
   const greedy = await made.peer();
   const subscriber = await made.peer();
@@ -28,11 +28,11 @@ test('an offer beyond the bound is refused as a whole, at no great cost', async 
   assert.deepEqual(greedy.take('REQUEST'), []);
   offer(greedy, [100, 100], [1, 1, 1, 1]);
   await made.settle();
-  assert.equal(greedy.take('REQUEST').length, 1, 'one that is within the bound counts');
+  assert.equal(greedy.take('REQUEST').length, 1, 'an offer within the limits is accepted');
   assert.equal(greedy.closed, undefined);
 });
 
-test('many offers and many waiting streams: each is looked at when its code is offered', async () => {
+test('assigns all waiting streams when their codes are offered one by one', async () => {
   const made = await MemoryDispatcher.start([wide]);
   const subscriber = await made.peer();
   for (let code = 5000; code < 6000; code++)
@@ -52,7 +52,7 @@ test('many offers and many waiting streams: each is looked at when its code is o
   assert.equal(asked, 5000);
 });
 
-test('a withdrawn range takes its streams, and only those; what was never offered is ignored', async () => {
+test('withdrawing a range moves only its streams, and withdrawing a code that was never offered has no effect', async () => {
   const made = await MemoryDispatcher.start([wide, service]);
   const [provider, other] = [await made.peer(), await made.peer()];
   const subscriber = await made.peer();
@@ -83,7 +83,7 @@ test('a withdrawn range takes its streams, and only those; what was never offere
   assert.deepEqual(offers.of(100), []);
 });
 
-test('what a provider at a static address offers does not make it serve more than the table says', async () => {
+test('offers from a static provider do not extend its codes beyond the forwarding table', async () => {
   const address = 'tcp://127.0.0.1:9000';
   const made = await MemoryDispatcher.start([service, { code: 200, name: 'static', providers: [address] }]);
   const asked: number[] = [];
@@ -106,7 +106,7 @@ test('what a provider at a static address offers does not make it serve more tha
   assert.deepEqual(asked, [200]);
 });
 
-test('a provider at a static address that will not have us is left alone until the next reload', async () => {
+test('does not reconnect to a static provider that rejected the session until the next reload', async () => {
   const address = 'tcp://127.0.0.1:9000';
   const services = [{ code: 200, name: 'static', providers: [address] }];
   const made = await MemoryDispatcher.start(services);
@@ -140,5 +140,5 @@ test('a provider at a static address that will not have us is left alone until t
   assert.deepEqual(asked, [Type.REQUEST]);
   made.dispatcher.reload(configure(services), noHandlers);
   await made.settle();
-  assert.equal(hellos, 2, 'one that is connected is not dialled again');
+  assert.equal(hellos, 2, 'a reload does not reconnect a connected provider');
 });

@@ -6,7 +6,7 @@ import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
 const CODE = 100;
 const STORM = 3000;
 
-/** A storm at one provider that has answered nothing yet. */
+/** Sends a burst of requests to one provider that has not answered any request yet. */
 async function storm(requestWindow: number, requests = STORM) {
   const service = { code: CODE, requestWindow, resendAfter: '2s', limits: { maxStreams: 10_000 } };
   const world = await MemoryDispatcher.start([service]);
@@ -17,7 +17,7 @@ async function storm(requestWindow: number, requests = STORM) {
   return { world, provider };
 }
 
-test('a provider that answers fast is asked for more at a time, up to requestWindow', async () => {
+test('raises the allowance of a fast provider up to requestWindow', async () => {
   const { world, provider } = await storm(300);
   const rounds: number[] = [];
   for (let asked = provider.take('REQUEST'); asked.length > 0; asked = provider.take('REQUEST')) {
@@ -33,7 +33,7 @@ test('a provider that answers fast is asked for more at a time, up to requestWin
   );
 });
 
-test('a provider that takes its time is not given a longer queue, and keeps no long one', async () => {
+test('lowers the allowance of a provider that becomes slow', async () => {
   const { world, provider } = await storm(1000);
   let asked = provider.take('REQUEST');
   for (let round = 0; round < 2; round++) {
@@ -43,7 +43,7 @@ test('a provider that takes its time is not given a longer queue, and keeps no l
   }
   assert.equal(asked.length, 256);
   const depths: number[] = [];
-  // slow from here on: the whole queue takes more than half of `resendAfter`
+  // From here on, each round of replies takes more than half of `resendAfter`.
   for (let round = 0; round < 6; round++) {
     await world.advance(1500);
     for (const request of asked) provider.answer(request);
@@ -54,7 +54,7 @@ test('a provider that takes its time is not given a longer queue, and keeps no l
   assert.deepEqual([depths[0]! < 256, depths.at(-1)], [true, 64]);
 });
 
-/** One more request, of another subscriber: how long does it wait for its turn at the provider, ms? */
+/** Sends one more request and returns how long it waits before reaching the provider, in ms. */
 async function turnOf({ world, provider }: Awaited<ReturnType<typeof storm>>, limit: number, name: string) {
   const other = await world.peer();
   other.request(CODE, 1, { params: name });
@@ -72,7 +72,7 @@ async function turnOf({ world, provider }: Awaited<ReturnType<typeof storm>>, li
   return Number.POSITIVE_INFINITY;
 }
 
-test('handlers that never end hold up the other requests of their provider for a moment only', async () => {
+test('stuck handlers delay other requests to their provider only briefly', async () => {
   const stuck = await storm(8192, 64);
   assert.equal(stuck.provider.take('REQUEST').length, 64);
   const first = await turnOf(stuck, 60_000, 'one');
@@ -80,12 +80,12 @@ test('handlers that never end hold up the other requests of their provider for a
   assert.equal(await turnOf(stuck, 60_000, 'another'), 0);
 });
 
-test('thousands that hang at once hold up the others for less than a minute', async () => {
+test('thousands of stuck requests delay other requests for less than a minute', async () => {
   const wait = await turnOf(await storm(8192), 120_000, 'one');
   assert.ok(wait < 60_000, `${wait} ms`);
 });
 
-test('what hangs gives its place in requestWindow back after resendCap, and is named until it is answered', async () => {
+test('a stuck request frees its window slot after resendCap and is listed in the providers view until answered', async () => {
   const { world, provider } = await storm(2, 3);
   const asked = provider.take('REQUEST');
   assert.equal(asked.length, 2);
@@ -110,7 +110,7 @@ test('what hangs gives its place in requestWindow back after resendCap, and is n
   assert.deepEqual([row.hanging, pacer.hanging.size, pacer.unanswered], [2, 1, 2]);
 });
 
-test('a provider that answers one request after the other gets no longer queue, however long they wait', async () => {
+test('does not raise the allowance of a slow provider that answers in order', async () => {
   const { world, provider } = await storm(8192, 500);
   const queue = provider.take('REQUEST');
   const known = new Set(queue.map(({ line }) => line));
@@ -120,7 +120,7 @@ test('a provider that answers one request after the other gets no longer queue, 
     provider.answer(queue.shift()!);
     await world.settle();
     for (const request of provider.take('REQUEST')) {
-      // sent again while it stands in the queue
+      // Ignore resends of requests that are already in the provider's queue.
       if (known.has(request.line)) continue;
       known.add(request.line);
       queue.push(request);

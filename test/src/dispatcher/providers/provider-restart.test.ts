@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { BACK, MemorySystem } from '../../support/memory-system.js';
 
 for (const providers of ['dynamic', [BACK]] as const) {
-  test(`a provider that comes back with an empty memory has its subscriptions again (${providers}) (F1)`, async () => {
+  test(`a restarted provider gets all its subscriptions back (${providers}) (F1)`, async () => {
     const system = await MemorySystem.start([{ code: 100, providers, probeAfter: '2s' }]);
     const got: string[] = [];
     for (const name of ['one', 'two']) {
@@ -18,15 +18,15 @@ for (const providers of ['dynamic', [BACK]] as const) {
         asked.push(subscription.params);
         subscription.respond(`${subscription.params} ${life}`);
       });
-      // one that vanished without a word from its connection is known to be gone after the liveness bound
+      // A provider that died without closing its connection is detected only after the liveness timeout.
       await system.advance(3000 + (silent ? 6000 : 0));
-      assert.deepEqual(asked.sort(), ['one', 'two'], `life ${life}`);
+      assert.deepEqual(asked.sort(), ['one', 'two'], `restart ${life}`);
       expected.push(`one ${life}`, `two ${life}`);
       assert.deepEqual([...got].sort(), [...expected].sort());
       silent = life % 2 === 1;
       if (provider.connection === undefined) await system.killAt(BACK, provider);
       else system.kill(provider.connection, !silent);
-      // also away for longer than every timeout
+      // Some outages last longer than every timeout.
       await system.advance(life % 5 === 4 ? 600_000 : 10);
     }
   });

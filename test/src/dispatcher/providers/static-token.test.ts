@@ -7,7 +7,7 @@ import { folder, InProcessDaemon, quiet } from '../../support/in-process-daemon.
 import { writeKeys } from '../../support/keys.js';
 import { until } from '../../support/wait.js';
 
-test('the dispatcher shows its token to providers that it dials; one that refuses it is asked again after a reload', async (t) => {
+test('sends the token to static providers, and retries after a reload if the token was rejected', async (t) => {
   const provider = await bind('tcp://127.0.0.1:0', { ...quiet, token: 'right' });
   t.after(() => provider.close());
   provider.provide(100, () => 'here');
@@ -15,7 +15,7 @@ test('the dispatcher shows its token to providers that it dials; one that refuse
   const local = await InProcessDaemon.start(t, services, { token: 'wrong' });
   const given = () =>
     local.logged.some(({ msg }) => msg === 'provider disconnected permanently: not reconnecting until the next reload');
-  await until(given, 'it is logged that the provider refuses the token');
+  await until(given, 'the rejected token is reported in the log');
   const client = await connect(local.address, quiet);
   t.after(() => client.close());
   const answer = client.request(100);
@@ -25,7 +25,7 @@ test('the dispatcher shows its token to providers that it dials; one that refuse
   assert.ok(!JSON.stringify(local.logged).includes('wrong'), 'a token is never logged');
 });
 
-test('a session that runs does not see another token; the next one shows it', async (t) => {
+test('a changed token applies to the next session, not to the open session', async (t) => {
   let token = 'one';
   const start = (address: string) => bind(address, { ...quiet, token });
   let provider = await start('tcp://127.0.0.1:0');
@@ -50,7 +50,7 @@ test('a session that runs does not see another token; the next one shows it', as
   assert.equal((await client.request(100)).text(), 'two');
 });
 
-test('a server key that comes with a reload of a dispatcher without keys refuses it: the provider is not dialled in plain text', async (t) => {
+test('rejects a reload that adds a server key while CURVE is disabled', async (t) => {
   const provider = await bind('tcp://127.0.0.1:0', quiet);
   t.after(() => provider.close());
   const local = await InProcessDaemon.start(t, [{ code: 100 }]);

@@ -4,7 +4,7 @@ import { MemoryDispatcher, nothing } from '../../support/memory-dispatcher.js';
 
 const service = { code: 100, name: 'test', providers: 'dynamic' };
 
-test('the code of a provider’s END that nobody knows reads as a failure, no code as a good end', async () => {
+test('maps an unknown END code to REFUSED and an empty END code to COMPLETED', async () => {
   for (const [sent, told] of [
     ['SOMETHING_NEW', 'REFUSED'],
     ['', 'COMPLETED'],

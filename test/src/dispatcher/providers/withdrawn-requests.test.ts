@@ -4,7 +4,7 @@ import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
 
 const service = { code: 100, name: 'test', providers: 'dynamic' };
 
-test('requests that were withdrawn do not pile up behind a provider that answers nothing', async () => {
+test('cancelled requests do not accumulate in the queue of a provider that never answers', async () => {
   const made = await MemoryDispatcher.start([{ ...service, requestWindow: 1 }]);
   await made.provider(100);
   const subscriber = await made.peer();
@@ -14,6 +14,6 @@ test('requests that were withdrawn do not pile up behind a provider that answers
   }
   await made.settle();
   const [provider] = [...made.dispatcher.peers.values()].flatMap((peer) => peer.provider ?? []);
-  assert.ok(provider!.pacer.size < 200, `${provider!.pacer.size} wait`);
+  assert.ok(provider!.pacer.size < 200, `${provider!.pacer.size} requests are queued`);
   assert.equal(provider!.upstreams.size, 1);
 });

@@ -34,23 +34,26 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 4, arbitrary: fc.record({ kind: of('wait'), ms: fc.integer({ min: 0, max: 4 }) }) },
 );
 
-/** A queue as AMQP clients use it, on a simulated disk, and what must hold of each message. */
+/** Drives a queue on a simulated disk the way AMQP clients do, and checks the invariants for each message. */
 class Check {
   readonly confirms = new Confirms();
   private next = 1;
   private consumers: TestConsumer[] = [];
   private getter!: TestConsumer;
-  /** By body: those whose acknowledgement was confirmed, and those that somebody got. */
+  /** Bodies of the messages whose acknowledgement was confirmed. `seen` holds all delivered bodies. */
   private readonly acked = new Set<string>();
   private readonly seen = new Set<string>();
-  /** Those that were purged, or acknowledged before a kill: they may be gone, or come again. */
+  /**
+   * Bodies of the messages that were purged or acknowledged without confirmation, and so may or may not survive a
+   * crash.
+   */
   private readonly mayBeGone = new Set<string>();
-  /** The highest message that anybody got for the first time in this life. */
+  /** Highest sequence number delivered for the first time since the last restart. */
   private newest = 0;
 
   constructor(readonly world: MemoryQueueEngine) {}
 
-  /** What a start of the dispatcher has to be told, as rules are not stored. */
+  /** Sets the group rules and dead letter routing, which are not stored and must be set after every restart. */
   begin(): void {
     const { world } = this;
     this.consumers = [];
@@ -71,10 +74,10 @@ class Check {
   }
 
   private got({ body, sequence, redelivered }: Got): void {
-    assert.ok(!this.acked.has(body), `${body} was acknowledged and comes again`);
-    assert.ok(redelivered || !this.seen.has(body), `${body} comes again and does not say so`);
+    assert.ok(!this.acked.has(body), `${body} was redelivered after its acknowledgement`);
+    assert.ok(redelivered || !this.seen.has(body), `${body} was redelivered without the redelivered flag`);
     if (!redelivered) {
-      assert.ok(sequence > this.newest, `${sequence} comes behind ${this.newest}`);
+      assert.ok(sequence > this.newest, `${sequence} was delivered after ${this.newest}`);
       this.newest = sequence;
     }
     this.seen.add(body);
@@ -136,7 +139,7 @@ class Check {
     assert.deepEqual([group.readyCount, group.inFlightCount], [0, inFlightCount]);
   }
 
-  /** In peace everything that is left comes to one consumer, in order, and then the queue is empty. */
+  /** Drains the queue with one consumer, and checks that the remaining messages arrive in order. */
   private async finish(): Promise<void> {
     const { world } = this;
     await world.advance(2000);
@@ -150,8 +153,8 @@ class Check {
     );
     const left = new Set(last.got.map(({ body }) => body));
     const bodies = await this.deadLetters();
-    assert.equal(new Set(bodies).size, bodies.length, 'a dead letter is there twice');
-    for (const body of bodies) assert.ok(!left.has(body) && !this.acked.has(body), `${body} is here and there`);
+    assert.equal(new Set(bodies).size, bodies.length, 'a message was dead-lettered twice');
+    for (const body of bodies) assert.ok(!left.has(body) && !this.acked.has(body), `${body} is a dead letter but was also redelivered or acknowledged`);
     for (const number of this.confirms.sequences.keys()) {
       const body = `n${number}`;
       assert.ok(left.has(body) || this.mayBeGone.has(body) || bodies.includes(body), `${body} is lost`);
@@ -175,7 +178,7 @@ class Check {
   }
 }
 
-test('settled in any order, taken one by one, purged and killed: every message is in one place', async () => {
+test('no message is lost or duplicated under random settlements, gets, purges and crashes', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 60 }), async (steps) => {
       const check = new Check(await MemoryQueueEngine.start({ ackTimeout: 0, maxBytes: 0 }));

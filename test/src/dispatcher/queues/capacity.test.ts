@@ -19,19 +19,19 @@ async function publish(world: MemoryQueueEngine, from: number): Promise<Confirms
 }
 
 for (const storage of ['disk', 'memory'] as const) {
-  test(`one old message does not keep what is done with behind it: ${storage}`, async () => {
+  test(`one unacknowledged old message does not prevent freeing later messages: ${storage}`, async () => {
     const world = await MemoryQueueEngine.start({ storage, maxMessages: 150, maxBytes: 200_000 });
     const one = world.consume('g', 1000);
     const other = world.consume('h', 1000);
     for (let round = 0; round < 5; round++) {
       const confirms = await publish(world, 1 + round * 100);
       assert.equal(confirms.refusals.size, 0, `round ${round}`);
-      // the first message stays with one consumer of one group
+      // One consumer never acknowledges the first message.
       for (const { sequence } of one.take()) if (sequence > 1) void one.ack(sequence);
       for (const { sequence } of other.take()) void other.ack(sequence);
       await world.advance(300);
     }
-    // the newest chunk stays, as the next one continues it
+    // The newest chunk is never freed, because the next chunk must continue it.
     assert.ok(world.queue.depth <= 20, `${world.queue.depth} messages`);
     assert.ok(world.queue.bytes < 25_000, `${world.queue.bytes} bytes`);
     assert.ok(world.queue.chunks.cache.bytes < 25_000, `${world.queue.chunks.cache.bytes} bytes in memory`);
@@ -49,19 +49,19 @@ for (const storage of ['disk', 'memory'] as const) {
   });
 }
 
-test('over its bound a queue drops the oldest of what is there', async () => {
+test('dropOldest counts only the messages that are still stored against the limit', async () => {
   const world = await MemoryQueueEngine.start({ maxMessages: 130, full: 'dropOldest' });
   const one = world.consume('g', 1000);
   await publish(world, 1);
   for (const { sequence } of one.take()) if (sequence % 50 !== 1) void one.ack(sequence);
   await world.advance(300);
   await publish(world, 101);
-  assert.equal(world.queue.floor, 0, 'there is room for all');
+  assert.equal(world.queue.floor, 0, 'all messages fit without dropping any');
   await publish(world, 201);
   assert.equal(world.queue.depth, 130);
 });
 
-/** Every second message stays, each in a chunk of its own, and those between are freed. */
+/** Stores each message in its own chunk and acknowledges every second message, which leaves holes in the queue. */
 async function leaveHoles(
   world: MemoryQueueEngine,
   consumer: TestConsumer,
@@ -78,7 +78,7 @@ async function leaveHoles(
   await world.advance(200);
 }
 
-test('what was removed and freed stays so after a restart, in records that cost what changed (F85)', async () => {
+test('removed and freed messages stay removed after a restart, and their records stay small (F85)', async () => {
   const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10_000);
   const sizes = world.recordSizes(/^(queue|removed)/);

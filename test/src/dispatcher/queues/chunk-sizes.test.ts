@@ -26,7 +26,7 @@ function filled(chunkList: readonly { messages: number; bytes: number }[]): { si
 
 const sum = (chunks: readonly Chunk[]) => chunks.reduce((total, { bytes }) => total + bytes, 0);
 
-test('what is stored is known by chunk: whole chunks go, and the sum is exact', () => {
+test('trims whole chunks and keeps the total size exact', () => {
   fc.assert(
     fc.property(fc.array(chunk, { maxLength: 30 }), fc.array(fc.nat(1500), { maxLength: 5 }), (chunkList, floors) => {
       const { sizes, chunks } = filled(chunkList);
@@ -47,7 +47,7 @@ test('what is stored is known by chunk: whole chunks go, and the sum is exact', 
   );
 });
 
-test('of very many chunks the borders get coarser; the sum stays exact, and all can be given back in steps', () => {
+test('merges the boundaries of many chunks, keeps the total exact and trims in steps', () => {
   const COUNT = 50_000;
   const MESSAGES = 10;
   const { sizes, chunks } = filled(
@@ -67,22 +67,22 @@ test('of very many chunks the borders get coarser; the sum stays exact, and all 
     floor = end;
     steps++;
     assert.ok(sizes.bytes < before);
-    // no more off than the parts whose borders are not known
+    // The estimate may be off only by the size of the parts with unknown chunk boundaries.
     const off = Math.abs(sizes.bytes - stored(floor));
     assert.ok(off <= 4 * 1024 * 11, `${off} bytes off at ${floor}`);
   }
-  // each append beyond the bound would look at all parts if they grew in number
+  // The number of parts must stay limited, or each append would have to scan all of them.
   assert.ok(steps > 50 && steps <= 4096, `${steps} steps`);
   sizes.trim(COUNT * MESSAGES);
   assert.deepEqual([sizes.bytes, sizes.oldestEnd], [0, undefined]);
 });
 
-test('a queue that is opened is one part whose borders are not known: it is given back in steps', () => {
+test('treats a restored queue as one part with unknown chunk boundaries, and trims it in steps', () => {
   const sizes = new ChunkSizes();
   sizes.append(1, 10_000, 1_000_000, true);
   assert.equal(sizes.isWorthTrimming(1000), false);
   assert.equal(sizes.oldestEnd, 1024);
-  // whoever drops that much to get below a bound has to find less afterwards
+  // Trimming up to `oldestEnd` must reduce the size, or enforcing a size limit would never finish.
   assert.equal(sizes.isWorthTrimming(1023), false);
   assert.equal(sizes.isWorthTrimming(1024), true);
   sizes.trim(1024);

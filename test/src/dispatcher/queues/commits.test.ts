@@ -7,7 +7,7 @@ import { MessageStates } from '../../../../dispatcher/dist/queues/groups/message
 import { PublishedRanges } from '../../../../dispatcher/dist/queues/publish/published-ranges.js';
 import { Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.js';
 
-/** What the disk holds, as the next process would find it. */
+/** Simulates a crash and returns the store contents that the next process would load. */
 async function contents(world: MemoryQueueEngine): Promise<StoreContents> {
   world.queues.committer.close();
   for (const { queue } of world.queues.all()) queue.stopTimers();
@@ -15,7 +15,7 @@ async function contents(world: MemoryQueueEngine): Promise<StoreContents> {
   return world.disk.attach().open();
 }
 
-/** Starts again with what `change` makes of the store's contents. */
+/** Restarts the queue engine with store contents modified by `change`. */
 async function reopen(world: MemoryQueueEngine, change: (found: StoreContents) => StoreContents): Promise<void> {
   world.queues.committer.close();
   for (const { queue } of world.queues.all()) queue.stopTimers();
@@ -26,7 +26,7 @@ async function reopen(world: MemoryQueueEngine, change: (found: StoreContents) =
   await world.open(store);
 }
 
-/** The queue is told as damaged from its first message on. */
+/** Restarts the queue engine with the queue reported as damaged from its first message up to `last`. */
 async function damaged(world: MemoryQueueEngine, last: number): Promise<void> {
   const damage: Damage = { queue: 1, first: 1, last, message: 'it cannot be read' };
   await reopen(world, (found) => ({
@@ -36,7 +36,7 @@ async function damaged(world: MemoryQueueEngine, last: number): Promise<void> {
   }));
 }
 
-test('of records in commits that failed together the newest counts', async () => {
+test('rewrites the newest version of a record after several commits fail together', async () => {
   const world = await MemoryQueueEngine.start();
   const { options } = world.queues.entry(4001)!.declaration;
   await Promise.all([world.queues.declare({ code: 77, name: 'seven', options }), world.settle()]);
@@ -58,7 +58,7 @@ test('of records in commits that failed together the newest counts', async () =>
   assert.equal(world.queues.entry(77), undefined);
 });
 
-test('a queue that is deleted while its messages are on their way leaves no record behind', async () => {
+test('deleting a queue while its messages are being committed leaves no record behind', async () => {
   const world = await MemoryQueueEngine.start();
   const { options } = world.queues.entry(4001)!.declaration;
   await Promise.all([world.queues.declare({ code: 77, name: 'seven', options }), world.settle()]);
@@ -81,7 +81,7 @@ test('a queue that is deleted while its messages are on their way leaves no reco
   );
 });
 
-test('what is published in the step in which a damaged queue is purged is stored', async () => {
+test('stores a message published in the same event-loop iteration as the purge of a damaged queue', async () => {
   const world = await MemoryQueueEngine.start();
   await world.store('a', 'b', 'c');
   await damaged(world, 3);
@@ -100,13 +100,13 @@ test('what is published in the step in which a damaged queue is purged is stored
   );
 });
 
-test('a purged queue goes on behind its old end, wherever the next kill falls', async () => {
+test('a purged queue continues its sequence numbers after a crash at any moment', async () => {
   for (let ms = 0; ms < 60; ms += 10) {
     const world = await MemoryQueueEngine.start();
     await world.store('a', 'b', 'c');
     await damaged(world, 3);
     world.disk.behaviour.flush = [20, 20];
-    // a message that fills the commit, in a queue that comes first
+    // Fill the commit with a large message for a queue that is processed first.
     const { publishBuffer } = world.second;
     const large = encodeMessage({ type: Type.PUBLISH, code: 4002 }, 'x'.repeat(1_100_000), {});
     publishBuffer.publish(publishBuffer.publisher('p'), large, 0, large.length, 1, 1, new Confirms());
@@ -118,7 +118,7 @@ test('a purged queue goes on behind its old end, wherever the next kill falls', 
   }
 });
 
-test('a queue whose end is not known goes on behind what anybody was told of', async () => {
+test('a damaged queue with an unknown end continues after the highest sequence number in its records', async () => {
   const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10);
   await world.store('a', 'b', 'c');
@@ -134,7 +134,7 @@ test('a queue whose end is not known goes on behind what anybody was told of', a
   assert.deepEqual(next.sequences, [4]);
 });
 
-test('a store that goes on failing is told of once, and that it takes something again', async () => {
+test('logs a persistent store failure once, and logs the recovery', async () => {
   const world = await MemoryQueueEngine.start();
   const said: string[] = [];
   world.say = (text) => void said.push(text);
@@ -149,7 +149,7 @@ test('a store that goes on failing is told of once, and that it takes something 
   assert.deepEqual(said, ['failed to write to the store', 'the store accepts writes again']);
 });
 
-test('what groups and publishers know of messages that are lost with the end of the queue counts for no later ones', async () => {
+test('group and publisher state for a lost queue tail does not apply to new messages', async () => {
   const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10);
   await world.store('a', 'b', 'c');
@@ -157,7 +157,7 @@ test('what groups and publishers know of messages that are lost with the end of 
   await reopen(world, (found) => {
     const records = new Map(found.records);
     const head = decodeGroup(records.get('group/1/g')!);
-    // as if 4 to 9 had been there: 5 and 6 done with, 7 delivered often, 8 delayed
+    // Pretend that messages 4 to 9 existed, with 5 and 6 settled, 7 redelivered often and 8 delayed.
     const states = new MessageStates(head.position);
     for (const [sequence, count] of [
       [2, 2],
@@ -189,10 +189,10 @@ test('what groups and publishers know of messages that are lost with the end of 
   const other = new Confirms();
   world.publish(['j', 'k'], 1, other, 'q');
   await world.settle();
-  assert.deepEqual([...other.sequences.values()], [10, 11], 'nor after the next restart');
+  assert.deepEqual([...other.sequences.values()], [10, 11], 'the old state does not return after another restart');
 });
 
-test('a group that was past the end of its queue gets what is published next', async () => {
+test('a group whose position is past the end of its queue receives the next published message', async () => {
   const world = await MemoryQueueEngine.start();
   world.consume('g', 10);
   await world.store('a', 'b', 'c');
@@ -207,7 +207,7 @@ test('a group that was past the end of its queue gets what is published next', a
   assert.deepEqual(next.sequences, [4]);
 });
 
-test('what is in commits on their way counts for the bound of bytes', async () => {
+test('messages in in-flight commits count against maxBytes', async () => {
   const world = await MemoryQueueEngine.start({ maxBytes: 3000 });
   world.disk.behaviour.flush = [20, 20];
   const confirms = new Confirms();
@@ -221,7 +221,7 @@ test('what is in commits on their way counts for the bound of bytes', async () =
   assert.ok(world.queue.bytes <= 3000);
 });
 
-test('what an operator took out does not wait for a group', async () => {
+test("a removed message no longer counts in a group's backlog", async () => {
   const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 1);
   await world.store('a', 'b', 'c', 'd');
@@ -233,7 +233,7 @@ test('what an operator took out does not wait for a group', async () => {
   assert.equal(group.waitingCount, 1);
 });
 
-test('messages that were removed in a store of an earlier format stay removed', async () => {
+test('messages removed under an earlier store format stay removed', async () => {
   const world = await MemoryQueueEngine.start();
   await world.store('a', 'b', 'c', 'd', 'e', 'f');
   await reopen(world, (found) => {
@@ -249,7 +249,7 @@ test('messages that were removed in a store of an earlier format stay removed', 
   const one = world.consume('one');
   await world.settle();
   assert.deepEqual(one.sequences, [1, 4, 6]);
-  // the record gets its new form with the next change
+  // The next change rewrites the record in the current format.
   world.queue.remove(4);
   await world.settle();
   await world.crash();

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { Confirms, type Got, MemoryQueueEngine, type TestConsumer } from '../../support/memory-queue-engine.js';
 
-/** What happens in one life of the dispatcher, by number. */
+/** One step of a randomly generated scenario. */
 type Step =
   | { kind: 'publish'; count: number; delay: number }
   | { kind: 'join'; group: number; window: number }
@@ -15,9 +15,9 @@ type Step =
   | { kind: 'full'; on: boolean }
   | { kind: 'crash' };
 
-const LONGEST_DELAY = 300;
+const MAX_DELAY = 300;
 const small = fc.integer({ min: 0, max: 3 });
-const delay = fc.constantFrom(0, 0, 0, 2, 20, LONGEST_DELAY);
+const delay = fc.constantFrom(0, 0, 0, 2, 20, MAX_DELAY);
 const step: fc.Arbitrary<Step> = fc.oneof(
   {
     weight: 6,
@@ -49,17 +49,17 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 2, arbitrary: fc.record({ kind: fc.constant('crash' as const) }) },
 );
 
-/** Runs steps against a queue on a simulated disk and checks what must hold after each. */
+/** Runs steps against a queue on a simulated disk, and checks the invariants after each step. */
 class Check {
   readonly confirms = new Confirms();
   private next = 1;
   private consumers: { consumer: TestConsumer; group: string; window: number }[] = [];
-  /** Per group: sequences whose acknowledgement was confirmed, and since the last crash the highest count of each. */
+  /** Sequence numbers whose acknowledgement was confirmed, by group. */
   private readonly acked = new Map<string, Set<number>>();
   private readonly seen = new Map<string, Set<number>>();
   private readonly counts = new Map<string, Map<number, number>>();
   private readonly positions = new Map<string, number>();
-  /** What each sequence is, once somebody got it. */
+  /** The body of each delivered message, by sequence number. */
   private readonly bodies = new Map<number, string>();
 
   constructor(readonly world: MemoryQueueEngine) {}
@@ -91,7 +91,7 @@ class Check {
 
   private async crash(): Promise<void> {
     this.consumers = [];
-    // counts are stored with the next commit only
+    // Delivery counts are stored lazily, so a crash may lower them.
     this.counts.clear();
     await this.world.crash();
   }
@@ -111,14 +111,14 @@ class Check {
   private got(group: string, { sequence, body, count: delivery, redelivered }: Got): void {
     assert.ok(
       redelivered || !this.seen.get(group)?.has(sequence),
-      `${group}: ${sequence} comes again and does not say so`,
+      `${group}: ${sequence} was redelivered without the redelivered flag`,
     );
-    assert.ok(!this.acked.get(group)?.has(sequence), `${group}: ${sequence} was acknowledged and comes again`);
-    assert.equal(this.bodies.get(sequence) ?? body, body, `${sequence} is another message than before`);
+    assert.ok(!this.acked.get(group)?.has(sequence), `${group}: ${sequence} was redelivered after its acknowledgement`);
+    assert.equal(this.bodies.get(sequence) ?? body, body, `${sequence} has a different body than before`);
     this.bodies.set(sequence, body);
     const counts = this.counts.get(group) ?? new Map<number, number>();
     this.counts.set(group, counts);
-    assert.ok(delivery > (counts.get(sequence) ?? 0), `${group}: the count of ${sequence} is ${delivery} again`);
+    assert.ok(delivery > (counts.get(sequence) ?? 0), `${group}: the delivery count of ${sequence} did not increase (${delivery})`);
     counts.set(sequence, delivery);
     this.seen.set(group, (this.seen.get(group) ?? new Set()).add(sequence));
   }
@@ -153,19 +153,21 @@ class Check {
 
   private check(): void {
     for (const { consumer, window } of this.consumers)
-      assert.ok(consumer.member.inFlight.size <= window, 'over the window');
+      assert.ok(consumer.member.inFlight.size <= window, "the consumer's window is exceeded");
     const sequences = [...this.confirms.sequences.values()];
-    assert.equal(new Set(sequences).size, sequences.length, 'two numbers have one sequence');
+    assert.equal(new Set(sequences).size, sequences.length, 'two publish numbers have the same sequence number');
     for (const [name, group] of this.world.queue.groups) {
       let minPosition = this.positions.get(name) ?? 0;
-      // everything that was confirmed as acknowledged stays so
+      // A confirmed acknowledgement must never be undone.
       while (this.acked.get(name)?.has(minPosition + 1)) minPosition++;
       assert.ok(group.position >= minPosition, `${name}: position ${group.position} is below ${minPosition}`);
       this.positions.set(name, minPosition);
     }
   }
 
-  /** The faults stop, everything is sent again and acknowledged: everything must arrive, once. */
+  /**
+   * Stops injecting faults, republishes and acknowledges all messages, and checks that each was stored exactly once.
+   */
   private async finish(): Promise<void> {
     const { world, confirms } = this;
     world.disk.behaviour.capacity = Number.POSITIVE_INFINITY;
@@ -174,11 +176,11 @@ class Check {
     if (this.next > 1) this.publish(1, this.next - 1);
     await world.settle();
     for (const group of ['g0', 'g1']) this.join(group, 1000);
-    await world.advance(LONGEST_DELAY);
+    await world.advance(MAX_DELAY);
     for (let number = 1; number < this.next; number++) {
       assert.ok(confirms.sequences.has(number), `number ${number} was never confirmed`);
     }
-    assert.equal(world.queue.last, this.next - 1, 'stored more or less than once');
+    assert.equal(world.queue.last, this.next - 1, 'a message was not stored exactly once');
     for (const group of ['g0', 'g1']) {
       for (const [number, sequence] of confirms.sequences) {
         if (sequence <= world.queue.floor) continue;
@@ -190,11 +192,11 @@ class Check {
     }
     for (const { consumer } of this.consumers) await Promise.all([consumer.ack(1, 10_000), world.settle()]);
     await world.settle();
-    assert.equal(world.queue.depth, 0, 'the depth does not come to 0 (F98)');
+    assert.equal(world.queue.depth, 0, 'the depth does not return to 0 (F98)');
   }
 }
 
-test('whatever happens: confirmed is stored once, acknowledged is done with, everything else comes back', async () => {
+test('under random faults, confirmed messages are stored once and only unacknowledged messages are redelivered', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
       await new Check(await MemoryQueueEngine.start()).run(steps);

@@ -12,7 +12,7 @@ interface FoundDeadLetter {
   readonly reason: string;
 }
 
-/** What is in the dead letter queue. */
+/** Reads the contents of the dead letter queue. */
 async function deadLetters(world: MemoryQueueEngine): Promise<FoundDeadLetter[]> {
   const found: FoundDeadLetter[] = [];
   const { second } = world;
@@ -35,14 +35,14 @@ async function deadLetters(world: MemoryQueueEngine): Promise<FoundDeadLetter[]>
 
 const start = (options: Partial<QueueOptions> = {}) => MemoryQueueEngine.start({ deadLetter: DEAD, ...options });
 
-test('a kill at any moment leaves a dead letter in one place: there, or here', async () => {
+test('after a crash at any moment, a dead letter is in exactly one queue', async () => {
   let there = 0;
   for (let ms = 0; ms < 40; ms++) {
     const world = await start({ maxDeliveries: 1 });
     const one = world.consume('g', 10);
     await world.store('bad', 'good', 'bad too');
     await Promise.all([one.ack(2), world.settle()]);
-    // what of a commit under way reaches the disk is chosen by chance
+    // Vary the random state, which decides how much of an in-flight commit reaches the disk.
     for (let skipped = 0; skipped < ms; skipped++) world.world.random.next();
     world.disk.behaviour.flush = [8, 8];
     one.nack(1);
@@ -59,10 +59,10 @@ test('a kill at any moment leaves a dead letter in one place: there, or here', a
     assert.deepEqual(numbers.sort(), [1, 3], `killed after ${ms} ms`);
     assert.equal(world.queue.depth, 0);
   }
-  assert.ok(there > 0 && there < 80, `${there} dead letters were there after the kill`);
+  assert.ok(there > 0 && there < 80, `${there} dead letters survived the crashes`);
 });
 
-test('a group whose first messages are dead letters on their way has a record that can be read', async () => {
+test("a group's record stays readable while its first messages are being dead-lettered", async () => {
   const world = await start({ maxDeliveries: 2 });
   const one = world.consume('g', 10);
   await world.store('a', 'b', 'c');
@@ -79,7 +79,7 @@ test('a group whose first messages are dead letters on their way has a record th
   assert.equal(world.second.depth, 2);
 });
 
-test('a dead letter that finds no place stays here and is brought again', async () => {
+test('retries a dead letter that the full dead letter queue rejected', async () => {
   const world = await start({ maxDeliveries: 1 });
   const one = world.consume('g', 10);
   await world.store('bad', 'good');
@@ -101,7 +101,7 @@ test('a dead letter that finds no place stays here and is brought again', async 
   assert.equal(world.queue.depth, 0);
 });
 
-test('a missing dead letter queue is told once, not each time', async () => {
+test('logs a missing dead letter queue only once', async () => {
   const world = await start({ maxDeliveries: 1, deadLetter: 4999 });
   const said: string[] = [];
   world.say = (text) => void said.push(text);
@@ -116,7 +116,7 @@ test('a missing dead letter queue is told once, not each time', async () => {
   assert.equal(world.queues.find(4999)!.depth, 3);
 });
 
-test('what expires before a group got it goes to the dead letter queue, for each group', async () => {
+test('dead-letters an expired message once for each group that has not processed it', async () => {
   const world = await start();
   const confirms = new Confirms();
   world.publish(['short', 'short too'], 1, confirms, 'p', { ttlMs: 500 });
@@ -129,7 +129,7 @@ test('what expires before a group got it goes to the dead letter queue, for each
   const late = world.consume('late', 10);
   await world.settle();
   assert.deepEqual(late.sequences, [3]);
-  // delivered once, and too old to come again
+  // Message 1 was delivered once and has expired, so it is not redelivered.
   slow.nack(1);
   await world.settle();
   assert.deepEqual(slow.sequences, [1, 3]);
@@ -146,7 +146,7 @@ test('what expires before a group got it goes to the dead letter queue, for each
   assert.equal(world.queue.depth, 0);
 });
 
-test('thousands of expired messages pass a group without being all in memory at once', async () => {
+test('dead-letters thousands of expired messages with a limited number in flight', async () => {
   const world = await start();
   const count = 4000;
   let number = 1;

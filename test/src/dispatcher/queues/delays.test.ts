@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { DueIndex } from '../../../../dispatcher/dist/queues/groups/due-index.js';
 import { Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.js';
 
-test('a delay that a consumer asked for survives a restart, and so does the count', async () => {
+test('a redelivery delay and the delivery count survive a restart', async () => {
   const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10);
   await world.store('a', 'b', 'c');
@@ -15,7 +15,7 @@ test('a delay that a consumer asked for survives a restart, and so does the coun
   await world.advance(2000);
   assert.deepEqual(next.sequences, []);
   assert.equal(world.queue.groups.get('g')!.waitingCount, 2);
-  // the queues' time may have gone on by a second at the restart
+  // The restart may have advanced the queue time by a second.
   await world.advance(3000);
   assert.deepEqual(
     next.got.map(({ sequence, count }) => [sequence, count]),
@@ -26,7 +26,7 @@ test('a delay that a consumer asked for survives a restart, and so does the coun
   );
 });
 
-test('a delay is stored without a commit of its own, and forgotten when it is over', async () => {
+test('a delay is stored by a lazy commit and removed from the store when it ends', async () => {
   const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10);
   await world.store('a');
@@ -41,7 +41,7 @@ test('a delay is stored without a commit of its own, and forgotten when it is ov
   assert.equal(world.queue.groups.get('g')!.states.delayedCount, 0);
 });
 
-test('a delayed message that was delivered just before a kill is marked when it comes again (F75)', async () => {
+test('a delayed message delivered just before a crash is flagged as redelivered (F75)', async () => {
   const world = await MemoryQueueEngine.start({ ackTimeout: 0 });
   const one = world.consume('g', 10);
   world.publish(['early', 'late'], 1, new Confirms(), 'p', { delayMs: 1000 });
@@ -62,7 +62,7 @@ test('a delayed message that was delivered just before a kill is marked when it 
   );
 });
 
-test('thousands of delayed messages hold up nobody, and are delayed after a crash, too', async () => {
+test('thousands of delayed messages do not block other messages, and stay delayed after a crash', async () => {
   const world = await MemoryQueueEngine.start({ maxBytes: 0 });
   const count = 20_000;
   const confirms = new Confirms();
@@ -89,7 +89,7 @@ test('thousands of delayed messages hold up nobody, and are delayed after a cras
   );
 });
 
-test('a commit costs what changed in it, however many messages wait', async () => {
+test('the size of a commit does not depend on the number of delayed messages', async () => {
   const world = await MemoryQueueEngine.start({ maxBytes: 0 });
   const { store } = world.queues;
   const commit = store!.commit.bind(store);
@@ -109,7 +109,7 @@ test('a commit costs what changed in it, however many messages wait', async () =
       await world.settle();
     }
     await world.advance(100);
-    // every second one is done with, so the states of all others have to be known
+    // Acknowledge every second message, so that the group has to store per-message states.
     await world.store(...Array.from({ length: 200 }, () => 'now'));
     for (const { sequence } of one.take()) if (sequence % 2 === 0) void one.ack(sequence);
     await world.advance(100);
@@ -118,10 +118,10 @@ test('a commit costs what changed in it, however many messages wait', async () =
     await world.advance(100);
     costs.push(bytes);
   }
-  assert.ok(costs[1]! < costs[0]! + 1500, `${costs[0]} bytes while nothing waits, then ${costs[1]}`);
+  assert.ok(costs[1]! < costs[0]! + 1500, `${costs[0]} bytes without delayed messages, ${costs[1]} with them`);
 });
 
-test('what is purged or removed does not wait any more', async () => {
+test('purged and removed messages no longer count as delayed', async () => {
   const world = await MemoryQueueEngine.start();
   world.publish(['a', 'b', 'c'], 1, new Confirms(), 'p', { delayMs: 60_000 });
   await world.settle();
@@ -138,7 +138,7 @@ test('what is purged or removed does not wait any more', async () => {
   await world.settle();
 });
 
-test('delays come in order, whatever is taken out', () => {
+test('DueIndex returns messages in order of due time after any additions and removals', () => {
   const operation = fc.oneof(
     fc.record({ add: fc.integer({ min: 1, max: 30 }), due: fc.integer({ min: 1, max: 100 }) }),
     fc.record({ remove: fc.integer({ min: 1, max: 30 }) }),

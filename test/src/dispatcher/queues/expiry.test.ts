@@ -15,7 +15,7 @@ async function start(messageTtl: number, storage: 'memory' | 'disk' = 'disk') {
 }
 
 for (const storage of ['disk', 'memory'] as const) {
-  test(`messages expire without any consumer, in their order: ${storage}`, async () => {
+  test(`messages expire in order without any consumer: ${storage}`, async () => {
     const { world, group } = await start(500, storage);
     await world.store('a', 'b');
     await world.advance(300);
@@ -31,7 +31,7 @@ for (const storage of ['disk', 'memory'] as const) {
   });
 }
 
-test('only the first message expires: one with less time waits behind it', async () => {
+test('only the head of the queue expires, so a later message with a shorter TTL waits', async () => {
   const { world, group } = await start(0);
   const confirms = new Confirms();
   world.publish(['long'], 1, confirms, 'p', { ttlMs: 2000 });
@@ -45,7 +45,7 @@ test('only the first message expires: one with less time waits behind it', async
   assert.equal(group.expired, 2);
 });
 
-test('what comes back to its place expires there, and what a consumer holds does not', async () => {
+test('a requeued message expires, but a message in flight does not', async () => {
   const { world, group } = await start(500);
   const one = world.consume('amqp', 2);
   await world.store('a', 'b', 'c');
@@ -60,7 +60,7 @@ test('what comes back to its place expires there, and what a consumer holds does
   assert.equal(world.queue.depth, 0);
 });
 
-test('a message with almost no time is offered once when it comes', async () => {
+test('a message with a near-zero TTL is offered to consumers once on arrival', async () => {
   const { world } = await start(1);
   world.disk.behaviour.flush = [20, 20];
   const one = world.consume('amqp', 2);
@@ -72,7 +72,7 @@ test('a message with almost no time is offered once when it comes', async () => 
   assert.equal(world.second.depth, 1);
 });
 
-test('a restart and another time for the queue count from when a message was stored', async () => {
+test('the TTL counts from the time of storage across a restart and a changed messageTtl', async () => {
   const { world } = await start(10_000);
   await world.store('a');
   await world.advance(2000);
@@ -91,7 +91,7 @@ test('a restart and another time for the queue count from when a message was sto
   assert.equal(world.second.depth, 1);
 });
 
-test('the head of a long queue is looked up on the disk, and not kept in memory', async () => {
+test('caches the expiry time of the head of a long queue instead of rereading it from disk', async () => {
   const { world, group } = await start(60_000);
   const body = 'x'.repeat(1_000_000);
   for (let number = 1; number <= 12; number++) {
@@ -106,13 +106,13 @@ test('the head of a long queue is looked up on the disk, and not kept in memory'
     return read.apply(world.queue.chunks, asked);
   };
   await world.store('more', 'and more');
-  assert.equal(reads, 0, 'its time is known');
+  assert.equal(reads, 0, 'the expiry time of the head is cached');
   await world.advance(60_000);
   assert.equal(group.readyCount, 0);
   assert.equal(world.second.depth, 14);
 });
 
-/** Sends dead letters where a test says, as an exchange does. */
+/** Routes a queue's dead letters to the given targets, like an exchange. Returns the list of dead letter reasons. */
 function route(queue: Queue, targets: () => readonly Queue[]): string[] {
   const reasons: string[] = [];
   queue.onDeadLetter = ({ bytes, at, reason }: DeadLetter, confirm) => {
@@ -130,7 +130,7 @@ function route(queue: Queue, targets: () => readonly Queue[]): string[] {
   return reasons;
 }
 
-test('dead letters go to no queue or to several, whatever the options say', async () => {
+test('onDeadLetter can route a dead letter to no queue or to several queues', async () => {
   const world = await MemoryQueueEngine.start({ ackTimeout: 0 });
   const { options } = world.queue;
   const third = world.queues.add({ code: 9000, name: 'third', options });
@@ -148,7 +148,7 @@ test('dead letters go to no queue or to several, whatever the options say', asyn
   assert.deepEqual(reasons, ['rejected', 'rejected', 'rejected']);
 });
 
-test('a kill finds a dead letter in its old queue or in the new ones, and never nowhere', async () => {
+test('after a crash, a routed dead letter is in either its source queue or its target queue', async () => {
   for (let wait = 0; wait < 30; wait++) {
     const world = await MemoryQueueEngine.start({ ackTimeout: 0 });
     world.disk.behaviour.flush = [3, 8];

@@ -5,7 +5,7 @@ import { Confirms, MemoryQueueEngine, type TestConsumer } from '../../support/me
 const counts = ({ got }: TestConsumer) => got.map(({ sequence, count }) => `${sequence}x${count}`).join(' ');
 const bodies = (count: number) => Array.from({ length: count }, () => 'x');
 
-test('what no handler has begun with goes back uncounted when a consumer leaves', async () => {
+test('messages that no handler started are requeued without counting an attempt when a consumer leaves', async () => {
   const world = await MemoryQueueEngine.start({ maxDeliveries: 2 });
   await world.store(...bodies(5));
   for (let round = 0; round < 5; round++) {
@@ -24,7 +24,7 @@ test('what no handler has begun with goes back uncounted when a consumer leaves'
   assert.equal(counts(next), '1x2 2x1 3x1 4x1 5x1');
 });
 
-test('a handler that ends its process at once: as many count as it handles at once, and no more', async () => {
+test('a crashing consumer counts an attempt only for as many messages as its concurrency', async () => {
   const world = await MemoryQueueEngine.start({ maxDeliveries: 3, deadLetter: 4002 });
   await world.store(...bodies(6));
   for (let round = 0; round < 3; round++) {
@@ -38,7 +38,7 @@ test('a handler that ends its process at once: as many count as it handles at on
   assert.equal(counts(last), '3x1 4x1 5x1 6x1');
 });
 
-test('ackTimeout begins with the handler, however long a message was buffered', async () => {
+test('ackTimeout starts when the handler starts, however long the message was buffered', async () => {
   const world = await MemoryQueueEngine.start({ ackTimeout: 1000, maxDeliveries: 2 });
   const slow = world.consume('g', 10, { concurrency: 1 });
   await world.store(...bodies(10));
@@ -51,7 +51,7 @@ test('ackTimeout begins with the handler, however long a message was buffered', 
   assert.equal(world.queue.depth, 0);
 });
 
-test('a consumer that is late loses what it has buffered to others, and gets one message at a time until it goes on', async () => {
+test('a stuck consumer loses its buffered messages and gets one message at a time until it recovers', async () => {
   const world = await MemoryQueueEngine.start({ ackTimeout: 1000 });
   const stuck = world.consume('g', 4, { concurrency: 1 });
   await world.store(...bodies(4));
@@ -65,11 +65,11 @@ test('a consumer that is late loses what it has buffered to others, and gets one
   assert.equal(counts(other), '1x2 2x1 3x1 4x1');
   await Promise.all([other.ack(1, 4), world.settle()]);
   await world.store(...bodies(3));
-  assert.equal(other.got.length, 7, 'the one that is late comes last');
+  assert.equal(other.got.length, 7, 'the stuck consumer is chosen last');
   other.member.leave(false);
   await world.settle();
   assert.equal(stuck.got.length, 5);
-  // its handler is done with the message that it was late with, and begins with the next one
+  // The stuck handler finishes its overdue message and starts the next message.
   assert.equal(stuck.nack(1), 1);
   stuck.member.progress({ begun: 5, received: 5 });
   stuck.member.wake();
@@ -77,13 +77,13 @@ test('a consumer that is late loses what it has buffered to others, and gets one
   assert.equal(stuck.got.length, 7);
 });
 
-test('a settlement is for the delivery that the consumer had received', async () => {
+test('an acknowledgement applies only to a delivery that the consumer had received', async () => {
   const world = await MemoryQueueEngine.start({ ackTimeout: 1000 });
   const one = world.consume('g', 10, { concurrency: 1 });
   await world.store('a', 'b');
   one.member.progress({ begun: 1, received: 2 });
   await world.advance(1100);
-  assert.equal(one.got.length, 3, 'one that is late gets one message');
+  assert.equal(one.got.length, 3, 'a stuck consumer gets one message');
   one.member.progress({ begun: 1, received: 2 });
   assert.equal((await Promise.all([one.ack(1), world.settle()]))[0], 1);
   assert.equal(one.nack(1), 1);
@@ -91,7 +91,7 @@ test('a settlement is for the delivery that the consumer had received', async ()
   assert.equal((await Promise.all([one.ack(1), world.settle()]))[0], 0);
 });
 
-test('what handlers have begun with counts after a kill, and nothing else', async () => {
+test('after a crash, only messages that a handler had started count an attempt', async () => {
   const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10, { concurrency: 1 });
   world.publish(bodies(5), 1, new Confirms());

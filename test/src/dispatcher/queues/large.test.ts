@@ -4,7 +4,7 @@ import { MemoryQueueEngine } from '../../support/memory-queue-engine.js';
 
 const LARGE = 'x'.repeat(5000);
 
-test('a message that is too large for one consumer goes to another one, and holds up nobody', async () => {
+test('a message too large for one consumer goes to another consumer without blocking later messages', async () => {
   const world = await MemoryQueueEngine.start({ maxDeliveries: 1 });
   const small = world.consume('g', 10);
   small.maxMessage = 1000;
@@ -22,7 +22,7 @@ test('a message that is too large for one consumer goes to another one, and hold
   assert.deepEqual(large.sequences, [2, 4]);
 });
 
-test('one that no consumer takes becomes a dead letter after a while, and waits where there is no place for it', async () => {
+test('a message too large for every consumer is dead-lettered after a timeout, or kept without a dead letter queue', async () => {
   for (const deadLetter of [4002, 0]) {
     const world = await MemoryQueueEngine.start({ deadLetter });
     const small = world.consume('g', 10);
@@ -30,7 +30,7 @@ test('one that no consumer takes becomes a dead letter after a while, and waits 
     await world.store(LARGE, 'a');
     await Promise.all([small.ack(2), world.settle()]);
     await world.advance(50_000);
-    assert.equal(world.queue.depth, 2, 'it waits');
+    assert.equal(world.queue.depth, 2, 'the message is still in the queue');
     await world.advance(15_000);
     assert.equal(world.second.depth, deadLetter === 0 ? 0 : 1);
     assert.equal(world.queue.groups.get('g')!.waitingCount, deadLetter === 0 ? 1 : 0);

@@ -7,12 +7,12 @@ import { Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.j
 const DISK: QueueOptions = { ...queueDefaults, ackTimeout: 0, maxBytes: 0 };
 const MEMORY: QueueOptions = { ...DISK, storage: 'memory' };
 
-/** A queue that an AMQP client has declared. */
+/** Returns the declaration of a queue with an AMQP name. */
 function declared(code: number, name: string, options = DISK, vhost = '/') {
   return { code, name, options, amqp: { vhost, name } };
 }
 
-test('a queue is found by code and by its name in a virtual host, also after a kill', async () => {
+test('finds a queue by code and by AMQP name, also after a crash', async () => {
   const world = await MemoryQueueEngine.start();
   const { queues } = world;
   const orders = queues.add(declared(9000, 'orders'));
@@ -20,7 +20,7 @@ test('a queue is found by code and by its name in a virtual host, also after a k
   assert.equal(queues.named('/', 'orders')?.queue, orders);
   assert.equal(queues.named('test', 'orders')?.queue, other);
   assert.equal(queues.named('test', 'none'), undefined);
-  assert.throws(() => queues.add(declared(9002, 'orders')), /queue 9002 cannot be "orders" .* that is 9000/);
+  assert.throws(() => queues.add(declared(9002, 'orders')), /queue 9002 cannot be named "orders" .*: queue 9000 has that name/);
   assert.throws(() => queues.add(declared(9000, 'again')), /queue 9000 is declared by an AMQP client/);
   await assert.rejects(queues.declare({ code: 9000, name: 'mine', options: DISK }), /by an AMQP client/);
   await Promise.all([queues.committer.flushed(), world.settle()]);
@@ -35,7 +35,7 @@ test('a queue is found by code and by its name in a virtual host, also after a k
   assert.equal(world.queues.named('test', 'orders')?.declaration.code, 9001);
 });
 
-test('queues in memory that AMQP clients declare and delete write nothing', async () => {
+test('declaring and deleting in-memory AMQP queues writes nothing to the store', async () => {
   const world = await MemoryQueueEngine.start();
   const sizes = world.recordSizes();
   for (let code = 9000; code < 9100; code++) {
@@ -49,7 +49,7 @@ test('queues in memory that AMQP clients declare and delete write nothing', asyn
   assert.equal(world.queues.find(9001), undefined);
 });
 
-test('a free code is one that no queue has, and not the one that has just become free', async () => {
+test('freeCode returns unused codes and does not immediately reuse a released code', async () => {
   const { queues } = await MemoryQueueEngine.start();
   const take = () => {
     const code = queues.freeCode(9000, 9003);
@@ -63,7 +63,7 @@ test('a free code is one that no queue has, and not the one that has just become
   assert.equal(take(), 9002);
 });
 
-test('records of others are in one commit with the queue, and are handed out once', async () => {
+test('records of other modules are committed together with the queue, and takeRecords returns them once', async () => {
   const world = await MemoryQueueEngine.start();
   const commits: string[][] = [];
   const store = world.queues.store!;
@@ -88,7 +88,7 @@ test('records of others are in one commit with the queue, and are handed out onc
   assert.deepEqual([...world.queues.takeRecords('')], []);
 });
 
-test('a listener is notified of every queue that comes, goes or gets another name', async () => {
+test('notifies the listener when a queue is declared, removed or renamed', async () => {
   const world = await MemoryQueueEngine.start({}, {});
   const { queues } = world;
   const notices: string[] = [];
@@ -111,7 +111,7 @@ test('a listener is notified of every queue that comes, goes or gets another nam
   ]);
 });
 
-test('messages without a publisher are stored each time, in runs, and keep their form', async () => {
+test('append stores messages without deduplication and preserves the AMQP format flag', async () => {
   const world = await MemoryQueueEngine.start();
   const bodies = ['a', 'b', 'c'].map((body) =>
     encodeMessage({ type: Type.PUBLISH, code: 4001, flags: AMQP_FORM }, body),
@@ -133,14 +133,14 @@ test('messages without a publisher are stored each time, in runs, and keep their
   );
   const chunk = (await world.queue.chunks.load(1))!;
   assert.equal(chunk.bytes[OFFSET.flags], AMQP_FORM);
-  const stranger = new Uint8Array(bodies[0]!);
+  const external = new Uint8Array(bodies[0]!);
   const { publishBuffer } = world.second;
-  publishBuffer.publish(publishBuffer.publisher('p'), stranger, 0, stranger.length, 1, 1, confirms);
+  publishBuffer.publish(publishBuffer.publisher('p'), external, 0, external.length, 1, 1, confirms);
   await world.settle();
-  assert.equal((await world.second.chunks.load(1))!.bytes[OFFSET.flags], 0, 'no publisher can say so');
+  assert.equal((await world.second.chunks.load(1))!.bytes[OFFSET.flags], 0, 'a publisher cannot set the AMQP format flag');
 });
 
-test('what goes to several queues is confirmed once, when all have answered', () => {
+test('SharedConfirm confirms each message once, after all queues have answered', () => {
   const confirms = new Confirms();
   const calls: string[] = [];
   const shared = new SharedConfirm(3, 10, 4, {

@@ -1,4 +1,4 @@
-// What a queue remembers of its publishers: each message is stored once, and a commit costs what changed.
+// Tests the deduplication state that a queue stores for each publisher.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.js';
@@ -6,7 +6,7 @@ import { Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.j
 const PUBLISHERS = ['a', 'b', 'c'];
 const REMEMBERED = 1024;
 
-/** Each publisher has a message in every round, so that none of its messages continues the one before. */
+/** Interleaves messages from all publishers, so that each message forms its own range of publish numbers. */
 async function publish(world: MemoryQueueEngine, from: number, rounds: number): Promise<Map<string, number>> {
   const sequences = new Map<string, number>();
   for (let number = from; number < from + rounds; number++) {
@@ -30,7 +30,7 @@ async function again(world: MemoryQueueEngine, id: string, number: number): Prom
 
 const average = (sizes: readonly number[]) => sizes.reduce((sum, size) => sum + size, 0) / sizes.length;
 
-test('what publishers have published before does not make their next message larger on disk (F85)', async () => {
+test("a publisher's history does not increase the bytes written per message (F85)", async () => {
   const world = await MemoryQueueEngine.start();
   const sizes = world.recordSizes();
   await publish(world, 1, 100);
@@ -40,12 +40,12 @@ test('what publishers have published before does not make their next message lar
   assert.ok(late < 2 * early, `${early} bytes at first, ${late} later`);
 });
 
-test('of each publisher the last 1024 ranges are remembered, through restarts and failed commits', async () => {
+test('remembers the last 1024 ranges of each publisher across restarts and failed commits', async () => {
   const world = await MemoryQueueEngine.start();
   const sequences = await publish(world, 1, 700);
   await world.crash();
   for (const [key, sequence] of await publish(world, 701, 300)) sequences.set(key, sequence);
-  // the records of these are lost with the commits
+  // Fail some commits, so that the publisher records in those commits are not stored.
   for (let number = 1001; number <= 1130; number++) {
     if (number % 7 === 0) {
       world.disk.failCommits(1);
@@ -67,7 +67,7 @@ test('of each publisher the last 1024 ranges are remembered, through restarts an
   assert.equal(world.queue.last, last, 'nothing is stored twice');
 });
 
-test('a publisher that is forgotten leaves no record behind', async () => {
+test('an evicted publisher leaves no record in the store', async () => {
   const world = await MemoryQueueEngine.start();
   await publish(world, 1, 100);
   const confirms = new Confirms();

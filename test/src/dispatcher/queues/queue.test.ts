@@ -6,7 +6,7 @@ import { Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.j
 const bodies = (count: number, from = 1) => Array.from({ length: count }, (_, index) => `m${from + index}`);
 const numbers = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, index) => from + index);
 
-test('what is published is confirmed with its sequence once it is stored, and delivered in order', async () => {
+test('confirms messages with their sequence numbers once stored, and delivers them in order', async () => {
   const world = await MemoryQueueEngine.start();
   const consumer = world.consume('g', 100);
   const confirms = new Confirms();
@@ -24,7 +24,7 @@ test('what is published is confirmed with its sequence once it is stored, and de
   );
 });
 
-test('a publish that is repeated is stored once, also across a crash', async () => {
+test('stores a repeated publish only once, also across a crash', async () => {
   const world = await MemoryQueueEngine.start();
   const confirms = new Confirms();
   world.publish(bodies(3), 1, confirms);
@@ -39,7 +39,7 @@ test('a publish that is repeated is stored once, also across a crash', async () 
   for (const confirmed of [again, once]) assert.deepEqual([...confirmed.sequences.values()].sort(), numbers(1, 5));
 });
 
-test('members hold no more than their window, the one with the fewest gets the next', async () => {
+test('limits each member to its window and delivers to the member with the fewest unacknowledged messages', async () => {
   const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 4);
   const other = world.consume('g', 4);
@@ -52,7 +52,7 @@ test('members hold no more than their window, the one with the fewest gets the n
   assert.equal(one.got.length, 4);
 });
 
-test('what a member held goes to another one in order, before new messages, marked and counted (F72, F75)', async () => {
+test("redelivers a departed member's messages in order, ahead of new messages, with a higher count (F72, F75)", async () => {
   const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 5);
   await world.store(...bodies(8));
@@ -67,7 +67,7 @@ test('what a member held goes to another one in order, before new messages, mark
   );
 });
 
-test('nack, timeout and lost session follow one rule (F72)', async () => {
+test('redelivers in the same order after a nack, a timeout and a lost session (F72)', async () => {
   for (const way of ['nack', 'timeout', 'lost'] as const) {
     const world = await MemoryQueueEngine.start({ ackTimeout: 1000 });
     const one = world.consume('g', 5);
@@ -93,7 +93,7 @@ test('nack, timeout and lost session follow one rule (F72)', async () => {
   }
 });
 
-test('late, double, foreign and unknown acknowledgements fail alone (F77)', async () => {
+test('duplicate, foreign and unknown acknowledgements fail without affecting other messages (F77)', async () => {
   const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 3);
   const other = world.consume('g', 3);
@@ -109,7 +109,7 @@ test('late, double, foreign and unknown acknowledgements fail alone (F77)', asyn
   assert.equal(one.member.inFlight.size + other.member.inFlight.size, 5);
 });
 
-test('a confirmed acknowledgement survives a crash, and what was in flight comes back counted', async () => {
+test('a confirmed acknowledgement survives a crash, and in-flight messages are redelivered with a higher count', async () => {
   const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10);
   await world.store(...bodies(10));
@@ -118,7 +118,7 @@ test('a confirmed acknowledgement survives a crash, and what was in flight comes
   for (let round = 0; round < 4; round++) {
     await world.crash();
     const next = world.consume('g', 10);
-    // the next commit says what is in flight
+    // Wait for the lazy commit that records the in-flight messages.
     await world.advance(60);
     assert.deepEqual(next.sequences, [4, 6, 7, 8, 9, 10]);
     for (const { count } of next.got) assert.ok(count >= minCount, `count ${count} in round ${round}`);
@@ -141,7 +141,7 @@ test('restarts without a consumer do not count as deliveries', async () => {
   );
 });
 
-test('after maxDeliveries a message goes to the dead letter queue with its story', async () => {
+test('dead-letters a message after maxDeliveries, with attributes that describe the failure', async () => {
   const world = await MemoryQueueEngine.start({ maxDeliveries: 2, deadLetter: 4002 });
   const one = world.consume('g', 10);
   await world.store('bad', 'good');
@@ -158,7 +158,7 @@ test('after maxDeliveries a message goes to the dead letter queue with its story
   assert.ok(world.queue.groups.get('g')!.isDone(1));
 });
 
-test('a nack may ask for a delay, and the time survives neither less nor more', async () => {
+test('redelivers a message after exactly the delay requested in the nack', async () => {
   const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10);
   await world.store('a', 'b');
@@ -169,7 +169,7 @@ test('a nack may ask for a delay, and the time survives neither less nor more', 
   assert.deepEqual(one.sequences, [1, 2, 1]);
 });
 
-test('ttl and delay of messages', async () => {
+test('applies the TTL and the delay of individual messages', async () => {
   const world = await MemoryQueueEngine.start();
   const confirms = new Confirms();
   world.publish(['late'], 1, confirms, 'p', { delayMs: 1000 });
@@ -194,7 +194,7 @@ test('ttl and delay of messages', async () => {
   );
 });
 
-test('times are right when the date went back an hour at a restart (F56)', async () => {
+test('TTLs stay correct when the system date goes back an hour across a restart (F56)', async () => {
   const world = await MemoryQueueEngine.start();
   world.publish(['short'], 1, new Confirms(), 'p', { ttlMs: 600_000 });
   await world.settle();
@@ -210,7 +210,7 @@ test('times are right when the date went back an hour at a restart (F56)', async
   assert.deepEqual(other.sequences, []);
 });
 
-test('a date that is set right after the start makes no message older (F56)', async () => {
+test('changing the system date right after startup does not age messages (F56)', async () => {
   for (const hours of [2, -2]) {
     const world = await MemoryQueueEngine.start({ maxAge: 3_600_000 });
     world.date += hours * 3_600_000;
@@ -221,7 +221,7 @@ test('a date that is set right after the start makes no message older (F56)', as
     const one = world.consume('g');
     await world.settle();
     assert.deepEqual(one.sequences, [1], `${hours} h`);
-    // the time in which the dispatcher did not run counts
+    // Downtime counts towards TTLs and delays.
     world.date += 700_000;
     await world.crash();
     const other = world.consume('h');
@@ -230,7 +230,7 @@ test('a date that is set right after the start makes no message older (F56)', as
   }
 });
 
-test('groups have positions of their own; a private one ends with its member', async () => {
+test('each group has its own position, and a private group ends with its member', async () => {
   const world = await MemoryQueueEngine.start();
   await world.store(...bodies(4));
   const one = world.consume('one');
@@ -247,7 +247,7 @@ test('groups have positions of their own; a private one ends with its member', a
   assert.equal(world.queue.depth, 1);
 });
 
-test('filters are the group’s', async () => {
+test('a filter applies to the whole group and survives a restart', async () => {
   const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10, { filter: 'x' });
   await world.store('ax', 'b', 'cx');
@@ -267,7 +267,7 @@ test('filters are the group’s', async () => {
   assert.deepEqual(later.sequences, [5, 6]);
 });
 
-test('over its bound a queue refuses, or drops the oldest and tells its groups', async () => {
+test('a full queue rejects publishes, or drops the oldest messages and reports the gap to its groups', async () => {
   const refusing = await MemoryQueueEngine.start({ maxMessages: 3 });
   const confirms = await refusing.store(...bodies(5));
   assert.deepEqual([...confirms.sequences.keys()], [1, 2, 3]);
@@ -293,7 +293,7 @@ test('over its bound a queue refuses, or drops the oldest and tells its groups',
   }
 });
 
-test('messages grow too old', async () => {
+test('deletes messages older than maxAge', async () => {
   const world = await MemoryQueueEngine.start({ maxAge: 10_000 });
   await world.store('a', 'b');
   await world.advance(6000);
@@ -305,7 +305,7 @@ test('messages grow too old', async () => {
   assert.equal(world.queue.depth, 0);
 });
 
-test('a full store refuses publishes with a code; deliveries and acknowledgements go on, and it resumes by itself', async () => {
+test('a full store rejects publishes, keeps delivering and recovers automatically', async () => {
   const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10);
   await world.store(...bodies(10));
@@ -322,7 +322,7 @@ test('a full store refuses publishes with a code; deliveries and acknowledgement
   assert.deepEqual([...stored.sequences.values()], [11]);
 });
 
-test('a store that fails is tried again, and nothing is lost', async () => {
+test('retries a failed store without losing acknowledgements or messages', async () => {
   const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 10);
   await world.store('a', 'b');
@@ -339,7 +339,7 @@ test('a store that fails is tried again, and nothing is lost', async () => {
   assert.deepEqual(one.sequences, [1, 2, 3]);
 });
 
-test('readers that are behind are served from the store; what cannot be read is told and passed over', async () => {
+test('serves a lagging group from the store, and reports and skips damaged messages', async () => {
   const world = await MemoryQueueEngine.start();
   for (let round = 0; round < 10; round++) await world.store(...bodies(10, round * 10));
   await world.crash();
@@ -351,7 +351,7 @@ test('readers that are behind are served from the store; what cannot be read is 
   assert.deepEqual(one.lost, [{ count: 10, first: 31, last: 40, reason: 'damaged' }]);
 });
 
-test('messages behind some that cannot be read grow too old all the same (F82)', async () => {
+test('maxAge still applies to messages that follow damaged messages (F82)', async () => {
   const world = await MemoryQueueEngine.start({ maxAge: 3_600_000 });
   const said: string[] = [];
   for (let round = 0; round < 3; round++) {
@@ -362,9 +362,9 @@ test('messages behind some that cannot be read grow too old all the same (F82)',
   world.disk.damage(1, 1, 10);
   world.say = (text) => void said.push(text);
   const [oldest] = await Promise.all([world.queue.chunks.oldest(), world.settle()]);
-  assert.ok(world.queue.time() - oldest! < 2_500_000, 'the oldest that can be read');
+  assert.ok(world.queue.time() - oldest! < 2_500_000, 'reports the oldest readable message');
   await world.advance(600_000);
-  assert.equal(world.queue.floor, 0, 'nobody knows how old they are');
+  assert.equal(world.queue.floor, 0, 'damaged messages of unknown age are kept');
   await world.advance(700_000);
   assert.equal(world.queue.floor, 20);
   await world.advance(1_200_000);
@@ -372,7 +372,7 @@ test('messages behind some that cannot be read grow too old all the same (F82)',
   assert.deepEqual(said, []);
 });
 
-test('purge, remove, redeliver, delete', async () => {
+test('operators can remove, redeliver and purge messages', async () => {
   const world = await MemoryQueueEngine.start();
   const one = world.consume('g', 2);
   await world.store(...bodies(5));
@@ -398,7 +398,7 @@ test('purge, remove, redeliver, delete', async () => {
     [3, 5],
   );
   await world.store(...bodies(3));
-  // 3 and 5 to 8: 1 and 2 are acknowledged, 4 was removed
+  // Messages 3 and 5 to 8 remain, because 1 and 2 were acknowledged and 4 was removed.
   assert.equal(world.queue.purge(), 5);
   await world.settle();
   await world.crash();
@@ -406,7 +406,7 @@ test('purge, remove, redeliver, delete', async () => {
   assert.deepEqual([...(await world.store('z')).sequences.values()], [9]);
 });
 
-test('declared at run time: survives a restart, can be changed and deleted', async () => {
+test('a queue declared at run time survives a restart and can be deleted', async () => {
   const world = await MemoryQueueEngine.start();
   const { options } = world.queues.entry(4001)!.declaration;
   await Promise.all([world.queues.declare({ code: 77, name: 'seven', options }), world.settle()]);
@@ -419,7 +419,7 @@ test('declared at run time: survives a restart, can be changed and deleted', asy
   assert.equal(world.queues.time() >= world.date, true);
 });
 
-test('a queue with a damaged part gives what can be read and takes nothing until it is purged; others go on', async () => {
+test('a damaged queue delivers its readable messages and rejects publishes until it is purged', async () => {
   const world = await MemoryQueueEngine.start();
   for (let round = 0; round < 3; round++) await world.store(...bodies(5));
   await world.crash();
@@ -449,11 +449,11 @@ test('a queue with a damaged part gives what can be read and takes nothing until
   assert.deepEqual([...(await world.store('y')).sequences.values()], [16]);
 });
 
-test('of a publisher that is not remembered any more nothing is known', async () => {
+test('limits the deduplication state by evicting old ranges and idle publishers', async () => {
   const world = await MemoryQueueEngine.start();
   const confirms = new Confirms();
   for (let number = 1; number <= 1100; number++) {
-    // two publishers in turn: every message is a range of its own
+    // Alternate between two publishers, so that each message forms its own range.
     world.publish([`a${number}`], number, confirms, 'a');
     world.publish([`b${number}`], number, new Confirms(), 'b');
     if (number % 100 === 0) await world.settle();
@@ -474,7 +474,7 @@ test('of a publisher that is not remembered any more nothing is known', async ()
   assert.ok(world.queue.publishBuffer.publishers.has('many-1099'));
 });
 
-test('with retain, what every group is past stays for groups that come later, until there is no room', async () => {
+test('retain keeps consumed messages for later groups until they expire or space is needed', async () => {
   const world = await MemoryQueueEngine.start({ retain: 10_000, maxMessages: 6 });
   await world.store('a', 'b', 'c');
   const one = world.consume('g');

@@ -9,7 +9,7 @@ const range = fc
   .map(([first, more]) => [first, Math.min(MAX, first + more)] as const);
 const step = fc.record({ add: fc.boolean(), range });
 
-/** The ranges of a set, as the class is to keep them. */
+/** Converts a set of integers to the ranges that `Ranges` is expected to hold. */
 function rangesOf(set: ReadonlySet<number>): { first: number; last: number }[] {
   const ranges: { first: number; last: number }[] = [];
   for (let value = 1; value <= MAX; value++) {
@@ -21,7 +21,7 @@ function rangesOf(set: ReadonlySet<number>): { first: number; last: number }[] {
   return ranges;
 }
 
-test('ranges are a set of integers, whatever is added and taken away', () => {
+test('Ranges behaves like a set of integers under any additions and removals', () => {
   fc.assert(
     fc.property(
       fc.array(step, { maxLength: 40 }),

@@ -13,7 +13,7 @@ async function start(rules: Partial<GroupRules> = { deal: 'turns' }, storage: 'm
   return { world, group };
 }
 
-test('in turns each consumer gets one message, whatever the others hold', async () => {
+test('round-robin delivers one message to each consumer in turn, regardless of its load', async () => {
   const { world } = await start();
   const consumers = ['a', 'b', 'c'].map(() => world.consume('amqp', 100));
   await world.settle();
@@ -32,7 +32,7 @@ test('in turns each consumer gets one message, whatever the others hold', async 
   assert.deepEqual(consumers[2]!.sequences.slice(3), [11, 13]);
 });
 
-test('a consumer with a lower priority gets what the others have no room for', async () => {
+test('a lower-priority consumer receives messages only when higher priorities have no capacity', async () => {
   const { world } = await start();
   const low = world.consume('amqp', 100, { priority: -5 });
   const high = [1, 2].map(() => world.consume('amqp', 2, { priority: 10 }));
@@ -47,7 +47,7 @@ test('a consumer with a lower priority gets what the others have no room for', a
   assert.deepEqual(high[1]!.sequences, [2, 4, 9]);
 });
 
-test('a receiver says how many messages it takes, also for several consumers together', async () => {
+test('respects a capacity limit that several consumers share', async () => {
   const { world } = await start();
   const channel = { room: 3 };
   const consumers = [1, 2].map(() => {
@@ -66,7 +66,7 @@ test('a receiver says how many messages it takes, also for several consumers tog
   assert.equal(consumers[0]!.got.length + consumers[1]!.got.length, 5);
 });
 
-test('one message is taken at a time, and a publish before it counts', async () => {
+test('takeOne fetches one message and waits for earlier publishes', async () => {
   for (const storage of ['disk', 'memory'] as const) {
     const { world, group } = await start({ deal: 'turns' }, storage);
     const taker = world.consume('amqp', 0);
@@ -78,7 +78,7 @@ test('one message is taken at a time, and a publish before it counts', async () 
     assert.equal(group.consumerCount, 0);
     world.publish(['a', 'b'], 1, new Confirms());
     take();
-    assert.deepEqual(answers, [false], 'it waits for what is published');
+    assert.deepEqual(answers, [false], 'takeOne waits until the publish is stored');
     await world.settle();
     assert.deepEqual(answers, [false, true]);
     assert.deepEqual(taker.sequences, [1]);
@@ -96,7 +96,7 @@ test('one message is taken at a time, and a publish before it counts', async () 
   }
 });
 
-test('a message that is taken may have to be read from the disk', async () => {
+test('takeOne loads the message from disk if it is not cached', async () => {
   const { world } = await start();
   const body = 'x'.repeat(1_000_000);
   for (let number = 1; number <= 12; number++) {
@@ -114,7 +114,7 @@ test('a message that is taken may have to be read from the disk', async () => {
   assert.deepEqual(taker.sequences, [1]);
 });
 
-test('who leaves or loses its queue while it takes gets nothing', async () => {
+test('a pending takeOne delivers nothing if the member leaves or the group is deleted', async () => {
   const { world } = await start();
   const gone = world.consume('amqp', 0);
   const other = world.consume('amqp', 0);
@@ -131,7 +131,7 @@ test('who leaves or loses its queue while it takes gets nothing', async () => {
   assert.deepEqual(answers, ['other true', 'other false']);
 });
 
-test('a purge takes what waits and leaves what is in flight', async () => {
+test('a purge drops ready messages and keeps in-flight messages', async () => {
   const { world, group } = await start();
   const one = world.consume('amqp', 3);
   await world.store(...bodies(10));
@@ -157,7 +157,7 @@ test('a purge takes what waits and leaves what is in flight', async () => {
   assert.deepEqual(late.sequences, [1, 2, 12]);
 });
 
-test('over its bound a group drops the oldest that wait, and counts none that is in flight', async () => {
+test('maxReady drops the oldest ready messages and does not count in-flight messages', async () => {
   const world = await MemoryQueueEngine.start({ ackTimeout: 0, deadLetter: 4002 });
   const group = world.queue.groupSet.ensure('amqp', { deal: 'turns', maxReady: 3 });
   const one = world.consume('amqp', 2);
@@ -171,11 +171,11 @@ test('over its bound a group drops the oldest that wait, and counts none that is
   one.ready = false;
   one.nack(1);
   await world.settle();
-  assert.equal(group.readyCount, 3, 'what comes back is the oldest');
+  assert.equal(group.readyCount, 3, 'a requeued message is the oldest and is dropped first');
   assert.equal(world.second.depth, 6);
 });
 
-test('without acknowledgements the window is no bound, and nothing stays', async () => {
+test('noAck ignores the window and leaves no messages in the queue', async () => {
   const { world, group } = await start();
   const one = world.consume('amqp', 2, { noAck: true });
   await world.store(...bodies(50));
@@ -184,7 +184,7 @@ test('without acknowledgements the window is no bound, and nothing stays', async
   assert.equal(world.queue.depth, 0);
 });
 
-test('a consumer that retires keeps what it has, and gives it back when it leaves', async () => {
+test('a retired consumer keeps its in-flight messages until it leaves', async () => {
   const { world, group } = await start();
   const one = world.consume('amqp', 2);
   await world.store(...bodies(4));
@@ -199,7 +199,7 @@ test('a consumer that retires keeps what it has, and gives it back when it leave
   assert.deepEqual(other.sequences, [3, 4, 2]);
 });
 
-test('rejected messages are dead letters at once, and dropped without a place for them', async () => {
+test('dead-letters rejected messages immediately, or drops them without a dead letter queue', async () => {
   for (const deadLetter of [0, 4002]) {
     const world = await MemoryQueueEngine.start({ ackTimeout: 0, deadLetter });
     const one = world.consume('amqp', 10);
@@ -214,12 +214,12 @@ test('rejected messages are dead letters at once, and dropped without a place fo
   }
 });
 
-test('a notice comes each time when messages have waited and none does any more', async () => {
+test('calls drained each time the backlog becomes empty', async () => {
   let drained = 0;
   const { world, group } = await start({ deal: 'turns', drained: () => void drained++ });
   const one = world.consume('amqp', 2);
   await world.store('a', 'b');
-  assert.equal(drained, 0, 'none had to wait');
+  assert.equal(drained, 0, 'there was no backlog');
   await world.store('c', 'd');
   one.member.ackSoon([{ first: 1, last: 1 }]);
   assert.equal(drained, 0);
@@ -231,7 +231,7 @@ test('a notice comes each time when messages have waited and none does any more'
 });
 
 for (const storage of ['disk', 'memory'] as const) {
-  test(`over its bytes a group drops the oldest that wait: ${storage}`, async () => {
+  test(`maxReadyBytes drops the oldest ready messages: ${storage}`, async () => {
     const size = (bytes: Uint8Array, at: number) => readU32(bytes, at) - 32;
     const rules = { deal: 'turns', maxReadyBytes: 1000, sizeOf: size } as const;
     const { world, group } = await start(rules, storage);
@@ -239,7 +239,7 @@ for (const storage of ['disk', 'memory'] as const) {
     assert.equal(group.readyCount, 10);
     assert.equal(group.readyMessages.bytes, 1000);
     await world.store('y'.repeat(250));
-    assert.equal(group.readyCount, 8, 'three make room for it');
+    assert.equal(group.readyCount, 8, 'three messages are dropped to fit the new message');
     const one = world.consume('amqp', 4);
     await world.settle();
     assert.equal(group.readyMessages.bytes, 550);
@@ -247,6 +247,6 @@ for (const storage of ['disk', 'memory'] as const) {
     assert.deepEqual([group.readyCount, group.readyMessages.bytes], [5, 1000]);
     one.ready = false;
     one.nack(one.sequences[2]!, one.sequences[3]!);
-    assert.deepEqual([group.readyCount, group.readyMessages.bytes], [5, 1000], 'what comes back is the oldest');
+    assert.deepEqual([group.readyCount, group.readyMessages.bytes], [5, 1000], 'requeued messages are the oldest and are dropped first');
   });
 }

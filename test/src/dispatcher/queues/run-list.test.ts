@@ -7,7 +7,7 @@ import { RunList } from '../../../../dispatcher/dist/queues/run-list.js';
 
 const MAX = 200;
 
-test('runs stay in order, whatever is inserted, replaced and removed', () => {
+test('RunList stays sorted under any insertions, replacements and removals', () => {
   const step = fc.record({ what: fc.constantFrom('insert', 'remove', 'walk'), at: fc.integer({ min: 1, max: MAX }) });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), fc.integer({ min: 1, max: 6 }), (steps, maxBlock) => {
@@ -52,7 +52,7 @@ test('runs stay in order, whatever is inserted, replaced and removed', () => {
 const numbersOf = (ranges: Iterable<Range>): number[] =>
   [...ranges].flatMap(({ first, last }) => Array.from({ length: last - first + 1 }, (_, index) => first + index));
 
-test('messages in flight are taken in any order, each once', () => {
+test('InFlight returns each message once when messages are acknowledged in any order', () => {
   const range = fc.tuple(fc.integer({ min: 1, max: MAX }), fc.integer({ min: 0, max: 30 }));
   fc.assert(
     fc.property(fc.array(range, { maxLength: 60 }), fc.array(range, { maxLength: 60 }), (delivered, acked) => {

@@ -1,11 +1,11 @@
-// By which time messages expire and become due when the system's date is wrong, is set, or the machine was off or slept.
+// Tests message expiry and delays when the system date is wrong or changes, or the machine reboots or is suspended.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.js';
 
 const HOUR = 3_600_000;
 
-/** A message that lives for an hour, and one that is due in an hour. */
+/** Starts a queue with one message that expires in an hour and one message that is due in an hour. */
 async function start(run = 'first'): Promise<MemoryQueueEngine> {
   const world = new MemoryQueueEngine();
   world.uptime = { ms: 5000, run };
@@ -17,7 +17,10 @@ async function start(run = 'first'): Promise<MemoryQueueEngine> {
   return world;
 }
 
-/** The dispatcher is off for `ms`; the date is off by `wrong`, and the machine was started again if `run` says so. */
+/**
+ * Restarts after `ms` of downtime, with the date off by `wrong` ms. A different `run` simulates a reboot. Returns the
+ * bodies delivered afterwards.
+ */
 async function restart(world: MemoryQueueEngine, ms: number, wrong = 0, run = world.uptime!.run): Promise<string[]> {
   world.date += ms + wrong;
   world.uptime = run === world.uptime!.run ? { ms: world.uptime!.ms + ms, run } : { ms: 30_000, run };
@@ -29,7 +32,7 @@ async function restart(world: MemoryQueueEngine, ms: number, wrong = 0, run = wo
 }
 
 for (const wrong of [5 * HOUR, -5 * HOUR]) {
-  test(`while the machine runs a date that is wrong by ${wrong / HOUR} h at the start counts for nothing (F56)`, async () => {
+  test(`without a reboot, ignores a system date that is off by ${wrong / HOUR} h at startup (F56)`, async () => {
     const world = await start();
     assert.deepEqual(await restart(world, 10_000, wrong), ['short']);
     assert.deepEqual(await restart(world, 10_000, -wrong), ['short']);
@@ -37,15 +40,15 @@ for (const wrong of [5 * HOUR, -5 * HOUR]) {
   });
 }
 
-test('how long a machine was off is told by the date (F56)', async () => {
+test('after a reboot, measures the downtime by the system date (F56)', async () => {
   const world = await start();
   assert.deepEqual(await restart(world, HOUR / 2, 0, 'second'), ['short']);
   assert.deepEqual(await restart(world, HOUR, 0, 'third'), ['later']);
 });
 
-test('a date that is set while nothing happens is known after the next start of the machine (F56)', async () => {
+test('stores a date change on an idle dispatcher, so that the next reboot measures downtime correctly (F56)', async () => {
   const world = await start();
-  // no clock with a battery: each start is in 1970, and the date is set a little later
+  // Simulate a machine without a hardware clock, which boots in 1970 and gets the correct date later.
   const right = world.date;
   world.date = 60_000;
   world.uptime = { ms: 30_000, run: 'second' };
@@ -55,7 +58,7 @@ test('a date that is set while nothing happens is known after the next start of 
   assert.deepEqual(await restart(world, 120_000, 0, 'third'), ['short']);
 });
 
-test('a date that was ahead when the machine started is told when it is set right (F56)', async () => {
+test('logs a warning when a system date that was ahead at boot is corrected (F56)', async () => {
   const world = await start();
   const said: string[] = [];
   await restart(world, 60_000, HOUR / 2, 'second');
@@ -67,12 +70,12 @@ test('a date that was ahead when the machine started is told when it is set righ
   assert.deepEqual(said, ['the system date was ahead at startup, so the age of older messages is overestimated']);
 });
 
-test('the time in which the machine slept counts for delays, and not for what is with a consumer (F56)', async () => {
+test('a system suspend counts towards delays but not towards the acknowledgement timeout (F56)', async () => {
   const world = await start();
   const one = world.consume('g');
   await world.settle();
   assert.deepEqual(one.sequences, [1]);
-  // the clock stands still meanwhile
+  // The monotonic clock does not advance during a suspend.
   world.uptime = { run: 'first', ms: world.uptime!.ms + world.world.clock.now() + 2 * HOUR };
   world.date += 2 * HOUR;
   await world.advance(15_000);

@@ -1,4 +1,4 @@
-// Two dispatchers on real sockets: what one shows the other, and what operators see (docs/relay.md).
+// Tests relay authentication and the providers view with two dispatchers on real sockets (docs/relay.md).
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TrunklineError } from '@trunkline/proto';
@@ -9,7 +9,7 @@ import { folder, InProcessDaemon, quiet } from '../../support/in-process-daemon.
 import { writeKeys } from '../../support/keys.js';
 import { linesOf, minimal } from '../config/helpers.js';
 
-test('a relay shows its key, and has the role there that the key has', async (t) => {
+test('a relay authenticates with its key and gets the role of that key', async (t) => {
   const [centreKeys, edgeKeys, feed, user] = [curveKeyPair(), curveKeyPair(), curveKeyPair(), curveKeyPair()];
   const access = {
     roles: { edge: { subscribe: [1] }, feed: { provide: 'all' } },
@@ -38,7 +38,7 @@ test('a relay shows its key, and has the role there that the key has', async (t)
   assert.deepEqual([name, kind, up], [centre.address, 'relay', true]);
 });
 
-test('the check finds a relay to itself, and tokens that cannot be', () => {
+test('validation rejects a relay to the dispatcher itself, and conflicting or misplaced tokens', () => {
   const lines = (...providers: object[]) =>
     linesOf({ ...minimal, services: providers.map((provider, index) => ({ code: index + 1, providers: [provider] })) });
   const other = { address: 'tcp://127.0.0.1:7500', kind: 'dispatcher' };

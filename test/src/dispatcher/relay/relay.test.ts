@@ -1,4 +1,4 @@
-// A dispatcher that is a provider to another one (docs/relay.md).
+// Tests a dispatcher acting as the provider of another dispatcher (docs/relay.md).
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Flag, payload } from '@trunkline/proto';
@@ -11,7 +11,7 @@ const THIRD = 'tcp://127.0.0.1:7403';
 const ring = { keep: { ring: 100 } };
 const { AFTER } = payload.StartFrom;
 
-/** Two dispatchers in a chain with a provider behind them. */
+/** Starts an edge dispatcher that relays from a central dispatcher with one provider. */
 async function chain(edge: object = {}, centre: object = {}, more: object = {}) {
   const world = new MemoryRelays();
   await world.start(CENTRE, [{ code: 100, ...centre }]);
@@ -19,7 +19,7 @@ async function chain(edge: object = {}, centre: object = {}, more: object = {}) 
   return { world, provider: await world.provider(CENTRE, 100) };
 }
 
-/** Subscribes at the edge, and answers what the provider is asked then. */
+/** Subscribes, answers the resulting request at the provider, and returns that request. */
 async function subscribed(world: MemoryRelays, provider: RawPeer, subscriber: RawPeer): Promise<Received> {
   subscriber.request(100, 1);
   await world.settle();
@@ -36,7 +36,7 @@ const bodies = (peer: RawPeer) =>
     .filter(({ flags }) => (flags & Flag.SNAPSHOT_END) === 0)
     .map(({ body }) => body);
 
-test('many subscribers at the edge have one subscription at the central dispatcher, which ends with the last of them', async () => {
+test('edge subscribers share one subscription at the central dispatcher, which ends with the last subscriber', async () => {
   const { world, provider } = await chain();
   const peers = [await world.peer(EDGE), await world.peer(EDGE), await world.peer(EDGE), await world.peer(CENTRE)];
   for (const peer of peers) peer.request(100, 7, { params: { a: 'é' } });
@@ -52,14 +52,14 @@ test('many subscribers at the edge have one subscription at the central dispatch
     assert.deepEqual(bodies(peer), ['x']);
   }
   const [stream] = world.dispatchers.get(CENTRE)!.registry.allStreams();
-  assert.equal(stream!.members, 2, 'the edge and one of its own');
+  assert.equal(stream!.members, 2, 'the members are the edge dispatcher and one direct subscriber');
   for (const peer of peers) peer.cancel(7);
   await world.settle();
   assert.equal(provider.take('CANCEL').length, 1);
   for (const dispatcher of world.dispatchers.values()) assert.equal(dispatcher.core.lines.size, 0);
 });
 
-test('what the central dispatcher keeps is the snapshot of the first subscriber at the edge, and of later ones', async () => {
+test("the central dispatcher's retained responses become the snapshot for edge subscribers", async () => {
   const { world, provider } = await chain(ring, ring);
   const central = await world.peer(CENTRE);
   const asked = await subscribed(world, provider, central);
@@ -75,7 +75,7 @@ test('what the central dispatcher keeps is the snapshot of the first subscriber 
   assert.equal(provider.take('REQUEST').length, 0);
 });
 
-test('a key that is taken back is taken back at the edge, also while the link is down', async () => {
+test('a deleted key is deleted at the edge too, even if the link was down at the time', async () => {
   const perKey = { keep: 'lastPerKey' };
   const { world, provider } = await chain(perKey, { ...perKey, linger: '1m' });
   const first = await world.peer(EDGE);
@@ -96,7 +96,7 @@ test('a key that is taken back is taken back at the edge, also while the link is
   assert.equal(first.take('GAP').length, 0);
 });
 
-test('after a break of the link everything that is kept follows once, and nobody is told of a loss', async () => {
+test('after a link failure, replays retained responses once and reports no gap', async () => {
   const { world, provider } = await chain({}, ring);
   const [edge, central] = [await world.peer(EDGE), await world.peer(CENTRE)];
   const asked = await subscribed(world, provider, edge);
@@ -133,7 +133,7 @@ test('after a break of the link everything that is kept follows once, and nobody
   assert.equal(provider.take('REQUEST').length, 0);
 });
 
-test('what was lost while the link was down is told, also to those who were away and to filters', async () => {
+test('reports responses lost during a link failure, including to filtered and resuming subscribers', async () => {
   const { world, provider } = await chain(ring);
   const [edge, filtered, central] = [await world.peer(EDGE), await world.peer(EDGE), await world.peer(CENTRE)];
   const asked = await subscribed(world, provider, edge);
@@ -161,7 +161,7 @@ test('what was lost while the link was down is told, also to those who were away
   assert.deepEqual(bodies(back), ['4']);
 });
 
-test('a central dispatcher that was killed is asked again: the history there is another one, and that is told once', async () => {
+test('resubscribes after the central dispatcher restarts, and reports the epoch change as one gap', async () => {
   const { world, provider } = await chain({}, ring);
   const edge = await world.peer(EDGE);
   const asked = await subscribed(world, provider, edge);
@@ -187,7 +187,7 @@ test('a central dispatcher that was killed is asked again: the history there is 
   );
 });
 
-test('refusals and ends come through with their codes and texts', async () => {
+test('relays refusals and stream ends with their codes and messages', async () => {
   const { world, provider } = await chain();
   const edge = await world.peer(EDGE);
   for (const id of [1, 2, 3]) edge.request(100, id, { params: id });
@@ -211,7 +211,7 @@ test('refusals and ends come through with their codes and texts', async () => {
   for (const dispatcher of world.dispatchers.values()) assert.equal(dispatcher.core.lines.size, 0);
 });
 
-test('a source that is lost behind the central dispatcher is stale at the edge, until there is another one', async () => {
+test('an edge stream is stale while the central dispatcher has no provider for it', async () => {
   const { world, provider } = await chain({ probeAfter: '1s' });
   const edge = await world.peer(EDGE);
   await subscribed(world, provider, edge);
@@ -226,7 +226,7 @@ test('a source that is lost behind the central dispatcher is stale at the edge, 
   );
 });
 
-test('what nobody provides is told at the edge, and holds up nothing else', async () => {
+test('requests without a provider trigger a NOTICE at the edge and do not block other requests', async () => {
   const { world, provider } = await chain({ code: '100-200' }, { code: '100-200' });
   const edge = await world.peer(EDGE);
   for (let id = 1; id <= 300; id++) edge.request(101, id, { params: id });
@@ -244,7 +244,7 @@ test('what nobody provides is told at the edge, and holds up nothing else', asyn
   assert.equal(edge.take('ACCEPTED').length, 301);
 });
 
-test('a subscriber with overflow "block" slows the provider behind both dispatchers, and nothing is lost', async () => {
+test('overflow "block" applies backpressure through both dispatchers and loses nothing', async () => {
   const lossless = { overflow: ['block'] };
   const { world, provider } = await chain(lossless, lossless, { session: { receiveWindow: 4096 } });
   const edge = await world.peer(EDGE, { receiveWindow: 2048 });
@@ -265,7 +265,7 @@ test('a subscriber with overflow "block" slows the provider behind both dispatch
   assert.equal(edge.take('GAP').length, 0);
 });
 
-test('members of a group at the edge take turns, and filters apply there', async () => {
+test('applies groups and filters at the edge', async () => {
   const { world, provider } = await chain();
   const peers = [await world.peer(EDGE), await world.peer(EDGE), await world.peer(EDGE)];
   peers[0]!.request(100, 1, { returnHandler: 'group', group: 'g' });
@@ -281,7 +281,7 @@ test('members of a group at the edge take turns, and filters apply there', async
   assert.deepEqual(filtered, ['1', '3', '5']);
 });
 
-test('a reload adds a relay and takes it away', async () => {
+test('a reload can add and remove a relay', async () => {
   const { world, provider } = await chain();
   await world.reload(EDGE, [{ code: 100 }]);
   const edge = await world.peer(EDGE);
@@ -299,10 +299,10 @@ test('a reload adds a relay and takes it away', async () => {
     edge.take('STATUS').map(({ fields }) => fields.state),
     ['stale'],
   );
-  assert.equal(world.dispatchers.get(CENTRE)!.peers.size, 1, 'the relay has left');
+  assert.equal(world.dispatchers.get(CENTRE)!.peers.size, 1, 'the relay has disconnected');
 });
 
-test('the token of a relay is the one that its entry names', async () => {
+test('a relay sends the token from its own provider entry', async () => {
   const world = new MemoryRelays();
   await world.start(CENTRE, [{ code: 100 }], { tokens: ['for the edge'] });
   const providers = [relayTo(CENTRE, { token: 'for the edge' })];
@@ -310,7 +310,7 @@ test('the token of a relay is the one that its entry names', async () => {
   assert.equal(world.dispatchers.get(CENTRE)!.peers.size, 1);
 });
 
-test('a loop over three dispatchers is refused by each of them with a clear text, and the rest of the codes work', async () => {
+test('each dispatcher in a relay loop refuses the looping codes and keeps serving other codes', async () => {
   const world = new MemoryRelays();
   const ways = [EDGE, CENTRE, THIRD] as const;
   const table = (next: string, own: number) => [
@@ -318,7 +318,7 @@ test('a loop over three dispatchers is refused by each of them with a clear text
     { code: own },
     { code: '10-19', providers: [relayTo(next)] },
   ];
-  // whoever asks before the ring is closed waits, and is told when it closes
+  // A request made before the loop forms stays pending, and is refused once the loop forms.
   await world.start(EDGE, table(CENTRE, 10));
   await world.start(CENTRE, table(THIRD, 11));
   const early = await world.peer(EDGE);
@@ -343,17 +343,17 @@ test('a loop over three dispatchers is refused by each of them with a clear text
   await world.settle();
   provider.answer(provider.take('REQUEST')[0]!);
   await world.settle();
-  assert.equal(far.take('ACCEPTED').length, 1, 'two steps on the way round, to where the code is provided');
+  assert.equal(far.take('ACCEPTED').length, 1, 'a code provided two hops away is still served');
   await world.reload(THIRD, [{ code: '1-19' }]);
   const source = await world.provider(THIRD, 5);
   early.request(5, 2);
   await world.settle();
   source.answer(source.take('REQUEST')[0]!);
   await world.settle();
-  assert.equal(early.take('ACCEPTED').length, 1, 'the loop is open again');
+  assert.equal(early.take('ACCEPTED').length, 1, 'the code is served after the loop is removed');
 });
 
-test('a dispatcher that reaches itself by another name finds that out at once', async () => {
+test('detects a relay that reaches the same dispatcher under another address', async () => {
   const world = new MemoryRelays();
   const dispatcher = await world.start(EDGE, [{ code: 1, providers: [relayTo(THIRD)] }]);
   await world.network.listen(THIRD, dispatcher.host);
@@ -364,7 +364,7 @@ test('a dispatcher that reaches itself by another name finds that out at once', 
   assert.equal(peer.take('REFUSED')[0]?.fields.code, 'CONFIG_INVALID');
 });
 
-test('streams that the central dispatcher refuses because too many come at once after a break are asked for again', async () => {
+test('retries streams that the central dispatcher rate limits after a reconnect', async () => {
   const world = new MemoryRelays();
   world.world.remoteAddress = '127.0.0.1';
   await world.start(CENTRE, [{ code: 100, linger: '1m', probeAfter: '0s' }], { limits: { requestsPerSecond: 1 } });
@@ -379,14 +379,14 @@ test('streams that the central dispatcher refuses because too many come at once 
   await world.settle();
   world.network.restore(CENTRE);
   await world.advance(500);
-  assert.ok(world.dispatchers.get(CENTRE)!.core.counters.refusals > 0, 'there were too many');
+  assert.ok(world.dispatchers.get(CENTRE)!.core.counters.refusals > 0, 'the rate limit was exceeded');
   await world.advance(60_000);
   assert.deepEqual([edge.take('END').length, edge.take('REFUSED').length], [0, 0]);
   const states = [...world.dispatchers.get(EDGE)!.registry.allStreams()].map(({ status }) => status);
   assert.deepEqual(states, Array(8).fill('live'));
 });
 
-test('another central dispatcher takes over: values come again, and of events it is told that some may be missing', async () => {
+test('failover to another central dispatcher resends latest values and reports a possible gap for events', async () => {
   for (const [keep, expected, gaps] of [
     ['last', ['a', 'b'], []],
     [{ ring: 10 }, ['a'], [0]],
@@ -413,11 +413,11 @@ test('another central dispatcher takes over: values come again, and of events it
       edge.take('STATUS').map(({ fields }) => fields.state),
       ['stale', 'live'],
     );
-    assert.equal(second.take('REQUEST').length, 0, 'it shares what is there');
+    assert.equal(second.take('REQUEST').length, 0, 'the edge shares the existing upstream subscription');
   }
 });
 
-test('a new generation at the central dispatcher is marked at the edge, though the stream was never stale', async () => {
+test('marks a new generation at the edge even if the stream never became stale', async () => {
   const { world, provider } = await chain({}, { sendHandler: 'all' });
   const edge = await world.peer(EDGE);
   provider.respond(await subscribed(world, provider, edge), 'old');

@@ -5,7 +5,7 @@ import { connect } from '@trunkline/subscriber';
 import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
 import { until } from '../../support/wait.js';
 
-test('a reload through code 0 says what changed, streams that did not change see nothing, a bad file changes nothing (F90)', async (t) => {
+test('an admin reload reports the changes, leaves unchanged streams alone and rejects an invalid file (F90)', async (t) => {
   const local = await InProcessDaemon.start(t, [
     { code: 100, name: 'prices' },
     { code: 200, name: 'orders' },
@@ -19,7 +19,7 @@ test('a reload through code 0 says what changed, streams that did not change see
   await using client = await connect(local.address, quiet);
   const got: string[] = [];
   const subscription = client.subscribe(100, {}, (message) => void got.push(message.text()));
-  await until(() => got.length === 1, 'it is live');
+  await until(() => got.length === 1, 'the subscription is live');
   const reload = async () => (await client.request(0, { params: { do: 'reload' } })).json() as Record<string, unknown>;
   assert.equal((await reload()).unchanged, true);
 

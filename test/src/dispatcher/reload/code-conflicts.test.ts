@@ -9,7 +9,7 @@ const FREE = 5001;
 const services = [{ code: LIVE }, { code: QUEUE, kind: 'queue', storage: 'memory' }];
 const onDisk = { dataDirectory: '/data' };
 
-/** The code of each refusal, and what it says. */
+/** Returns the code and message of each REFUSED that the peer has received. */
 const refusals = (peer: RawPeer) => peer.take('REFUSED').map(({ fields }) => [fields.code, fields.message]);
 
 async function declare(made: MemoryDispatcher, options: object = {}): Promise<RawPeer> {
@@ -19,7 +19,7 @@ async function declare(made: MemoryDispatcher, options: object = {}): Promise<Ra
   return peer;
 }
 
-/** A greeting of before there were features. */
+/** Connects a peer whose HELLO lists no features, like a client of the first release. */
 async function oldPeer(made: MemoryDispatcher): Promise<RawPeer> {
   const { encode } = payload.hello;
   payload.hello.encode = (hello) => encode({ ...hello, features: [] });
@@ -30,7 +30,7 @@ async function oldPeer(made: MemoryDispatcher): Promise<RawPeer> {
   }
 }
 
-test('a reload that gives the code of a declared queue to a live service is refused, and both are named', async () => {
+test("rejects a reload that assigns a declared queue's code to a live service, and names both", async () => {
   const made = await MemoryDispatcher.start(services, onDisk);
   await declare(made);
   const wanted = configure([...services, { code: FREE, name: 'prices' }], onDisk);
@@ -41,7 +41,7 @@ test('a reload that gives the code of a declared queue to a live service is refu
   assert.equal(made.dispatcher.registry.service(FREE), undefined);
 });
 
-test('a queue cannot be declared with the code of a live service, but with one inside of a range', async () => {
+test("a queue cannot be declared with a live service's code, but can take a code from a range", async () => {
   const made = await MemoryDispatcher.start([{ code: FREE, name: 'prices' }], onDisk);
   const message = '5001 is the code of the live service "prices": the queue "orders" needs another one';
   assert.deepEqual(refusals(await declare(made)), [['OPTION_INVALID', message]]);
@@ -53,20 +53,20 @@ test('a queue cannot be declared with the code of a live service, but with one i
   await ranged.settle();
   provider.answer(provider.take('REQUEST')[0]!);
   assert.deepEqual(refusals(await declare(ranged)), []);
-  assert.equal(subscriber.take('END')[0]?.fields.code, 'SERVICE_REMOVED', 'the range has the code no longer');
+  assert.equal(subscriber.take('END')[0]?.fields.code, 'SERVICE_REMOVED', 'the code no longer belongs to the range');
 });
 
 for (const [what, more] of [
   ['a live service', { code: FREE, name: 'prices' }],
-  ['a queue in another place', { code: FREE, name: 'prices', kind: 'queue', storage: 'memory' }],
+  ['a queue with different storage', { code: FREE, name: 'prices', kind: 'queue', storage: 'memory' }],
 ] as const) {
-  test(`a store that has the code of ${what} stops no start, and the next reload neither`, async () => {
+  test(`a stored queue that conflicts with ${what} prevents neither startup nor reload`, async () => {
     const made = await MemoryDispatcher.start(services, onDisk);
     await declare(made);
     made.configuration = configure([...services, more], onDisk);
     await made.restart();
     const { dispatcher } = made;
-    assert.equal(dispatcher.queues.entry(FREE)?.declaration.name, 'orders', 'nothing stored is lost');
+    assert.equal(dispatcher.queues.entry(FREE)?.declaration.name, 'orders', 'the stored queue is kept');
     const reload = () => dispatcher.reload(configure([...services, more, { code: 9 }], onDisk), noHandlers);
     assert.equal(reload().diff.services.added.length, 1);
 
@@ -79,7 +79,7 @@ for (const [what, more] of [
   });
 }
 
-test('a subscriber of a queue and a consumer of a live service are refused with the right verb (M-107)', async () => {
+test('refuses to subscribe to a queue or consume a live service, and names the correct method (M-107)', async () => {
   const made = await MemoryDispatcher.start(services);
   const peer = await made.peer();
   peer.request(QUEUE, 1, { group: 'readers' });
@@ -89,10 +89,10 @@ test('a subscriber of a queue and a consumer of a live service are refused with 
     ['OPTION_INVALID', '4001 is a queue: read it with consume() or trunkline consume'],
     ['OPTION_INVALID', '1001 is a live service: read it with subscribe() or trunkline sub'],
   ]);
-  assert.deepEqual([...made.dispatcher.queues.find(QUEUE)!.groups.keys()], [], 'a refusal makes no group');
+  assert.deepEqual([...made.dispatcher.queues.find(QUEUE)!.groups.keys()], [], 'a refused request creates no group');
 });
 
-test('requests of clients without the feature go on as they do (M-107)', async () => {
+test('does not check subscribe against consume for clients without the verbs feature (M-107)', async () => {
   const made = await MemoryDispatcher.start(services);
   const provider = await made.provider(LIVE);
   const peer = await oldPeer(made);
@@ -107,7 +107,7 @@ test('requests of clients without the feature go on as they do (M-107)', async (
   );
 });
 
-test('the request id of a consumer is in use for live services, too', async () => {
+test("refuses a subscription that reuses a consumer's request ID", async () => {
   const made = await MemoryDispatcher.start(services);
   const peer = await made.peer();
   peer.request(QUEUE, 1, { window: 10 });

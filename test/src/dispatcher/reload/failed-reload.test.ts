@@ -12,33 +12,35 @@ const seventh = (change: object) => ({
   services: ten.map((service, index) => (index === 6 ? { ...service, ...change } : service)),
 });
 
-/** Ways to make the file bad, and what is said about it. Bad JSON, rights and signals are in the process tests. */
+/**
+ * Ways to make the file invalid, with the expected error. The process tests cover bad JSON, permissions and signals.
+ */
 const faults: Record<string, [spoil: (local: InProcessDaemon) => void, says: RegExp]> = {
-  'a folder in its place': [
+  'a directory instead of a file': [
     ({ file }) => {
       rmSync(file, { force: true });
       mkdirSync(file);
     },
     /is a directory/,
   ],
-  'a link that leads to itself': [
+  'a symbolic link to itself': [
     ({ file }) => {
       rmSync(file, { recursive: true, force: true });
       symlinkSync(file, file);
     },
     /cannot be read/,
   ],
-  'nothing in it': [(local) => local.write(''), /empty/],
-  'only blanks in it': [(local) => local.write('\n \n'), /empty/],
-  'another value than an object': [(local) => local.write('[]'), /object/],
-  'cut in the middle': [(local) => local.write(JSON.stringify(seventh({})).slice(0, -5)), /before a closing/],
+  'an empty file': [(local) => local.write(''), /empty/],
+  'only whitespace': [(local) => local.write('\n \n'), /empty/],
+  'an array instead of an object': [(local) => local.write('[]'), /object/],
+  'a truncated file': [(local) => local.write(JSON.stringify(seventh({})).slice(0, -5)), /before a closing/],
   'an unknown option in entry 7': [(local) => local.write(seventh({ probeAftr: '1s' })), /services\[6\]/],
   'a wrong type in entry 7': [(local) => local.write(seventh({ probeMisses: '3' })), /services\[6\]\.probeMisses/],
   'an unknown send handler in entry 7': [(local) => local.write(seventh({ sendHandler: 'nearest' })), /services\[6\]/],
-  'an address in entry 7 that is none': [(local) => local.write(seventh({ providers: ['tcp://x'] })), /services\[6\]/],
+  'an invalid address in entry 7': [(local) => local.write(seventh({ providers: ['tcp://x'] })), /services\[6\]/],
 };
 
-test('a reload with a bad file leaves the old table whole; a start with it is refused with the same text (F89)', async (t) => {
+test('an invalid file fails a reload without changing the table, and fails startup with the same error (F89)', async (t) => {
   const local = await InProcessDaemon.start(t, ten);
   const provider = await connectProvider(local.address, quiet);
   provider.provide({ from: 1, to: 1000 }, ({ code }) => code);

@@ -9,7 +9,7 @@ const service = (code: number | string, more: object = {}) => ({
   ...more,
 });
 
-test('reload: a service that is gone ends its streams with a reason, one that did not change sees nothing (F18, F90)', async () => {
+test('a reload ends the streams of a removed service and does not affect unchanged services (F18, F90)', async () => {
   const made = await MemoryDispatcher.start([service(100), service(200)]);
   const provider = await made.provider(100, 200);
   const peer = await made.peer();
@@ -41,7 +41,7 @@ test('reload: a service that is gone ends its streams with a reason, one that di
   );
 });
 
-test('reload: a changed address moves only the streams of its service', async () => {
+test('a reload that changes a provider address moves only the streams of that service', async () => {
   const listen = 'tcp://127.0.0.1:7501';
   const made = await MemoryDispatcher.start([service(100), service(200)]);
   const provider = await made.provider(100, 200);
@@ -67,7 +67,7 @@ test('reload: a changed address moves only the streams of its service', async ()
   );
 });
 
-test('reload: the same content is no change; narrower entries take over their codes', async () => {
+test('a reload moves a stream to a new, narrower entry that covers its code', async () => {
   const made = await MemoryDispatcher.start([service('100-199', { keep: 'last' })]);
   assert.equal(
     made.dispatcher.reload(configure([service('100-199', { keep: 'last' })]), noHandlers).diff.unchanged,
@@ -85,7 +85,7 @@ test('reload: the same content is no change; narrower entries take over their co
   peer.take();
   peer.cancel(1);
   await made.settle();
-  assert.equal(provider.take().length, 0, 'the linger of the narrower entry holds');
+  assert.equal(provider.take().length, 0, "the narrower entry's linger applies");
   await made.advance(1100);
   assert.equal(provider.take('CANCEL').length, 1);
   assert.deepEqual(made.leftovers(), nothing);

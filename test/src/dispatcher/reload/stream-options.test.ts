@@ -5,7 +5,7 @@ import { configure, MemoryDispatcher, noHandlers } from '../../support/memory-di
 
 const { AFTER } = payload.StartFrom;
 
-test('rule 9: a resume is told what a reload that changed keep has dropped', async () => {
+test('rule 9: a resuming subscriber gets a gap for responses discarded by a reload that changed keep', async () => {
   for (const keep of ['last', { ring: 20 }, { lastPerKey: 20 }]) {
     const made = await MemoryDispatcher.start([{ code: 100, keep: { ring: 10 } }]);
     const provider = await made.provider(100);
@@ -39,7 +39,7 @@ test('rule 9: a resume is told what a reload that changed keep has dropped', asy
   }
 });
 
-test('rule 1: a reload from all to failover leaves one upstream', async () => {
+test('rule 1: changing the send handler from all to failover leaves one upstream subscription', async () => {
   const made = await MemoryDispatcher.start([{ code: 100, sendHandler: 'all' }]);
   const providers = [await made.provider(100), await made.provider(100), await made.provider(100)];
   const peer = await made.peer();

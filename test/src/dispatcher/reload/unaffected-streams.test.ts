@@ -16,7 +16,7 @@ async function running() {
   dialled.provide({ from: 200, to: 299 }, (subscription) => void subscription.respond('item'));
   const clients = Array.from({ length: 100 }, () => system.client());
   const said = clients.flatMap((client) => [100, 200].map((code) => record(client.subscribe(code))));
-  // one is pending, with a resend under way
+  // Add one stream that stays pending, so that a resend timer is running.
   system.provider().provide(300, () => new Promise(() => {}));
   clients[0]!.subscribe(300);
   await system.advance(3000);
@@ -24,7 +24,7 @@ async function running() {
   return { system, said };
 }
 
-test('a reload without a change sends nothing to anybody, and timers keep their phase (F90)', async () => {
+test('a reload without changes sends no messages and does not reset timers (F90)', async () => {
   const { system, said } = await running();
   const { world, dispatcher } = system.made;
   const deadline = world.timers.nextDeadline();
@@ -36,7 +36,7 @@ test('a reload without a change sends nothing to anybody, and timers keep their 
   await system.settle();
   assert.deepEqual(system.wire, []);
   assert.deepEqual([world.timers.nextDeadline(), world.timers.size], [deadline, timers]);
-  // the resend of 300 at 4 to 4.8 s, the probes of 100 and 200 at 10 s
+  // Code 300 is resent after 4 to 4.8 s. Codes 100 and 200 are probed after 10 s.
   await system.advance(2000);
   assert.equal(system.sent(`from ${FRONT}`, 'REQUEST', 300), 1);
   for (let second = 5; second <= 9; second++) {
@@ -54,7 +54,7 @@ test('a reload without a change sends nothing to anybody, and timers keep their 
   );
 });
 
-test('a changed address touches only its own subscriptions (F90)', async () => {
+test('a changed provider address affects only the subscriptions of that service (F90)', async () => {
   const { system, said } = await running();
   const other = 'tcp://127.0.0.1:7501';
   const fresh = await system.bind(other);
@@ -76,7 +76,7 @@ test('a changed address touches only its own subscriptions (F90)', async () => {
   );
 });
 
-test('a changed option applies as at a start, without touching what runs (F90)', async () => {
+test('a changed option takes effect without interrupting existing streams (F90)', async () => {
   const { system, said } = await running();
   const changed = services.map((service) => ({ ...service, probeAfter: '1s', linger: '0s' }));
   system.made.dispatcher.reload(configure(changed), noHandlers);

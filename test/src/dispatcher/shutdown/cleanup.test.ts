@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
 
-test('rule 12: a dispatcher that stops leaves no stream that lingers, and no timer', async () => {
+test('rule 12: shutdown closes lingering streams and stops all timers', async () => {
   const made = await MemoryDispatcher.start([{ code: 100, linger: '1h' }]);
   const provider = await made.provider(100);
   const peer = await made.peer();

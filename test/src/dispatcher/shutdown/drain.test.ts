@@ -9,7 +9,7 @@ const service = (code: number | string, more: object = {}) => ({
   ...more,
 });
 
-test('stop waits for the answer to a request that is under way, and begins no other', async () => {
+test('shutdown waits for an in-flight request and sends no queued requests', async () => {
   const made = await MemoryDispatcher.start([{ ...service(100), requestWindow: 1 }], { drain: '5s' });
   const provider = await made.provider(100);
   const client = await made.peer();
@@ -35,7 +35,7 @@ test('stop waits for the answer to a request that is under way, and begins no ot
   assert.deepEqual([client.closed, provider.closed], ['SHUTTING_DOWN', 'SHUTTING_DOWN']);
 });
 
-test('stop delivers responses that are under way when it begins', async () => {
+test('shutdown delivers responses that are in flight when it starts', async () => {
   const made = await MemoryDispatcher.start([service(100)], { drain: '5s' });
   const provider = await made.provider(100);
   const client = await made.peer();
@@ -62,7 +62,7 @@ test('stop delivers responses that are under way when it begins', async () => {
   assert.deepEqual(made.leftovers(), nothing);
 });
 
-test('stop counts what was sent and not taken when its time is over, as the connection may end before that arrives', async () => {
+test('shutdown reports sent but unconsumed bytes as undelivered when the drain times out', async () => {
   const made = await MemoryDispatcher.start([service(100)], { drain: '500ms' });
   const provider = await made.provider(100);
   const [slow, quick] = [await made.peer(), await made.peer()];
@@ -79,7 +79,7 @@ test('stop counts what was sent and not taken when its time is over, as the conn
   assert.ok(undeliveredBytes >= 500_000, `${undeliveredBytes} bytes`);
 });
 
-test('stop answers no request, says BYE to everybody and reports what it dropped (F100)', async () => {
+test('shutdown ignores new requests, sends BYE to all peers and reports undelivered data (F100)', async () => {
   const made = await MemoryDispatcher.start([service(100)], { drain: '1s' });
   const provider = await made.provider(100);
   const slow = await made.peer({ receiveWindow: 1000 });

@@ -4,7 +4,7 @@ import type { Client } from '@trunkline/subscriber/core';
 import { configure, noHandlers, nothing } from '../../support/memory-dispatcher.js';
 import { BACK, FRONT, MemorySystem } from '../../support/memory-system.js';
 
-/** What is under way when the stop comes. Signals and exits of the process are in the process tests. */
+/** Situations in which shutdown starts. The process tests cover signals and process exit. */
 const moments: Record<string, (system: MemorySystem, clients: readonly Client[]) => unknown> = {
   'while requests are unanswered': (system) => system.client().subscribe(100, { params: 'new' }),
   'while clients reconnect': (_parts, clients) => {
@@ -20,13 +20,13 @@ const moments: Record<string, (system: MemorySystem, clients: readonly Client[])
     await system.settle();
     system.made.network.restore(BACK);
   },
-  'while the provider is silent': (system) => {
+  'while the provider is unresponsive': (system) => {
     for (const link of system.made.network.links(BACK)) link.deaf = true;
   },
 };
 
 for (const [moment, begin] of Object.entries(moments)) {
-  test(`a stop ${moment} ends, and no new request goes upstream after it (F100)`, async () => {
+  test(`shutdown ${moment} completes and sends no new requests upstream (F100)`, async () => {
     const services = [
       { code: 100, providers: [BACK], resendAfter: '500ms', probeAfter: '500ms' },
       { code: 200 },
@@ -35,12 +35,12 @@ for (const [moment, begin] of Object.entries(moments)) {
     const system = await MemorySystem.start(services, { drain: '3s' });
     const { world, dispatcher } = system.made;
     const bound = await system.bind(BACK);
-    // answers every other one
+    // The provider leaves the requests with params 1 unanswered.
     bound.provide(100, ({ params }) => (params === 1 ? new Promise(() => {}) : undefined));
     const clients = [system.client(), system.client()];
     for (const client of clients) for (const params of [1, 2]) client.subscribe(100, { params });
     clients[0]!.subscribe(200);
-    // somebody takes nothing, so that the whole drain time is used
+    // Add a subscriber that never finishes a message, so that the drain runs until its timeout.
     let more = () => false;
     const filler = system.provider();
     filler.provide(300, (subscription) => {
@@ -49,7 +49,7 @@ for (const [moment, begin] of Object.entries(moments)) {
     const stuck = system.client({ receiveWindow: 4096 });
     stuck.subscribe(300, {}, () => new Promise(() => {}));
     await system.advance(100);
-    // as a client of the first version, which cannot say that only this handler is behind
+    // Simulate a first-release client, which cannot throttle a single subscription with FLOW.
     stuck.connection.session!.peerFeatures = [];
     for (let item = 0; item < 3; item++) {
       more();
@@ -59,12 +59,12 @@ for (const [moment, begin] of Object.entries(moments)) {
     const stopping = [dispatcher.stop(), dispatcher.stop()];
     const begun = dispatcher.core.now();
     system.wire.length = 0;
-    // one that asks during the stop, and a provider that offers
+    // Add a subscription and a provider during shutdown.
     clients[1]!.subscribe(100, { params: 'late' });
     const late = system.provider();
     late.provide(200, () => {});
     await system.advance(2900);
-    assert.ok(dispatcher.peers.size > 0, 'it drains');
+    assert.ok(dispatcher.peers.size > 0, 'sessions are still open during the drain');
     await system.advance(1100);
     const [report] = await Promise.all(stopping);
     assert.ok(report!.undeliveredBytes > 0 && dispatcher.core.now() - begun === 4000);

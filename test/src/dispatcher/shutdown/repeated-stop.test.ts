@@ -4,7 +4,7 @@ import { MemoryDispatcher, noHandlers } from '../../support/memory-dispatcher.js
 
 const service = { code: 100, name: 'test', providers: 'dynamic' };
 
-test('a stop in the middle of another one is the same; a reload after it is refused', async () => {
+test('a repeated stop returns the same promise, and a reload after stop is rejected', async () => {
   const made = await MemoryDispatcher.start([service]);
   const stops = [made.dispatcher.stop(), made.dispatcher.stop()];
   assert.equal(stops[0], stops[1]);

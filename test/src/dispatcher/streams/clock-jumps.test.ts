@@ -8,7 +8,7 @@ import { until } from '../../support/wait.js';
 
 const HOUR = 3_600_000;
 
-/** Sets the date of the process off by so much, until the test ends. */
+/** Shifts `Date.now` by the given number of ms until the test ends. */
 function dateJumps(t: TestContext, by: number): void {
   const { now } = Date;
   Date.now = () => now() + by;
@@ -18,7 +18,7 @@ function dateJumps(t: TestContext, by: number): void {
 }
 
 for (const by of [HOUR, -HOUR]) {
-  test(`the date jumps by ${by} ms during a resend, an ack timeout and a probe: all come after their real time (F56)`, async (t) => {
+  test(`a system date jump of ${by} ms does not affect resends, request timeouts, probes or linger (F56)`, async (t) => {
     const service = { code: 100, resendAfter: '300ms', resendCap: '300ms', probeAfter: '300ms', linger: '200ms' };
     const local = await InProcessDaemon.start(t, [service], { session: { heartbeat: '100ms' } });
     const provider = await connectProvider(local.address, { ...quiet, limits: { heartbeat: 100 } });
@@ -35,17 +35,17 @@ for (const by of [HOUR, -HOUR]) {
     const began = performance.now();
     const subscription = client.subscribe(100);
     const timeout = client.request(100, { params: 1, timeoutMs: 400 }).catch(({ code }) => [code, performance.now()]);
-    await until(() => local.dispatcher.registry.streamCount === 2, 'both are under way');
+    await until(() => local.dispatcher.registry.streamCount === 2, 'both requests are pending');
     dateJumps(t, by);
-    await until(() => counters.resends >= 1, 'it is sent again');
-    assert.ok(performance.now() - began >= 295, 'not before its time');
+    await until(() => counters.resends >= 1, 'the request is resent');
+    assert.ok(performance.now() - began >= 295, 'the resend is not early');
     const [code, at] = (await timeout) as [string, number];
     assert.equal(code, 'TIMEOUT');
     assert.ok(at - began >= 395);
     for (const answer of answers) answer();
-    await until(() => subscription.state === 'live', 'it is answered');
+    await until(() => subscription.state === 'live', 'the subscription is live');
     const probes = counters.probes;
-    await until(() => counters.probes > probes, 'the silent stream is probed');
+    await until(() => counters.probes > probes, 'the idle stream is probed');
     assert.deepEqual([client.state, provider.state], ['connected', 'connected']);
     await subscription.unsubscribe();
     await until(() => provider.subscriptions === 0, 'the linger ends');

@@ -5,17 +5,17 @@ import { Flag } from '@trunkline/proto';
 import type { Client } from '@trunkline/subscriber/core';
 import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
 import type { MemoryLink } from '../../support/memory-link.js';
-import { CODE, note, serve, TOLD, whileAway } from './gap-helpers.js';
+import { CODE, recordEvents, serve, POSITION_WAIT_MS, whileDisconnected } from './gap-helpers.js';
 
 const ALARMS = { filter: 'tag == "alarm"' };
 
-/** Responses that the filter of `ALARMS` lets pass, and others. */
-function say(source: { respond(body: string, meta?: object): boolean }, alarms: number, others: number): void {
+/** Sends `alarms` responses that match the `ALARMS` filter, then `others` responses that do not. */
+function send(source: { respond(body: string, meta?: object): boolean }, alarms: number, others: number): void {
   for (let count = 0; count < alarms; count++) source.respond('!', { tag: 'alarm' });
   for (let count = 0; count < others; count++) source.respond('fine');
 }
 
-test('who has a filter is told how many responses were for it, whatever the service keeps', async () => {
+test("a filtered subscriber's gap counts only matching responses, for every keep mode", async () => {
   const cases: [unknown, number, number, string[]][] = [
     ['none', 0, 50, []],
     ['none', 3, 50, ['gap 3 of 2-54']],
@@ -29,60 +29,60 @@ test('who has a filter is told how many responses were for it, whatever the serv
   for (const [keep, alarms, others, expected] of cases) {
     const { system, source } = await serve({ keep });
     const client = system.client();
-    const lines = note(client.subscribe(CODE, ALARMS));
+    const lines = recordEvents(client.subscribe(CODE, ALARMS));
     await system.settle();
-    say(source, 1, 0);
+    send(source, 1, 0);
     await system.settle();
     assert.deepEqual(lines.splice(0), ['!']);
     for (let round = 0; round < 2; round++) {
-      await whileAway(system, client, () => say(source, alarms, others));
+      await whileDisconnected(system, client, () => send(source, alarms, others));
       if (round === 0) assert.deepEqual(lines.splice(0), expected, JSON.stringify([keep, alarms, others]));
-      await whileAway(system, client, () => {});
+      await whileDisconnected(system, client, () => {});
     }
-    assert.equal(lines.length, expected.length, 'told once');
+    assert.equal(lines.length, expected.length, 'the gap is reported once');
   }
 });
 
-test('what was under way when the link broke is counted, too', async () => {
+test('the gap count includes responses that were in flight when the link failed', async () => {
   const { system, source } = await serve();
   const [first, second, third] = [system.client(), system.client(), system.client()];
   const group = { return: 'group', group: 'g' };
-  const [one, two] = [first, second].map((client) => note(client.subscribe(CODE, group)));
-  const [alarms, all] = [ALARMS, {}].map((options) => note(third.subscribe(CODE, options)));
+  const [one, two] = [first, second].map((client) => recordEvents(client.subscribe(CODE, group)));
+  const [alarms, all] = [ALARMS, {}].map((options) => recordEvents(third.subscribe(CODE, options)));
   await system.settle();
   system.made.world.latency = 50;
-  say(source, 4, 4);
-  await system.advance(75); // they have left the dispatcher
-  await whileAway(system, first, () => whileAway(system, third, () => say(source, 0, 2)));
+  send(source, 4, 4);
+  await system.advance(75); // The responses have left the dispatcher.
+  await whileDisconnected(system, first, () => whileDisconnected(system, third, () => send(source, 0, 2)));
   assert.deepEqual(one, ['gap 4 of 1-10']);
-  assert.equal(two!.length, 6, 'the other one of the group has its own, and all that came later');
+  assert.equal(two!.length, 6, 'the other group member received its share and all later responses');
   assert.deepEqual([alarms, all], [['gap 4 of 1-10'], ['gap 10 of 1-10']]);
 });
 
 const REPLACED = [{ filter: 'true' }, { return: 'group', group: 'g' }] as const;
 
-test('what a newer response of its key replaced while there was no credit is no loss', async () => {
+test('responses conflated in the outbox do not count as lost', async () => {
   for (const options of REPLACED) {
     const { system, source } = await serve();
     const client = system.client({ receiveWindow: 4096 });
-    const lines = note(client.subscribe(CODE, { ...options, overflow: 'latest' }));
+    const lines = recordEvents(client.subscribe(CODE, { ...options, overflow: 'latest' }));
     await system.settle();
     const link = client.connection.session!.link as MemoryLink;
-    // it gives no credit back
+    // Pause the link so that the client returns no credit.
     link.pause();
     for (let count = 0; count < 30; count++) source.respond('x'.repeat(1000), { key: 'a' });
     await system.settle();
     link.resume();
-    await system.advance(TOLD);
+    await system.advance(POSITION_WAIT_MS);
     const { conflated } = system.made.dispatcher.core.counters;
     assert.equal(lines.splice(0).length + conflated, 30);
     assert.ok(conflated > 15, `${conflated} replaced`);
-    await whileAway(system, client, () => say(source, 2, 0));
+    await whileDisconnected(system, client, () => send(source, 2, 0));
     assert.deepEqual(lines, ['gap 2 of 31-32'], JSON.stringify(options));
   }
 });
 
-test('an answer that waits among responses has the number of the last one before it (M-112)', async () => {
+test('an ACCEPTED queued among responses carries the delivery count of the preceding response (M-112)', async () => {
   const made = await MemoryDispatcher.start([{ code: CODE }]);
   const provider = await made.provider(CODE);
   const peer = await made.peer({ receiveWindow: 4096 });
@@ -116,51 +116,51 @@ test('an answer that waits among responses has the number of the last one before
   assert.ok(made.dispatcher.core.counters.conflated > 10);
 });
 
-test('a group of which nobody is there loses each response once', async () => {
+test('a fully disconnected group reports each lost response exactly once', async () => {
   const { system, source } = await serve();
   const clients = [system.client(), system.client(), system.client()];
-  const lines = clients.map((client) => note(client.subscribe(CODE, { return: 'group', group: 'g' })));
+  const lines = clients.map((client) => recordEvents(client.subscribe(CODE, { return: 'group', group: 'g' })));
   await system.settle();
   const rest = async (index: number): Promise<void> => {
-    if (index === clients.length) say(source, 0, 30);
-    else await whileAway(system, clients[index] as Client, () => rest(index + 1));
+    if (index === clients.length) send(source, 0, 30);
+    else await whileDisconnected(system, clients[index] as Client, () => rest(index + 1));
   };
   await rest(0);
   const told = lines.map(([gap]) => Number(/gap (\d+)/.exec(gap ?? '')?.[1]));
   assert.deepEqual([told.reduce((sum, count) => sum + count, 0), lines.flat().length], [30, 3], `${lines}`);
 });
 
-test('a value that was held back comes after the reconnect, once, whatever the service keeps', async () => {
+test('a rate-limited value is delivered once after a reconnect, for every keep mode', async () => {
   for (const keep of ['none', 'last', 'lastPerKey', { ring: 1 }, { ring: 10 }]) {
     const { system, source } = await serve({ keep });
     const client = system.client();
     const starts = [{}, {}, { start: 'live' as const }];
-    const subscriptions = starts.map((start) => note(client.subscribe(CODE, { return: 'latest', rate: 1, ...start })));
+    const subscriptions = starts.map((start) => recordEvents(client.subscribe(CODE, { return: 'latest', rate: 1, ...start })));
     await system.settle();
     for (const text of ['a1', 'a2', 'b1']) source.respond(text[1]!, { key: text[0]! });
     await system.advance(100);
     for (const lines of subscriptions) assert.deepEqual(lines, ['a1', 'b1']);
-    await whileAway(system, client, () => {});
+    await whileDisconnected(system, client, () => {});
     for (const lines of subscriptions) assert.deepEqual(lines, ['a1', 'b1', 'a2'], JSON.stringify(keep));
   }
 });
 
-test('the value of a key does not go back when the link breaks right behind a newer one', async () => {
+test('a key does not revert to an older value when the link fails right after a newer value', async () => {
   const { system, source } = await serve({ keep: { ring: 100 } });
   const client = system.client();
-  const lines = note(client.subscribe(CODE, { return: 'latest', rate: 10 }));
+  const lines = recordEvents(client.subscribe(CODE, { return: 'latest', rate: 10 }));
   await system.settle();
-  const say = (text: string) => source.respond(text[1]!, { key: text[0]! });
-  say('a1');
+  const send = (text: string) => source.respond(text[1]!, { key: text[0]! });
+  send('a1');
   await system.advance(50);
-  for (const text of ['b1', 'b2', 'a2', 'a3']) say(text);
+  for (const text of ['b1', 'b2', 'a2', 'a3']) send(text);
   await system.advance(60);
   assert.deepEqual(lines, ['a1', 'b1', 'a3']);
-  await whileAway(system, client, () => {});
+  await whileDisconnected(system, client, () => {});
   assert.deepEqual(lines, ['a1', 'b1', 'a3', 'b2']);
 });
 
-test('a return handler of the configuration is asked what would have come', async () => {
+test('the gap count reflects what a custom return handler would have delivered', async () => {
   const half: ReturnHandler = {
     open: (lane) => {
       let turn = 0;
@@ -173,9 +173,9 @@ test('a return handler of the configuration is asked what would have come', asyn
   };
   const { system, source } = await serve({ returnHandlers: ['broadcast', 'half'] }, { half });
   const client = system.client();
-  const lines = note(client.subscribe(CODE, { return: 'half' }));
+  const lines = recordEvents(client.subscribe(CODE, { return: 'half' }));
   await system.settle();
-  await whileAway(system, client, async () => {
+  await whileDisconnected(system, client, async () => {
     for (let count = 0; count < 6; count++) {
       source.respond('x');
       await system.settle();
@@ -184,17 +184,17 @@ test('a return handler of the configuration is asked what would have come', asyn
   assert.deepEqual(lines, ['gap 3 of 1-6']);
 });
 
-test('a session that was lost is forgotten after a minute, and the loss is told without a number', async () => {
+test('forgets a lost session after a minute, and then reports the gap without a count', async () => {
   const { system, source } = await serve();
   const client = system.client();
-  const lines = note(client.subscribe(CODE, ALARMS));
+  const lines = recordEvents(client.subscribe(CODE, ALARMS));
   await system.settle();
   const { core, peerTable } = system.made.dispatcher;
   const formerPeers = peerTable.former;
   const { size } = core.lines;
-  await whileAway(system, client, async () => {
+  await whileDisconnected(system, client, async () => {
     assert.deepEqual([formerPeers.size, core.lines.size], [1, size]);
-    say(source, 2, 2);
+    send(source, 2, 2);
     await system.advance(61_000);
     assert.deepEqual([formerPeers.size, core.lines.size], [0, size - 1]);
   });

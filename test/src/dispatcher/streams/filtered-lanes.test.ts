@@ -5,7 +5,7 @@ import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', ''];
 
-/** Filters by key, some of which let the same messages pass, and how each message is judged by hand. */
+/** Overlapping filter expressions, each with an equivalent JavaScript predicate. */
 const filters: readonly (readonly [text: string, passes: (key: string, n: number) => boolean])[] = [
   ['key == "a"', (key) => key === 'a'],
   ['key == "b"', (key) => key === 'b'],
@@ -18,7 +18,7 @@ const filters: readonly (readonly [text: string, passes: (key: string, n: number
 const message = fc.record({ key: fc.constantFrom(...KEYS), n: fc.nat({ max: 9 }), size: fc.nat({ max: 40 }) });
 const runs = fc.array(fc.array(message, { minLength: 1, maxLength: 30 }), { minLength: 1, maxLength: 4 });
 
-test('each lane gets exactly the responses that its filter lets pass, in order and unharmed', async () => {
+test('each lane receives exactly the responses that match its filter, in order and intact', async () => {
   await fc.assert(
     fc.asyncProperty(fc.subarray(filters.slice(), { minLength: 1 }), runs, async (chosen, sent) => {
       const world = await MemoryDispatcher.start([{ code: 1, providers: 'dynamic' }]);
@@ -39,7 +39,7 @@ test('each lane gets exactly the responses that its filter lets pass, in order a
       const all: string[] = [];
       let count = 0;
       for (const run of sent) {
-        // one batch, one run of one stream
+        // Send the responses in one batch, so that they form one run.
         for (const { key, n, size } of run) {
           const body = `${++count}${'.'.repeat(size)}`;
           provider.respond(request!, body, { key, attrs: { n } });
@@ -56,7 +56,7 @@ test('each lane gets exactly the responses that its filter lets pass, in order a
         got[lines.get(line)!]!.push(body);
       }
       assert.deepEqual(got, expected);
-      // what was forwarded as it came is not touched by copies for others
+      // Copying responses for filtered lanes must not modify the responses sent to the unfiltered subscriber.
       assert.deepEqual(
         other.take('RESPONSE').map(({ body }) => body),
         all,

@@ -7,10 +7,10 @@ import type { MemoryLink } from '../../support/memory-link.js';
 import { FRONT, MemorySystem } from '../../support/memory-system.js';
 
 export const CODE = 1001;
-/** Long enough for every subscriber to know where it stands. */
-export const TOLD = 2000;
+/** Time within which every subscriber has received its position, in ms. */
+export const POSITION_WAIT_MS = 2000;
 
-/** A live service whose provider answers by hand, and a subscriber that keeps the stream. */
+/** Starts a live service with a manually driven provider and one subscriber that keeps the stream open. */
 export async function serve(options: object = {}, handlers: Record<string, ReturnHandler> = {}) {
   const services = [{ code: CODE, returnHandlers: ['broadcast', 'latest', 'group'], ...options }];
   const names = Object.fromEntries(Object.keys(handlers).map((name) => [name, { path: `${name}.mjs` }]));
@@ -21,20 +21,20 @@ export async function serve(options: object = {}, handlers: Record<string, Retur
     source = subscription;
   });
   system.client().subscribe(CODE, {}, () => {});
-  await system.advance(TOLD);
+  await system.advance(POSITION_WAIT_MS);
   return { system, source: source! };
 }
 
-/** What a subscription gets: keys and texts of messages, and where a GAP was. */
-export function note(subscription: Subscription): string[] {
+/** Records a subscription's messages (key and text) and gaps as strings. */
+export function recordEvents(subscription: Subscription): string[] {
   const lines: string[] = [];
   subscription.on('message', (message) => lines.push(`${message.key}${message.text()}`));
   subscription.on('gap', ({ count, first, last }: GapEvent) => lines.push(`gap ${count} of ${first}-${last}`));
   return lines;
 }
 
-/** Breaks the client's connection, has something happen meanwhile, and mends it. */
-export async function whileAway(
+/** Breaks the client's connection, runs `happen`, and waits for the client to reconnect. */
+export async function whileDisconnected(
   system: MemorySystem,
   client: Client,
   happen: () => void | Promise<void>,
@@ -45,6 +45,6 @@ export async function whileAway(
   await happen();
   await system.settle();
   system.made.network.restore(FRONT);
-  await system.advance(TOLD);
+  await system.advance(POSITION_WAIT_MS);
   assert.equal(client.state, 'connected');
 }

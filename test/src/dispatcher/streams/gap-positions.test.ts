@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MemoryDispatcher, type RawPeer, type Received } from '../../support/memory-dispatcher.js';
 import { MemorySystem } from '../../support/memory-system.js';
-import { CODE, note, serve } from './gap-helpers.js';
+import { CODE, recordEvents, serve } from './gap-helpers.js';
 
 const LONG = 'x'.repeat(1000);
 
-/** A stream whose only subscriber takes nothing, and the request that its provider answers. */
+/** Sets up a stream whose only subscriber returns no credit. */
 async function stuckOn(options: object, limits: object = {}) {
   const made = await MemoryDispatcher.start([{ code: CODE, returnHandlers: ['broadcast', 'group'] }], {
     session: { outbox: '16KiB' },
@@ -22,7 +22,7 @@ async function stuckOn(options: object, limits: object = {}) {
   return { made, provider, peer, asked: asked! };
 }
 
-async function say(made: MemoryDispatcher, provider: RawPeer, asked: Received, count: number): Promise<void> {
+async function send(made: MemoryDispatcher, provider: RawPeer, asked: Received, count: number): Promise<void> {
   for (let each = 0; each < count; each++) {
     provider.respond(asked, LONG, { tag: each % 2 === 0 ? 'alarm' : 'fine' });
     await made.settle();
@@ -30,14 +30,14 @@ async function say(made: MemoryDispatcher, provider: RawPeer, asked: Received, c
 }
 
 for (const options of [{}, { filter: 'tag == "alarm"' }, { filter: 'true', returnHandler: 'group', group: 'g' }]) {
-  test(`who is accepted among dropped responses is told of those behind it alone: ${JSON.stringify(options)}`, async () => {
+  test(`a request accepted between dropped responses gets gaps only for later responses: ${JSON.stringify(options)}`, async () => {
     const { made, provider, peer, asked } = await stuckOn(options);
     for (const request of [2, 3]) {
-      await say(made, provider, asked, 60);
+      await send(made, provider, asked, 60);
       peer.request(CODE, request, options);
       await made.settle();
     }
-    await say(made, provider, asked, 60);
+    await send(made, provider, asked, 60);
     peer.resume();
     await made.settle();
     const got = peer.take().filter(({ type }) => type !== 'POSITION');
@@ -47,16 +47,16 @@ for (const options of [{}, { filter: 'tag == "alarm"' }, { filter: 'true', retur
     let last = 0;
     for (const { type, sequence, fields } of got) {
       if (type === 'ACCEPTED') {
-        assert.ok(last <= sequence, `${last} was before the answer at ${sequence}`);
-        if (number > 0) assert.equal(fields.count, number, 'the number of the last one before it');
+        assert.ok(last <= sequence, `${last} arrived before the ACCEPTED at ${sequence}`);
+        if (number > 0) assert.equal(fields.count, number, 'ACCEPTED carries the delivery count of the preceding response');
         last = sequence;
       } else if (type === 'GAP') {
         const { first, count } = fields as { first: number; count: number };
-        assert.ok(first > last, `${first} is told behind ${last}`);
+        assert.ok(first > last, `a gap from ${first} arrived after ${last}`);
         if (number > 0) number += count;
         last = Number(fields.last);
       } else {
-        assert.ok(sequence > last, `${sequence} comes behind ${last}`);
+        assert.ok(sequence > last, `${sequence} arrived after ${last}`);
         if (number > 0) number++;
         last = sequence;
       }
@@ -64,7 +64,7 @@ for (const options of [{}, { filter: 'tag == "alarm"' }, { filter: 'true', retur
   });
 }
 
-test('equal subscriptions of one client are each told exactly what they missed', async () => {
+test('identical subscriptions of one client each get an exact gap count', async () => {
   for (const options of [{}, { filter: 'tag == "alarm"' }]) {
     const system = await MemorySystem.start([{ code: CODE }], { session: { outbox: '16KiB' } });
     const sources: { respond(body: string, meta: object): boolean }[] = [];
@@ -85,7 +85,7 @@ test('equal subscriptions of one client are each told exactly what they missed',
     const session = client.connection.session!;
     const { consume } = session;
     let held = 0;
-    // it gives no credit back
+    // Intercept `consume` so that the client returns no credit.
     session.consume = (bytes) => {
       held += bytes;
     };
@@ -105,14 +105,14 @@ test('equal subscriptions of one client are each told exactly what they missed',
   }
 });
 
-test('a response that is too long is told behind those that wait before it', async () => {
+test('the gap for an oversized response follows the responses buffered before it', async () => {
   const { made, provider, peer, asked } = await stuckOn({}, { maxMessage: 1500 });
-  await say(made, provider, asked, 8);
+  await send(made, provider, asked, 8);
   provider.respond(asked, LONG + LONG);
   provider.respond(asked, LONG + LONG);
   peer.request(CODE, 2);
   await made.settle();
-  await say(made, provider, asked, 1);
+  await send(made, provider, asked, 1);
   peer.resume();
   await made.settle();
   const [, ...rest] = peer.take();
@@ -122,16 +122,16 @@ test('a response that is too long is told behind those that wait before it', asy
   assert.deepEqual(places, [1, 2, 3, 4, 5, 6, 7, 8, 'gap 2 of 9-10', 'ACCEPTED', 11]);
 });
 
-test('a kept response that is too long for a late joiner is told in its place, to it alone', async () => {
+test('an oversized response in a snapshot causes a gap in its position, only for the late subscriber', async () => {
   const { system, source } = await serve({ keep: { ring: 10 } });
   const client = system.client({ maxMessage: 1500 });
-  const before = note(client.subscribe(CODE));
+  const before = recordEvents(client.subscribe(CODE));
   await system.settle();
   for (const text of ['1', LONG + LONG, LONG + LONG, '4', LONG + LONG]) source.respond(text);
   await system.settle();
   const expected = ['1', 'gap 2 of 2-3', '4', 'gap 1 of 5-5'];
   assert.deepEqual(before.splice(0), ['1', 'gap 1 of 2-2', 'gap 1 of 3-3', '4', 'gap 1 of 5-5']);
-  const late = note(client.subscribe(CODE));
+  const late = recordEvents(client.subscribe(CODE));
   await system.settle();
   assert.deepEqual([before, late], [[], expected]);
 });

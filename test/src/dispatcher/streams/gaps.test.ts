@@ -4,25 +4,25 @@ import { OFFSET, payload, readU32, Type } from '@trunkline/proto';
 import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
 import type { MemoryLink } from '../../support/memory-link.js';
 import { MemorySystem } from '../../support/memory-system.js';
-import { CODE, note, serve, TOLD, whileAway } from './gap-helpers.js';
+import { CODE, recordEvents, serve, POSITION_WAIT_MS, whileDisconnected } from './gap-helpers.js';
 
-test('what a filter leaves out is no loss when the link breaks', async () => {
+test('filtered-out responses do not count as lost after a link failure', async () => {
   const { system, source } = await serve();
   const client = system.client();
-  const alarms = note(client.subscribe(CODE, { filter: 'tag == "alarm"' }));
+  const alarms = recordEvents(client.subscribe(CODE, { filter: 'tag == "alarm"' }));
   await system.settle();
   source.respond('!', { tag: 'alarm' });
   for (let count = 0; count < 50; count++) source.respond('fine');
-  await system.advance(TOLD);
-  assert.ok(system.wire.filter(({ type }) => type === 'POSITION').length < 5, 'told seldom');
-  await whileAway(system, client, () => {});
+  await system.advance(POSITION_WAIT_MS);
+  assert.ok(system.wire.filter(({ type }) => type === 'POSITION').length < 5, 'POSITION messages are batched');
+  await whileDisconnected(system, client, () => {});
   assert.deepEqual(alarms, ['!']);
 });
 
-test('a value that was held back when the link broke comes after it, and nothing comes twice', async () => {
+test('a value that was rate limited when the link failed is delivered once after the reconnect', async () => {
   const { system, source } = await serve({ keep: 'lastPerKey' });
   const client = system.client();
-  const lines = note(client.subscribe(CODE, { return: 'latest', rate: 1 }));
+  const lines = recordEvents(client.subscribe(CODE, { return: 'latest', rate: 1 }));
   await system.settle();
   source.respond('1', { key: 'a' });
   await system.settle();
@@ -30,36 +30,36 @@ test('a value that was held back when the link broke comes after it, and nothing
   source.respond('1', { key: 'b' });
   await system.advance(500);
   assert.deepEqual(lines.splice(0), ['a1', 'b1']);
-  await whileAway(system, client, () => {});
+  await whileDisconnected(system, client, () => {});
   assert.deepEqual(lines, ['a2']);
 });
 
-test('losses before the first response are told, once, to each equal subscription, and to no other', async () => {
+test('losses before the first response are reported once to each affected subscription only', async () => {
   const { system, source } = await serve({ keep: { ring: 10 } });
   const client = system.client();
-  const one = note(client.subscribe(CODE, { start: 'live' }));
-  const two = note(client.subscribe(CODE));
-  const three = note(client.subscribe(CODE));
+  const one = recordEvents(client.subscribe(CODE, { start: 'live' }));
+  const two = recordEvents(client.subscribe(CODE));
+  const three = recordEvents(client.subscribe(CODE));
   await system.settle();
-  await whileAway(system, client, () => {
+  await whileDisconnected(system, client, () => {
     for (let count = 0; count < 50; count++) source.respond('x');
   });
   for (const lines of [two, three]) assert.deepEqual(lines, ['gap 40 of 1-40', ...new Array(10).fill('x')]);
   assert.deepEqual(one, ['gap 50 of 1-50']);
-  const late = note(client.subscribe(CODE, { start: { after: 5 } }));
+  const late = recordEvents(client.subscribe(CODE, { start: { after: 5 } }));
   await system.settle();
   assert.deepEqual(late.shift(), 'gap 35 of 6-40');
-  assert.equal(two.length, 11, 'the others have missed nothing more');
+  assert.equal(two.length, 11, 'the existing subscriptions get no further gap');
 });
 
-test('a member that comes back to its group hears of nothing that went to the others', async () => {
+test('a reconnecting group member gets no gap for responses that went to other members', async () => {
   const { system, source } = await serve();
   const clients = [system.client(), system.client()];
-  const [one, two] = clients.map((client) => note(client.subscribe(CODE, { return: 'group', group: 'g' })));
+  const [one, two] = clients.map((client) => recordEvents(client.subscribe(CODE, { return: 'group', group: 'g' })));
   await system.settle();
   for (let count = 0; count < 4; count++) source.respond('x');
   await system.settle();
-  await whileAway(system, clients[0]!, () => {
+  await whileDisconnected(system, clients[0]!, () => {
     for (let count = 0; count < 4; count++) source.respond('y');
   });
   assert.deepEqual(
@@ -71,7 +71,7 @@ test('a member that comes back to its group hears of nothing that went to the ot
   );
 });
 
-test('what is dropped is counted at once, by session and service, while the subscriber takes nothing', async () => {
+test('counts dropped responses per session and service immediately, before the subscriber reads again', async () => {
   const made = await MemoryDispatcher.start([{ code: CODE }], { session: { outbox: '64KiB' } });
   const provider = await made.provider(CODE);
   const stuck = await made.peer({ receiveWindow: 1000 });
@@ -92,23 +92,23 @@ test('what is dropped is counted at once, by session and service, while the subs
   assert.deepEqual([told, core.counters.gaps], [missed, missed]);
 });
 
-/** What the service has counted as lost. */
+/** Returns the number of responses that the service has counted as lost. */
 function countedIn({ made }: MemorySystem): number {
   const { overflowed, forgotten } = made.dispatcher.registry.service(CODE)!.totals;
   return overflowed + forgotten;
 }
 
-test('a response that is too large for a subscriber is told and counted once, also when the link breaks right after it', async () => {
+test('reports and counts an oversized response once, even if the link fails right afterwards', async () => {
   for (const keep of ['none', 'last', { ring: 10 }]) {
     for (const options of [{}, { filter: 'tag == "alarm"' }, { return: 'group', group: 'red' } as const]) {
       const { system, source } = await serve({ keep });
       const client = system.client({ maxMessage: 1000 });
-      const lines = note(client.subscribe(CODE, options));
+      const lines = recordEvents(client.subscribe(CODE, options));
       await system.settle();
       source.respond('!', { tag: 'alarm' });
       source.respond('x'.repeat(2000), { tag: 'alarm' });
       await system.settle();
-      await whileAway(system, client, () => {});
+      await whileDisconnected(system, client, () => {});
       source.respond('?', { tag: 'alarm' });
       await system.settle();
       assert.deepEqual([lines, countedIn(system)], [['!', 'gap 1 of 2-2', '?'], 1], JSON.stringify([keep, options]));
@@ -116,7 +116,7 @@ test('a response that is too large for a subscriber is told and counted once, al
   }
 });
 
-test('what was dropped just before a session ended is counted once', async () => {
+test('responses dropped just before a session ends are counted once', async () => {
   for (const options of [{}, { filter: 'true' }]) {
     const system = await MemorySystem.start([{ code: CODE }], { session: { outbox: '16KiB' } });
     const sources: { respond(body: string): boolean }[] = [];
@@ -130,21 +130,21 @@ test('what was dropped just before a session ended is counted once', async () =>
     });
     await system.settle();
     const link = client.connection.session!.link as MemoryLink;
-    // it gives no credit back
+    // Pause the link so that the client returns no credit.
     link.pause();
     for (let count = 0; count < 100; count++) sources[0]!.respond('x'.repeat(1000));
     await system.settle();
     assert.ok(countedIn(system) > 50, `${countedIn(system)} counted`);
-    await whileAway(system, client, () => {
+    await whileDisconnected(system, client, () => {
       link.resume();
       sources[0]!.respond('meanwhile');
     });
-    assert.ok(told > 50, `${told} told`);
+    assert.ok(told > 50, `${told} reported`);
     assert.equal(countedIn(system), told);
   }
 });
 
-test('a peer that did not name the feature gets what it always got (M-104)', async () => {
+test('a client without the position feature gets the original GAP format and no POSITION (M-104)', async () => {
   const made = await MemoryDispatcher.start([{ code: CODE }]);
   const types = new Set<number>();
   made.world.tap = (_from, batch) => {
@@ -159,7 +159,7 @@ test('a peer that did not name the feature gets what it always got (M-104)', asy
     await made.settle();
     const [request] = provider.take('REQUEST');
     for (let count = 0; count < 5; count++) provider.respond(request!, 'x');
-    await made.advance(TOLD);
+    await made.advance(POSITION_WAIT_MS);
     const { epoch } = peer.take('ACCEPTED')[0]!.fields as { epoch: Uint8Array };
     peer.request(CODE, 2, { filter: 'tag == "a"', start: { from: payload.StartFrom.AFTER, sequence: 2, epoch } });
     await made.settle();

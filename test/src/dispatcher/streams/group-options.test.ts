@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
 
-test('groups: another overflow policy for a group that the session is in is refused', async () => {
+test('refuses a second overflow policy for a group that the session has already joined', async () => {
   const service = { code: 100, returnHandlers: ['group'], overflow: ['dropOldest', 'disconnect'] };
   const made = await MemoryDispatcher.start([service]);
   const provider = await made.provider(100);

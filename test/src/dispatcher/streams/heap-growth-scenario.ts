@@ -7,7 +7,7 @@ import { MemorySystem } from '../../support/memory-system.js';
 setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;
 
-/** Subscribes and unsubscribes so many times, with ever new params: the heap of all parts stays as it was. */
+/** Subscribes and unsubscribes `cycles` times with unique params, and asserts that the heap does not grow. */
 export async function assertFlatHeap(cycles: number): Promise<void> {
   const system = await MemorySystem.start([{ code: 100 }]);
   system.made.world.tap = () => {};
@@ -29,7 +29,7 @@ export async function assertFlatHeap(cycles: number): Promise<void> {
   await cycle(cycles);
   collect();
   const grown = process.memoryUsage().heapUsed - before;
-  // 100 bytes for each would be 10 MB in the case as it was told, with 100,000
+  // Allow 50 bytes per cycle. A leak of 100 bytes per cycle would amount to 10 MB after 100,000 cycles.
   assert.ok(grown < Math.max(1e6, cycles * 50), `the heap grew by ${grown} bytes`);
   assert.deepEqual(client.counts, { subscriptions: 0, lines: 0, calls: 0, sends: 0 });
   assert.equal(provider.subscriptions, 0);

@@ -8,7 +8,7 @@ const types = (received: readonly Received[]) => received.map(({ type }) => type
 const numbers = (received: readonly Received[]) =>
   received.filter(({ type, body }) => type === 'RESPONSE' && body !== '').map(({ body }) => Number.parseInt(body, 10));
 
-test('rule 9: what latest held back before a subscriber joined is not delivered to it again', async () => {
+test("rule 9: a rate-limited response that is in a new subscriber's snapshot is not delivered to it twice", async () => {
   const made = await MemoryDispatcher.start([{ code: 100, keep: 'last', returnHandlers: ['latest'] }]);
   const provider = await made.provider(100);
   const first = await made.peer();
@@ -27,7 +27,7 @@ test('rule 9: what latest held back before a subscriber joined is not delivered 
   assert.deepEqual(numbers(late.take()), [2, 3]);
 });
 
-test('Flow: a snapshot longer than the outbox does not disconnect, however the subscriber wants to overflow', async () => {
+test('a snapshot larger than the outbox does not disconnect the subscriber under any overflow policy', async () => {
   for (const overflow of ['disconnect', 'block']) {
     const made = await MemoryDispatcher.start(
       [{ code: 100, keep: { ring: 40 }, overflow: ['dropOldest', 'disconnect', 'block'] }],
@@ -52,7 +52,7 @@ test('Flow: a snapshot longer than the outbox does not disconnect, however the s
   }
 });
 
-test('Flow: a GAP never comes before the ACCEPTED that names its line', async () => {
+test('a GAP never precedes the ACCEPTED that announces its line ID', async () => {
   const service = { overflow: ['dropOldest', 'block'] };
   const made = await MemoryDispatcher.start(
     [

@@ -8,7 +8,7 @@ import { BACK, MemorySystem } from '../../support/memory-system.js';
 const CODE = 1001;
 const NOBODY = { code: 'NOT_PROVIDED', message: `waiting: nobody provides ${CODE}` };
 
-test('a subscription that waits because nobody provides its code is told so once, and then of a provider that is silent', async () => {
+test('notifies a pending subscription once that there is no provider, and again if the new provider does not answer', async () => {
   const system = await MemorySystem.start([{ code: CODE }]);
   const client = system.client();
   const told: WaitingEvent[] = [];
@@ -21,7 +21,7 @@ test('a subscription that waits because nobody provides its code is told so once
   assert.deepEqual(told.splice(0), [NOBODY]);
   client.subscribe(CODE);
   await system.advance(30_000);
-  assert.deepEqual([told, unnoticed], [[], [NOBODY]], 'the second one has no listener: the client is told');
+  assert.deepEqual([told, unnoticed], [[], [NOBODY]], 'a subscription without a listener emits the event on the client');
   const provider = system.provider();
   provider.provide(CODE, () => new Promise(() => {}));
   await system.advance(30_000);
@@ -29,7 +29,7 @@ test('a subscription that waits because nobody provides its code is told so once
   assert.deepEqual(told, [silent]);
 });
 
-test('a mass start whose provider comes a moment later causes no notice', async () => {
+test('sends no notice if the provider connects shortly after its subscribers', async () => {
   const system = await MemorySystem.start([{ code: CODE }]);
   const client = system.client();
   for (let index = 0; index < 500; index++) client.subscribe(CODE, { params: index });
@@ -41,7 +41,7 @@ test('a mass start whose provider comes a moment later causes no notice', async 
   assert.equal(system.wire.filter(({ type }) => type === 'NOTICE').length, 0);
 });
 
-test('requests that wait share a notice, however many they are', async () => {
+test('batches the notices for many pending requests', async () => {
   const system = await MemorySystem.start([{ code: CODE }]);
   const client = system.client();
   let told = 0;
@@ -49,10 +49,10 @@ test('requests that wait share a notice, however many they are', async () => {
   for (let index = 0; index < 12_000; index++) client.subscribe(CODE, { params: index }).on('waiting', () => told++);
   await system.advance(10_000);
   assert.equal(told, 12_000);
-  assert.equal(system.wire.filter(({ type }) => type === 'NOTICE').length, 3, 'one for each turn');
+  assert.equal(system.wire.filter(({ type }) => type === 'NOTICE').length, 3, 'one NOTICE per time slice');
 });
 
-test('a static provider without a handler for the code counts as nobody', async () => {
+test('reports NOT_PROVIDED for a static provider that has no handler for the code', async () => {
   const system = await MemorySystem.start([{ code: CODE, providers: [BACK] }]);
   const provider = await system.bind(BACK);
   const client = system.client();
@@ -63,7 +63,7 @@ test('a static provider without a handler for the code counts as nobody', async 
   await provider.close();
 });
 
-test('a request that runs out of time names what is missing', async () => {
+test('a request timeout names the reason for the missing response', async () => {
   const system = await MemorySystem.start([{ code: CODE }, { code: CODE + 1 }]);
   const client = system.client();
   const reasonOf = async (code: number) => {
@@ -88,7 +88,7 @@ test('a request that runs out of time names what is missing', async () => {
   assert.match(await reasonOf(CODE), /: no dispatcher at tcp:\/\/127\.0\.0\.1:7400 \(.*\)$/);
 });
 
-test('a provider is told of codes for which nobody will ever ask it', async () => {
+test('notifies a provider of offered codes that will never be requested', async () => {
   const system = await MemorySystem.start(
     [{ code: CODE }, { code: '2000-2999' }, { code: 3001, providers: [BACK] }, { code: 4001, kind: 'queue' }],
     { dataDirectory: '/data' },
@@ -110,7 +110,7 @@ test('a provider is told of codes for which nobody will ever ask it', async () =
   assert.equal(told.length, 1);
 });
 
-test('a reload tells providers which of their codes it has no use for any more, and which are services now', async () => {
+test('a reload notifies providers of offered codes that became unused or used', async () => {
   const kept = { code: CODE };
   const system = await MemorySystem.start([kept, { code: 2001 }, { code: 2002 }]);
   const provider = system.provider();
@@ -137,14 +137,14 @@ test('a reload tells providers which of their codes it has no use for any more, 
   );
 });
 
-test('a peer that did not name the feature never gets a NOTICE (M-104)', async () => {
+test('a client without the notice feature never gets a NOTICE (M-104)', async () => {
   const made = await MemoryDispatcher.start([{ code: CODE }]);
   const types: number[] = [];
   made.world.tap = (_from, batch) => {
     for (let at = 0; at < batch.length; at += readU32(batch, at)) types.push(batch[at + OFFSET.type]!);
   };
   const before = payload.hello.encode;
-  // What an SDK of the first edition says.
+  // Send the HELLO of a first-release SDK, which lists no features.
   payload.hello.encode = (hello) => before({ ...hello, features: [] });
   try {
     const peer = await made.peer();

@@ -9,7 +9,7 @@ const service = (code: number | string, more: object = {}) => ({
   ...more,
 });
 
-test('two overflow policies in one session are two lanes: no response comes twice', async () => {
+test('two overflow policies in one session get separate lanes', async () => {
   const made = await MemoryDispatcher.start([service(100)]);
   const provider = await made.provider(100);
   const peer = await made.peer();

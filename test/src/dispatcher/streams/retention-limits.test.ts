@@ -7,7 +7,7 @@ const service = (more: object) => ({ code: 100, name: 'test', providers: 'dynami
 const KIB = 1024;
 
 for (const keep of [{ ring: 1000 }, { lastPerKey: 1000 }]) {
-  test(`${JSON.stringify(keep)} keeps no more bytes than maxKept, and a resume is told what it dropped`, async () => {
+  test(`keep ${JSON.stringify(keep)} retains at most maxKept bytes, and a resuming subscriber gets a gap`, async () => {
     const made = await MemoryDispatcher.start([service({ keep, limits: { maxKept: '8KiB' } })]);
     const provider = await made.provider(100);
     const first = await made.peer();
@@ -24,13 +24,13 @@ for (const keep of [{ ring: 1000 }, { lastPerKey: 1000 }]) {
     late.request(100, 1, { start: { from: 2, sequence: 150, epoch } });
     await made.settle();
     const kept = late.take('RESPONSE').filter(({ flags }) => (flags & Flag.SNAPSHOT_END) === 0);
-    assert.ok(kept.length >= 6 && kept.length <= 8, `${kept.length} kept`);
+    assert.ok(kept.length >= 6 && kept.length <= 8, `${kept.length} retained`);
     assert.equal(kept.at(-1)?.sequence, 200);
     const [gap] = late.take('GAP');
     assert.deepEqual([gap!.fields.first, gap!.fields.last], [151, kept[0]!.sequence - 1]);
     assert.equal(late.take('ACCEPTED')[0]!.fields.resumed, false);
 
-    // one that is larger than all that may be kept is not kept, and neither is what was before it
+    // A response larger than `maxKept` is not retained, and also evicts all earlier responses.
     provider.respond(request!, 'x'.repeat(10 * KIB), { key: 'large' });
     await made.settle();
     const later = await made.peer();
@@ -43,7 +43,7 @@ for (const keep of [{ ring: 1000 }, { lastPerKey: 1000 }]) {
   });
 }
 
-test('a reload that changes maxKept begins to keep anew, and one that does not keeps what there is', async () => {
+test('a reload discards the retained responses only if it changes maxKept', async () => {
   const services = [service({ keep: { ring: 10 } })];
   const made = await MemoryDispatcher.start(services);
   const provider = await made.provider(100);
@@ -64,7 +64,7 @@ test('a reload that changes maxKept begins to keep anew, and one that does not k
   assert.deepEqual(await joins(2), ['']);
 });
 
-test('latest: what a lane holds back is bounded in bytes and keys; beyond that the oldest goes out early', async () => {
+test('the return handler "latest" delivers the oldest delayed responses early when its buffer is full', async () => {
   const made = await MemoryDispatcher.start([
     service({ returnHandlers: ['latest'], latestRate: 0.001, overflow: ['dropOldest'] }),
   ]);
@@ -81,7 +81,7 @@ test('latest: what a lane holds back is bounded in bytes and keys; beyond that t
     provider.respond(request!, large, { key: `${n}` });
     await made.settle();
   }
-  assert.equal(subscriber.take('RESPONSE').length, 5, '15 MiB and a little are held');
+  assert.equal(subscriber.take('RESPONSE').length, 5, 'about 15 MiB stays buffered');
   provider.end(request!);
   await made.settle();
   assert.equal(subscriber.take('RESPONSE').length, 15);

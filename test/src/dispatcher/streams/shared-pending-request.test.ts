@@ -18,7 +18,7 @@ async function pending(refuse: boolean) {
   const first = one.subscribe(100, { params: 1 });
   first.on('error', () => {});
   await system.advance(100);
-  // the second of the other subscriber, and one that wants it through a filter
+  // Add two subscriptions from the other client, one of them with a filter.
   const others = [two.subscribe(100, { params: 1 }), two.subscribe(100, { params: 1, filter: 'key == "a"' })];
   for (const other of others) other.on('error', () => {});
   const answers = Promise.allSettled([first, ...others].map((each) => each.accepted()));
@@ -31,7 +31,7 @@ async function pending(refuse: boolean) {
   return { system, two, asked: () => asked, answers: await answers };
 }
 
-test('who joins while the first request is pending is acknowledged with it (F3)', async () => {
+test('subscribers that join a pending stream are accepted together with the first subscriber (F3)', async () => {
   const { asked, answers } = await pending(false);
   assert.equal(asked(), 1);
   assert.deepEqual(
@@ -40,7 +40,7 @@ test('who joins while the first request is pending is acknowledged with it (F3)'
   );
 });
 
-test('who joins while the first request is pending is refused with it, and nothing is left (F3)', async () => {
+test('subscribers that join a pending stream are refused together with the first subscriber (F3)', async () => {
   const { system, two, asked, answers } = await pending(true);
   assert.equal(asked(), 1);
   for (const answer of answers) assert.equal((answer as PromiseRejectedResult).reason.code, 'REFUSED');
@@ -50,7 +50,7 @@ test('who joins while the first request is pending is refused with it, and nothi
   assert.equal(asked(), 2);
 });
 
-test('the first one that leaves while pending takes nothing from the second (F3)', async () => {
+test('a pending stream stays open for the second subscriber when the first unsubscribes (F3)', async () => {
   const system = await MemorySystem.start([{ code: 100 }]);
   let asked = 0;
   let stopped = 0;

@@ -13,11 +13,11 @@ interface Stage {
   readonly made: MemoryDispatcher;
   readonly provider: RawPeer;
   readonly request: Received;
-  /** Responds with the value for the key of the same name. */
+  /** Sends a response with the given key and value, padded to `size` bytes. */
   set(key: string | number, value: string, size?: number): Promise<void>;
 }
 
-/** A stream of code 100 with a subscriber that takes everything. */
+/** Sets up a `lastPerKey` stream with one subscriber that consumes all responses. */
 async function stage(service: object = {}, session: object = {}, more: object = {}): Promise<Stage> {
   const made = await MemoryDispatcher.start([{ code: 100, keep: 'lastPerKey', ...service }], { session, ...more });
   const provider = await made.provider(100);
@@ -32,7 +32,7 @@ async function stage(service: object = {}, session: object = {}, more: object = 
   return { made, provider, request, set };
 }
 
-/** A subscriber that takes what its window allows, and no more before `resume`. */
+/** Connects a peer that returns no credit until `resume` is called. */
 async function slowPeer({ made }: Stage, receiveWindow = 4 * KIB): Promise<RawPeer> {
   const peer = await made.peer({ receiveWindow });
   peer.consuming = false;
@@ -40,7 +40,7 @@ async function slowPeer({ made }: Stage, receiveWindow = 4 * KIB): Promise<RawPe
 }
 
 for (const overflow of ['dropOldest', 'latest', 'disconnect', 'block']) {
-  test(`${overflow}: a snapshot of many times the outbox comes whole, and takes no room in it`, async () => {
+  test(`${overflow}: a snapshot much larger than the outbox is delivered in full without using outbox space`, async () => {
     const all = ['dropOldest', 'latest', 'disconnect', 'block'];
     const made = await stage({ overflow: all }, { outbox: '8KiB' });
     for (let n = 0; n < 200; n++) await made.set(n, `${n}`, KIB);
@@ -62,7 +62,7 @@ for (const overflow of ['dropOldest', 'latest', 'disconnect', 'block']) {
   });
 }
 
-test('what a key was when the subscriber joined comes first, and what it became meanwhile behind the end', async () => {
+test('a snapshot has the values from the time of joining, and later updates follow SNAPSHOT_END', async () => {
   const made = await stage();
   for (let n = 0; n < 20; n++) await made.set(n, `old ${n}`, KIB);
   const slow = await slowPeer(made);
@@ -80,10 +80,10 @@ test('what a key was when the subscriber joined comes first, and what it became 
   );
   assert.deepEqual(bodies(got.slice(end + 1)), [...range(20).map((n) => `new ${n}`), 'newest 0']);
   const [stream] = made.made.dispatcher.registry.allStreams();
-  assert.equal(stream!.history!.heldBytes, 0, 'what was replaced is not held any longer');
+  assert.equal(stream!.history!.heldBytes, 0, 'replaced responses are released');
 });
 
-test('overflow begins with the live responses behind a snapshot, and a GAP tells of them alone', async () => {
+test('overflow drops only the live responses queued after a snapshot', async () => {
   const made = await stage({}, { outbox: '8KiB' });
   for (let n = 0; n < 50; n++) await made.set(n, `${n}`, KIB);
   const slow = await slowPeer(made);
@@ -101,7 +101,7 @@ test('overflow begins with the live responses behind a snapshot, and a GAP tells
   assert.deepEqual(bodies(live), range(20).slice(Number(count)));
 });
 
-test('a long snapshot holds up neither other streams of its session nor small snapshots', async () => {
+test('a large snapshot delays neither other streams nor small snapshots in the same session', async () => {
   const made = await stage({ code: '100-102' });
   const { provider } = made;
   for (let n = 0; n < 400; n++) await made.set(n, `${n}`, KIB);
@@ -124,10 +124,10 @@ test('a long snapshot holds up neither other streams of its session nor small sn
   await made.made.settle();
   const got = bodies(slow.take('RESPONSE'));
   assert.ok(got.includes('live') && got.includes('small'), `among ${got.length}`);
-  assert.ok(!got.includes('399'), 'the long one is not over');
+  assert.ok(!got.includes('399'), 'the large snapshot is still in progress');
 });
 
-test('very many small snapshots of one session wait without ending it', async () => {
+test('thousands of pending small snapshots do not disconnect the session', async () => {
   const made = await MemoryDispatcher.start([{ code: 100, keep: 'last' }], { session: { outbox: '8KiB' } });
   const provider = await made.provider(100);
   const first = await made.peer();
@@ -148,7 +148,7 @@ test('very many small snapshots of one session wait without ending it', async ()
   slow.consuming = false;
   for (let n = 1; n <= count; n++) slow.request(100, n, { params: n });
   await made.settle();
-  assert.equal(slow.take('ACCEPTED').length, count, 'answers wait for no credit');
+  assert.equal(slow.take('ACCEPTED').length, count, 'ACCEPTED needs no credit');
   provider.session.close();
   await made.settle();
   slow.resume();
@@ -158,7 +158,7 @@ test('very many small snapshots of one session wait without ending it', async ()
   assert.equal(slow.take('STATUS').filter(({ fields }) => fields.state === 'stale').length, count);
 });
 
-test('two equal requests of a session get their snapshots one after the other', async () => {
+test('two identical requests of one session get their snapshots sequentially', async () => {
   const made = await stage();
   for (let n = 0; n < 10; n++) await made.set(n, `${n}`, KIB);
   const slow = await slowPeer(made);
@@ -177,7 +177,7 @@ test('two equal requests of a session get their snapshots one after the other', 
   assert.equal(got.filter(({ flags }) => flags === Flag.SNAPSHOT).length, 20);
 });
 
-test('a filter that nothing passes ends its snapshot at once, also without credit', async () => {
+test('a snapshot that matches no response ends immediately, even without credit', async () => {
   const made = await stage();
   for (let n = 0; n < 600; n++) await made.set(n, `${n}`);
   const slow = await slowPeer(made);
@@ -194,7 +194,7 @@ test('a filter that nothing passes ends its snapshot at once, also without credi
   );
 });
 
-test('what is held for slow readers is bounded by maxKept; who reads for longest is told that something is missing', async () => {
+test('maxKept limits the responses held for slow snapshot readers, and the oldest reader gets a gap', async () => {
   const made = await stage({ limits: { maxKept: '40KiB' } });
   for (let n = 0; n < 20; n++) await made.set(n, `old ${n}`, KIB);
   const readers: RawPeer[] = [];
@@ -215,12 +215,12 @@ test('what is held for slow readers is bounded by maxKept; who reads for longest
     [[0, 'history']],
   );
   assert.equal(early.filter(isEnd).length, 1);
-  assert.equal(bodies(early).at(-1), '3 19', 'what replaced it comes live');
+  assert.equal(bodies(early).at(-1), '3 19', 'the replacing responses arrive as live responses');
   assert.equal(late.filter(({ flags }) => flags === Flag.SNAPSHOT).length, 20);
   assert.equal(late.filter(({ type }) => type === 'GAP').length, 0);
 });
 
-test('a session that ends while it reads leaves nothing held', async () => {
+test('releases the held responses when a session closes during a snapshot', async () => {
   const made = await stage();
   for (let n = 0; n < 20; n++) await made.set(n, 'old', KIB);
   const slow = await slowPeer(made);
@@ -234,7 +234,7 @@ test('a session that ends while it reads leaves nothing held', async () => {
   assert.equal(history!.heldBytes, 0);
 });
 
-test('a stop waits for those who still read what is kept', async () => {
+test('shutdown waits for snapshots in progress', async () => {
   const made = await stage({}, {}, { drain: '5s' });
   for (let n = 0; n < 50; n++) await made.set(n, `${n}`, KIB);
   const slow = await slowPeer(made);
@@ -243,7 +243,7 @@ test('a stop waits for those who still read what is kept', async () => {
   const stopping = made.made.dispatcher.stop();
   await made.made.advance(100);
   made.provider.again();
-  // longer than for one that has all and is busy with it
+  // Wait longer than the drain would wait for a subscriber that has received all its data.
   await made.made.advance(3000);
   assert.equal(slow.closed, undefined);
   slow.resume();
@@ -252,7 +252,7 @@ test('a stop waits for those who still read what is kept', async () => {
   assert.deepEqual([slow.closed, (await stopping).undeliveredBytes], ['SHUTTING_DOWN', 0]);
 });
 
-test('more keys than are kept: each late subscriber is told that some are missing, and the operator how many', async () => {
+test('evicted keys cause a gap for late subscribers and are counted for operators', async () => {
   const made = await stage({ keep: { lastPerKey: 10 } });
   const join = async () => {
     const peer = await made.made.peer();

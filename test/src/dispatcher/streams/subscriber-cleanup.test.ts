@@ -7,9 +7,9 @@ import { MemorySystem } from '../../support/memory-system.js';
 type Leave = (system: MemorySystem, client: Client, subscriptions: Subscription[]) => unknown;
 
 const ways: Record<string, Leave> = {
-  'closes politely': (_parts, client) => client.close(),
+  'closes gracefully': (_parts, client) => client.close(),
   'is killed': (system, client) => system.kill(client.connection),
-  'vanishes without a word': (system, client) => system.kill(client.connection, false),
+  'dies without closing its connection': (system, client) => system.kill(client.connection, false),
   'unsubscribes one by one': async (system, _client, subscriptions) => {
     for (const subscription of subscriptions) {
       await subscription.unsubscribe();
@@ -32,11 +32,11 @@ const ways: Record<string, Leave> = {
 
 for (const [what, leave] of Object.entries(ways)) {
   for (const linger of ['0s', '3s']) {
-    test(`nothing is left of a subscriber that ${what} (linger ${linger}) (F10)`, async () => {
+    test(`leaks no state after a subscriber ${what} (linger ${linger}) (F10)`, async () => {
       const system = await MemorySystem.start([{ code: 100, keep: 'last', linger }]);
       const { world, dispatcher } = system.made;
       const provider = system.provider();
-      // answers every other one with a response, every other one with nothing at all yet
+      // The provider responds to odd params and leaves even params pending.
       provider.provide(100, (subscription) => {
         if ((subscription.params as number) % 2 === 0) return new Promise(() => {});
         return void subscription.respond('item');
