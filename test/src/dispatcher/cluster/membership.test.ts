@@ -119,10 +119,26 @@ const rows: readonly [string, string, string][] = [
   ['a joining node takes over a share of the streams', 'start a, wait 1000, start b, wait 4000', `ab ${ALL}`],
   ['a killed node is evicted after the grace period', 'start a b c, wait 6000, kill b, wait 1800', `ac ${ALL}`],
   ['a node that restarts within its lease rejoins', 'start a b, wait 6000, kill b, start b, wait 4000', `ab ${ALL}`],
-  ['the remaining node takes over when two nodes are killed at once', 'start a b c, wait 6000, kill a c, wait 2000', `b ${ALL}`],
-  ['one restarted node takes over after all nodes were killed', 'start a b c, wait 6000, kill a b c, start a, wait 4000', `a ${ALL}`],
-  ['a leaving node hands over without waiting for its lease to expire', 'start a b, wait 6000, leave b, wait 500', `a ${ALL}`],
-  ['the remaining node takes over when two nodes leave in quick succession', 'start a b c, wait 6000, leave b, wait 30, leave c, wait 800', `a ${ALL}`],
+  [
+    'the remaining node takes over when two nodes are killed at once',
+    'start a b c, wait 6000, kill a c, wait 2000',
+    `b ${ALL}`,
+  ],
+  [
+    'one restarted node takes over after all nodes were killed',
+    'start a b c, wait 6000, kill a b c, start a, wait 4000',
+    `a ${ALL}`,
+  ],
+  [
+    'a leaving node hands over without waiting for its lease to expire',
+    'start a b, wait 6000, leave b, wait 500',
+    `a ${ALL}`,
+  ],
+  [
+    'the remaining node takes over when two nodes leave in quick succession',
+    'start a b c, wait 6000, leave b, wait 30, leave c, wait 800',
+    `a ${ALL}`,
+  ],
   ['the last node releases all streams when it leaves', 'start a, wait 500, leave a, wait 500', ' 0'],
   [
     'a node that pauses for less than its lease keeps its streams',
@@ -130,13 +146,21 @@ const rows: readonly [string, string, string][] = [
     `ab ${ALL}`,
   ],
   ['a node that pauses for longer than its lease is evicted', 'start a b, wait 6000, freeze b, wait 7000', `a ${ALL}`],
-  ['an evicted node rejoins when it resumes', 'start a b, wait 6000, freeze b, wait 9000, thaw b, wait 6000', `ab ${ALL}`],
+  [
+    'an evicted node rejoins when it resumes',
+    'start a b, wait 6000, freeze b, wait 9000, thaw b, wait 6000',
+    `ab ${ALL}`,
+  ],
   [
     'a new owner waits for a node that releases its streams slowly',
     'start a, wait 1000, slow b, wait 20000, start c, wait 20000',
     `abc ${ALL}`,
   ],
-  ['a short outage of the lease store changes no owners', 'start a b, wait 6000, cut a b, wait 300, mend a b, wait 1000', `ab ${ALL}`],
+  [
+    'a short outage of the lease store changes no owners',
+    'start a b, wait 6000, cut a b, wait 300, mend a b, wait 1000',
+    `ab ${ALL}`,
+  ],
 ];
 
 for (const [name, moves, expected] of rows) {

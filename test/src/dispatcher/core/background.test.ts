@@ -92,6 +92,9 @@ test('background work gets its share of the time under foreground load, and no m
     await done;
     const own = slices[1]!;
     assert.ok(own >= Math.min(others / 7, MAX_BACKGROUND_SLICE), `${own} ms after ${others} ms of foreground work`);
-    assert.ok(own <= Math.min((others + 1) / 5, MAX_BACKGROUND_SLICE + 0.1), `${own} ms after ${others} ms of foreground work`);
+    assert.ok(
+      own <= Math.min((others + 1) / 5, MAX_BACKGROUND_SLICE + 0.1),
+      `${own} ms after ${others} ms of foreground work`,
+    );
   }
 });

@@ -76,7 +76,11 @@ test('a provider that connects during a bulk failover takes over all streams', a
   next.session.close();
   const last = await dispatching.provider(100);
   await dispatching.advance(4 * MASS);
-  assert.equal(await answerAll(dispatching, last), STREAMS, 'the streams also fail over if the next provider disconnects midway');
+  assert.equal(
+    await answerAll(dispatching, last),
+    STREAMS,
+    'the streams also fail over if the next provider disconnects midway',
+  );
 });
 
 test('resubscribes all streams when a code is offered again while its withdrawal is being processed', async () => {
@@ -114,7 +118,11 @@ test('closes a session with many subscriptions in time slices, and frees its cap
   for (let index = 1; index <= STREAMS; index++) next.request(100, index, { params: `other ${index}` });
   await dispatching.advance(4 * MASS);
   await answerAll(dispatching, provider);
-  assert.equal(next.take('ACCEPTED').length, STREAMS, 'subscriptions of a closed session do not count against the limits');
+  assert.equal(
+    next.take('ACCEPTED').length,
+    STREAMS,
+    'subscriptions of a closed session do not count against the limits',
+  );
   next.session.close();
   await dispatching.advance(4 * MASS);
   assert.deepEqual(dispatching.leftovers(), nothing);

@@ -154,7 +154,11 @@ class Check {
     const left = new Set(last.got.map(({ body }) => body));
     const bodies = await this.deadLetters();
     assert.equal(new Set(bodies).size, bodies.length, 'a message was dead-lettered twice');
-    for (const body of bodies) assert.ok(!left.has(body) && !this.acked.has(body), `${body} is a dead letter but was also redelivered or acknowledged`);
+    for (const body of bodies)
+      assert.ok(
+        !left.has(body) && !this.acked.has(body),
+        `${body} is a dead letter but was also redelivered or acknowledged`,
+      );
     for (const number of this.confirms.sequences.keys()) {
       const body = `n${number}`;
       assert.ok(left.has(body) || this.mayBeGone.has(body) || bodies.includes(body), `${body} is lost`);

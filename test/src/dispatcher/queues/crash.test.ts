@@ -118,7 +118,10 @@ class Check {
     this.bodies.set(sequence, body);
     const counts = this.counts.get(group) ?? new Map<number, number>();
     this.counts.set(group, counts);
-    assert.ok(delivery > (counts.get(sequence) ?? 0), `${group}: the delivery count of ${sequence} did not increase (${delivery})`);
+    assert.ok(
+      delivery > (counts.get(sequence) ?? 0),
+      `${group}: the delivery count of ${sequence} did not increase (${delivery})`,
+    );
     counts.set(sequence, delivery);
     this.seen.set(group, (this.seen.get(group) ?? new Set()).add(sequence));
   }

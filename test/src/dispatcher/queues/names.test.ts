@@ -20,7 +20,10 @@ test('finds a queue by code and by AMQP name, also after a crash', async () => {
   assert.equal(queues.named('/', 'orders')?.queue, orders);
   assert.equal(queues.named('test', 'orders')?.queue, other);
   assert.equal(queues.named('test', 'none'), undefined);
-  assert.throws(() => queues.add(declared(9002, 'orders')), /queue 9002 cannot be named "orders" .*: queue 9000 has that name/);
+  assert.throws(
+    () => queues.add(declared(9002, 'orders')),
+    /queue 9002 cannot be named "orders" .*: queue 9000 has that name/,
+  );
   assert.throws(() => queues.add(declared(9000, 'again')), /queue 9000 is declared by an AMQP client/);
   await assert.rejects(queues.declare({ code: 9000, name: 'mine', options: DISK }), /by an AMQP client/);
   await Promise.all([queues.committer.flushed(), world.settle()]);
@@ -137,7 +140,11 @@ test('append stores messages without deduplication and preserves the AMQP format
   const { publishBuffer } = world.second;
   publishBuffer.publish(publishBuffer.publisher('p'), external, 0, external.length, 1, 1, confirms);
   await world.settle();
-  assert.equal((await world.second.chunks.load(1))!.bytes[OFFSET.flags], 0, 'a publisher cannot set the AMQP format flag');
+  assert.equal(
+    (await world.second.chunks.load(1))!.bytes[OFFSET.flags],
+    0,
+    'a publisher cannot set the AMQP format flag',
+  );
 });
 
 test('SharedConfirm confirms each message once, after all queues have answered', () => {

@@ -247,6 +247,10 @@ for (const storage of ['disk', 'memory'] as const) {
     assert.deepEqual([group.readyCount, group.readyMessages.bytes], [5, 1000]);
     one.ready = false;
     one.nack(one.sequences[2]!, one.sequences[3]!);
-    assert.deepEqual([group.readyCount, group.readyMessages.bytes], [5, 1000], 'requeued messages are the oldest and are dropped first');
+    assert.deepEqual(
+      [group.readyCount, group.readyMessages.bytes],
+      [5, 1000],
+      'requeued messages are the oldest and are dropped first',
+    );
   });
 }

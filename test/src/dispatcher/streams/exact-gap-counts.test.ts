@@ -5,7 +5,7 @@ import { Flag } from '@trunkline/proto';
 import type { Client } from '@trunkline/subscriber/core';
 import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
 import type { MemoryLink } from '../../support/memory-link.js';
-import { CODE, recordEvents, serve, POSITION_WAIT_MS, whileDisconnected } from './gap-helpers.js';
+import { CODE, POSITION_WAIT_MS, recordEvents, serve, whileDisconnected } from './gap-helpers.js';
 
 const ALARMS = { filter: 'tag == "alarm"' };
 
@@ -135,7 +135,9 @@ test('a rate-limited value is delivered once after a reconnect, for every keep m
     const { system, source } = await serve({ keep });
     const client = system.client();
     const starts = [{}, {}, { start: 'live' as const }];
-    const subscriptions = starts.map((start) => recordEvents(client.subscribe(CODE, { return: 'latest', rate: 1, ...start })));
+    const subscriptions = starts.map((start) =>
+      recordEvents(client.subscribe(CODE, { return: 'latest', rate: 1, ...start })),
+    );
     await system.settle();
     for (const text of ['a1', 'a2', 'b1']) source.respond(text[1]!, { key: text[0]! });
     await system.advance(100);

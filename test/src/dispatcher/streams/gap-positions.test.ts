@@ -48,7 +48,8 @@ for (const options of [{}, { filter: 'tag == "alarm"' }, { filter: 'true', retur
     for (const { type, sequence, fields } of got) {
       if (type === 'ACCEPTED') {
         assert.ok(last <= sequence, `${last} arrived before the ACCEPTED at ${sequence}`);
-        if (number > 0) assert.equal(fields.count, number, 'ACCEPTED carries the delivery count of the preceding response');
+        if (number > 0)
+          assert.equal(fields.count, number, 'ACCEPTED carries the delivery count of the preceding response');
         last = sequence;
       } else if (type === 'GAP') {
         const { first, count } = fields as { first: number; count: number };

@@ -4,7 +4,7 @@ import { OFFSET, payload, readU32, Type } from '@trunkline/proto';
 import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
 import type { MemoryLink } from '../../support/memory-link.js';
 import { MemorySystem } from '../../support/memory-system.js';
-import { CODE, recordEvents, serve, POSITION_WAIT_MS, whileDisconnected } from './gap-helpers.js';
+import { CODE, POSITION_WAIT_MS, recordEvents, serve, whileDisconnected } from './gap-helpers.js';
 
 test('filtered-out responses do not count as lost after a link failure', async () => {
   const { system, source } = await serve();

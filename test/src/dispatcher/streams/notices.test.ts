@@ -21,7 +21,11 @@ test('notifies a pending subscription once that there is no provider, and again 
   assert.deepEqual(told.splice(0), [NOBODY]);
   client.subscribe(CODE);
   await system.advance(30_000);
-  assert.deepEqual([told, unnoticed], [[], [NOBODY]], 'a subscription without a listener emits the event on the client');
+  assert.deepEqual(
+    [told, unnoticed],
+    [[], [NOBODY]],
+    'a subscription without a listener emits the event on the client',
+  );
   const provider = system.provider();
   provider.provide(CODE, () => new Promise(() => {}));
   await system.advance(30_000);
