@@ -14,8 +14,8 @@ interface Reason {
 }
 
 const UNKNOWN: Reason = { code: 'UNKNOWN_SERVICE', text: 'the forwarding table has no service for' };
-const QUEUE: Reason = { code: 'REQUEST_INVALID', text: 'the dispatcher itself keeps the queue' };
-const ELSEWHERE: Reason = { code: 'REQUEST_INVALID', text: 'the forwarding table names other providers for' };
+const QUEUE: Reason = { code: 'REQUEST_INVALID', text: 'the dispatcher has a queue for' };
+const ELSEWHERE: Reason = { code: 'REQUEST_INVALID', text: 'the forwarding table lists other providers for' };
 const USED: Reason = { code: '', text: 'the forwarding table has a service for' };
 
 /** Looks up whether a code belongs to a service or a queue. */

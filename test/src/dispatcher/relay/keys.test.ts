@@ -45,8 +45,8 @@ test('validation rejects a relay to the dispatcher itself, and conflicting or mi
   assert.match(lines({ ...other, address: 'tcp://localhost:7400' }).join(), /would connect to itself: it listens on/);
   assert.match(
     lines({ ...other, token: 'a' }, { ...other, token: 'b' }).join(),
-    /has another token at \$\.services\[0\]/,
+    /has a different token at \$\.services\[0\]/,
   );
-  assert.match(lines({ address: other.address, token: 'a' }).join(), /goes with "kind": "dispatcher"/);
+  assert.match(lines({ address: other.address, token: 'a' }).join(), /requires "kind": "dispatcher"/);
   assert.deepEqual(lines({ ...other, token: 'a' }, other), []);
 });

@@ -84,8 +84,8 @@ test('a request timeout names the reason for the missing response', async () => 
   provider.provide(CODE, () => () => {});
   provider.provide(CODE + 1, () => new Promise(() => {}));
   await system.settle();
-  assert.match(await reasonOf(CODE), /: the provider of 1001 accepted the request and sent none$/);
-  assert.match(await reasonOf(CODE + 1), /: no provider of 1002 has answered$/);
+  assert.match(await reasonOf(CODE), /: the provider of service 1001 accepted the request but sent no final response$/);
+  assert.match(await reasonOf(CODE + 1), /: no provider of service 1002 has replied$/);
   system.made.network.cut('tcp://127.0.0.1:7400');
   system.made.network.forget('tcp://127.0.0.1:7400');
   await system.settle();
@@ -105,9 +105,9 @@ test('notifies a provider of offered codes that will never be requested', async 
   }
   await system.settle();
   assert.deepEqual(told.splice(0), [
-    'UNKNOWN_SERVICE provided and not asked for: the forwarding table has no service for 9999, 5000-6000',
-    'REQUEST_INVALID provided and not asked for: the dispatcher itself keeps the queue 4001',
-    'REQUEST_INVALID provided and not asked for: the forwarding table names other providers for 3001',
+    'UNKNOWN_SERVICE offered but not routed: the forwarding table has no service for 9999, 5000-6000',
+    'REQUEST_INVALID offered but not routed: the dispatcher has a queue for 4001',
+    'REQUEST_INVALID offered but not routed: the forwarding table lists other providers for 3001',
   ]);
   provider.provide(9998, () => {});
   await system.settle();
@@ -131,8 +131,8 @@ test('a reload notifies providers of offered codes that became unused or used', 
     return told.splice(0);
   };
   assert.deepEqual(await reload([kept, { code: 2002, providers: [BACK] }, { code: 3001 }, { code: 5500 }]), [
-    'UNKNOWN_SERVICE provided and not asked for: the forwarding table has no service for 2001',
-    'REQUEST_INVALID provided and not asked for: the forwarding table names other providers for 2002',
+    'UNKNOWN_SERVICE offered but not routed: the forwarding table has no service for 2001',
+    'REQUEST_INVALID offered but not routed: the forwarding table lists other providers for 2002',
     'the forwarding table has a service for 3001, 5000-6000',
   ]);
   assert.deepEqual(
