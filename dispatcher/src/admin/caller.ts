@@ -2,45 +2,44 @@ import { TrunklineError } from '@trunkline/proto';
 import type { Principal } from '../access/access.js';
 import type { Right } from '../access/role.js';
 
-/** Who asks, as the door that it came through knows it. */
+/** The client that sent an admin request, as identified by the listener that received the request. */
 export interface Caller {
   readonly door: 'session' | 'http';
-  /** For people and for the log: the name of the session, or the address it comes from. */
+  /** Display name for logs: the session name or the remote address. */
   readonly name: string;
-  /** Whether it showed one of the tokens of the configuration. */
+  /** Whether the caller presented one of the configured tokens. */
   readonly authenticated: boolean;
   /**
-   * Whether it is a process of this machine that speaks for itself. A proxy of this machine speaks for somebody else, who
-   * may be anywhere.
+   * Whether the caller is a process on this machine. False for a local proxy, which may forward requests from anywhere.
    */
   readonly local: boolean;
-  /** Who it is, once it has shown that. */
+  /** The authenticated identity of the caller. */
   readonly principal?: Principal;
-  /** The session's id. */
+  /** Session ID, if the request arrived over a session. */
   readonly session?: number;
   readonly address?: string;
 }
 
 /**
- * Whether a caller may do that: the one place where every door asks. Sessions were asked for a token when they began. Without
- * `tokens` in the configuration, whoever is on this machine may do everything, over HTTP as over the other doors.
- * @throws TrunklineError UNAUTHENTICATED: a token is needed; FORBIDDEN: another one is needed
+ * Checks that a caller has a permission. All admin interfaces use this check. Sessions were already authenticated
+ * during their handshake. If no `tokens` are configured, local processes have every permission, also over HTTP.
+ * @throws TrunklineError UNAUTHENTICATED if a token is required, FORBIDDEN if the caller's role lacks the permission.
  */
 export function authorize(caller: Caller, right: Right, tokens: readonly string[]): void {
   const { door, authenticated, local, principal } = caller;
   if (principal !== undefined && !principal.role.may(right)) {
-    throw new TrunklineError('FORBIDDEN', `the role "${principal.role.name}" has not the right "${right}"`);
+    throw new TrunklineError('FORBIDDEN', `the role "${principal.role.name}" does not have the permission "${right}"`);
   }
   if (door === 'session' || authenticated || (local && tokens.length === 0)) return;
   throw new TrunklineError(
     'UNAUTHENTICATED',
     tokens.length === 0
-      ? 'only processes of this machine may ask here, and no proxies: set "access" or "tokens" in the configuration, and show one'
-      : 'a token is needed: Authorization: Bearer TOKEN',
+      ? 'remote and proxied requests require authentication: set "access" or "tokens" in the configuration and send a token'
+      : 'a token is required: send the header Authorization: Bearer TOKEN',
   );
 }
 
-/** Whether `demand` lets the caller do that. */
+/** Whether `authorize` would accept the caller. */
 export function may(caller: Caller, right: Right, tokens: readonly string[]): boolean {
   try {
     authorize(caller, right, tokens);

@@ -14,14 +14,15 @@ import type { Caller } from './caller.js';
 import { type Admin, isLive, isView } from './index.js';
 import type { Watcher } from './live-views.js';
 
-/** Live views that one session may watch at a time. */
+/** Maximum number of concurrent live views per session. */
 const MAX_WATCHED = 100;
 
 const encoder = new TextEncoder();
 
 /**
- * Service code 0 is the dispatcher itself. A request's params are `{"show": VIEW, …}` or `{"do": ACTION, …}`; the one, final
- * response is JSON. With `every` a view is answered until the session cancels the request.
+ * Handles a request for service code 0, the admin API. The params are `{"show": VIEW, …}` or `{"do": ACTION, …}`, and
+ * the result is one final JSON response. With `every`, the view is sent repeatedly until the session cancels the
+ * request.
  */
 export function answerAdmin(admin: Admin, peer: Peer, batch: Uint8Array, at: number): void {
   const fields = peer.decodeRequest(payload.request, batch, at);
@@ -43,7 +44,7 @@ export function answerAdmin(admin: Admin, peer: Peer, batch: Uint8Array, at: num
     admin
       .ask(caller, params)
       .then((text) => {
-        // answers before this one may have spent the credit; what an action did is told in any case
+        // Earlier responses may have used up the credit. The result of an action is sent regardless.
         if (isView(params)) checkRoom(peer, request);
         reply(peer, request, encoder.encode(text));
       })
@@ -67,19 +68,19 @@ function callerOf({ id, name, principal, session }: Peer): Caller {
 }
 
 /**
- * Refuses a request before anything is done for it, as no answer is kept for a peer that has no credit.
- * @throws TrunklineError LIMIT_EXCEEDED
+ * Rejects an admin request early if the session has no credit, because admin responses are not buffered.
+ * @throws TrunklineError LIMIT_EXCEEDED, REQUEST_INVALID
  */
 function checkRoom(peer: Peer, request: number): void {
   if (request === 0) throw new TrunklineError('REQUEST_INVALID', 'a request id must not be 0');
   if (peer.session.credit > 0) return;
-  throw new TrunklineError('LIMIT_EXCEEDED', 'the session has no credit for the answer', { retryable: true });
+  throw new TrunklineError('LIMIT_EXCEEDED', 'the session has no credit left for the response', { retryable: true });
 }
 
 /** @throws TrunklineError MESSAGE_TOO_LARGE */
 function reply(peer: Peer, request: number, body: Uint8Array): void {
   checkLength(peer, body);
-  // The one response has a line of its own, which is free again at once, as nothing else can arrive on it.
+  // A single response needs a line ID only briefly, so the ID is reserved without being registered.
   const line = peer.core.lines.reserve();
   accept(peer, request, line);
   respond(peer, line, 1, Flag.FINAL | Flag.JSON, body);
@@ -88,7 +89,7 @@ function reply(peer: Peer, request: number, body: Uint8Array): void {
 function checkLength(peer: Peer, body: Uint8Array): void {
   const length = HEADER_BYTES + body.length;
   if (length <= peer.session.peerMaxMessage) return;
-  throw new TrunklineError('MESSAGE_TOO_LARGE', `the answer has ${length} bytes: ask with a smaller limit`);
+  throw new TrunklineError('MESSAGE_TOO_LARGE', `the response is too large (${length} bytes): retry with a smaller limit`);
 }
 
 function accept({ session }: Peer, request: number, line: number): void {
@@ -104,7 +105,7 @@ function respond({ session }: Peer, line: number, sequence: number, flags: numbe
   session.sendData(bytes, 0, bytes.length, 1);
 }
 
-/** @throws TrunklineError REQUEST_INVALID, LIMIT_EXCEEDED, and what `Admin.watch` throws */
+/** @throws TrunklineError REQUEST_INVALID, LIMIT_EXCEEDED, or any error of `Admin.watch`. */
 function watch(admin: Admin, caller: Caller, params: unknown, peer: Peer, request: number): void {
   const { requests, consumers, core } = peer;
   if (requests.has(request) || consumers.has(request)) {
@@ -113,7 +114,7 @@ function watch(admin: Admin, caller: Caller, params: unknown, peer: Peer, reques
   let watched = 0;
   for (const { code } of consumers.values()) if (code === 0) watched++;
   if (watched >= MAX_WATCHED || core.lines.full) {
-    throw new TrunklineError('LIMIT_EXCEEDED', `the session watches ${watched} views`, { retryable: true });
+    throw new TrunklineError('LIMIT_EXCEEDED', `too many live views: the session already has ${watched}`, { retryable: true });
   }
   const watcher = new SessionWatcher(peer, request);
   try {
@@ -126,11 +127,11 @@ function watch(admin: Admin, caller: Caller, params: unknown, peer: Peer, reques
   accept(peer, request, watcher.line);
 }
 
-/** A request of a session for a live view. */
+/** A session's subscription to a live view. */
 class SessionWatcher implements Watcher, QueueReader {
   readonly code = 0;
   readonly line: number;
-  /** Ends the view. Set right after the constructor. */
+  /** Stops the live view. Assigned immediately after construction. */
   end: () => void = () => {};
   readonly flow = new ReaderFlow();
   private sequence = 0;
@@ -165,7 +166,7 @@ class SessionWatcher implements Watcher, QueueReader {
     this.leave();
   }
 
-  /** The next answer comes when it is time. */
+  /** Does nothing, because the next refresh of the view is driven by a timer. */
   wake(): void {}
 
   leave(): void {

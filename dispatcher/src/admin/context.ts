@@ -22,7 +22,7 @@ export interface OperatedCluster {
   nodes(): readonly NodeState[];
 }
 
-/** What an operator may look at and do: the dispatcher, as every door for operators sees it. */
+/** The dispatcher state and operations available to admin views and actions. */
 export interface AdminContext {
   readonly core: Core;
   readonly registry: Registry;
@@ -31,36 +31,39 @@ export interface AdminContext {
   readonly statics: StaticProviders;
   readonly queues: Queues;
   readonly owners: CodeOwners;
-  /** The broker for AMQP clients, if the configuration has one. */
+  /** The AMQP broker. Undefined if AMQP is not configured. */
   readonly broker: OperatedBroker | undefined;
-  /** The cluster, if the dispatcher is in one. */
+  /** The cluster. Undefined for a standalone dispatcher. */
   readonly cluster: OperatedCluster | undefined;
   readonly nodeServices: NodeServices | undefined;
   readonly homes: QueueHomes;
-  /** The other node that has the queue with this code, if there is such a queue. */
+  /** Returns the name of the remote home node of a queue. Undefined if no other node hosts a queue with this code. */
   homeOf(code: number): string | undefined;
   readonly startedAt: number;
-  /** Milliseconds since 1970. */
+  /** Returns the current Unix time in milliseconds. */
   date(): number;
-  /** Tokens that a caller may show; empty: none is asked for. */
+  /** Accepted tokens. Empty if no token is required. */
   readonly tokens: readonly string[];
-  /** Where it listens, with real ports. */
+  /** Listener addresses, with the ports that were actually bound. */
   readonly addresses: readonly string[];
-  /** The HTTP port, with its real number. */
+  /** Address of the HTTP listener, with the port that was actually bound. */
   readonly httpAddress: string | undefined;
-  /** The ports for AMQP, with their real numbers. */
+  /** Addresses of the AMQP listeners, with the ports that were actually bound. */
   readonly amqpAddresses: readonly string[];
-  /** What the transport counts, by name. */
+  /** Transport counters, keyed by name. */
   readonly transportCounters: object;
-  /** Reads the options of a queue that is declared at run time. @throws TrunklineError PARAMS_INVALID */
+  /**
+   * Parses the options of a queue declared at run time.
+   * @throws TrunklineError PARAMS_INVALID
+   */
   readonly readQueueOptions: (given: unknown) => QueueOptions;
-  /** What is in force. */
+  /** The active configuration. */
   readonly configuration: Configuration;
   /**
-   * Reads the configuration anew and applies it, or with `dryRun` only tells what that would do.
-   * @throws TrunklineError CONFIG_INVALID, OPTION_INVALID: there is no file
+   * Reloads the configuration file. With `dryRun`, reports the changes without applying them.
+   * @throws TrunklineError CONFIG_INVALID, or OPTION_INVALID if the dispatcher was started without a file.
    */
   reloadFile(dryRun?: boolean): Promise<ReloadReport>;
-  /** Ends a session for good. Returns whether there was one. */
+  /** Closes a session permanently. Returns false if the session does not exist. */
   kick(id: number): boolean;
 }

@@ -17,30 +17,30 @@ export { authorize, type Caller } from './caller.js';
 export type { Watcher } from './live-views.js';
 export { views } from './views/index.js';
 
-/** Shortest time between two answers of a live view, ms. */
+/** Minimum refresh interval of a live view, in milliseconds. */
 const MIN_EVERY = 250;
 
-/** What makes a view live, beside its own inputs. */
+/** The `every` input, which turns any view into a live view. */
 export const everyInput = {
   every: {
-    description: 'Answers again and again, in this time, such as "1s"; at most four times a second.',
+    description: 'Send the view repeatedly at this interval, such as "1s". The minimum is 250ms.',
     type: 'string',
     pattern: '^[1-9][0-9]{0,5}(ms|s|m)$',
   },
 } as const satisfies Inputs;
 
-/** What every view and action takes. */
+/** The `node` input, which every view and action accepts. */
 export const nodeInput = {
   node: {
-    description: 'In a cluster: the node that it is for. Left out: all of them, or the one that it is about.',
+    description: 'Target node in a cluster. Defaults to all nodes, or to the node that hosts the requested object.',
     type: 'string',
     pattern: '^[A-Za-z0-9_-]{1,255}$',
   },
 } as const satisfies Inputs;
 
 /**
- * What operators see and do, once for every door: service code 0, HTTP and the command line. The tables of `views` and
- * `actions` say what there is.
+ * The admin API behind service code 0, the HTTP API and the CLI. The `views` and `actions` tables define its
+ * operations.
  */
 export class Admin {
   private readonly kept: KeptSelections;
@@ -48,7 +48,7 @@ export class Admin {
   private readonly live: LiveViews;
   private readonly rates = new SharedRates();
   private cluster: ClusterAdmin | undefined = undefined;
-  /** Number of the last live view that is for one caller alone. */
+  /** Counter that gives each caller-specific live view a unique key, so that the view is not shared. */
   private personal = 0;
 
   constructor(private readonly dispatcher: AdminContext) {
@@ -57,14 +57,14 @@ export class Admin {
     this.live = new LiveViews(dispatcher.core);
   }
 
-  /** From now on, views and actions cover all nodes of the cluster. */
+  /** Makes views and actions cover all nodes of the cluster. */
   useCluster(create: (context: AdminContext, lists: Lists, rates: SharedRates) => ClusterAdmin): void {
     this.cluster = create(this.dispatcher, this.lists, this.rates);
   }
 
   /**
-   * Answers `{"show": VIEW, …}` or `{"do": ACTION, …}` with JSON.
-   * @throws TrunklineError PARAMS_INVALID, FILTER_INVALID, UNAUTHENTICATED, FORBIDDEN, and what an action throws
+   * Handles `{"show": VIEW, …}` or `{"do": ACTION, …}` and returns the result as JSON.
+   * @throws TrunklineError PARAMS_INVALID, FILTER_INVALID, UNAUTHENTICATED, FORBIDDEN, or the action's own error.
    */
   async ask(caller: Caller, params: unknown): Promise<string> {
     const { dispatcher } = this;
@@ -96,12 +96,12 @@ export class Admin {
     const { node } = readInputs(nodeInput, given) as { node?: string };
     return node === undefined || this.cluster !== undefined
       ? node
-      : invalid(`there is no node ${node}: the dispatcher is in no cluster`);
+      : invalid(`unknown node ${node}: this dispatcher is not part of a cluster`);
   }
 
   /**
-   * Answers `{"show": VIEW, "every": TIME, …}` until the function that it returns is called.
-   * @throws TrunklineError as `ask`, and LIMIT_EXCEEDED
+   * Starts a live view for `{"show": VIEW, "every": TIME, …}` and returns a function that stops the view.
+   * @throws TrunklineError PARAMS_INVALID, UNAUTHENTICATED, FORBIDDEN, LIMIT_EXCEEDED
    */
   watch(caller: Caller, params: unknown, watcher: Watcher): () => void {
     const given = fieldsOf(params);
@@ -111,7 +111,7 @@ export class Admin {
     const node = this.nodeOf(given);
     const subject = subjectOf(given.show, fields);
     const rates = this.rates.take(subject);
-    // the inputs are read in the order of the table, so equal questions are equal texts
+    // Inputs are read in schema order, so identical queries serialize to the same key.
     const question = writeJson([given.show, every, fields, node, view.personal === true ? ++this.personal : 0])!;
     const show = () => this.show(caller, view, given, { every, rates });
     let end: (() => void) | undefined;
@@ -127,7 +127,7 @@ export class Admin {
     };
   }
 
-  /** Runs an action, and notes for the audit log who asked for it and what came of it. */
+  /** Runs an action and records the caller and the result in the audit log. */
   private async noted(caller: Caller, fields: Fields, run: () => Promise<string>): Promise<string> {
     const target = [fields.session, fields.code].find((each) => Number.isSafeInteger(each)) ?? '';
     const name = `${String(fields.do)}${fields.dryRun === true ? ' (dry run)' : ''}`;
@@ -170,13 +170,13 @@ export class Admin {
   }
 }
 
-/** Whether the params ask for a view, and not for an action. */
+/** Whether the params request a view rather than an action. */
 export function isView(params: unknown): boolean {
   const given = fieldsOf(params);
   return find(actions, given.do) === undefined && find(views, given.show) !== undefined;
 }
 
-/** Whether they ask for one that is answered again and again. */
+/** Whether the params request a live view, which is refreshed periodically. */
 export function isLive(params: unknown): boolean {
   return isView(params) && fieldsOf(params).every !== undefined;
 }

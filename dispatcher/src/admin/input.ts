@@ -1,11 +1,11 @@
 import { shown, TrunklineError } from '@trunkline/proto';
 
-/** What an operator's request says beside its view or action. Nothing is taken for what it only looks like. */
+/** The input fields of an admin request. Values are validated without type coercion. */
 export type Fields = Readonly<Record<string, unknown>>;
 
 /**
- * One input of a view or an action, as JSON Schema has it: it checks what comes, and describes it to programs
- * (`/openapi.json`). Without a type it is any JSON value.
+ * JSON Schema of one input of a view or action, used for validation and for `/openapi.json`. An input without a type
+ * accepts any JSON value.
  */
 export interface InputSchema {
   readonly description: string;
@@ -25,7 +25,7 @@ export function invalid(message: string): never {
 }
 
 /**
- * The inputs by name, with defaults. One that is left out and has no default is undefined.
+ * Validates the inputs and applies defaults. An omitted input without a default is undefined.
  * @throws TrunklineError PARAMS_INVALID
  */
 export function readInputs(inputs: Inputs, given: Fields): Fields {
@@ -35,7 +35,7 @@ export function readInputs(inputs: Inputs, given: Fields): Fields {
     if (value === undefined && schema.required !== true) read[name] = schema.default;
     else if (fits(schema, value)) read[name] = value;
     else
-      invalid(`${name} must be ${wanted(schema)}, ${value === undefined ? 'it is left out' : `not ${shown(value)}`}`);
+      invalid(`${name} must be ${wanted(schema)}, ${value === undefined ? 'but is missing' : `not ${shown(value)}`}`);
   }
   return read;
 }
@@ -53,12 +53,12 @@ function fits(schema: InputSchema, value: unknown): boolean {
   return number >= minimum && number <= maximum;
 }
 
-/** What completes "must be …". */
+/** Describes the valid values of an input, to complete the error message "… must be …". */
 function wanted({ type, minimum = 0, maximum, maxLength, pattern }: InputSchema): string {
   if (type === undefined) return 'given';
   if (type === 'boolean') return 'true or false';
-  if (pattern !== undefined && type === 'string') return `a text that matches ${pattern}`;
-  if (type === 'string') return maxLength === undefined ? 'a text' : `a text of at most ${maxLength} characters`;
-  if (type !== 'integer') return `a whole number from ${minimum}, or the text that "next" was`;
-  return maximum === undefined ? `a whole number from ${minimum}` : `a whole number from ${minimum} to ${maximum}`;
+  if (pattern !== undefined && type === 'string') return `a string that matches ${pattern}`;
+  if (type === 'string') return maxLength === undefined ? 'a string' : `a string of at most ${maxLength} characters`;
+  if (type !== 'integer') return `an integer of at least ${minimum}, or the "next" cursor of the previous page`;
+  return maximum === undefined ? `an integer of at least ${minimum}` : `an integer from ${minimum} to ${maximum}`;
 }

@@ -1,30 +1,30 @@
 import { Timer, type TimerOwner, TrunklineError } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 
-/** Most questions that are asked again and again at a time. Equal ones count once. */
+/** Maximum number of concurrent live views. Identical queries count as one view. */
 const MAX_LIVE_VIEWS = 1000;
 
-/** An answer is given to those who come so soon after it, ms. */
+/** Maximum age of a cached result that is still sent to a new watcher, in milliseconds. */
 const FRESH = 1000;
 
-/** Somebody who watches a view. */
+/** A client that receives the updates of a live view. */
 export interface Watcher {
-  /** Whether it takes an answer now. One that does not is not waited for: it gets the next one. */
+  /** Whether the watcher can accept an update now. A watcher that is not ready skips the update. */
   readonly ready: boolean;
   deliver(answer: Uint8Array): void;
-  /** The question has no answer any more: what it is about is gone. */
+  /** Called when the view can no longer be computed, for example because its stream has ended. */
   failed(error: TrunklineError): void;
 }
 
 const encoder = new TextEncoder();
 
-/** One question that is asked again and again, and everybody who wants to know. */
+/** A periodically refreshed query and its watchers. */
 class LiveView implements TimerOwner {
   readonly watchers = new Set<Watcher>();
   private readonly timer = new Timer(this);
   private asking = false;
   private closed = false;
-  /** The last answer, for whoever comes soon after it, and when it was made. */
+  /** The latest result, cached for watchers that join shortly after a refresh. */
   private answer: Uint8Array | undefined = undefined;
   private answeredAt = 0;
 
@@ -37,13 +37,13 @@ class LiveView implements TimerOwner {
 
   add(watcher: Watcher): void {
     this.watchers.add(watcher);
-    // a little later, as its door has to accept it first
+    // Deferred, because the listener must accept the request before the first update is delivered.
     Promise.resolve()
       .then(() => this.welcome(watcher))
       .catch((error) => this.onFailed(error));
   }
 
-  /** Whoever comes soon after an answer gets the same one. */
+  /** Sends the cached result to a new watcher, or refreshes the view if the result is too old. */
   private welcome(watcher: Watcher): void {
     const { answer, answeredAt, core } = this;
     if (!this.watchers.has(watcher)) return;
@@ -54,12 +54,12 @@ class LiveView implements TimerOwner {
   onTimer(): void {
     if (this.closed) return;
     this.core.context.timers.start(this.timer, this.untilNext());
-    // without anybody to tell nothing is looked up, and an answer that takes longer than `every` is waited for
+    // Skip this refresh if the previous one is still running or no watcher is ready.
     if (this.asking || ![...this.watchers].some(({ ready }) => ready)) return;
     this.asking = true;
     this.ask()
       .then((text) => this.answered(encoder.encode(text)))
-      // the same question may have a new view by then
+      // After this view has closed, a new view may exist for the same query and must not be failed.
       .catch((error) => this.closed || this.onFailed(error))
       .finally(() => {
         this.asking = false;
@@ -67,8 +67,8 @@ class LiveView implements TimerOwner {
   }
 
   /**
-   * All views ask at the same moments, so that those over the same rows look at them together (`Passes`). The second answer
-   * comes a little earlier or later therefore.
+   * Aligns refreshes to multiples of the interval, so that views of the same list share one scan (see `SharedScan`).
+   * The second update therefore arrives slightly early or late.
    */
   private untilNext(): number {
     const { core, every } = this;
@@ -76,7 +76,7 @@ class LiveView implements TimerOwner {
     return left < every / 2 ? left + every : left;
   }
 
-  /** Long answers for many are a lot to copy. */
+  /** Delivers a result in time slices, because copying a large result to many watchers would block the event loop. */
   private answered(answer: Uint8Array): Promise<void> {
     this.answer = answer;
     this.answeredAt = this.core.now();
@@ -92,7 +92,7 @@ class LiveView implements TimerOwner {
   }
 }
 
-/** Questions that are asked again and again. However many ask the same one, it is answered once. */
+/** Registry of live views. Identical queries are computed once, regardless of the number of watchers. */
 export class LiveViews {
   private readonly views = new Map<string, LiveView>();
 
@@ -103,16 +103,17 @@ export class LiveViews {
   }
 
   /**
-   * @param question the same text for equal questions
-   * @param every ms between two answers
-   * @returns ends it
+   * Adds a watcher to a live view, creating the view if necessary.
+   * @param question Key that is equal for identical queries.
+   * @param every Refresh interval in milliseconds.
+   * @returns A function that removes the watcher.
    * @throws TrunklineError LIMIT_EXCEEDED
    */
   watch(question: string, every: number, ask: () => Promise<string>, watcher: Watcher): () => void {
     let view = this.views.get(question);
     if (view === undefined) {
       if (this.views.size >= MAX_LIVE_VIEWS) {
-        throw new TrunklineError('LIMIT_EXCEEDED', `${MAX_LIVE_VIEWS} live views are open`, { retryable: true });
+        throw new TrunklineError('LIMIT_EXCEEDED', `too many live views: the limit is ${MAX_LIVE_VIEWS}`, { retryable: true });
       }
       view = new LiveView(this.core, every, ask, (error) => this.fail(question, error));
       this.views.set(question, view);

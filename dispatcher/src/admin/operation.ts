@@ -6,35 +6,38 @@ import type { ListColumn, Lists } from './query/list.js';
 import type { Rates } from './query/rates.js';
 
 interface Operation {
-  /** What a caller has to be allowed. */
+  /** Permission that the caller needs. */
   readonly right: Right;
   readonly summary: string;
   readonly inputs: Inputs;
   /**
-   * Which node of a cluster it is for, where the caller names none: the home of the queue, the home of the broker, or he has to name
-   * one. Undefined: the one that is asked.
+   * Default target node in a cluster: the queue's home node (`queue`), the AMQP broker's home node (`broker`), or no
+   * default (`named`). If undefined, the node that received the request handles it.
    */
   readonly at?: 'queue' | 'broker' | 'named';
 }
 
-/** The same operations, for the node that has the broker. */
+/** Marks operations to be routed to the node that hosts the AMQP broker. */
 export function atBroker<T extends Operation>(operations: Readonly<Record<string, T>>): Record<string, T> {
   return Object.fromEntries(Object.entries(operations).map(([name, each]) => [name, { ...each, at: 'broker' }]));
 }
 
-/** Something that an operator can do to the dispatcher. */
+/** An admin operation that is requested with `do`, such as purging a queue. */
 export interface Action extends Operation {
   run(dispatcher: AdminContext, fields: Fields): Promise<object>;
 }
 
-/** Something that an operator can look at. */
+/** A read-only admin query that is requested with `show`. */
 export interface View extends Operation {
-  /** The members of a row, for a list. */
+  /** The columns, if the view is a list. */
   readonly columns?: Readonly<Record<string, Pick<ListColumn<never>, 'type' | 'description'>>>;
-  /** Whether the answer is about the caller, and for nobody else therefore. */
+  /** Whether the result depends on the caller and therefore must not be shared with other watchers. */
   readonly personal?: true;
-  /** Returns the answer as JSON. @param live what it remembers, if it is asked again and again */
+  /**
+   * Returns the view as JSON.
+   * @param live Rate tracker, present only for a live view.
+   */
   show(dispatcher: AdminContext, fields: Fields, lists: Lists, live?: Rates, caller?: Caller): Promise<string>;
-  /** Of a view of the whole cluster: what one node adds to it. */
+  /** Returns this node's contribution to a cluster-wide view. */
   part?(dispatcher: AdminContext, fields: Fields, lists: Lists, live?: Rates): Promise<object>;
 }

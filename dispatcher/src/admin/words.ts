@@ -1,4 +1,4 @@
-/* Numbers and names as people read them, the same at every door. */
+/* Formatting of numbers and names, shared by the admin API, the CLI and the console. */
 
 const units: readonly (readonly [size: number, name: string])[] = [
   [86_400_000, 'd'],
@@ -7,7 +7,9 @@ const units: readonly (readonly [size: number, name: string])[] = [
   [1000, 's'],
 ];
 
-/** `14 min`: whole numbers of the largest unit that fits, so that it changes seldom. */
+/**
+ * Formats a duration in whole numbers of the largest unit that fits, such as `14 min`, so that the text rarely changes.
+ */
 export function durationText(ms: number): string {
   for (const [size, name] of units) if (ms >= size) return `${Math.floor(ms / size)} ${name}`;
   return '0 s';
@@ -22,7 +24,7 @@ const thousands: readonly (readonly [size: number, name: string])[] = [
 
 const whole = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 });
 
-/** `9,999`, `12.3k`, `1.23M`: at most six characters, so that columns stay where they are. */
+/** Formats a number in at most six characters, such as `9,999`, `12.3k` or `1.23M`, to keep column widths stable. */
 export function compactText(value: number): string {
   for (const [size, unit] of thousands) {
     if (value < 10_000 || value < size) continue;
@@ -32,15 +34,15 @@ export function compactText(value: number): string {
   return whole.format(value);
 }
 
-/** `1,234,567` */
+/** Formats a number with thousands separators, such as `1,234,567`. */
 export const exactText = (value: number): string => whole.format(value);
 
-/** `1 source`, `1,203 sources`. */
+/** Formats a count with a singular or plural noun, such as `1 stream` or `1,203 streams`. */
 export function counted(count: number, what: string, many = `${what}s`): string {
   return `${whole.format(count)} ${count === 1 ? what : many}`;
 }
 
-/** `3.9 MiB` */
+/** Formats a size with a binary unit, such as `3.9 MiB`. */
 export function bytesText(bytes: number): string {
   const names = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
   let value = bytes;
@@ -49,17 +51,20 @@ export function bytesText(bytes: number): string {
   return `${unit === 0 || value >= 100 ? Math.round(value) : value.toFixed(1)} ${names[unit]}`;
 }
 
-/** How many share one: `11 : 1`, with a decimal where it says something; `–` where there is nothing to share. */
+/**
+ * Formats the ratio of subscribers to upstream subscriptions, such as `11 : 1`. Returns `–` if there are no upstream
+ * subscriptions.
+ */
 export function factorText(subscribers: number, upstreams: number): string {
   if (upstreams === 0) return '–';
   const factor = subscribers / upstreams;
   return `${factor >= 10 ? whole.format(factor) : Number(factor.toFixed(1))} : 1`;
 }
 
-/** Longest name in a sentence, characters. */
+/** Maximum length of a name within a message, in characters. */
 const MAX_NAME = 60;
 
-/** A name in a sentence. It is never cut inside of a character. */
+/** Truncates a name to 60 characters for use in a message, without splitting a surrogate pair. */
 export function shortName(name: string): string {
   if (name.length <= MAX_NAME) return name;
   return `${name.slice(0, MAX_NAME - 1).replace(/[\ud800-\udbff]$/, '')}…`;

@@ -1,17 +1,17 @@
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 
-/** How often the delay is measured, ms. */
+/** Sampling interval of the event-loop delay, in milliseconds. */
 const RESOLUTION = 20;
-/** The quantiles are those of this time at least, and of twice as long at most, ms. */
+/** Length of a measurement window, in milliseconds. Reported quantiles cover between one and two windows. */
 const WINDOW = 60_000;
 
 export const quantiles = [0.5, 0.99, 1] as const;
 
-/** How much later timers run than they should: the longest that anything waits for this thread. */
+/** Measures the event-loop delay, which is how much later than scheduled timers fire. */
 export class EventLoopDelay {
   private readonly histogram: IntervalHistogram = monitorEventLoopDelay({ resolution: RESOLUTION });
   private readonly timer: NodeJS.Timeout;
-  /** What the window before this one had, by quantile, seconds. */
+  /** Delay per quantile in the previous window, in seconds. */
   private before: readonly number[] = quantiles.map(() => 0);
   private countBefore = 0;
   private sumBefore = 0;
@@ -32,7 +32,7 @@ export class EventLoopDelay {
     return quantiles.map((quantile) => seconds(this.histogram.percentile(quantile * 100)));
   }
 
-  /** By quantile, seconds: the worse of this window and the one before. */
+  /** Delay per quantile in seconds: the maximum of the current and the previous window. */
   get values(): number[] {
     return this.current().map((value, index) => Math.max(value, this.before[index]!));
   }
@@ -51,5 +51,5 @@ export class EventLoopDelay {
   }
 }
 
-/** The time between two measurements is no delay. */
+/** Converts a histogram value to seconds and subtracts the sampling interval, which the histogram includes. */
 const seconds = (nanoseconds: number): number => Math.max(0, nanoseconds / 1e9 - RESOLUTION / 1000);

@@ -1,24 +1,24 @@
 import type { IncomingMessage } from 'node:http';
 import { isForwarded } from '@trunkline/proto/ws';
 
-/** Why a request is not answered. */
+/** HTTP status and message for a rejected request. */
 export interface GuardRefusal {
   readonly status: 400 | 403 | 415 | 421;
   readonly message: string;
 }
 
 /**
- * Keeps foreign web pages out. A browser on this machine reaches the port for every page that it shows, whoever made it: so
- * what it says of the page has to fit, before anything else is looked at.
+ * Protects the HTTP listener against cross-site requests and DNS rebinding. Any web page can make a local browser send
+ * requests to the listener, so the Host, Origin and Sec-Fetch headers are checked first.
  */
 export class Guards {
-  /** Host headers that are answered, in lower case. */
+  /** Accepted values of the Host header, in lower case. */
   private readonly hosts = new Set<string>();
-  /** Names that are answered with any port. */
+  /** Host names that are accepted with any port. */
   private readonly names = new Set<string>();
   private readonly origins: ReadonlySet<string>;
 
-  /** @param port the real one */
+  /** @param port The port that was actually bound. */
   constructor(
     host: string,
     port: number,
@@ -41,23 +41,27 @@ export class Guards {
 
   private addHost(name: string, port: number): void {
     this.hosts.add(`${name.toLowerCase()}:${port}`);
-    // browsers leave out the port that http has anyway
+    // Browsers omit the default port from the Host header.
     if (port === 80) this.hosts.add(name.toLowerCase());
   }
 
-  /** Returns why the request is refused, or undefined. @param shared whether pages of every origin may have it */
+  /**
+   * Returns the reason to reject a request, or undefined if the request is allowed.
+   * @param shared Whether pages of any origin may load the resource.
+   */
   check(request: IncomingMessage, shared: boolean): GuardRefusal | undefined {
     const { host, origin } = request.headers;
     if (!this.isOwn(host, request)) {
-      // A foreign name may lead here as well as the right one. Only the name tells who the browser thinks it talks to.
+      // With DNS rebinding, a foreign name resolves to this address. Only the Host header reveals the name that the
+      // browser used.
       return {
         status: 421,
-        message: `this is not ${host ?? 'a host without a name'}: add the name to "hosts" of "http"`,
+        message: `host ${host ?? '(missing)'} is not allowed: add the name to "http.hosts"`,
       };
     }
     if (shared) return undefined;
     if (origin !== undefined && !this.allowsOrigin(origin, request)) {
-      return { status: 403, message: `pages of ${origin} may not ask here: add the origin to "origins" of "http"` };
+      return { status: 403, message: `origin ${origin} is not allowed: add the origin to "http.origins"` };
     }
     return origin === undefined || request.method !== 'GET' ? crossSite(request) : undefined;
   }
@@ -66,7 +70,7 @@ export class Guards {
     if (host === undefined) return false;
     const given = host.toLowerCase();
     if (this.hosts.has(given) || this.names.has(given.replace(/:\d+$/, ''))) return true;
-    // of a port that every interface has, the address at which the client found it
+    // A listener bound to all interfaces also accepts the IP address that the client connected to.
     const { localAddress = '', localPort } = socket;
     const address = localAddress.replace(/^::ffff:/, '');
     return given === `${address.includes(':') ? `[${address}]` : address}:${localPort}`;
@@ -81,21 +85,24 @@ export class Guards {
   }
 }
 
-/** Pages cannot hide where they are from, and links to here are no harm: the answer is shown, not given to the page. */
+/**
+ * Rejects cross-site requests by their Sec-Fetch headers. Navigations are allowed, because the linking page cannot read
+ * the response.
+ */
 function crossSite({ headers, method }: IncomingMessage): GuardRefusal | undefined {
   const site = headers['sec-fetch-site'];
   if (site === undefined || site === 'same-origin' || site === 'none') return undefined;
   if (method === 'GET' && headers['sec-fetch-mode'] === 'navigate') return undefined;
-  return { status: 403, message: 'pages of other sites may not ask here' };
+  return { status: 403, message: 'cross-site requests are not allowed' };
 }
 
-/** A POST without the type is one that any page can send without asking. */
+/** Requires a JSON content type, because any page can send a POST of another type without a CORS preflight. */
 export function checkAction({ headers }: IncomingMessage): GuardRefusal | undefined {
   const type = headers['content-type']?.split(';')[0]?.trim().toLowerCase();
   return type === 'application/json' ? undefined : { status: 415, message: 'Content-Type must be application/json' };
 }
 
-/** Whether a process of this machine asks for itself: what a proxy passes on may come from anywhere. */
+/** Whether a request comes directly from a local process. A request forwarded by a local proxy is not local. */
 export function isLocal({ headers, socket }: IncomingMessage): boolean {
   const address = socket.remoteAddress?.replace(/^::ffff:/, '') ?? '';
   if (address !== '::1' && !address.startsWith('127.')) return false;

@@ -2,11 +2,11 @@ import type { ServerResponse } from 'node:http';
 import { type TrunklineError, writeJson } from '@trunkline/proto';
 import type { Watcher } from '../admin/index.js';
 
-/** A live view over HTTP: each answer is a line of JSON. Whoever reads too slowly gets fewer of them. */
+/** Streams a live view over HTTP as newline-delimited JSON. A slow client skips updates. */
 export class LiveAnswer implements Watcher {
   private timer: NodeJS.Timeout | undefined = undefined;
 
-  /** @param patience a client that takes nothing for so long is given up, ms */
+  /** @param patience Time after which a client that reads nothing is disconnected, in milliseconds. */
   constructor(
     private readonly response: ServerResponse,
     private readonly patience: number,

@@ -1,16 +1,16 @@
 import type { Principal } from '../access/access.js';
 import type { Caller } from '../admin/index.js';
 
-/** Somebody who came in with a name and a password. */
+/** A user authenticated by name and password. */
 export interface RemoteLogin {
   readonly name: string;
   readonly principal: Principal;
 }
 
-/** A request below `/api/` of somebody who has logged in so. */
+/** A request to `/api/` from a user authenticated by name and password. */
 export interface ApiRequest {
   readonly method: string;
-  /** The parts behind `/api/`, as they came. */
+  /** The path segments after `/api/`, not yet percent-decoded. */
   readonly path: readonly string[];
   readonly query: URLSearchParams;
   readonly body: string;
@@ -20,21 +20,21 @@ export interface ApiRequest {
 
 export interface ApiResponse {
   readonly status: number;
-  /** JSON, or nothing. */
+  /** JSON text, or empty. */
   readonly body: string;
 }
 
 /**
- * The API of another product at the same paths, for its tools. They log in with a name and a password (HTTP Basic); whoever shows a
- * token or nothing gets the views of the dispatcher.
+ * A third-party management API (RabbitMQ's) that shares the `/api/` paths. Requests with HTTP Basic credentials go to
+ * this API. Requests with a bearer token or no credentials go to the dispatcher's own views.
  */
 export interface RemoteApi {
-  /** Undefined: he is not let in. */
+  /** Authenticates a user. Resolves to undefined if the credentials are rejected. */
   logIn(name: string, password: string, address: string): Promise<RemoteLogin | undefined>;
   answer(question: ApiRequest): Promise<ApiResponse>;
 }
 
-/** Name and password of a request; undefined: it has none. */
+/** Parses HTTP Basic credentials. Returns undefined if the header contains none. */
 export function credentialsOf(authorization = ''): readonly [name: string, password: string] | undefined {
   const [, encoded] = /^Basic +([A-Za-z0-9+/_=-]*) *$/i.exec(authorization) ?? [];
   if (encoded === undefined) return undefined;

@@ -1,12 +1,14 @@
 export type MetricType = 'gauge' | 'counter' | 'summary';
-/** Labels as they are written between the braces; empty: none. */
+/** One metric sample. `labels` is the text between the braces, or empty if the sample has no labels. */
 export type MetricSample = readonly [labels: string, value: number, suffix?: '_sum' | '_count'];
 
-/** Prometheus' text format. */
+/** Builds a document in the Prometheus text format. */
 export class MetricsText {
   private readonly lines: string[] = [];
 
-  /** One metric with all its samples, which have to stand together. One without samples is left out. */
+  /**
+   * Adds a metric with all its samples, which the format requires to be adjacent. A metric without samples is omitted.
+   */
   add(name: string, type: MetricType, help: string, samples: Iterable<MetricSample>): void {
     const head = this.lines.length;
     this.lines.push(`# HELP ${name} ${help}`, `# TYPE ${name} ${type}`);
@@ -21,12 +23,12 @@ export class MetricsText {
   }
 }
 
-/** `name="value"`, whatever characters the value has. */
+/** Formats a label as `name="value"`, escaping the value. */
 export function label(name: string, value: string): string {
   return `${name}="${value.replaceAll('\\', '\\\\').replaceAll('"', '\\"').replaceAll('\n', '\\n')}"`;
 }
 
-/** Several texts of `MetricsText` as one, in which the samples of each have one more label. */
+/** Merges several metrics documents, adding a distinguishing label to the samples of each document. */
 export function joinMetrics(texts: readonly (readonly [label: string, text: string])[]): string {
   const metrics = new Map<string, string[]>();
   for (const [own, text] of texts) {

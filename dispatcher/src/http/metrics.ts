@@ -7,11 +7,11 @@ import { dispatcherVersion } from '../version.js';
 import { type EventLoopDelay, quantiles } from './event-loop-delay.js';
 import { label, type MetricSample, MetricsText, type MetricType } from './metrics-text.js';
 
-/** So many services, and so many queues, have metrics of their own. The others share one label. */
+/** Maximum number of services, and of queues, with their own label value. The rest share the label value "(others)". */
 const MAX_LABELS = 1000;
 const OTHERS = '(others)';
 
-/** What is told of every service: name, type, more labels, help, and the value. */
+/** Definition of a per-service or per-queue metric. */
 type Metric<T> = readonly [
   name: string,
   type: MetricType,
@@ -20,13 +20,13 @@ type Metric<T> = readonly [
   value: (of: T, now: number) => number,
 ];
 
-const streamsHelp = 'Distinct requests, by status.';
-const upstreamsHelp = 'Subscriptions at providers, by state.';
-const requestsHelp = 'Requests of subscribers: shared ones joined a stream that was there.';
-const lostHelp = 'Responses that subscribers did not get: they were too slow, or came back too late.';
+const streamsHelp = 'Number of streams (distinct requests) of the service, by status.';
+const upstreamsHelp = 'Number of upstream subscriptions to providers, by state.';
+const requestsHelp = 'Subscriber requests, by result: shared (joined an existing stream), opened (started a new stream) or refused.';
+const lostHelp = 'Responses lost by subscribers, by reason: overflow (subscriber too slow) or history (resumed too late).';
 
 const serviceMetrics: readonly Metric<Service>[] = [
-  ['subscribers', 'gauge', '', 'Subscribers.', ({ subscribers }) => subscribers],
+  ['subscribers', 'gauge', '', 'Number of subscribers of the service.', ({ subscribers }) => subscribers],
   ...(['pending', 'live', 'stale'] as const).map(
     (status): Metric<Service> => [
       'streams',
@@ -45,69 +45,72 @@ const serviceMetrics: readonly Metric<Service>[] = [
       ({ totals }) => totals.upstreams[state],
     ],
   ),
-  ['streams_without_provider', 'gauge', '', 'Streams that no provider answers.', ({ unserved }) => unserved.size],
+  ['streams_without_provider', 'gauge', '', 'Number of streams that have no provider.', ({ unserved }) => unserved.size],
   ['requests_total', 'counter', label('result', 'shared'), requestsHelp, ({ totals }) => totals.shared],
   ['requests_total', 'counter', label('result', 'opened'), requestsHelp, ({ totals }) => totals.opened],
   ['requests_total', 'counter', label('result', 'refused'), requestsHelp, ({ totals }) => totals.refused],
-  ['responses_received_total', 'counter', '', 'Responses of providers.', ({ totals }) => totals.received],
-  ['response_bytes_received_total', 'counter', '', 'Bytes of them.', ({ totals }) => totals.receivedBytes],
+  ['responses_received_total', 'counter', '', 'Responses received from providers.', ({ totals }) => totals.received],
+  ['response_bytes_received_total', 'counter', '', 'Size of the responses received from providers, in bytes.', ({ totals }) => totals.receivedBytes],
   [
     'responses_delivered_total',
     'counter',
     '',
-    'Responses for subscribers, once for each of them; those that are lost later count, too.',
+    'Responses delivered to subscribers, counted once per subscriber. Includes responses that are lost later.',
     ({ totals }) => totals.delivered,
   ],
-  ['response_bytes_delivered_total', 'counter', '', 'Bytes of them.', ({ totals }) => totals.deliveredBytes],
+  ['response_bytes_delivered_total', 'counter', '', 'Size of the responses delivered to subscribers, in bytes.', ({ totals }) => totals.deliveredBytes],
   ['responses_lost_total', 'counter', label('reason', 'overflow'), lostHelp, ({ totals }) => totals.overflowed],
   ['responses_lost_total', 'counter', label('reason', 'history'), lostHelp, ({ totals }) => totals.forgotten],
   [
     'responses_conflated_total',
     'counter',
     '',
-    'Responses that were replaced by newer ones of the same key.',
+    'Responses replaced by a newer response with the same key before delivery.',
     ({ totals }) => totals.conflated,
   ],
-  ['stale_total', 'counter', '', 'How often a stream became stale.', ({ totals }) => totals.becameStale],
+  ['stale_total', 'counter', '', 'Number of times a stream became stale.', ({ totals }) => totals.becameStale],
   [
     'stale_seconds_total',
     'counter',
     '',
-    'For how long streams have been stale, all of them together.',
+    'Time that streams have been stale, summed over all streams, in seconds.',
     ({ totals }, now) => totals.staleMs(now) / 1000,
   ],
   [
     'probes_unanswered_total',
     'counter',
     '',
-    'Probes that a provider did not answer in time.',
+    'Liveness probes that a provider did not answer in time.',
     ({ totals }) => totals.unansweredProbes,
   ],
 ];
 
 const queueMetrics: readonly Metric<QueueEntry>[] = [
-  ['queue_messages', 'gauge', '', 'Messages that a queue holds.', ({ queue }) => queue.depth],
-  ['queue_bytes', 'gauge', '', 'Bytes of them.', ({ queue }) => queue.bytes],
-  ['queue_published_total', 'counter', '', 'Messages that were stored.', ({ queue }) => queue.counters.published],
-  ['queue_dropped_total', 'counter', '', 'Messages that were dropped.', ({ queue }) => queue.counters.dropped],
-  ['queue_acknowledged_total', 'counter', '', 'Acknowledged deliveries.', ({ queue }) => queue.counters.acknowledged],
+  ['queue_messages', 'gauge', '', 'Number of messages in the queue.', ({ queue }) => queue.depth],
+  ['queue_bytes', 'gauge', '', 'Size of the messages in the queue, in bytes.', ({ queue }) => queue.bytes],
+  ['queue_published_total', 'counter', '', 'Messages published to the queue and stored.', ({ queue }) => queue.counters.published],
+  ['queue_dropped_total', 'counter', '', 'Messages dropped from the queue.', ({ queue }) => queue.counters.dropped],
+  ['queue_acknowledged_total', 'counter', '', 'Queue deliveries acknowledged by consumers.', ({ queue }) => queue.counters.acknowledged],
   [
     'queue_redelivered_total',
     'counter',
     '',
-    'Messages that were delivered again.',
+    'Queue messages redelivered to consumers.',
     ({ queue }) => queue.counters.redelivered,
   ],
   [
     'queue_dead_lettered_total',
     'counter',
     '',
-    'Messages that became dead letters.',
+    'Queue messages that were dead-lettered.',
     ({ queue }) => queue.counters.deadLettered,
   ],
 ];
 
-/** What has a label, with its name and code. Equal names get their code, as Prometheus wants each label once. */
+/**
+ * Assigns label values to services or queues. Duplicate names get the service code appended, because series must be
+ * unique.
+ */
 class Labels {
   private readonly seen = new Map<string, number>();
   private count = 0;
@@ -122,7 +125,7 @@ class Labels {
   }
 }
 
-/** The values of each metric by label. */
+/** Metric values, keyed by label value. */
 type MetricValues = Map<string, number[]>;
 
 function addValues<T>(values: MetricValues, name: string, metrics: readonly Metric<T>[], of: T, now: number): void {
@@ -150,7 +153,9 @@ function addMetrics<T>(text: MetricsText, of: string, metrics: readonly Metric<T
   }
 }
 
-/** All metrics of a dispatcher. None has a label by stream, session or request: there may be a million of them. */
+/**
+ * Renders all metrics of a dispatcher. No metric is labelled by stream, session or request, to keep cardinality low.
+ */
 export async function metricsOf(dispatcher: AdminContext, delay: EventLoopDelay): Promise<string> {
   const text = new MetricsText();
   await addServices(text, dispatcher);
@@ -199,10 +204,10 @@ async function addQueues(text: MetricsText, { core, queues }: AdminContext): Pro
     }
   }
   addMetrics(text, 'queue', queueMetrics, values);
-  text.add('trunkline_queue_oldest_age_seconds', 'gauge', 'Age of the oldest message.', ages);
-  text.add('trunkline_queue_group_waiting', 'gauge', 'Messages that wait for a member of the group.', waiting);
-  text.add('trunkline_queue_group_unacknowledged', 'gauge', 'Messages in flight to members.', unacknowledged);
-  text.add('trunkline_queue_group_paused', 'gauge', '1 while an operator has paused the group.', paused);
+  text.add('trunkline_queue_oldest_age_seconds', 'gauge', 'Age of the oldest message in the queue, in seconds.', ages);
+  text.add('trunkline_queue_group_waiting', 'gauge', 'Number of messages waiting for delivery to the consumer group.', waiting);
+  text.add('trunkline_queue_group_unacknowledged', 'gauge', 'Number of messages delivered to the consumer group and not yet acknowledged.', unacknowledged);
+  text.add('trunkline_queue_group_paused', 'gauge', '1 if the consumer group is paused, otherwise 0.', paused);
 }
 
 async function addSessions(text: MetricsText, { core, peers, statics }: AdminContext): Promise<void> {
@@ -225,26 +230,26 @@ async function addSessions(text: MetricsText, { core, peers, statics }: AdminCon
     return undefined;
   });
   const transports = [...byTransport].map(([name, count]): MetricSample => [label('transport', name), count]);
-  text.add('trunkline_sessions', 'gauge', 'Connected peers.', transports);
-  text.add('trunkline_sessions_behind', 'gauge', 'Sessions for which responses wait.', [['', behind]]);
-  text.add('trunkline_outbox_bytes', 'gauge', 'Bytes that wait for slow subscribers.', [['', bytes]]);
-  const help = 'Requests that providers were sent and have not answered.';
+  text.add('trunkline_sessions', 'gauge', 'Number of connected sessions, by transport.', transports);
+  text.add('trunkline_sessions_behind', 'gauge', 'Number of sessions with a backlog of responses.', [['', behind]]);
+  text.add('trunkline_outbox_bytes', 'gauge', 'Size of the responses buffered for slow subscribers, in bytes.', [['', bytes]]);
+  const help = 'Number of requests sent to providers that have no response yet.';
   text.add('trunkline_provider_unanswered_requests', 'gauge', help, [['', unanswered]]);
-  const hangs = 'Those of them that hang, so that others take their turn.';
+  const hangs = 'Number of provider requests unanswered for so long that they no longer count against the concurrency limit.';
   text.add('trunkline_provider_hanging_requests', 'gauge', hangs, [['', hanging]]);
   const ended = [...core.endedSessions].map(([code, count]): MetricSample => [label('code', code), count]);
-  text.add('trunkline_sessions_ended_total', 'counter', 'Sessions that ended, by reason.', ended);
+  text.add('trunkline_sessions_ended_total', 'counter', 'Sessions that ended, by reason code.', ended);
 }
 
-/** As this node sees them: where nodes differ, some of them do not hear each other. */
+/** Adds cluster metrics as seen from this node. Nodes that report different values indicate a network partition. */
 function addNodes(text: MetricsText, { cluster }: AdminContext): void {
   if (cluster === undefined) return;
   const states = new Map<string, number>();
   const nodes = cluster.nodes();
   for (const { state } of nodes) states.set(state, (states.get(state) ?? 0) + 1);
   const samples = [...states].map(([state, count]): MetricSample => [label('state', state), count]);
-  text.add('trunkline_nodes', 'gauge', 'Dispatchers of the cluster, by state.', samples);
-  const help = 'Requests that this node gets from each node; from itself: those that it asks providers for.';
+  text.add('trunkline_nodes', 'gauge', 'Number of cluster nodes, by state.', samples);
+  const help = 'Number of streams received from each node. For the local node, the number of upstream subscriptions to providers.';
   const upstreams = nodes.map(({ node, upstreams: count }): MetricSample => [label('from', node), count]);
   text.add('trunkline_node_upstreams', 'gauge', help, upstreams.slice(0, MAX_LABELS));
 }
@@ -257,7 +262,7 @@ function addProcess(
 ): void {
   const one = (name: string, type: MetricType, help: string, value: number) =>
     text.add(name, type, help, [['', value]]);
-  text.add('trunkline_event_loop_delay_seconds', 'summary', 'How late timers are: the longest that anything waits.', [
+  text.add('trunkline_event_loop_delay_seconds', 'summary', 'Event-loop delay of the dispatcher, in seconds.', [
     ...delay.values.map((value, index): MetricSample => [label('quantile', String(quantiles[index])), value]),
     ['', delay.sum, '_sum'],
     ['', delay.count, '_count'],
@@ -265,35 +270,35 @@ function addProcess(
   one(
     'trunkline_refusals_total',
     'counter',
-    'Requests that were refused, those for unknown codes too.',
+    'Requests rejected by the dispatcher, including requests for unknown service codes.',
     core.counters.refusals,
   );
   const audited = [...core.audit.results].map(([result, count]): MetricSample => [label('result', result), count]);
-  text.add('trunkline_audited_total', 'counter', 'What operators did (ok), and what was refused to whom.', audited);
+  text.add('trunkline_audited_total', 'counter', 'Audit log events, by result: ok for a completed admin action, otherwise the error code.', audited);
   const limited = Object.entries(core.limits.reached).map(
     ([name, count]): MetricSample => [label('limit', name), count],
   );
   const { silent = 0 } = transportCounters as { readonly silent?: number };
   const limitedHelp =
-    'Sessions and requests that were refused because there were too many, and connections without a session.';
+    'Sessions, requests and connections rejected or closed because of a limit, by limit.';
   text.add('trunkline_limited_total', 'counter', limitedHelp, [...limited, [label('limit', 'helloWithin'), silent]]);
-  one('trunkline_faults_total', 'counter', 'Faults of the dispatcher itself; the log has each.', core.counters.faults);
-  text.add('trunkline_info', 'gauge', 'Always 1; the labels say what runs.', [
+  one('trunkline_faults_total', 'counter', 'Internal errors of the dispatcher. Each error is also logged.', core.counters.faults);
+  text.add('trunkline_info', 'gauge', 'Always 1. The labels give the Trunkline and Node.js versions.', [
     [`${label('version', dispatcherVersion)},${label('node', process.versions.node)}`, 1],
   ]);
   const { user, system } = process.cpuUsage();
-  one('process_cpu_seconds_total', 'counter', 'Processor time.', (user + system) / 1e6);
-  one('process_resident_memory_bytes', 'gauge', 'Memory in use.', process.memoryUsage.rss());
+  one('process_cpu_seconds_total', 'counter', 'User and system CPU time of the process, in seconds.', (user + system) / 1e6);
+  one('process_resident_memory_bytes', 'gauge', 'Resident memory of the process, in bytes.', process.memoryUsage.rss());
   one(
     'process_start_time_seconds',
     'gauge',
-    'When the process began, since 1970.',
+    'Start time of the process, as Unix time in seconds.',
     Date.now() / 1000 - process.uptime(),
   );
-  if (files !== undefined) one('process_open_fds', 'gauge', 'Open files and connections.', files);
+  if (files !== undefined) one('process_open_fds', 'gauge', 'Number of open file descriptors, including sockets.', files);
 }
 
-/** Undefined where the system has no such folder. */
+/** Counts the open file descriptors. Returns undefined on systems without `/proc`. */
 async function openFiles(): Promise<number | undefined> {
   return (await readdir('/proc/self/fd').catch(() => undefined))?.length;
 }

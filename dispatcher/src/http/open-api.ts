@@ -7,7 +7,7 @@ type ApiObject = Readonly<Record<string, unknown>>;
 const schemaOf = ({ required: _, description, ...schema }: Inputs[string]): ApiObject => ({ description, ...schema });
 const json = (schema: ApiObject): ApiObject => ({ 'application/json': { schema } });
 const ok = (schema: ApiObject): ApiObject => ({
-  200: { description: 'The answer.', content: json(schema) },
+  200: { description: 'Success.', content: json(schema) },
   ...refusals,
 });
 
@@ -23,14 +23,14 @@ const errorSchema = {
   },
 };
 const refusals = Object.fromEntries(
-  Object.entries({ 400: 'The question is wrong.', 401: 'A token is needed.', 403: 'The caller may not do this.' }).map(
+  Object.entries({ 400: 'The request is invalid.', 401: 'Authentication is required.', 403: 'The caller lacks the required permission.' }).map(
     ([status, description]) => [status, { description, content: json(errorSchema) }],
   ),
 );
 
 type RowMembers = NonNullable<View['columns']>;
 
-/** The rows of a list: what their members are. */
+/** Builds the response schema of a list view. */
 function listSchema(columns: RowMembers): ApiObject {
   const member = ({ type, description }: RowMembers[string]) => ({ type, description });
   const properties = Object.fromEntries(Object.entries(columns).map(([name, column]) => [name, member(column)]));
@@ -39,15 +39,15 @@ function listSchema(columns: RowMembers): ApiObject {
     required: ['items', 'total'],
     properties: {
       items: { type: 'array', items: { type: 'object', properties } },
-      total: { type: 'integer', description: 'Rows that match, on all pages.' },
-      next: { type: 'string', description: 'The "after" of the following page, if there is one.' },
-      missing: { type: 'array', description: 'In a cluster: nodes that have not answered.' },
-      reach: { type: 'integer', description: 'In a cluster: rows that a number in "after" reaches.' },
+      total: { type: 'integer', description: 'Number of matching rows across all pages.' },
+      next: { type: 'string', description: 'Cursor to pass as "after" for the next page. Absent on the last page.' },
+      missing: { type: 'array', description: 'Cluster nodes that did not respond.' },
+      reach: { type: 'integer', description: 'Number of rows that a numeric "after" can address in a cluster.' },
     },
   };
 }
 
-/** Describes the port to programs. It is made of the tables that answer, and of the schemas that check what is asked. */
+/** Builds the OpenAPI document from the same tables and schemas that serve and validate requests. */
 export function openApi(version: string): ApiObject {
   const paths: Record<string, ApiObject> = {};
   for (const [name, { summary, inputs, columns }] of Object.entries(views)) {
@@ -55,7 +55,7 @@ export function openApi(version: string): ApiObject {
       name: input,
       in: 'query',
       required: schema.required === true,
-      // any JSON value is written as JSON
+      // An input without a type is passed as JSON text.
       ...(schema.type === undefined ? { content: json(schemaOf(schema)) } : { schema: schemaOf(schema) }),
     }));
     const answer = columns === undefined ? { type: 'object' } : listSchema(columns);
@@ -74,7 +74,7 @@ export function openApi(version: string): ApiObject {
     },
   }));
   const requestBody = { required: true, content: json({ oneOf: bodies }) };
-  const summary = 'Does something to the dispatcher.';
+  const summary = 'Runs an admin action.';
   paths['/api/do'] = { post: { operationId: 'do', summary, requestBody, responses: ok({ type: 'object' }) } };
   return {
     openapi: '3.1.0',

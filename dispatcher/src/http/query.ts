@@ -3,8 +3,9 @@ import { everyInput, nodeInput, views } from '../admin/index.js';
 import type { Fields, Inputs } from '../admin/input.js';
 
 /**
- * What `/api/VIEW?…` asks, in the words of every other door. Text becomes what the view takes.
- * @throws TrunklineError PARAMS_INVALID for what the view does not know, or is given twice: it would be ignored
+ * Converts the query string of `/api/VIEW?…` to admin request params, parsing each value by the type of its input.
+ * @throws TrunklineError PARAMS_INVALID for an unknown or repeated parameter, which would otherwise be silently
+ * ignored.
  */
 export function questionOf(show: string, query: URLSearchParams): Fields {
   const inputs: Inputs = { ...views[show]!.inputs, ...everyInput, ...nodeInput };
@@ -12,7 +13,7 @@ export function questionOf(show: string, query: URLSearchParams): Fields {
   for (const [name, text] of query) {
     const schema = Object.hasOwn(inputs, name) ? inputs[name] : undefined;
     if (schema === undefined) {
-      throw new TrunklineError('PARAMS_INVALID', `${show} takes ${Object.keys(inputs).join(', ')}, not ${name}`);
+      throw new TrunklineError('PARAMS_INVALID', `unknown parameter ${name}; ${show} accepts ${Object.keys(inputs).join(', ')}`);
     }
     if (Object.hasOwn(fields, name)) throw new TrunklineError('PARAMS_INVALID', `${name} is given twice`);
     fields[name] = inputOf(name, schema.type, text);
@@ -26,11 +27,14 @@ function inputOf(name: string, type: Inputs[string]['type'], text: string): unkn
   return type === 'boolean' && (text === 'true' || text === 'false') ? text === 'true' : text;
 }
 
-/** Any JSON value, with exact integers. @throws TrunklineError PARAMS_INVALID */
+/**
+ * Parses JSON, preserving large integers.
+ * @throws TrunklineError PARAMS_INVALID
+ */
 export function jsonOf(name: string, text: string | Uint8Array): unknown {
   try {
     return decodeParams(typeof text === 'string' ? new TextEncoder().encode(text) : text);
   } catch (error) {
-    throw new TrunklineError('PARAMS_INVALID', `${name} is no JSON: ${(error as Error).message}`);
+    throw new TrunklineError('PARAMS_INVALID', `${name} is not valid JSON: ${(error as Error).message}`);
   }
 }

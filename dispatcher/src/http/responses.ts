@@ -1,15 +1,15 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type ErrorCode, TrunklineError, writeJson } from '@trunkline/proto';
 
-/** What clients may take of memory and time. */
+/** Memory and time limits for HTTP clients. */
 export interface HttpLimits {
-  /** Connections at a time. When there are so many, those that wait for a next request are closed. */
+  /** Maximum number of concurrent connections. At the limit, idle keep-alive connections are closed. */
   readonly connections: number;
-  /** Longest for a request with its body, ms. */
+  /** Timeout for receiving a request including its body, in milliseconds. */
   readonly requestMs: number;
-  /** How long a client may take for an answer, ms. */
+  /** Timeout for a client to read a response, in milliseconds. */
   readonly takeMs: number;
-  /** Bytes of all answers that clients have not taken yet. Beyond it they are asked to come again later. */
+  /** Maximum total size of unsent responses, in bytes. Beyond this limit, requests get status 503 with Retry-After. */
   readonly unsentBytes: number;
 }
 
@@ -20,10 +20,10 @@ export const httpLimits: HttpLimits = {
   unsentBytes: 64 * 1024 * 1024,
 };
 
-/** Longest body of a request, bytes. */
+/** Maximum size of a request body, in bytes. */
 export const MAX_BODY = 64 * 1024;
 
-/** With every answer: nothing of it is a page, may be put into one, or is kept. */
+/** Default headers of every response. They forbid active content, framing and caching. */
 const common = {
   'content-security-policy': "default-src 'none'; frame-ancestors 'none'",
   'x-content-type-options': 'nosniff',
@@ -46,7 +46,7 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   STATE_INVALID: 500,
 };
 
-/** Sends answers, within a bound of memory and of time. */
+/** Sends HTTP responses and enforces the limits on unsent bytes and read time. */
 export class HttpResponder {
   private unsent = 0;
 
@@ -75,7 +75,7 @@ export class HttpResponder {
     response.end(bytes);
   }
 
-  /** Begins an answer that goes on until the client leaves. */
+  /** Starts a streaming response that lasts until the client disconnects. */
   begin(response: ServerResponse, type: string): void {
     response.writeHead(200, { ...common, 'content-type': type });
     response.flushHeaders();
@@ -85,25 +85,28 @@ export class HttpResponder {
     this.send(response, 200, 'application/json', `${text}\n`);
   }
 
-  /** An error as JSON. The texts of it may be those of peers, and stay texts. */
+  /** Sends an error as JSON. The message may contain client input, so the response is never HTML. */
   fail(response: ServerResponse, status: number, code: ErrorCode, message: string, retryable = false): void {
     const text = writeJson({ error: { code, message, retryable } })!;
     const more: Readonly<Record<number, Readonly<Record<string, string>>>> = {
       401: { 'www-authenticate': 'Bearer realm="trunkline"' },
-      // the rest of the body is not read
+      // Close the connection, because the rest of the request body is not read.
       413: { connection: 'close' },
     };
     this.send(response, status, 'application/json', `${text}\n`, more[status]);
   }
 
-  /** An error of the dispatcher. One that it does not know by a code is a fault, and is thrown. */
+  /** Sends a `TrunklineError` with the matching HTTP status. Any other error is a bug and is rethrown. */
   refuse(response: ServerResponse, error: unknown): void {
     if (!(error instanceof TrunklineError)) throw error;
     this.fail(response, statuses[error.code] ?? 400, error.code, error.message, error.retryable);
   }
 }
 
-/** The body of a request. @throws TrunklineError LIMIT_EXCEEDED, ABORTED */
+/**
+ * Reads a request body.
+ * @throws TrunklineError MESSAGE_TOO_LARGE, ABORTED
+ */
 export async function bodyOf(request: IncomingMessage, max = MAX_BODY): Promise<Buffer> {
   const parts: Buffer[] = [];
   let length = 0;
@@ -114,8 +117,8 @@ export async function bodyOf(request: IncomingMessage, max = MAX_BODY): Promise<
       if (length > max) break;
     }
   } catch {
-    throw new TrunklineError('ABORTED', 'the request did not come to its end');
+    throw new TrunklineError('ABORTED', 'the connection closed before the request body was complete');
   }
-  if (length > max) throw new TrunklineError('MESSAGE_TOO_LARGE', `a request has at most ${max} bytes`);
+  if (length > max) throw new TrunklineError('MESSAGE_TOO_LARGE', `the request body exceeds the limit of ${max} bytes`);
   return Buffer.concat(parts, length);
 }

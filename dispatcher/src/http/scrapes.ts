@@ -3,13 +3,13 @@ import { EventLoopDelay } from './event-loop-delay.js';
 import { metricsOf } from './metrics.js';
 import { joinMetrics, label, type MetricSample, MetricsText } from './metrics-text.js';
 
-/** Says which node a sample is of. `node` is the version of Node.js in `trunkline_info`. */
+/** Label that holds the cluster node's name. The label `node` is taken by the Node.js version in `trunkline_info`. */
 const NODE_LABEL = 'dispatcher';
 
-/** The metrics of a dispatcher, for its own HTTP port and for those of the other nodes. */
+/** Serves a dispatcher's metrics to its own HTTP listener and to the other cluster nodes. */
 export class Scrapes {
   private readonly delay = new EventLoopDelay();
-  /** The metrics that are being made: whoever asks meanwhile gets the same. */
+  /** The scrape in progress. Concurrent requests share its result. */
   private making: Promise<string> | undefined = undefined;
 
   constructor(private readonly dispatcher: AdminContext) {
@@ -23,7 +23,7 @@ export class Scrapes {
     return this.making;
   }
 
-  /** Those of all nodes that answer, each sample with the name of its node. */
+  /** Returns the metrics of all responding nodes, with each sample labelled by node name. */
   async ofCluster(): Promise<string> {
     const { cluster, nodeServices } = this.dispatcher;
     if (cluster === undefined || nodeServices === undefined) return this.own();
@@ -34,7 +34,7 @@ export class Scrapes {
     );
     const answers = new MetricsText();
     const samples = nodes.map((node): MetricSample => [label(NODE_LABEL, node), texts.has(node) ? 1 : 0]);
-    answers.add('trunkline_node_scraped', 'gauge', '1 for a member whose metrics are among these, else 0.', samples);
+    answers.add('trunkline_node_scraped', 'gauge', '1 if the metrics of the cluster node are included in this scrape, otherwise 0.', samples);
     return joinMetrics([...texts].map(([node, text]) => [label(NODE_LABEL, node), text])) + answers.toString();
   }
 

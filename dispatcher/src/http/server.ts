@@ -20,31 +20,33 @@ import { Scrapes } from './scrapes.js';
 import { CONSOLE, contentOf, PAGE_POLICY, type StaticFile, staticFiles } from './static-files.js';
 import { type UpgradeRefusal, WEB_SOCKET_PATH, WebSockets } from './web-sockets.js';
 
-/** How long a connection may wait for its next request, ms: longer than the usual time between two scrapes. */
+/** Keep-alive timeout in milliseconds, longer than the usual Prometheus scrape interval. */
 const IDLE_MS = 65_000;
 
-/** Where the tools of another product ask, and the views are, too. */
+/** Path prefix shared by the RabbitMQ management API and the dispatcher's own views. */
 const REMOTE_PATH = '/api/';
-/** Longest body of their requests, bytes, and how many that are longer than usual may come at a time. */
+/** Maximum body size of a management API request, in bytes. `MAX_LONG_BODIES` limits concurrent large bodies. */
 const MAX_LONG_BODY = 64 * 1024 * 1024;
 const MAX_LONG_BODIES = 2;
 
-/** What the port answers questions about. */
+/** The dispatcher state that the HTTP server needs. */
 export interface HttpContext extends AdminContext {
   readonly admin: Admin;
-  /** Whether it is open for sessions: the store is open, everything listens, and no stop has begun. */
+  /**
+   * Whether the dispatcher accepts sessions: the store is open, all listeners are bound and no shutdown has started.
+   */
   readonly isReady: boolean;
   readonly authenticator: Authenticator;
 }
 
 type HttpHandler = (request: IncomingMessage, response: ServerResponse, url: URL) => Promise<void> | void;
 
-/** The HTTP port for operators and monitoring. */
+/** The HTTP listener for the admin API, the console, health checks and metrics. */
 export class HttpServer {
   private readonly server: Server;
   private readonly answers: HttpResponder;
   private readonly scrapes: Scrapes;
-  /** For those who log in with a name and a password. */
+  /** The management API, which handles requests with HTTP Basic credentials. */
   remoteApi: RemoteApi | undefined = undefined;
   private longBodies = 0;
   private guards: Guards | undefined = undefined;
@@ -103,11 +105,11 @@ export class HttpServer {
       if (code !== 'EADDRINUSE')
         throw new TrunklineError('ADDRESS_INVALID', `http://${definition.address}: ${message}`);
       if (definition.ifTaken === 'fail') {
-        throw new TrunklineError('ADDRESS_IN_USE', `something else listens at http://${definition.address}`);
+        throw new TrunklineError('ADDRESS_IN_USE', `http://${definition.address} is already in use`);
       }
       await listen(0);
     }
-    this.server.on('error', (error) => this.log.warn({ error: error.message }, 'the HTTP port failed'));
+    this.server.on('error', (error) => this.log.warn({ error: error.message }, 'the HTTP listener failed'));
     this.guards = new Guards(host, this.port, definition);
     const { helloWithin } = this.subject.configuration.session;
     const options = { log: this.log, ...(helloWithin === undefined ? {} : { strangerMs: helloWithin }) };
@@ -116,7 +118,7 @@ export class HttpServer {
     this.address = `http://${host === '*' ? '0.0.0.0' : name}:${this.port}`;
   }
 
-  /** Where it listens, with the real port. */
+  /** The listener's address, with the port that was actually bound. */
   address = '';
 
   private get port(): number {
@@ -136,15 +138,15 @@ export class HttpServer {
     const refused = this.guards!.check(request, false);
     if (refused !== undefined) return { status: `${refused.status} Refused`, message: refused.message };
     if (request.url?.replace(/\?.*/s, '') !== WEB_SOCKET_PATH) {
-      return { status: '404 Not Found', message: `the path is ${WEB_SOCKET_PATH}` };
+      return { status: '404 Not Found', message: `WebSocket connections must use the path ${WEB_SOCKET_PATH}` };
     }
     if (!this.subject.isReady) return { status: '503 Service Unavailable', message: 'the dispatcher is not ready' };
-    // whoever has to show a token does so in HELLO
+    // If authentication is configured, the client presents its token later, in the HELLO message.
     const { tokens, access } = this.subject.configuration;
     if (isLocal(request) || tokens.length > 0 || access !== undefined) return undefined;
     return {
       status: '403 Forbidden',
-      message: 'who comes through a proxy has to be asked who it is: set "access" or "tokens"',
+      message: 'remote and proxied connections require authentication: set "access" or "tokens"',
     };
   }
 
@@ -153,11 +155,11 @@ export class HttpServer {
       .catch((error) => this.answers.refuse(response, error))
       .catch((error) => {
         this.log.error({ error: String(error), url: request.url }, 'an HTTP request failed');
-        this.answers.fail(response, 500, 'STATE_INVALID', 'a fault of the dispatcher: its log has more');
+        this.answers.fail(response, 500, 'STATE_INVALID', 'internal error: see the dispatcher log for details');
       });
   }
 
-  /** Guards come first. After them a handler answers, found by path. */
+  /** Checks the Host and Origin guards, then dispatches the request by path. */
   private async route(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { method = '', url: target = '' } = request;
     const url = URL.canParse(target, 'http://trunkline') ? new URL(target, 'http://trunkline') : undefined;
@@ -181,17 +183,17 @@ export class HttpServer {
         response,
         404,
         'OPTION_INVALID',
-        `there is nothing at ${path}; /openapi.json lists what there is`,
+        `${path} not found; see /openapi.json for the available paths`,
       );
     } else if (isAction ? method !== 'POST' : method !== 'GET' && method !== 'HEAD') {
-      this.answers.fail(response, 405, 'OPTION_INVALID', `${path} is asked by ${isAction ? 'POST' : 'GET'}`);
+      this.answers.fail(response, 405, 'OPTION_INVALID', `${path} requires the method ${isAction ? 'POST' : 'GET'}`);
     } else if (file !== undefined) await this.file(request, response, file);
     else await handler!.call(this, request, response, url);
   }
 
   private readonly handlers: Readonly<Record<string, HttpHandler | undefined>> = Object.assign(Object.create(null), {
     '/': (request: IncomingMessage, response: ServerResponse) => this.root(request, response),
-    // whoever gets an answer knows that the event loop turns
+    // Any response proves that the event loop is running.
     '/healthz': (_: IncomingMessage, response: ServerResponse) => this.state(response, 200, 'ok'),
     '/readyz': (_: IncomingMessage, response: ServerResponse) => {
       const { isReady } = this.subject;
@@ -208,7 +210,7 @@ export class HttpServer {
     this.answers.send(response, status, 'text/plain; charset=utf-8', `${text}\n`);
   }
 
-  /** People get the console, programs a list of what there is. */
+  /** Serves the console to browsers, and a list of paths to other clients. */
   private async root(request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (request.headers.accept?.includes('text/html') === true) await this.file(request, response, CONSOLE);
     else this.index(response);
@@ -240,8 +242,9 @@ export class HttpServer {
   }
 
   /**
-   * Who asks. Whoever shows no token is who `access` says, or, where nothing is configured, a process of this machine.
-   * @throws TrunklineError UNAUTHENTICATED for a token that is none of ours, and where one is needed
+   * Authenticates a request. A request without a token gets the anonymous role of `access`, or must be local if no
+   * authentication is configured.
+   * @throws TrunklineError UNAUTHENTICATED if the token is invalid, or is required but missing.
    */
   private async callerOf(request: IncomingMessage): Promise<Caller> {
     const token = /^Bearer +(.+)$/i.exec(request.headers.authorization ?? '')?.[1] ?? '';
@@ -261,7 +264,10 @@ export class HttpServer {
     return { door: 'http', name: address, address, authenticated, local, principal };
   }
 
-  /** Counts a request for an address or a name. @throws TrunklineError LIMIT_EXCEEDED */
+  /**
+   * Counts a request against the rate limit of an address or user.
+   * @throws TrunklineError LIMIT_EXCEEDED
+   */
   private count(address: string, name: string, role: string): void {
     const { limits } = this.subject.core;
     const refused = limits.count('requests', limits.quotasFor(address, name), {
@@ -270,7 +276,7 @@ export class HttpServer {
     if (refused !== undefined) throw refused;
   }
 
-  /** A tool of another product: it has logged in with a name and a password. */
+  /** Handles a management API request, which carries HTTP Basic credentials. */
   private async answerRemote(
     request: IncomingMessage,
     response: ServerResponse,
@@ -302,12 +308,16 @@ export class HttpServer {
     send(answer.status, answer.body);
   }
 
-  /** Definitions may be long. There are few such bodies at a time. @throws TrunklineError LIMIT_EXCEEDED, MESSAGE_TOO_LARGE */
+  /**
+   * Reads the body of a management API request. Imported definitions can be large, so concurrent large bodies are
+   * limited.
+   * @throws TrunklineError LIMIT_EXCEEDED, MESSAGE_TOO_LARGE
+   */
   private async remoteBody(request: IncomingMessage): Promise<string> {
     const isLong = !(Number(request.headers['content-length']) <= MAX_BODY);
     if (!isLong) return (await bodyOf(request)).toString();
     if (this.longBodies >= MAX_LONG_BODIES) {
-      throw new TrunklineError('LIMIT_EXCEEDED', 'others send long requests: try it again', { retryable: true });
+      throw new TrunklineError('LIMIT_EXCEEDED', 'too many large requests in progress: retry later', { retryable: true });
     }
     this.longBodies++;
     try {

@@ -4,16 +4,16 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 
-/** A file that the port serves as it is. */
+/** A static file served by the HTTP listener. */
 export interface StaticFile {
-  /** Name in the folder `web` beside the compiled dispatcher, where the build puts it. */
+  /** Path within the `web` folder that the build creates next to the compiled dispatcher. */
   readonly name: string;
   readonly type: string;
-  /** Whether pages of every origin may load it: it is the same for everybody, and says nothing of this dispatcher. */
+  /** Whether pages of any origin may load the file. Shared files contain no information about this dispatcher. */
   readonly shared: boolean;
 }
 
-/** A page loads and asks only what this port has, and makes no markup of texts. */
+/** Content Security Policy for HTML pages: only same-origin resources, and no HTML created from strings. */
 export const PAGE_POLICY = [
   "default-src 'none'",
   "script-src 'self'",
@@ -27,7 +27,7 @@ export const PAGE_POLICY = [
   "trusted-types 'none'",
 ].join('; ');
 
-/** What is served by path. Nothing else of the disk can be asked for. */
+/** Static files by URL path. No other file on disk can be requested. */
 export const staticFiles: Readonly<Record<string, StaticFile>> = {
   '/trunkline.js': { name: 'trunkline.js', type: 'text/javascript; charset=utf-8', shared: true },
   '/trunkline.d.ts': { name: 'trunkline.d.ts', type: 'text/plain; charset=utf-8', shared: true },
@@ -41,10 +41,10 @@ export const staticFiles: Readonly<Record<string, StaticFile>> = {
   '/example/page.js': { name: 'example/page.js', type: 'text/javascript; charset=utf-8', shared: false },
 };
 
-/** What a browser that asks for the root gets. Programs get a list of what there is. */
+/** The console page, which browsers get at the root path. */
 export const CONSOLE = staticFiles['/console/']!;
 
-/** The bytes of a file, the same compressed, and what tells them from those of another version. */
+/** A file's content, its gzipped content and its ETag. */
 interface StaticContent {
   readonly plain: Buffer;
   readonly gzip: Buffer;
@@ -55,7 +55,7 @@ const folder = new URL('../web/', import.meta.url);
 const loaded = new Map<string, Promise<StaticContent | undefined>>();
 const compress = promisify<Buffer, Buffer>(gzip);
 
-/** A file, which is read once. Undefined: it was not built. */
+/** Loads a file once and caches the content. Resolves to undefined if the file was not built. */
 export function contentOf({ name }: StaticFile): Promise<StaticContent | undefined> {
   let content = loaded.get(name);
   if (content === undefined) {

@@ -3,16 +3,19 @@ import type { Duplex } from 'node:stream';
 import type { LinkEvents, Log } from '@trunkline/proto';
 import { acceptUpgrades, refuseUpgrade, type WsAcceptor } from '@trunkline/proto/ws';
 
-/** Where pages of the port open their WebSocket. */
+/** Path of the WebSocket endpoint on the HTTP listener. */
 export const WEB_SOCKET_PATH = '/trunkline';
 
-/** Why a request to upgrade is not taken: a status with its name, and a word for people. */
+/** HTTP status line and message for a rejected WebSocket upgrade. */
 export interface UpgradeRefusal {
   readonly status: string;
   readonly message: string;
 }
 
-/** Sessions over WebSocket at the HTTP port, as at a `ws://` address of `listen`. Its library is loaded for the first one. */
+/**
+ * Accepts WebSocket sessions on the HTTP listener, like a `ws://` address in `listen`. The `ws` library is loaded on
+ * first use.
+ */
 export class WebSockets {
   private acceptor: Promise<WsAcceptor> | undefined = undefined;
 

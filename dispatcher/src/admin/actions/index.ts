@@ -3,15 +3,15 @@ import type { ReloadReport } from '../context.js';
 import { type Action, atBroker } from '../operation.js';
 import { queueActions } from './queues.js';
 
-/** What an operator can do, by the name in `do`. */
+/** All admin actions, keyed by the value of the request's `do` field. */
 export const actions: Readonly<Record<string, Action>> = {
   kick: {
     right: 'kick',
     at: 'named',
-    summary: 'Ends a session for good: the peer does not come back by itself.',
+    summary: 'Closes a session permanently. The client does not reconnect automatically.',
     inputs: {
       session: {
-        description: 'Its id in the view "sessions".',
+        description: 'Session ID, as listed by the "sessions" view.',
         type: 'integer',
         minimum: 1,
         maximum: Number.MAX_SAFE_INTEGER,
@@ -22,9 +22,9 @@ export const actions: Readonly<Record<string, Action>> = {
   },
   reload: {
     right: 'reload',
-    summary: 'Reads the configuration file again and applies it, whole or not at all.',
+    summary: 'Reloads the configuration file. Either all changes are applied or none.',
     inputs: {
-      dryRun: { description: 'Only tell what would change.', type: 'boolean', default: false },
+      dryRun: { description: 'Report the changes without applying them.', type: 'boolean', default: false },
     },
     run: async (dispatcher, { dryRun }) => reportOf(await dispatcher.reloadFile(dryRun as boolean)),
   },

@@ -15,11 +15,11 @@ import type { AdminContext } from '../context.js';
 import { type Fields, type Inputs, invalid } from '../input.js';
 import type { Action } from '../operation.js';
 
-/** Most messages of one `peek`. */
+/** Maximum number of messages returned by one `peek`. */
 const MAX_PEEK = 1000;
-/** Most bytes of bodies in one answer of `peek`. */
+/** Maximum total size of the messages returned by one `peek`, in bytes. */
 const PEEK_BYTES = 1024 * 1024;
-/** So much is shown of a body that is longer. */
+/** Number of leading bytes shown of a body that exceeds `PEEK_BYTES`. */
 const LONG_BYTES = 1024;
 
 const code = {
@@ -31,7 +31,7 @@ const code = {
     required: true,
   },
 } as const satisfies Inputs;
-const group = { group: { description: 'Name of the group.' } } as const satisfies Inputs;
+const group = { group: { description: 'Name of the consumer group.' } } as const satisfies Inputs;
 
 const action = (
   summary: string,
@@ -39,29 +39,29 @@ const action = (
   run: (dispatcher: AdminContext, fields: Fields) => Promise<object>,
 ): Action => ({ right: 'queues', at: 'queue', summary, inputs: { ...code, ...inputs }, run });
 
-/** What can be done to queues, by the name in `do`. */
+/** Admin actions on queues, keyed by the value of the request's `do` field. */
 export const queueActions: Readonly<Record<string, Action>> = {
   declareQueue: action(
-    'Declares a queue that survives restarts, or changes its options.',
+    'Declares a queue that survives restarts, or changes the options of an existing queue.',
     {
-      name: { description: 'For people; the code if left out.', type: 'string', maxLength: 128 },
-      options: { description: 'Options of a queue, as in the configuration.', default: {} },
+      name: { description: 'Display name of the queue. Defaults to the service code.', type: 'string', maxLength: 128 },
+      options: { description: 'Queue options, in the format of the configuration file.', default: {} },
     },
     declareQueue,
   ),
   deleteQueue: action('Deletes a queue that was declared at run time.', {}, async ({ queues }, fields) => ({
     deleted: await queues.delete(fields.code as number),
   })),
-  purge: action('Drops all messages of a queue.', {}, async (dispatcher, fields) => {
+  purge: action('Deletes all messages in a queue.', {}, async (dispatcher, fields) => {
     const purged = queueOf(dispatcher, fields).purge();
     await dispatcher.queues.committer.flushed();
     return { purged };
   }),
   remove: action(
-    'Takes one message out of a queue.',
+    'Deletes one message from a queue.',
     {
       sequence: {
-        description: 'Sequence of the message.',
+        description: 'Sequence number of the message.',
         type: 'integer',
         minimum: 1,
         maximum: Number.MAX_SAFE_INTEGER,
@@ -74,33 +74,33 @@ export const queueActions: Readonly<Record<string, Action>> = {
       return { removed };
     },
   ),
-  redeliver: action('Delivers again now what a group holds or has put off.', group, async (dispatcher, fields) => ({
+  redeliver: action('Redelivers the unacknowledged and delayed messages of a consumer group immediately.', group, async (dispatcher, fields) => ({
     redelivered: groupOf(dispatcher, fields).redeliver(),
   })),
-  pauseGroup: action('Stops deliveries to a group, also over restarts.', group, (dispatcher, fields) =>
+  pauseGroup: action('Pauses delivery to a consumer group. The group stays paused across restarts.', group, (dispatcher, fields) =>
     pause(dispatcher, fields, true),
   ),
-  resumeGroup: action('Lets deliveries to a paused group go on.', group, (dispatcher, fields) =>
+  resumeGroup: action('Resumes delivery to a paused consumer group.', group, (dispatcher, fields) =>
     pause(dispatcher, fields, false),
   ),
-  deleteGroup: action('Forgets a group and its position.', group, async (dispatcher, fields) => {
+  deleteGroup: action('Deletes a consumer group and its position in the queue.', group, async (dispatcher, fields) => {
     const { queue, name } = groupOf(dispatcher, fields);
     return { deleted: await dispatcher.queues.deleteGroup(queue, name) };
   }),
   peek: action(
-    'Shows messages of a queue without taking them.',
+    'Returns messages from a queue without consuming them.',
     {
       after: {
-        description: 'Begin behind this sequence.',
+        description: 'Start after this sequence number.',
         type: 'integer',
         minimum: 0,
         maximum: Number.MAX_SAFE_INTEGER,
         default: 0,
       },
-      limit: { description: 'Most messages.', type: 'integer', minimum: 1, maximum: MAX_PEEK, default: 10 },
-      exact: { description: 'Integers beyond 2^53-1 as numbers, not as text.', type: 'boolean', default: false },
+      limit: { description: 'Maximum number of messages to return.', type: 'integer', minimum: 1, maximum: MAX_PEEK, default: 10 },
+      exact: { description: 'Return integers above 2^53-1 as JSON numbers instead of strings.', type: 'boolean', default: false },
       verbatim: {
-        description: 'JSON bodies as the text that was published, and attributes in a form that keeps their type.',
+        description: 'Return JSON bodies exactly as published, and attributes in a form that preserves their type.',
         type: 'boolean',
         default: false,
       },
@@ -118,11 +118,11 @@ async function declareQueue(
   fields: Fields,
 ): Promise<object> {
   const { code, name = String(code), options } = fields as { code: number; name?: string; options: unknown };
-  if (!isWellFormed(name)) invalid('name has half a surrogate pair: was it cut inside of a character?');
+  if (!isWellFormed(name)) invalid('name contains an unpaired surrogate: check whether it was truncated in the middle of a character');
   const owner = owners.find(code);
   if (owner?.kind === 'service') {
     const service = JSON.stringify(owner.service.name);
-    const message = `${code} is the code of the live service ${service}: the queue ${JSON.stringify(name)} needs another one`;
+    const message = `code ${code} is used by the live service ${service}: choose a different code for the queue ${JSON.stringify(name)}`;
     throw new TrunklineError('OPTION_INVALID', message);
   }
   const declared = queues.declare({ code, name, options: readQueueOptions(options) });
@@ -148,12 +148,15 @@ function groupOf(dispatcher: AdminContext, fields: Fields): Group {
   const group = typeof fields.group === 'string' ? queue.groups.get(fields.group) : undefined;
   if (group !== undefined) return group;
   const names = [...queue.groups.keys()].map((name) => JSON.stringify(name));
-  if (fields.group === undefined) return invalid('group is left out: it names a group of the queue');
+  if (fields.group === undefined) return invalid('group is required: specify a consumer group of the queue');
   if (names.length === 0) return invalid(`queue ${String(fields.code)} has no groups`);
   return invalid(`queue ${String(fields.code)} has no group ${shown(fields.group)}; it has ${names.join(', ')}`);
 }
 
-/** @throws TrunklineError STORE_DAMAGED for the first message that is asked for; one behind it ends the answer */
+/**
+ * Reads messages without consuming them. A damaged chunk after the first message ends the result early.
+ * @throws TrunklineError STORE_DAMAGED if the first requested message is unreadable.
+ */
 async function peek(queue: Queue, after: number, limit: number, form: Form): Promise<object[]> {
   const items: object[] = [];
   let bytes = 0;
@@ -194,9 +197,9 @@ function messageView(queue: Queue, bytes: Uint8Array, at: number, form: Form): o
 }
 
 /**
- * JSON as it is, other text as `text`, anything else as hex; of a body that is too long for an answer its `size` and how
- * it begins. For those who do not ask for exact integers, JSON with some that a double may not hold is text, too, and
- * all of it for those who want it as it was written.
+ * Represents a message body as `body` (JSON), `text` (other UTF-8) or `hex` (binary). An oversized body is reduced to
+ * its `size` and first bytes. JSON is returned as `text` in the verbatim form, and in the plain form if it may contain
+ * integers that do not fit in a double.
  */
 function bodyView(message: DataMessage, form: Form): object {
   const { body, isJson } = message;
@@ -214,7 +217,9 @@ function hex(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
 }
 
-/** How a message is shown: with integers as text that a double may not hold, with exact integers, or as it was published. */
+/**
+ * Output form of a peeked message: large integers as strings (plain), as numbers (exact), or as published (verbatim).
+ */
 type Form = 'plain' | 'exact' | 'verbatim';
 
 const attributeForms: Readonly<Record<Form, (value: AttributeValue) => unknown>> = {

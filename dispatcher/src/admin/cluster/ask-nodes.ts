@@ -1,10 +1,10 @@
 import { Timer, TrunklineError } from '@trunkline/proto';
 import type { AdminContext, OperatedCluster } from '../context.js';
 
-/** An answer of the whole cluster waits so long for another node, ms. */
+/** Time that a cluster-wide query waits for each other node, in milliseconds. */
 const ANSWER_WITHIN = 3000;
 
-/** The members, in the same order at each of them. */
+/** Returns the names of the cluster members, sorted so that every node computes the same order. */
 export function memberNames(cluster: OperatedCluster): string[] {
   return cluster
     .nodes()
@@ -13,8 +13,9 @@ export function memberNames(cluster: OperatedCluster): string[] {
 }
 
 /**
- * Asks nodes at the same time, and returns their answers in the order of `names`.
- * @param missing gets those that are away or late @throws TrunklineError what is wrong with the question
+ * Queries nodes concurrently and returns their responses in the order of `names`.
+ * @param missing Receives the names of nodes that are unavailable or time out.
+ * @throws TrunklineError if a node rejects the query as invalid.
  */
 export async function askNodes<Answer>(
   { core, cluster }: AdminContext,

@@ -12,15 +12,18 @@ import { askNodes, memberNames } from './ask-nodes.js';
 import { mergedPage } from './merged-list.js';
 import { NodeAnswers, type NodeQuestion } from './node-answers.js';
 
-/** One question of an operator, and the nodes that have not answered it. */
+/** A cluster-wide admin query, with the set of nodes that have not responded. */
 interface ClusterQuestion extends Omit<NodeQuestion, 'kind'> {
   readonly missing: Set<string>;
 }
 
-/** The subscribers of a stream at one node, and the stream's row there as JSON, if it has one. */
+/** One node's subscribers of a stream, plus the stream's row as JSON if the stream exists on that node. */
 export type StreamPart = ListPart & { readonly stream?: string };
 
-/** Views and actions in a cluster: each goes to the node that it is about, or is put together from all of them. */
+/**
+ * Runs admin views and actions in a cluster, by forwarding each to the responsible node or merging the results of all
+ * nodes.
+ */
 export class ClusterAdmin {
   private readonly own: NodeAnswers;
   private summed = 0;
@@ -42,22 +45,28 @@ export class ClusterAdmin {
     return this.dispatcher.cluster!;
   }
 
-  /** Returns JSON. @throws TrunklineError PARAMS_INVALID, DISCONNECTED, and what the action throws */
+  /**
+   * Runs an action on the responsible node and returns the result as JSON.
+   * @throws TrunklineError PARAMS_INVALID, DISCONNECTED, or the action's own error.
+   */
   run(name: string, action: Action, fields: Fields, node: string | undefined): Promise<string> {
-    if (action.at === 'named' && node === undefined) invalid('node is left out: each node has sessions of its own');
+    if (action.at === 'named' && node === undefined) invalid('node is required: session IDs are only unique within a node');
     const home = this.homeOf(action, fields);
     if (
       name === 'declareQueue' &&
       (this.dispatcher.configuration.cluster?.home === undefined || (node ?? home) !== home)
     ) {
-      invalid('queues are declared at the node that "home" of "cluster" names, where the others look for them');
+      invalid('queues must be declared on the node named by "cluster.home", because the other nodes look for them there');
     }
     return this.ask(this.known(node) ?? home, { kind: 'do', name, fields });
   }
 
-  /** Returns JSON. @throws as `run` */
+  /**
+   * Returns a view as JSON, from one node or merged from all nodes.
+   * @throws TrunklineError PARAMS_INVALID, DISCONNECTED, or the view's own error.
+   */
   async show(name: string, view: View, fields: Fields, node: string | undefined, every?: number): Promise<string> {
-    // a line is that of one node
+    // A line ID is only meaningful on one node.
     if (node !== undefined || view.part === undefined || fields.line !== undefined) {
       return this.ask(this.known(node) ?? this.homeOf(view, fields), { kind: 'show', name, fields, every });
     }
@@ -77,7 +86,7 @@ export class ClusterAdmin {
     const names = memberNames(this.cluster);
     return node === undefined || names.includes(node)
       ? node
-      : invalid(`there is no node ${node}, but ${names.join(', ')}`);
+      : invalid(`unknown node ${node}; the nodes are ${names.join(', ')}`);
   }
 
   private ask(node: string, question: NodeQuestion): Promise<string> {
@@ -89,7 +98,7 @@ export class ClusterAdmin {
     return JSON.parse(await this.ask(node, { kind: 'part', name, fields, every })) as Part;
   }
 
-  /** The members of the answer as JSON, without braces. */
+  /** Merges the results of all nodes and returns the JSON fields without the enclosing braces. */
   private async whole(question: ClusterQuestion): Promise<string> {
     const { dispatcher } = this;
     const { name, fields, missing } = question;
@@ -132,11 +141,14 @@ export class ClusterAdmin {
   }
 }
 
-/** The row of a stream as its owner has it, with the subscribers of all nodes. @throws TrunklineError PARAMS_INVALID */
+/**
+ * Returns the owner node's row of a stream, with subscriber and message counts summed over all nodes.
+ * @throws TrunklineError PARAMS_INVALID if no node has the stream.
+ */
 function streamOf(parts: readonly StreamPart[], { code }: Fields): string {
   const rows = parts.flatMap(({ stream }) => (stream === undefined ? [] : [JSON.parse(stream) as Fields]));
   const row = rows.find(({ node, owner }) => node === owner) ?? rows[0];
-  if (row === undefined) invalid(`nobody subscribes to ${String(code)} with these params`);
+  if (row === undefined) invalid(`no stream has the code ${String(code)} and these params`);
   const sum = (name: string) => rows.reduce((all, each) => all + (each[name] as number), 0);
   return JSON.stringify({ ...row, subscribers: sum('subscribers'), messagesOut: sum('messagesOut') });
 }

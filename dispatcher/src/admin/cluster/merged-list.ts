@@ -2,13 +2,13 @@ import { type Fields, invalid } from '../input.js';
 import type { ListPart } from '../query/list.js';
 import { compareValues } from '../query/result-set.js';
 
-/** A page that is asked for by the number of its first row ends here at the latest: each node sends all rows before it, too. */
+/** Maximum row offset in a merged list. Offsets are limited because every node must also send all preceding rows. */
 const REACH = 10_000;
 
-/** Asks nodes for their rows, each with fields of its own. One that does not answer has no part. */
+/** Fetches rows from several nodes, with separate request fields per node. Nodes that do not respond are omitted. */
 export type AskParts = (fields: ReadonlyMap<string, Fields>) => Promise<ReadonlyMap<string, ListPart>>;
 
-/** The rows of one node, and how many of them are used. */
+/** The rows received from one node, and how many of them have been merged. */
 interface NodeRows {
   readonly node: string;
   readonly part: ListPart;
@@ -16,17 +16,18 @@ interface NodeRows {
 }
 
 /**
- * One page of the rows of several nodes, as JSON without braces. Each node keeps what it has found, and `next` says where each
- * goes on (`TOTAL,NODE=NEXT,…`), so pages neither miss a row nor repeat one, whichever node is asked for them.
+ * Merges the rows of several nodes into one page, returned as JSON without the enclosing braces. Each node caches its
+ * result set, and the `next` cursor (`TOTAL,NODE=NEXT,…`) holds the position in each set. Paging therefore neither
+ * skips nor repeats rows, whichever node serves the next page.
  * @throws TrunklineError PARAMS_INVALID
  */
 export async function mergedPage(nodes: readonly string[], fields: Fields, ask: AskParts): Promise<string> {
   const { after, limit, sort = '' } = fields as { after: number | string; limit: number; sort?: string };
   const skipped = typeof after === 'number' ? after : 0;
-  if (skipped >= REACH) invalid(`beyond ${REACH} rows of all nodes a list goes on by "next", or has to name a node`);
+  if (skipped >= REACH) invalid(`a numeric "after" must be below ${REACH} in a cluster: use the "next" cursor, or specify a node`);
   const end = Math.min(REACH, skipped + limit);
   const [counted, ...places] = typeof after === 'string' ? after.split(',') : [];
-  if (counted !== undefined && places.length === 0) invalid('this "after" is that of one node: name it');
+  if (counted !== undefined && places.length === 0) invalid('this "after" cursor belongs to a single node: specify that node');
   const starts =
     counted === undefined ? nodes.map((node) => [node, 0] as const) : places.map((place) => place.split('='));
   const parts = await ask(new Map(starts.map(([node, from]) => [node!, { ...fields, after: from, limit: end }])));
@@ -41,7 +42,7 @@ export async function mergedPage(nodes: readonly string[], fields: Fields, ask: 
   return `"items":[${items.join(',')}],"total":${total},"reach":${REACH}${next}`;
 }
 
-/** The first rows of all, in order. It ends where a node has more than it sent: those may come before all others. */
+/** Merges sorted rows. Stops when a node that has more rows runs out, because its unsent rows might sort first. */
 function merge(all: readonly NodeRows[], direction: number, count: number): string[] {
   const items: string[] = [];
   while (items.length < count) {

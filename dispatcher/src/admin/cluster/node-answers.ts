@@ -7,23 +7,23 @@ import { type Lists, subjectOf } from '../query/list.js';
 import type { Rates, SharedRates } from '../query/rates.js';
 import { views } from '../views/index.js';
 
-/** Rates are kept for so many answers of a live view that is asked for no more. */
+/** Number of refresh intervals for which rates are retained after a node stops polling a live view. */
 const UNASKED = 3;
 const MAX_KEPT = 3_600_000;
 
-/** What one node asks another one for an operator. Rights and inputs were checked where he came in. */
+/** An admin request forwarded between nodes. The forwarding node has already checked permissions and inputs. */
 export interface NodeQuestion {
-  /** `part`: what the node adds to the view of the whole cluster. */
+  /** `part` requests this node's contribution to a cluster-wide view. */
   readonly kind: 'do' | 'show' | 'part';
   readonly name: string;
   readonly fields: Fields;
-  /** Of a live view: when it is asked again, ms. */
+  /** Refresh interval of a live view, in milliseconds. */
   readonly every?: number | undefined;
 }
 
-/** Answers what nodes ask for their operators, this one included. */
+/** Serves admin requests from all cluster nodes, including the local node. */
 export class NodeAnswers {
-  /** Rates that live views of nodes need, by their subjects. */
+  /** Rate trackers in use by forwarded live views, keyed by list subject. */
   private readonly lent = new Map<string, { readonly rates: Rates; readonly timer: Timer }>();
 
   constructor(
@@ -37,11 +37,14 @@ export class NodeAnswers {
     );
   }
 
-  /** Returns JSON. @throws TrunklineError what the view or action throws */
+  /**
+   * Runs a view or action and returns the result as JSON.
+   * @throws TrunklineError if the view or action fails.
+   */
   async answer({ kind, name, fields, every }: NodeQuestion): Promise<string> {
     const { dispatcher, lists } = this;
     if (dispatcher.core.stopping) throw new TrunklineError('SHUTTING_DOWN', undefined, { retryable: true });
-    if (!Object.hasOwn(kind === 'do' ? actions : views, name)) invalid(`a node of another version knows no ${name}`);
+    if (!Object.hasOwn(kind === 'do' ? actions : views, name)) invalid(`this node does not support ${name}: the nodes run different versions`);
     if (kind === 'do') return writeJson(await actions[name]!.run(dispatcher, fields))!;
     const view = views[name]!;
     const live = every === undefined ? undefined : this.lend(subjectOf(name, fields), every);

@@ -2,13 +2,13 @@ import type { ListColumn, Moment } from './list.js';
 
 type ColumnValue<Row, T> = (row: Row, at: Moment) => T;
 
-/** The kinds of columns, each with what it says to whoever reads it for the first time. */
+/** Defines an integer column. The description appears in `/openapi.json`. */
 export const integer = <Row>(description: string, value: ColumnValue<Row, number>): ListColumn<Row> => ({
   type: 'integer',
   description,
   value,
 });
-/** A number that only grows. */
+/** Defines a monotonically increasing column, which live views can show as a rate. */
 export const counter = <Row>(description: string, value: ColumnValue<Row, number>): ListColumn<Row> => ({
   ...integer(description, value),
   counts: true,
@@ -29,20 +29,20 @@ export const array = <Row>(description: string, value: ColumnValue<Row, readonly
   value,
 });
 
-/** The date of a moment of the clock, ms since 1970. */
+/** Converts a reading of the monotonic clock to Unix time in milliseconds. */
 export function dateOf(moment: number, { now, date }: Moment): number {
   return Math.round(date - now + moment);
 }
 
-/** Written down here, as each evaluation of a literal makes an object, and lists look at 100,000 params a second. */
+/** Hoisted because every evaluation of a regex literal allocates, and lists scan 100,000 params per second. */
 const PRINTABLE = /^[\x20-\x7e]*$/;
-/** Everybody who watches a list asks for the same row, one after the other. */
+/** One-entry cache. All watchers of a list read the same row consecutively. */
 let lastPrintable = '';
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** The params of a stream as text where they are UTF-8, otherwise as hex. */
+/** Formats stream params as text if they are valid UTF-8, otherwise as hex. */
 export function paramsText(params: string): string {
-  // most are ASCII, which is what it looks like
+  // Most params are printable ASCII and need no decoding.
   if (params === lastPrintable || PRINTABLE.test(params)) {
     lastPrintable = params;
     return params;

@@ -7,19 +7,19 @@ import { isFilter, type RowTexts, TextSearch } from './text-search.js';
 
 type ReadRow<Row> = ListColumn<Row>['value'];
 
-/** What somebody wants of a list: which rows, and in which order. */
+/** The filter, text search and sort order of one list request. */
 export class ListQuery<Row> implements RowReader<Row> {
   readonly selection: ResultSet;
-  /** The columns that it looks at. */
+  /** Names of the columns that the query sorts or filters by. */
   readonly names: readonly string[];
   private readonly finder: TextSearch<Row> | undefined = undefined;
   private readonly condition: Condition | undefined = undefined;
-  /** The columns of the condition. */
+  /** Value getters for the columns that the filter references. */
   private readonly readers: readonly ReadRow<Row>[];
   private readonly sortedBy: ReadRow<Row> | undefined = undefined;
 
   /**
-   * @param room most rows that are asked for; undefined: nobody knows yet
+   * @param room Maximum number of rows that will be read from the result. Undefined if further pages may be requested.
    * @throws TrunklineError PARAMS_INVALID, FILTER_INVALID
    */
   constructor(
@@ -34,7 +34,7 @@ export class ListQuery<Row> implements RowReader<Row> {
     const descending = sort.startsWith('-');
     const name = descending ? sort.slice(1) : sort;
     if (name !== '' && !Object.hasOwn(columns, name)) {
-      invalid(`sort must be one of ${Object.keys(columns).join(', ')}, with or without "-" before it`);
+      invalid(`sort must be one of ${Object.keys(columns).join(', ')}, optionally prefixed with "-"`);
     }
     const where = filterOf(fields);
     this.condition = where === '' ? undefined : new Condition(where, typesOf(columns));
@@ -52,7 +52,7 @@ export class ListQuery<Row> implements RowReader<Row> {
   }
 }
 
-/** What `where` says, and `find` if it is a filter. */
+/** Combines `where` with `find`, if `find` is a filter expression. */
 function filterOf({ where = '', find = '' }: { readonly where?: string; readonly find?: string }): string {
   const filters = [where, isFilter(find) ? find : ''].filter((text) => text.trim() !== '');
   return filters.length < 2 ? (filters[0] ?? '') : filters.map((text) => `(${text})`).join(' && ');

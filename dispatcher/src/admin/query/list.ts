@@ -8,67 +8,72 @@ import type { KeptSelections, ResultSet } from './result-set.js';
 import { SharedScan } from './shared-scan.js';
 import { RowTexts } from './text-search.js';
 
-/** What an answer may have, characters of JSON: a page with long params ends earlier than its limit says. */
+/** Maximum length of a page in JSON characters. A page with long rows may contain fewer rows than its `limit`. */
 const MAX_ANSWER = 4 * 1024 * 1024;
 
-/** The moment for which a list is made: of the clock, and since 1970. Both in milliseconds. */
+/** The time at which a list is evaluated, as monotonic time (`now`) and Unix time (`date`), both in milliseconds. */
 export interface Moment {
   readonly now: number;
   readonly date: number;
 }
 
-/** One member of every row of a list: it may be sorted and filtered by, and is described in `/openapi.json`. */
+/** A column of an admin list. Columns can be sorted and filtered by, and are described in `/openapi.json`. */
 export interface ListColumn<Row> {
   readonly type: 'integer' | 'string' | 'boolean' | 'array' | 'object';
   readonly description: string;
-  /** Whether it only grows: with `rates` it is what was added each second. */
+  /** Whether the column is a counter. With the `rates` input, counters are reported as increase per second. */
   readonly counts?: true;
   readonly value: (row: Row, at: Moment) => unknown;
 }
 export type Columns<Row> = Readonly<Record<string, ListColumn<Row>>>;
 
-/** A list of what the dispatcher has. */
+/** Definition of an admin list, such as the list of streams or sessions. */
 export interface List<Row> {
   readonly columns: Columns<Row>;
-  /** Columns that it has in a cluster, beside `node`. */
+  /** Additional columns in a cluster, apart from `node`. */
   inCluster?(self: string): Columns<Row>;
-  /** Every row. What comes and goes while they are read may or may not be among them. */
+  /** Iterates over all rows. Rows added or removed during the iteration may or may not be included. */
   all(dispatcher: AdminContext, fields: Fields): Iterable<Row>;
-  /** What is remembered of a row until its page is asked for, and the row again, unless it is gone. */
+  /**
+   * Returns the key that a result set stores for a row. `find` resolves the key, or returns undefined if the row is
+   * gone.
+   */
   key(row: Row): unknown;
   find(dispatcher: AdminContext, key: unknown): Row | undefined;
-  /** For lists that may be very long: a small number that no other row has at the same time. Keys are numbers there. */
+  /**
+   * Returns a small index that is unique among the current rows. Only for very long lists, whose keys must be numbers.
+   */
   place?(row: Row): number;
-  /** Columns whose values have to be read first. */
+  /** Names of columns whose values are only available after `read` has loaded the row. */
   readonly slow?: readonly string[];
   read?(row: Row): Promise<void>;
 }
 
-/** What every list may be asked. */
+/** Inputs that every list accepts. */
 export const listInputs = {
   sort: {
-    description: 'Name of the member to sort by; with "-" before it the greatest comes first.',
+    description: 'Field to sort by. Prefix the name with "-" for descending order.',
     type: 'string',
     maxLength: 64,
   },
   where: {
-    description: "A filter over the members of a row, such as status == 'stale' && subscribers > 10.",
+    description: "Filter expression over the fields of a row, such as status == 'stale' && subscribers > 10.",
     type: 'string',
   },
   find: {
     description:
-      'Only rows in which a text contains this, in any case. What has an operator, such as lost > 0, is taken as "where".',
+      'Case-insensitive text search in all string fields. A value with an operator, such as lost > 0, is treated like "where".',
     type: 'string',
     maxLength: 4096,
   },
   rates: {
-    description: 'With "every": counters are what was added each second, since the answer before.',
+    description: 'Report counters as increase per second since the previous update. Requires "every".',
     type: 'boolean',
     default: false,
   },
-  limit: { description: 'Most rows of the answer.', type: 'integer', minimum: 1, maximum: 10_000, default: 1000 },
+  limit: { description: 'Maximum number of rows to return.', type: 'integer', minimum: 1, maximum: 10_000, default: 1000 },
   after: {
-    description: 'Where the page begins: what "next" was in the answer before.',
+    description: 'Start of the page: the "next" cursor of the previous response, or a row offset.',
     type: ['integer', 'string'],
     minimum: 0,
     pattern: '^[0-9]{1,15}(:[0-9]{1,15}|(,[A-Za-z0-9_-]{1,255}=[0-9]{1,15}:-?[0-9]{1,15}){1,1000})$',
@@ -76,7 +81,7 @@ export const listInputs = {
   },
 } as const satisfies Inputs;
 
-/** The same text for lists with the same rows, whatever is asked of them. */
+/** Returns a key that identifies the rows of a list, ignoring sort order, filters and paging. */
 export function subjectOf(view: unknown, fields: Fields): string {
   return writeJson([
     view,
@@ -84,27 +89,30 @@ export function subjectOf(view: unknown, fields: Fields): string {
   ])!;
 }
 
-/** A page of a list as JSON, without the braces around it. */
+/** A page of a list as JSON, without the enclosing braces. */
 type PageText = string;
 
-/** Rows of one dispatcher that follow each other. */
+/** Consecutive rows of a list from one dispatcher. */
 export interface ListPart {
-  /** Each as JSON. */
+  /** The rows, each serialized as JSON. */
   readonly items: string[];
-  /** What each was sorted by. */
+  /** The sort value of each row. */
   readonly values: unknown[];
-  /** Behind which row the list goes on, for whoever has taken none of them, one, and so on. */
+  /** Cursor positions: element `n` is the position from which to continue after taking the first `n` rows. */
   readonly places: number[];
   readonly total: number;
   readonly more: boolean;
-  /** Under which number what was found is kept; undefined: it is not. */
+  /** ID of the cached result set. Undefined if the result set was not cached. */
   readonly id?: number | undefined;
 }
 
-/** For whom what was found is kept: nobody, who needs a further page, or who may take only some of the rows. */
+/**
+ * When to cache a result set: never, if there are `more` pages, or whenever there are `any` rows (a merge may take only
+ * some).
+ */
 type Keeping = 'never' | 'more' | 'any';
 
-/** Answers questions for lists: sorted, filtered and counted over all rows, in short turns, and a page at a time. */
+/** Runs list queries. Sorts, filters and counts all rows in time slices, and returns one page per request. */
 export class Lists {
   private readonly passes: SharedScan;
 
@@ -116,29 +124,30 @@ export class Lists {
   }
 
   /**
-   * @param name the view, whose pages are no other view's
-   * @param live what a live list remembers of its last answer; nobody asks for its further pages
+   * Returns one page of a list.
+   * @param name Name of the view. A cursor is only valid for the view that issued it.
+   * @param live Rate tracker of a live view. Live views are not paged, so their result sets are not cached.
    * @throws TrunklineError PARAMS_INVALID, FILTER_INVALID
    */
   async page<Row>(name: string, list: List<Row>, fields: Fields, live?: Rates): Promise<PageText> {
     return pageText(await this.rows(name, this.here(list), fields, live === undefined ? 'more' : 'never', live));
   }
 
-  /** As `page`, for rows that are not those of this node. */
+  /** Like `page`, but for rows aggregated over the cluster, which have no `node` column. */
   async pageOf<Row>(name: string, list: List<Row>, fields: Fields, isLive: boolean): Promise<PageText> {
     return pageText(await this.rows(name, list, fields, isLive ? 'never' : 'more'));
   }
 
-  /** As `page`, to be merged with the rows of other nodes. */
+  /** Like `page`, but returns the rows in a form that can be merged with the rows of other nodes. */
   part<Row>(name: string, list: List<Row>, fields: Fields, live?: Rates): Promise<ListPart> {
     return this.rows(name, this.here(list), fields, live === undefined ? 'any' : 'never', live);
   }
 
-  /** In a cluster each row says where it is. */
+  /** Adds the cluster-only columns, such as `node`, to a list. */
   private here<Row>(list: List<Row>): List<Row> {
     const { self } = this.dispatcher.cluster ?? {};
     if (self === undefined) return list;
-    const node = text<Row>('The node that has it.', () => self);
+    const node = text<Row>('Node that reported this row.', () => self);
     return { ...list, columns: { node, ...list.columns, ...list.inCluster?.(self) } };
   }
 
@@ -151,24 +160,24 @@ export class Lists {
   ): Promise<ListPart> {
     const { after, limit } = fields as { after: number | string; limit: number };
     const once = keeping === 'never';
-    if (fields.rates === true && !once) invalid('rates are told by a list with "every"');
+    if (fields.rates === true && !once) invalid('"rates" requires "every"');
     const rates = fields.rates === true ? live : undefined;
     const columns = rates === undefined ? list.columns : ratedColumns(list, rates);
     const [id, from] = typeof after === 'string' ? after.split(':').map(Number) : [];
     const known = id === undefined ? undefined : this.kept.find(id, name);
     if (id !== undefined && known === undefined) {
-      invalid('the rest of this list is not kept any more: ask again without "after"');
+      invalid('the "after" cursor has expired: request the list again without "after"');
     }
     const room = once ? (after as number) + limit + 1 : undefined;
     const choose = () => this.select(name, list, fields, new ListQuery(columns, list.key, fields, room), rates);
     const selection = known ?? (await choose());
     const skipped = known === undefined ? (after as number) : 0;
-    // one more shows whether there is a further page
+    // Fetch one extra row to detect whether another page follows.
     const found = await selection.choose(this.dispatcher.core, from ?? -1, skipped, limit + 1);
     const rows = found.slice(0, limit);
     const written: WrittenRows = { items: [], values: [], places: [from ?? -1] };
     const last = await this.write({ ...list, columns }, selection, rows, written);
-    // rows that are gone are done with, too
+    // Advance the cursor past rows that no longer exist.
     if (last > 0) written.places[written.items.length] = rows[last - 1]!;
     const more = last < rows.length || found.length > limit;
     const isKept = rows.length > 0 && (keeping === 'any' || (keeping === 'more' && more));
@@ -180,7 +189,7 @@ export class Lists {
     };
   }
 
-  /** One row as JSON. */
+  /** Serializes one row as JSON. */
   row<Row>(list: List<Row>, row: Row): string {
     return rowText(Object.entries(this.here(list).columns), row, this.moment());
   }
@@ -210,7 +219,10 @@ export class Lists {
     return choice.selection;
   }
 
-  /** Writes rows until the answer is long enough. Returns how many of them are done with. */
+  /**
+   * Serializes rows until the page reaches its size limit. Returns the number of rows processed, including deleted
+   * rows.
+   */
   private async write<Row>(
     list: List<Row>,
     selection: ResultSet,

@@ -2,22 +2,25 @@ import { TrunklineError } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 import type { Columns, List, ListColumn, Moment } from './list.js';
 
-/** Most rows of a live list whose counters are remembered until its next answer. */
+/** Maximum number of rows per live list for which rates are tracked. */
 const MAX_RATED_ROWS = 1_000_000;
-/** Rows whose counters stand in one array: a larger one would have to be copied as it grows. */
+/** Counters are stored in fixed blocks of 2^10 rows, because a single array would have to be copied as it grows. */
 const BLOCK_BITS = 10;
 const BLOCK_MASK = 2 ** BLOCK_BITS - 1;
 
-/** What stands of a row before its counters: its owner, and the last look. */
+/** Offset of the first counter in a row's slot. The owner and the number of the last sample precede the counters. */
 const FIRST_COUNTER = 2;
 const NOBODY = 0;
-/** Tells apart who has had a place one after the other. Where keys are no numbers, a place is cleared in between. */
+/**
+ * Distinguishes rows that reuse the same slot. Slots of non-numeric keys are cleared before reuse, so a constant
+ * suffices.
+ */
 const ownerOf = (key: unknown): number => (typeof key === 'number' ? key : 1);
 
-/** Rates are those of at least this time, ms, however many look, and however often. */
+/** Minimum interval over which rates are measured, in milliseconds, regardless of how often watchers refresh. */
 const MEASURED_FOR = 900;
 
-/** One way through all rows, on which their counters are noted. */
+/** One pass over all rows that samples their counters. */
 interface Look<Row> {
   note(row: Row): void;
   end(core: Core): Promise<void>;
@@ -26,25 +29,22 @@ interface Look<Row> {
 const countersOf = <Row>({ columns }: List<Row>): [string, ListColumn<Row>][] =>
   Object.entries(columns).filter(([, { counts }]) => counts === true);
 
-/** What the counters of all rows were at the last look: so a list can be sorted by what happens at the moment. */
+/** Tracks the counters of all rows between samples, so that a list can be sorted by current rates. */
 export class Rates {
-  /** Where each row stands in `blocks`, by its key, if the list gives its rows no places. */
+  /** Slot index by row key, for lists that do not provide their own index. */
   private readonly places = new Map<unknown, number>();
   private readonly free: number[] = [];
-  /**
-   * For each row: whose counters these are, the number of the last look at it, the counters, and what was added to each of them
-   * a second.
-   */
+  /** One slot per row, holding the owner, the number of the last sample, the counters and their rates per second. */
   private readonly blocks: Float64Array[] = [];
-  /** Of a row. */
+  /** Number of values per slot. */
   private width = 0;
   private looks = 0;
   private lookedAt: number | undefined = undefined;
   private full = false;
 
   /**
-   * Begins a look, if it is time for one; otherwise the rates of the last one stand.
-   * @param startedAt since when the counters of the first look have counted
+   * Starts a new sample. Returns undefined if the previous sample is too recent, in which case its rates remain valid.
+   * @param startedAt Start of the interval for the first sample.
    */
   begin<Row>(list: List<Row>, at: Moment, startedAt: number): Look<Row> | undefined {
     const { now } = at;
@@ -73,7 +73,7 @@ export class Rates {
       for (let index = first + FIRST_COUNTER; index < first + FIRST_COUNTER + size; index++) {
         const count = values[index - first - FIRST_COUNTER]!(row, at);
         const before = block[index]!;
-        // some begin anew
+        // A counter that decreased has been reset.
         block[index + size] = (count >= before ? count - before : count) / seconds;
         block[index] = count;
       }
@@ -89,12 +89,12 @@ export class Rates {
     return block;
   }
 
-  /** Where a row begins in its block. */
+  /** Returns the offset of a slot within its block. */
   private start(place: number): number {
     return (place & BLOCK_MASK) * this.width;
   }
 
-  /** Where the row stands from now on. */
+  /** Returns the slot of a row key, allocating a slot if necessary. */
   private placeOf(key: unknown): number {
     const { places, free } = this;
     const known = places.get(key);
@@ -105,7 +105,7 @@ export class Rates {
     return place;
   }
 
-  /** Forgets the rows that are gone, once they are many enough to be worth the way. */
+  /** Frees the slots of deleted rows once there are enough of them to justify a scan. */
   private async forget({ background }: Core, look: number, seen: number): Promise<void> {
     const { places, free } = this;
     if (places.size <= seen + (seen >> 3)) return;
@@ -120,7 +120,7 @@ export class Rates {
     });
   }
 
-  /** Returns what was added a second to the counter with this index, for each row. */
+  /** Returns a getter for a row's rate per second of the counter at `index`. */
   reader<Row>(list: List<Row>, index: number): (row: Row) => number {
     return (row) => {
       const place = list.place?.(row) ?? this.places.get(list.key(row));
@@ -132,18 +132,20 @@ export class Rates {
     };
   }
 
-  /** @throws TrunklineError LIMIT_EXCEEDED: the last look was at too many rows */
+  /** @throws TrunklineError LIMIT_EXCEEDED if the last sample exceeded `MAX_RATED_ROWS`. */
   check(): void {
     if (!this.full) return;
-    throw new TrunklineError('LIMIT_EXCEEDED', `there are more than ${MAX_RATED_ROWS} rows: ask without "rates"`);
+    throw new TrunklineError('LIMIT_EXCEEDED', `rates are not available for more than ${MAX_RATED_ROWS} rows: retry without "rates"`);
   }
 }
 
-/** The rates of each list that somebody watches: all who do see the same ones, whatever they sort and filter by. */
+/**
+ * Reference-counted rate trackers. All watchers of a list share one tracker, regardless of their sort order and filter.
+ */
 export class SharedRates {
   private readonly used = new Map<string, { readonly rates: Rates; users: number }>();
 
-  /** @param subject the same text for everybody whose lists have the same rows */
+  /** @param subject Key that identifies the rows of the list (see `subjectOf`). */
   take(subject: string): Rates {
     let entry = this.used.get(subject);
     if (entry === undefined) {
@@ -160,7 +162,7 @@ export class SharedRates {
   }
 }
 
-/** The same columns with rates in place of counters. */
+/** Returns the columns of a list with every counter replaced by its rate. */
 export function ratedColumns<Row>(list: List<Row>, rates: Rates): Columns<Row> {
   const names = countersOf(list).map(([name]) => name);
   return Object.fromEntries(

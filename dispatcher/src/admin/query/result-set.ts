@@ -2,30 +2,30 @@ import { Timer, type TimerOwner } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 import { FirstRows, rowsAt } from './top-rows.js';
 
-/** For how long a selection is kept after its last page, ms. */
+/** Time for which a result set stays cached after its last page request, in milliseconds. */
 const KEPT_FOR = 60_000;
-/** Rows of all selections that are kept. Beyond it the one that was not used for longest is forgotten. */
+/** Maximum total rows in cached result sets. Beyond this limit, the least recently used set is evicted. */
 const MAX_KEPT_ROWS = 1_000_000;
-/** To keep the first rows in order while others are found is worth it for so many of them. */
+/** Maximum row limit for which a top-N heap is maintained during the scan. */
 const MAX_ORDERED = 1000;
 
 /**
- * The rows that a question found, in the order that it asked for. Values change and rows come and go while somebody reads
- * page after page: what was found stays, so no row is missed and none comes twice.
+ * The rows that matched a query, in the requested order. The set is a snapshot of keys and sort values, so paging
+ * neither skips nor repeats rows while the underlying data changes.
  */
 export class ResultSet {
   private readonly keys: unknown[] = [];
-  /** What the rows are sorted by, as it was when they were found. */
+  /** Sort values, captured when the rows were added. */
   private readonly values: unknown[] = [];
-  /** Rows that were found, also those that are not kept. */
+  /** Number of matching rows, including rows that were not stored. */
   total = 0;
-  /** Where only few rows are kept: those, and the number of each among all that were found. */
+  /** Heap of the top rows, used if only a few rows are needed. `numbers` holds their scan order, to break ties. */
   private readonly first: FirstRows | undefined = undefined;
   private readonly numbers: number[] = [];
 
   /**
-   * @param direction 0: the rows stay in the order in which they come; 1: ascending, -1: descending
-   * @param room nobody asks for more than the first so many
+   * @param direction 1 for ascending order, -1 for descending order, 0 for scan order.
+   * @param room Maximum number of leading rows that will be read.
    */
   constructor(
     private readonly direction: -1 | 0 | 1,
@@ -35,7 +35,7 @@ export class ResultSet {
     this.first = ordered ? new FirstRows(room, (a, b) => this.compare(a, b)) : undefined;
   }
 
-  /** Rows that are kept. */
+  /** Number of stored rows. */
   get size(): number {
     return this.keys.length;
   }
@@ -56,7 +56,7 @@ export class ResultSet {
       first.offer(number);
       return;
     }
-    // of equal rows the first one stays
+    // Among rows with equal sort values, the row found first wins.
     if (compareValues(value, values[first.last]) * this.direction >= 0) return;
     const { last } = first;
     keys[last] = key;
@@ -78,9 +78,7 @@ export class ResultSet {
     return compareValues(values[a], values[b]) * direction || (numbers[a] ?? a) - (numbers[b] ?? b);
   }
 
-  /**
-   * The next `count` rows in order, behind the row `after` or, if that is -1, from the place `skip` on.
-   */
+  /** Returns the next `count` rows in order, starting after the row `after`, or at offset `skip` if `after` is -1. */
   async choose(core: Core, after: number, skip: number, count: number): Promise<number[]> {
     const { size, direction } = this;
     if (direction === 0) {
@@ -102,7 +100,7 @@ export class ResultSet {
   }
 }
 
-/** Numbers and texts each among themselves; what is not there comes first. */
+/** Compares two sort values. Mixed types are ordered: missing values, booleans, numbers, strings. */
 export function compareValues(a: unknown, b: unknown): number {
   if (typeof a === 'number' && typeof b === 'number') return a - b;
   if (typeof a === 'string' && typeof b === 'string') return a < b ? -1 : a > b ? 1 : 0;
@@ -124,9 +122,9 @@ interface KeptSelection {
   used: number;
 }
 
-/** The selections that somebody may ask for a further page of, within `MAX_KEPT_ROWS` and `KEPT_FOR`. */
+/** Caches result sets for paging, with a limit on total rows and on idle time. */
 export class KeptSelections implements TimerOwner {
-  /** Those that were not used for longest come first. */
+  /** Ordered from least to most recently used. */
   private readonly kept = new Map<number, KeptSelection>();
   private rows = 0;
   private last = 0;
@@ -134,7 +132,7 @@ export class KeptSelections implements TimerOwner {
 
   constructor(private readonly core: Core) {}
 
-  /** Returns the number under which it is found again. */
+  /** Caches a result set and returns its ID. */
   keep(view: string, selection: ResultSet): number {
     const id = ++this.last;
     this.kept.set(id, { view, selection, used: this.core.now() });

@@ -4,35 +4,33 @@ import type { List, Moment } from './list.js';
 import type { Rates } from './rates.js';
 import { RowTexts } from './text-search.js';
 
-/** Somebody who is shown every row of a list. */
+/** Receives every row of a list during a scan. */
 export interface RowReader<Row> {
   offer(row: Row, at: Moment, texts: RowTexts<Row>): void;
 }
 
-/** One way through all rows of a list. */
+/** One scan over all rows of a list. */
 interface Pass<Row> {
   readonly readers: RowReader<Row>[];
-  /** Those of the readers that want to know them. */
+  /** Rate tracker to update during the scan, if any reader needs rates. */
   rates: Rates | undefined;
   readonly done: Promise<void>;
 }
 
 /**
- * Goes through the rows of a list once for everybody who asks in the same moment, whatever each of them asks: with 100,000
- * streams it is the way through them that costs, not one more question on it. Who asks while a pass is under way takes part in
- * the next one.
+ * Scans a list once for all concurrent queries. With 100,000 streams, the iteration costs far more than evaluating one
+ * more query. A query that arrives during a scan joins the next scan.
  */
 export class SharedScan {
-  /** Those that have not begun, and those that have, by what they show. */
+  /** Scans that have not started yet, keyed by list subject. */
   private readonly waiting = new Map<string, unknown>();
   private readonly running = new Map<string, Promise<void>>();
 
   constructor(private readonly dispatcher: AdminContext) {}
 
   /**
-   * Resolves when the reader was shown all rows.
-   * @param subject the same text for lists with the same rows
-   * @throws what the list throws
+   * Joins the next scan, and resolves when the reader has received all rows. Rejects if iterating the list throws.
+   * @param subject Key that identifies the rows of the list (see `subjectOf`).
    */
   join<Row>(subject: string, list: List<Row>, fields: Fields, reader: RowReader<Row>, rates?: Rates): Promise<void> {
     let pass = this.waiting.get(subject) as Pass<Row> | undefined;
@@ -47,7 +45,7 @@ export class SharedScan {
   }
 
   private async begin<Row>(subject: string, list: List<Row>, fields: Fields): Promise<void> {
-    // a moment at least, in which others ask
+    // Waits at least one microtask, so that concurrent queries can join this scan.
     await this.running.get(subject)?.catch(() => {});
     const pass = this.waiting.get(subject) as Pass<Row>;
     this.waiting.delete(subject);

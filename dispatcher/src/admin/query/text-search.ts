@@ -1,17 +1,17 @@
 import type { Columns, ListColumn, Moment } from './list.js';
 
-/** Columns of numbers by which people know a row: they are found by all of their digits. */
+/** Numeric columns that identify a row. A text search matches these columns only exactly. */
 const numbered: readonly string[] = ['code', 'from', 'to', 'id', 'session', 'line'];
 
-/** Whether a text that somebody typed is a filter, and not words to look for. */
+/** Whether search input is a filter expression rather than plain text. */
 export function isFilter(text: string): boolean {
   return /[=<>!]=|\w\s*[<>]\s*[-\w"'.]|&&|\|\||^\s*!|\w\(/.test(text);
 }
 
-/** The texts of the row that is looked at, in lower case: they are made once, however many look for something in them. */
+/** Caches the lower-case string fields of the current row, so that concurrent searches convert each field only once. */
 export class RowTexts<Row> {
   private readonly columns: readonly ListColumn<Row>[];
-  /** As they are, for those that are the same in row after row. */
+  /** Original field values of the previous row, used to skip the conversion of repeated values. */
   private readonly originals: string[] = [];
   private readonly texts: string[] = [];
   private row: Row | undefined = undefined;
@@ -34,7 +34,7 @@ export class RowTexts<Row> {
   }
 }
 
-/** Finds rows by what stands in them, as people look for them. */
+/** Case-insensitive text search over the fields of a row. */
 export class TextSearch<Row> {
   private readonly numbers: readonly ListColumn<Row>[];
   private readonly wanted: string;

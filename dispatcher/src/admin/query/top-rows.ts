@@ -1,10 +1,10 @@
 import type { Random } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 
-/** Compares two rows by their numbers. No two are equal. */
+/** Compares two rows by index. Must never return 0 for different rows. */
 export type CompareRows = (a: number, b: number) => number;
 
-/** Keeps the first so many rows of all that are offered: a heap with the last of them on top. */
+/** Selects the first `count` rows in sort order, using a max-heap. */
 export class FirstRows {
   private readonly heap: number[] = [];
 
@@ -13,12 +13,12 @@ export class FirstRows {
     private readonly compare: CompareRows,
   ) {}
 
-  /** The last one of those that are kept. */
+  /** The selected row that sorts last. */
   get last(): number {
     return this.heap[0]!;
   }
 
-  /** Another row stands in the place of the last one. */
+  /** Restores the heap order after the row at `last` was replaced. */
   lastChanged(): void {
     this.sink(0);
   }
@@ -64,7 +64,7 @@ export class FirstRows {
     heap[b] = row;
   }
 
-  /** Takes the rows out, in order. */
+  /** Empties the heap and returns the rows in sort order. */
   async sorted(core: Core): Promise<number[]> {
     const { heap } = this;
     const rows = new Array<number>(heap.length);
@@ -79,7 +79,7 @@ export class FirstRows {
   }
 }
 
-/** The rows at the places from `from` to `to` of an order, without putting those before them in order. */
+/** Returns the rows at sorted positions `from` to `to` (exclusive), without sorting the preceding rows. */
 export async function rowsAt(
   core: Core,
   size: number,
@@ -103,10 +103,13 @@ export async function rowsAt(
   return first.sorted(core);
 }
 
-/** Rows that are compared between two pauses. */
+/** Number of comparisons between two yields. */
 const STEP = 32;
 
-/** Brings the row that belongs at `place` there, smaller ones before it and greater ones behind it. All stay behind `low`. */
+/**
+ * Quickselect: moves the correct row to index `place`, with smaller rows before and larger rows after. Rows before
+ * `low` are not moved.
+ */
 function* divide(
   rows: Uint32Array,
   compare: CompareRows,

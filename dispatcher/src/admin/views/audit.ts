@@ -2,18 +2,18 @@ import type { AuditEntry } from '../../access/audit.js';
 import { integer, text } from '../query/column.js';
 import type { List } from '../query/list.js';
 
-/** The newest entries of the audit log, the newest first. */
+/** Recent audit log entries, newest first. */
 export const audit: List<AuditEntry> = {
   columns: {
-    time: integer('When it happened, ms since 1970.', ({ time }) => time),
-    session: integer('Session that asked; 0: none (yet).', ({ session }) => session),
-    name: text('Name of its token, or the subject of it.', ({ name }) => name),
-    role: text('Its role.', ({ role }) => role),
-    address: text('Where it comes from.', ({ address }) => address),
-    action: text('What was asked for.', ({ action }) => action),
-    target: text('The service code, session or queue that it was about.', ({ target }) => target),
-    result: text('ok, or the code of the error.', ({ result }) => result),
-    count: integer('How often, one after the other.', ({ count }) => count),
+    time: integer('Time of the event, as Unix time in milliseconds.', ({ time }) => time),
+    session: integer('ID of the requesting session, or 0 if there was no session.', ({ session }) => session),
+    name: text("Name or subject of the client's token.", ({ name }) => name),
+    role: text('Role of the client.', ({ role }) => role),
+    address: text('Remote address of the client.', ({ address }) => address),
+    action: text('Requested action.', ({ action }) => action),
+    target: text('Service code, session or queue that the action applied to.', ({ target }) => target),
+    result: text('"ok" or an error code.', ({ result }) => result),
+    count: integer('Number of consecutive identical events.', ({ count }) => count),
   },
   all: ({ core }) => core.audit.newest(),
   key: (entry) => entry,

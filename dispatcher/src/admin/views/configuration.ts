@@ -1,9 +1,9 @@
 import type { Configuration } from '../../table/configuration.js';
 
-/** What stands in place of a secret. */
+/** Placeholder for redacted secrets. */
 const HIDDEN = '(hidden)';
 
-/** The configuration in force, with defaults, and without anything that lets somebody in. */
+/** Returns the active configuration, with defaults applied and secrets redacted. */
 export function configurationOf({ access, curve, http, modules, ...rest }: Configuration): object {
   const withoutOptions = (list: Configuration['modules']['sendHandlers']) =>
     list.map(({ name, path }) => ({ name, path }));
@@ -35,7 +35,7 @@ export function configurationOf({ access, curve, http, modules, ...rest }: Confi
         ? null
         : { publicKey: curve.publicKey, secretKey: HIDDEN, allowedKeys: curve.allowedKeys ?? null },
     serverKeys: rest.serverKeys,
-    // options of a module may be anything, also what it logs in with
+    // Module options are omitted because they may contain credentials.
     modules: Object.fromEntries(Object.entries(modules).map(([kind, list]) => [kind, withoutOptions(list)])),
     drain: rest.drain,
     log: rest.log,

@@ -2,17 +2,17 @@ import type { Provider } from '../../providers/provider.js';
 import { dateOf, paramsText } from '../query/column.js';
 import type { Moment } from '../query/list.js';
 
-/** At most so many of a provider are named. */
+/** Maximum number of hanging requests listed per provider. */
 const MAX_NAMED = 10;
 
 interface HangingRequest {
   readonly code: number;
   readonly params: string;
-  /** When it was asked, milliseconds since 1970. */
+  /** Time the request was sent, as Unix time in milliseconds. */
   readonly since: number;
 }
 
-/** The requests that a provider has left without an answer for long, in the order in which that was noticed. */
+/** Lists the requests that a provider has not answered for a long time, in order of detection. */
 export function hangingRequests({ pacer }: Provider, at: Moment): HangingRequest[] {
   const named: HangingRequest[] = [];
   for (const { stream, askedAt } of pacer.hanging) {

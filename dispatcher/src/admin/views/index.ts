@@ -20,42 +20,42 @@ import { sharingOf, sharingPart } from './sharing.js';
 import { streams } from './streams.js';
 import { findStream, streamFor, streamInputs, subscribersOfStream, subscriptionsOfSession } from './subscribers.js';
 
-/** What can be seen of a running dispatcher, by name. */
+/** All admin views, keyed by the value of the request's `show` field. */
 export const views: Readonly<Record<string, View>> = {
   status: {
     right: 'view',
-    summary: 'How the dispatcher is doing.',
+    summary: 'Addresses, uptime and counters of the dispatcher.',
     inputs: {},
     show: async (dispatcher) => writeJson(statusOf(dispatcher))!,
   },
   overview: {
     right: 'view',
-    summary: 'How everything is in one sentence, and what is wrong, the worst first.',
+    summary: 'A one-line health summary and the current problems, most severe first.',
     inputs: {},
     show: async (dispatcher) => writeJson(overviewOf(dispatcher, [await overviewPart(dispatcher)]))!,
     part: overviewPart,
   },
-  services: wholeList('services', 'Services and queues, with what each has done since the start.', services),
-  streams: wholeList('streams', 'Streams: one for each distinct request.', streams),
-  sessions: wholeList('sessions', 'Sessions, with what waits for each and what it lost.', sessions),
-  queues: wholeList('queues', 'Queues and their groups.', queues),
+  services: wholeList('services', 'Services and queues, with their counters since startup.', services),
+  streams: wholeList('streams', 'Streams, one per distinct combination of service code and params.', streams),
+  sessions: wholeList('sessions', 'Sessions, with their backlog and lost messages.', sessions),
+  queues: wholeList('queues', 'Queues and their consumer groups.', queues),
   ...atBroker({
-    vhosts: listView('vhosts', 'Virtual hosts for AMQP clients.', vhosts),
-    exchanges: listView('exchanges', 'Exchanges for AMQP clients.', exchanges),
-    bindings: listView('bindings', 'Where messages go from exchanges.', bindings),
-    policies: listView('policies', 'Policies: arguments for all queues and exchanges whose names fit.', policies),
-    connections: listView('connections', 'Connections of AMQP clients.', connections),
-    channels: listView('channels', 'Channels of AMQP clients.', channels),
-    consumers: listView('consumers', 'Consumers of AMQP clients.', consumers),
+    vhosts: listView('vhosts', 'AMQP virtual hosts.', vhosts),
+    exchanges: listView('exchanges', 'AMQP exchanges.', exchanges),
+    bindings: listView('bindings', 'AMQP bindings.', bindings),
+    policies: listView('policies', 'Policies, which apply arguments to all queues and exchanges with matching names.', policies),
+    connections: listView('connections', 'AMQP connections.', connections),
+    channels: listView('channels', 'AMQP channels.', channels),
+    consumers: listView('consumers', 'AMQP consumers.', consumers),
     definitions,
     route,
   }),
-  providers: wholeList('providers', 'Providers.', providers),
-  nodes: listView('nodes', 'Dispatchers of the cluster.', nodes),
-  audit: wholeList('audit', 'What was refused, and what operators did, the newest first.', audit, 'audit'),
+  providers: wholeList('providers', 'Providers, with their connection state and pending requests.', providers),
+  nodes: listView('nodes', 'Nodes of the cluster.', nodes),
+  audit: wholeList('audit', 'Audit log of denied requests and admin actions, newest first.', audit, 'audit'),
   stream: {
     right: 'view',
-    summary: 'One stream, and who shares it.',
+    summary: 'One stream and its subscribers.',
     inputs: { ...streamInputs, ...listInputs },
     columns: subscribersOfStream.columns,
     async show(dispatcher, fields, lists, live) {
@@ -72,34 +72,34 @@ export const views: Readonly<Record<string, View>> = {
   },
   session: {
     right: 'view',
-    summary: 'One session, and what it subscribes to.',
+    summary: 'One session and its subscriptions.',
     inputs: {
-      id: { description: 'Its id in the view "sessions".', type: 'integer', minimum: 1, required: true },
+      id: { description: 'Session ID, as listed by the "sessions" view.', type: 'integer', minimum: 1, required: true },
       ...listInputs,
     },
     columns: subscriptionsOfSession.columns,
     async show(dispatcher, fields, lists, live) {
-      const peer = dispatcher.peers.get(fields.id as number) ?? invalid(`there is no session ${String(fields.id)}`);
+      const peer = dispatcher.peers.get(fields.id as number) ?? invalid(`session ${String(fields.id)} does not exist`);
       const page = await lists.page('session', subscriptionsOfSession, fields, live);
       return `{"session":${lists.row(sessions, peer)},${page}}`;
     },
   },
   configuration: {
     right: 'reload',
-    summary: 'The configuration in force, with defaults and without secrets.',
+    summary: 'The active configuration, with defaults applied and secrets redacted.',
     inputs: {},
     show: async ({ configuration }) => writeJson(configurationOf(configuration))!,
   },
   me: {
     right: 'view',
-    summary: 'Who asks, and what he may do.',
+    summary: 'The identity and permissions of the caller.',
     inputs: {},
     personal: true,
     show: async (dispatcher, _fields, _lists, _live, caller) => writeJson(callerView(dispatcher, caller!))!,
   },
   sharing: {
     right: 'view',
-    summary: 'Which members of the params keep requests of a service apart, and what leaving them out would save.',
+    summary: 'Params fields that prevent requests from sharing a stream, and the upstream subscriptions saved by omitting each field.',
     inputs: {
       code: { description: 'Service code.', type: 'integer', minimum: 1, maximum: 0xffff_ffff, required: true },
     } satisfies Inputs,
@@ -108,7 +108,7 @@ export const views: Readonly<Record<string, View>> = {
   },
 };
 
-/** What the caller may do with each right: a page shows the actions that there are for him. */
+/** Returns the caller's identity and permissions. The console uses the permissions to hide unavailable actions. */
 function callerView({ tokens, cluster }: AdminContext, caller: Caller): object {
   const { name = '', role } = caller.principal ?? {};
   return {
@@ -130,7 +130,7 @@ function listView<Row>(name: string, summary: string, list: List<Row>, right: Ri
   };
 }
 
-/** A list that has the rows of all nodes, in a cluster. */
+/** Defines a list view that merges the rows of all nodes in a cluster. */
 function wholeList<Row>(name: string, summary: string, list: List<Row>, right: Right = 'view'): View {
   return {
     ...listView(name, summary, list, right),

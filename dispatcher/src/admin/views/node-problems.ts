@@ -7,25 +7,28 @@ import type { Trouble } from './troubles.js';
 type Words = readonly [what: string, advice: string];
 
 const byState: Partial<Record<NodeState['state'], Words>> = {
-  lost: ['is lost', 'The others ask for what it had. It takes its part again when it is back.'],
+  lost: ['is lost', 'The other nodes have taken over its streams. The node takes its share back when it rejoins.'],
   unreachable: [
-    'cannot be reached',
-    'It is a member, and what it owns is stale here. Is the network between the nodes cut?',
+    'is unreachable',
+    'The node is still a member, so its streams are stale on this node. Check the network between the nodes.',
   ],
-  alone: ['has lost NATS', 'It does not hear which nodes there are. Does NATS run, and does the node reach it?'],
+  alone: ['has lost its NATS connection', 'The node receives no membership updates. Check that NATS is running and reachable from the node.'],
   joining: [
     'has not joined the cluster',
-    'It asks no provider until it has. Does NATS run with JetStream, and does the node reach it?',
+    'The node subscribes to no provider until it joins. Check that NATS is reachable and has JetStream enabled.',
   ],
 };
-const SILENT: Words = ['does not answer', 'What it has is missing in all numbers and lists.'];
-const DIFFERS: Words = ['has other services or homes of queues', 'Give all nodes the same ones, and reload each.'];
+const SILENT: Words = ['is not responding', 'All totals and lists exclude this node.'];
+const DIFFERS: Words = ['has different services or queue home nodes', 'Configure the same services and home nodes on all nodes, then reload each node.'];
 const HOMELESS: Words = [
-  'is away, with its queues',
-  'Publishers and consumers wait for it. What it has stored is there when it is back.',
+  'is down, and its queues are unavailable',
+  'Publishers and consumers wait for the node. Its stored messages are available again when it restarts.',
 ];
 
-/** What is wrong between the nodes, as this one sees it. @param silent those that have not answered */
+/**
+ * Returns the cluster problems visible from this node.
+ * @param silent Nodes that did not respond to the query.
+ */
 export function nodeTroubles({ cluster, homes }: AdminContext, silent: ReadonlySet<string>, at: Moment): Trouble[] {
   const nodes = cluster?.nodes() ?? [];
   const troubles = nodes.flatMap(({ node, state, since, differs }) => {
@@ -40,6 +43,6 @@ export function nodeTroubles({ cluster, homes }: AdminContext, silent: ReadonlyS
 }
 
 function troubleOf(node: string, [what, advice]: Words, since: number): Trouble {
-  const text = `the node ${node} ${what}`;
+  const text = `node ${node} ${what}`;
   return { kind: 'node', node, text, since, subscribers: 0, messages: 0, advice, command: 'trunkline nodes' };
 }

@@ -2,27 +2,27 @@ import type { NodeState } from '../../cluster/ports.js';
 import { dateOf, flag, integer, text } from '../query/column.js';
 import type { List } from '../query/list.js';
 
-/** The dispatchers of the cluster as this one sees them; none without a cluster. */
+/** The cluster nodes as seen from this node. Empty for a standalone dispatcher. */
 export const nodes: List<NodeState> = {
   columns: {
     node: text('Name of the node.', ({ node }) => node),
-    self: flag('Whether it is the one that answers here.', ({ self }) => self),
+    self: flag('Whether this is the node that answered the request.', ({ self }) => self),
     state: text(
-      'up; joining (it owns nothing yet), leaving, alone (it cannot renew its lease), unreachable (it is there, and has no session with this one); for an hour left (it has handed over) or lost.',
+      'One of: up, joining (owns no streams yet), leaving, alone (cannot renew its lease), unreachable (a member without a session to this node), left (shut down gracefully) or lost. Left and lost nodes are listed for an hour.',
       ({ state }) => state,
     ),
-    share: integer('How much it has taken of its part, percent: a node that joins does so in steps.', ({ share }) =>
+    share: integer('Percentage of its share of streams that the node has taken over. A joining node ramps up in steps.', ({ share }) =>
       Math.round(share * 100),
     ),
-    since: integer('Since when it is known, or gone, milliseconds since 1970.', ({ since }, at) => dateOf(since, at)),
-    version: text('Version of Trunkline.', ({ version }) => version),
-    address: text('How this node reaches it: over tcp, or by way of NATS.', ({ address }) => address),
+    since: integer('Time the node appeared or disappeared, as Unix time in milliseconds.', ({ since }, at) => dateOf(since, at)),
+    version: text('Trunkline version of the node.', ({ version }) => version),
+    address: text('Address used to reach the node, either directly over TCP or through NATS.', ({ address }) => address),
     upstreams: integer(
-      'Requests that this node gets from it; for the node itself: those that it asks providers for.',
+      'Number of streams received from the node. For the local node, the number of upstream subscriptions to providers.',
       ({ upstreams }) => upstreams,
     ),
-    behind: flag('Whether it still has requests that belong to another node now.', ({ behind }) => behind),
-    differs: flag('Whether its services are others than those of this node.', ({ differs }) => differs),
+    behind: flag('Whether the node still serves streams that now belong to another node.', ({ behind }) => behind),
+    differs: flag('Whether the services configured on the node differ from those of the local node.', ({ differs }) => differs),
   },
   all: ({ cluster }) => cluster?.nodes() ?? [],
   key: ({ node }) => node,

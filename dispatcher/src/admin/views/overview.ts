@@ -9,35 +9,35 @@ export interface SentencePart {
   readonly alarm: boolean;
 }
 
-/** How everything is, in one sentence and in numbers, and what is wrong, the worst first. */
+/** Health summary of a dispatcher or cluster: one sentence, key figures and the current problems. */
 export interface Overview {
-  /** The same for every door: nobody else puts these numbers into words. */
+  /** One-line summary, shown identically by the console and the CLI. */
   readonly sentence: string;
-  /** The sentence in parts, and whether each is something to look at. */
+  /** The clauses of `sentence`, each with a flag for whether it reports a problem. */
   readonly parts: readonly SentencePart[];
-  /** When this was, ms since 1970. */
+  /** Time of the summary, as Unix time in milliseconds. */
   readonly date: number;
   readonly subscribers: number;
   readonly streams: number;
-  /** Subscriptions at providers. */
+  /** Number of upstream subscriptions. */
   readonly upstreams: number;
   readonly stale: number;
-  /** Requests that wait as nobody provides what they ask for. */
+  /** Number of streams that are waiting for a provider. */
   readonly unserved: number;
   readonly sessions: number;
-  /** Sessions for which responses wait. */
+  /** Number of sessions with a backlog. */
   readonly behind: number;
-  /** For how long no subscriber has lost anything, ms. */
+  /** Time since any subscriber last lost a message, in milliseconds. */
   readonly noLossMs: number;
   readonly items: readonly Trouble[];
-  /** All troubles, also those that are not among `items`. */
+  /** Total number of problems, including those omitted from `items`. */
   readonly total: number;
 }
 
 const summed = ['subscribers', 'streams', 'upstreams', 'stale', 'unserved', 'behind', 'sessions'] as const;
 type Sums = Pick<Overview, (typeof summed)[number]>;
 
-/** What one dispatcher has. `lost`: there ever was a gap. */
+/** One node's contribution to the overview. `lost` is true if any subscriber has had a gap since startup. */
 export type OverviewPart = Sums & Pick<Overview, 'noLossMs' | 'items' | 'total'> & { readonly lost: boolean };
 
 export async function overviewPart(dispatcher: AdminContext): Promise<OverviewPart> {
@@ -68,12 +68,16 @@ function atNode(trouble: Trouble, node: string): Trouble {
   return {
     ...trouble,
     node,
-    text: `at ${node}: ${text}`,
+    text: `on ${node}: ${text}`,
     command: session === undefined ? command : `${command} --node ${node}`,
   };
 }
 
-/** @param found of this dispatcher, or of the nodes of its cluster @param silent nodes that have not answered */
+/**
+ * Combines the parts into an overview.
+ * @param found One part per node.
+ * @param silent Nodes that did not respond.
+ */
 export function overviewOf(
   dispatcher: AdminContext,
   found: readonly OverviewPart[],
@@ -89,7 +93,7 @@ export function overviewOf(
   for (const trouble of [...ofNodes, ...found.flatMap(({ items }) => items)]) worst.add(trouble);
   const parts = partsOf(numbers, losses.length > 0);
   if (dispatcher.cluster !== undefined) parts.push({ text: `on ${counted(found.length, 'node')}`, alarm: false });
-  if (ofNodes.length > 0) parts.push({ text: `${counted(ofNodes.length, 'node')} in trouble`, alarm: true });
+  if (ofNodes.length > 0) parts.push({ text: `${counted(ofNodes.length, 'node')} with problems`, alarm: true });
   const sentence = parts.map(({ text }) => text).join('; ');
   return { sentence, parts, date: at.date, ...numbers, items: worst.items, total: sum('total') + ofNodes.length };
 }
@@ -97,14 +101,14 @@ export function overviewOf(
 type Numbers = Pick<Overview, 'subscribers' | 'upstreams' | 'stale' | 'noLossMs'> &
   Pick<Findings, 'unserved' | 'behind'>;
 
-/** @param lost whether there ever was a gap */
+/** @param lost Whether any subscriber has had a gap since startup. */
 function partsOf(
   { subscribers, upstreams, stale, unserved, behind, noLossMs }: Numbers,
   lost: boolean,
 ): SentencePart[] {
   const parts = [{ text: sharingText(subscribers, upstreams), alarm: false }];
-  if (stale > 0) parts.push({ text: `${counted(stale, 'source')} stale`, alarm: true });
-  if (unserved > 0) parts.push({ text: `${counted(unserved, 'request')} without a provider`, alarm: true });
+  if (stale > 0) parts.push({ text: `${counted(stale, 'stream')} stale`, alarm: true });
+  if (unserved > 0) parts.push({ text: `${counted(unserved, 'stream')} without a provider`, alarm: true });
   if (behind > 0) parts.push({ text: `${counted(behind, 'subscriber')} behind`, alarm: true });
   const recent = lost && noLossMs < 60_000;
   const ago = durationText(noLossMs);
@@ -113,7 +117,7 @@ function partsOf(
 }
 
 function sharingText(subscribers: number, upstreams: number): string {
-  if (subscribers === 0) return 'Nobody subscribes';
+  if (subscribers === 0) return 'No subscribers';
   const who = counted(subscribers, 'subscriber');
   if (upstreams === 0) return `${who} without an upstream subscription`;
   const verb = subscribers === 1 ? 'has' : 'share';

@@ -2,48 +2,48 @@ import type { Group, QueueEntry } from '../../queues/index.js';
 import { array, counter, integer, text } from '../query/column.js';
 import type { List, ListColumn } from '../query/list.js';
 
-/** A queue, and what has to be read for its row. */
+/** A queue, plus the values of its row that must be loaded from the store. */
 interface QueueRow {
   readonly entry: QueueEntry;
-  /** When its oldest message was stored, in the time of the queues. */
+  /** Time the oldest message was stored, on the queue's clock. */
   oldest: number | undefined;
 }
 
 const options: ListColumn<QueueRow> = {
   type: 'object',
-  description: 'Its options, as in the configuration.',
+  description: 'Queue options, in the format of the configuration file.',
   value: ({ entry }) => entry.declaration.options,
 };
 
-/** The queues and their groups. */
+/** The queues and their consumer groups. */
 export const queues: List<QueueRow> = {
   columns: {
     code: integer('Service code.', ({ entry }) => entry.declaration.code),
-    name: text('Name in the configuration.', ({ entry }) => entry.declaration.name),
+    name: text('Display name of the queue.', ({ entry }) => entry.declaration.name),
     vhost: text(
-      'Virtual host in which AMQP clients find it; empty: none.',
+      'AMQP virtual host of the queue. Empty if the queue is not visible to AMQP clients.',
       (row) => row.entry.declaration.amqp?.vhost ?? '',
     ),
-    amqpName: text('Name that AMQP clients find it by.', ({ entry }) => entry.declaration.amqp?.name ?? ''),
-    id: integer('Number in the store.', ({ entry }) => entry.queue.id),
+    amqpName: text('Name of the queue for AMQP clients.', ({ entry }) => entry.declaration.amqp?.name ?? ''),
+    id: integer('ID of the queue in the store.', ({ entry }) => entry.queue.id),
     declaredBy: text(
-      'configuration, or admin for one that was declared at run time.',
+      '"configuration", or "admin" if the queue was declared at run time.',
       ({ entry }) => entry.declaration.by,
     ),
-    storage: text('disk or memory.', ({ entry }) => entry.declaration.options.storage),
-    messages: integer('Messages that it holds.', ({ entry }) => entry.queue.depth),
-    bytes: integer('Bytes of them.', ({ entry }) => entry.queue.bytes),
-    first: integer('Sequence of the oldest message.', ({ entry }) => entry.queue.floor + 1),
-    last: integer('Sequence of the newest.', ({ entry }) => entry.queue.last),
-    oldestAgeMs: integer('Age of the oldest message.', ({ entry, oldest }) =>
+    storage: text('"disk" or "memory".', ({ entry }) => entry.declaration.options.storage),
+    messages: integer('Number of messages in the queue.', ({ entry }) => entry.queue.depth),
+    bytes: integer('Size of the messages in the queue, in bytes.', ({ entry }) => entry.queue.bytes),
+    first: integer('Sequence number of the oldest message.', ({ entry }) => entry.queue.floor + 1),
+    last: integer('Sequence number of the newest message.', ({ entry }) => entry.queue.last),
+    oldestAgeMs: integer('Age of the oldest message, in milliseconds.', ({ entry, oldest }) =>
       oldest === undefined ? 0 : Math.max(0, entry.queue.time() - oldest),
     ),
-    published: counter('Messages that were stored since the start.', ({ entry }) => entry.queue.counters.published),
-    dropped: counter('Messages that were dropped since the start.', ({ entry }) => entry.queue.counters.dropped),
-    groups: array('Groups with their position, and what waits and is in flight.', ({ entry }) =>
+    published: counter('Messages stored since startup.', ({ entry }) => entry.queue.counters.published),
+    dropped: counter('Messages dropped since startup.', ({ entry }) => entry.queue.counters.dropped),
+    groups: array('Consumer groups, each with its position, backlog and unacknowledged messages.', ({ entry }) =>
       [...entry.queue.groups.values()].map(groupView),
     ),
-    privateConsumers: integer('Consumers without a group.', ({ entry }) => entry.queue.privateGroups.size),
+    privateConsumers: integer('Number of consumers without a group.', ({ entry }) => entry.queue.privateGroups.size),
     options,
   },
   *all(dispatcher) {

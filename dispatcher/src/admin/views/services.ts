@@ -4,7 +4,7 @@ import { Service } from '../../streams/services.js';
 import { counter, integer, text } from '../query/column.js';
 import type { List, ListColumn } from '../query/list.js';
 
-/** One of the forwarding table: a live service, or a queue, also one that was declared at run time. */
+/** An entry of the forwarding table: a live service or a queue, including queues declared at run time. */
 type Entry = Service | QueueEntry;
 
 const nothing = new ServiceTotals();
@@ -14,7 +14,7 @@ const totalsOf = (entry: Entry): ServiceTotals => (isQueue(entry) ? nothing : en
 const rangeEnd = (entry: Entry, end: 'from' | 'to'): number =>
   isQueue(entry) ? entry.declaration.code : entry.definition[end];
 
-/** 0 is how the configuration switches something off. */
+/** Defines a column for a duration option. A duration of 0 is shown as "off". */
 function duration(description: string, name: 'resendAfter' | 'probeAfter' | 'linger'): ListColumn<Entry> {
   return text(description, (entry) => {
     const ms = isQueue(entry) ? 0 : entry.definition[name];
@@ -28,43 +28,43 @@ function consumersOf({ queue }: QueueEntry): number {
   return count;
 }
 
-/** A queue has the members of a live service, so that a program reads one kind of row; its subscribers are consumers. */
+/** Live services and queues. Both use the same columns, and a queue's consumers count as its subscribers. */
 export const services: List<Entry> = {
   columns: {
-    from: integer('First service code.', (entry) => rangeEnd(entry, 'from')),
-    to: integer('Last service code.', (entry) => rangeEnd(entry, 'to')),
-    name: text('Name in the configuration.', (entry) => (isQueue(entry) ? entry.declaration : entry.definition).name),
-    kind: text('live or queue.', (entry) => (isQueue(entry) ? 'queue' : 'live')),
-    streams: integer('Distinct requests.', (entry) => (isQueue(entry) ? 0 : entry.streams)),
-    subscribers: integer('Subscribers that share them.', (entry) =>
+    from: integer('First service code of the range.', (entry) => rangeEnd(entry, 'from')),
+    to: integer('Last service code of the range.', (entry) => rangeEnd(entry, 'to')),
+    name: text('Display name of the service or queue.', (entry) => (isQueue(entry) ? entry.declaration : entry.definition).name),
+    kind: text('"live" or "queue".', (entry) => (isQueue(entry) ? 'queue' : 'live')),
+    streams: integer('Number of streams (distinct requests).', (entry) => (isQueue(entry) ? 0 : entry.streams)),
+    subscribers: integer('Number of subscribers, or of consumers for a queue.', (entry) =>
       isQueue(entry) ? consumersOf(entry) : entry.subscribers,
     ),
-    upstreams: integer('Subscriptions at providers.', (entry) => totalsOf(entry).upstreamCount),
-    withoutProvider: integer('Streams without a provider.', (entry) => (isQueue(entry) ? 0 : entry.unserved.size)),
-    resendAfter: duration('Wait for an answer before a request is sent again.', 'resendAfter'),
-    probeAfter: duration('Silence after which a provider is probed.', 'probeAfter'),
-    linger: duration('How long a stream outlives its last subscriber.', 'linger'),
-    stale: integer('Streams whose provider is silent or gone.', (entry) => totalsOf(entry).streams.stale),
-    staleMs: integer('For how long streams have been stale, all of them together.', (entry, { now }) =>
+    upstreams: integer('Number of upstream subscriptions to providers.', (entry) => totalsOf(entry).upstreamCount),
+    withoutProvider: integer('Number of streams without a provider.', (entry) => (isQueue(entry) ? 0 : entry.unserved.size)),
+    resendAfter: duration('Time to wait for a response before a request is resent.', 'resendAfter'),
+    probeAfter: duration('Idle time after which a provider is probed.', 'probeAfter'),
+    linger: duration('Time a stream stays open after its last subscriber leaves.', 'linger'),
+    stale: integer('Number of streams whose provider is unresponsive or disconnected.', (entry) => totalsOf(entry).streams.stale),
+    staleMs: integer('Total time that streams have been stale, summed over all streams, in milliseconds.', (entry, { now }) =>
       Math.round(totalsOf(entry).staleMs(now)),
     ),
-    requestsShared: counter('Requests that joined a stream.', (entry) => totalsOf(entry).shared),
-    requestsOpened: counter('Requests that opened one.', (entry) => totalsOf(entry).opened),
-    requestsRefused: counter('Requests that were refused.', (entry) => totalsOf(entry).refused),
-    messagesIn: counter('Responses of providers, or messages published.', (entry) =>
+    requestsShared: counter('Requests that joined an existing stream.', (entry) => totalsOf(entry).shared),
+    requestsOpened: counter('Requests that opened a new stream.', (entry) => totalsOf(entry).opened),
+    requestsRefused: counter('Requests that were rejected.', (entry) => totalsOf(entry).refused),
+    messagesIn: counter('Responses received from providers, or messages published to the queue.', (entry) =>
       isQueue(entry) ? entry.queue.counters.published : entry.totals.received,
     ),
-    bytesIn: counter('Bytes of them.', (entry) => totalsOf(entry).receivedBytes),
-    messagesOut: counter('Responses for subscribers, once for each.', (entry) => totalsOf(entry).delivered),
-    bytesOut: counter('Bytes of them.', (entry) => totalsOf(entry).deliveredBytes),
-    lost: counter('Responses that subscribers did not get.', (entry) =>
+    bytesIn: counter('Bytes received from providers.', (entry) => totalsOf(entry).receivedBytes),
+    messagesOut: counter('Responses delivered to subscribers, counted once per subscriber.', (entry) => totalsOf(entry).delivered),
+    bytesOut: counter('Bytes delivered to subscribers.', (entry) => totalsOf(entry).deliveredBytes),
+    lost: counter('Responses that subscribers lost, or messages that the queue dropped.', (entry) =>
       isQueue(entry) ? entry.queue.counters.dropped : entry.totals.overflowed + entry.totals.forgotten,
     ),
-    forgottenKeys: counter('Keys that are not kept, as there are too many.', (entry) => totalsOf(entry).forgottenKeys),
-    conflated: counter('Responses replaced by newer ones of the same key.', (entry) => totalsOf(entry).conflated),
+    forgottenKeys: counter('Keys omitted from snapshots because the key limit was reached.', (entry) => totalsOf(entry).forgottenKeys),
+    conflated: counter('Responses replaced by a newer response with the same key.', (entry) => totalsOf(entry).conflated),
   },
   inCluster: () => ({
-    fromNodes: integer('Streams that come from other nodes.', (entry) => totalsOf(entry).fromNodes),
+    fromNodes: integer('Number of streams received from other nodes.', (entry) => totalsOf(entry).fromNodes),
   }),
   *all({ registry, queues }) {
     yield* registry.allServices();
@@ -76,7 +76,10 @@ export const services: List<Entry> = {
 
 type SummedRow = Record<string, string | number>;
 
-/** The services of a whole cluster. @param rows those of all nodes, as JSON */
+/**
+ * Sums the service rows of all nodes.
+ * @param rows The rows of all nodes, each serialized as JSON.
+ */
 export function summedServices(rows: readonly string[]): List<SummedRow> {
   const names = Object.keys(services.columns);
   const added = names.filter((name) => services.columns[name]!.type === 'integer' && name !== 'from' && name !== 'to');

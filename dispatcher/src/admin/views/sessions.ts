@@ -8,36 +8,36 @@ import { slowRequests } from './slow-requests.js';
 
 const faults: ListColumn<Peer> = {
   type: 'object',
-  description: 'Malformed or unexpected messages, by kind.',
+  description: 'Number of malformed or unexpected messages, by kind.',
   value: ({ session }) => session.faults,
 };
 
-/** Everybody who is connected. */
+/** All connected sessions. */
 export const sessions: List<Peer> = {
   columns: {
-    id: integer('Id of the session; "kick" takes it.', ({ id }) => id),
-    name: text('What it calls itself.', ({ name }) => name),
-    user: text('Name of its token or key; empty: it has none.', ({ principal }) => principal.name),
-    role: text('Its role; empty: it may do everything.', ({ principal }) => principal.role.name),
-    link: text('Where it came in.', ({ session }) => session.link.label),
-    since: integer('When it began, milliseconds since 1970.', ({ since }, at) => dateOf(since, at)),
-    requests: integer('Requests of live services that run.', ({ requests }) => requests.size),
-    consumers: integer('Queues that it reads.', ({ consumers }) => consumers.size),
-    provider: flag('Whether it answers requests.', ({ provider }) => provider !== undefined),
-    messagesIn: counter('Messages from it.', ({ session }) => session.messagesIn),
-    messagesOut: counter('Messages to it.', ({ session }) => session.messagesOut),
-    bytesIn: counter('Bytes from it.', ({ session }) => session.bytesIn),
-    bytesOut: counter('Bytes to it.', ({ session }) => session.bytesOut),
-    credit: integer('Bytes that it takes at the moment.', ({ session }) => session.credit),
-    behind: flag('Whether responses wait because it is too slow.', ({ waitingBytes }) => waitingBytes > 0),
-    outboxBytes: integer('Bytes that wait for it.', ({ waitingBytes }) => waitingBytes),
+    id: integer('Session ID, as accepted by the "kick" action.', ({ id }) => id),
+    name: text('Name that the client reported.', ({ name }) => name),
+    user: text("Name of the client's token or key. Empty if the client is anonymous.", ({ principal }) => principal.name),
+    role: text('Role of the client. Empty if the client is unrestricted.', ({ principal }) => principal.role.name),
+    link: text('Transport and address of the connection.', ({ session }) => session.link.label),
+    since: integer('Start of the session, as Unix time in milliseconds.', ({ since }, at) => dateOf(since, at)),
+    requests: integer('Number of active requests to live services.', ({ requests }) => requests.size),
+    consumers: integer('Number of queue consumers.', ({ consumers }) => consumers.size),
+    provider: flag('Whether the session is a provider.', ({ provider }) => provider !== undefined),
+    messagesIn: counter('Messages received from the session.', ({ session }) => session.messagesIn),
+    messagesOut: counter('Messages sent to the session.', ({ session }) => session.messagesOut),
+    bytesIn: counter('Bytes received from the session.', ({ session }) => session.bytesIn),
+    bytesOut: counter('Bytes sent to the session.', ({ session }) => session.bytesOut),
+    credit: integer('Remaining flow-control credit of the session, in bytes.', ({ session }) => session.credit),
+    behind: flag('Whether the session has a backlog because it reads too slowly.', ({ waitingBytes }) => waitingBytes > 0),
+    outboxBytes: integer("Size of the session's backlog, in bytes.", ({ waitingBytes }) => waitingBytes),
     heldBytes: integer(
-      'Bytes for which providers wait, as it takes them slowly with overflow "block".',
+      'Bytes for which the session applies backpressure to providers, with overflow "block".',
       ({ heldBytes }) => heldBytes,
     ),
-    slow: array('Requests whose handlers are behind: code, params, bytes with them and in the outbox.', slowRequests),
-    lost: counter('Responses that it did not get.', ({ lost }) => lost),
-    limited: integer('Requests that were refused because it asks for too much.', ({ limited }) => limited),
+    slow: array('Requests with slow handlers: code, params, bytes held by the handlers and bytes in the outbox.', slowRequests),
+    lost: counter('Responses that the session lost.', ({ lost }) => lost),
+    limited: integer('Requests rejected because the session exceeded a limit.', ({ limited }) => limited),
     faults,
   },
   all: ({ peers }) => peers.values(),
@@ -52,26 +52,26 @@ function* allProviders({ peers, statics }: AdminContext): Generator<Provider> {
   }
 }
 
-/** Everybody who answers requests, and the static ones that are away. */
+/** All connected providers, plus static providers that are disconnected. */
 export const providers: List<Provider> = {
   columns: {
-    name: text('What it calls itself, or its address.', ({ label }) => label),
-    kind: text('static (the configuration names it), relay (another dispatcher) or dynamic.', ({ address, relay }) =>
+    name: text('Name that the provider reported, or its address.', ({ label }) => label),
+    kind: text('"static" (listed in the configuration), "relay" (another dispatcher) or "dynamic".', ({ address, relay }) =>
       relay !== undefined ? 'relay' : address === undefined ? 'dynamic' : 'static',
     ),
-    up: flag('Whether it is connected.', ({ up }) => up),
-    starts: integer('How often it connected.', ({ starts }) => starts),
-    streams: integer('Streams that it answers.', ({ upstreams }) => upstreams.size),
-    messagesIn: counter('Responses and other messages from it.', ({ session }) => session?.messagesIn ?? 0),
-    probes: integer('Probes that it was sent since it first came, as it was silent.', ({ probes }) => probes),
-    unansweredProbes: integer('Those of them that it did not answer in time.', (provider) => provider.unansweredProbes),
-    unanswered: integer('Requests that it was sent and has not answered.', ({ pacer }) => pacer.unanswered),
-    waiting: integer('Requests that wait their turn.', ({ pacer }) => pacer.size),
+    up: flag('Whether the provider is connected.', ({ up }) => up),
+    starts: integer('Number of times the provider has connected.', ({ starts }) => starts),
+    streams: integer('Number of streams that the provider serves.', ({ upstreams }) => upstreams.size),
+    messagesIn: counter('Responses and other messages received from the provider.', ({ session }) => session?.messagesIn ?? 0),
+    probes: integer('Liveness probes sent to the provider since it first connected.', ({ probes }) => probes),
+    unansweredProbes: integer('Liveness probes that timed out.', (provider) => provider.unansweredProbes),
+    unanswered: integer('Requests sent to the provider that have no response yet.', ({ pacer }) => pacer.unanswered),
+    waiting: integer('Requests queued for sending to the provider.', ({ pacer }) => pacer.size),
     hanging: integer(
-      'Those of the unanswered ones that have waited for so long that others take their turn.',
+      'Unanswered requests that are so old that they no longer count against the concurrency limit.',
       ({ pacer }) => pacer.hanging.size,
     ),
-    hangingRequests: array('The first of them: code, params, and since when.', hangingRequests),
+    hangingRequests: array('The first hanging requests, each with its code, params and start time.', hangingRequests),
   },
   all: allProviders,
   key: (provider) => provider,

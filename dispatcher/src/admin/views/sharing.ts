@@ -3,14 +3,14 @@ import type { Core } from '../../core/core.js';
 import type { AdminContext } from '../context.js';
 import { paramsText } from '../query/column.js';
 
-/** Streams of one service that are looked at, the first ones. */
+/** Maximum number of streams analyzed per service. */
 const MAX_EXAMINED = 100_000;
-/** Members of params that are told apart. Requests with more of them have names that are values. */
+/** Maximum number of distinct params fields analyzed. Params with more fields probably use values as field names. */
 const MAX_MEMBERS = 64;
-/** Members with the most values, of which each two are left out together, too. */
+/** Number of fields, those with the most distinct values, that are also analyzed in pairs. */
 const MAX_PAIRED = 8;
 
-/** What would be if some members of the params were left out: upstream subscriptions, and how many fewer that is. */
+/** The effect of omitting some params fields: the remaining upstream subscriptions and the number saved. */
 interface Saving {
   readonly members: readonly ParamsMember[];
   readonly upstreams: number;
@@ -22,21 +22,21 @@ interface Examined {
   readonly subscribers: number;
 }
 
-/** The first streams of a code at one node of a cluster, and how many it asks providers for. */
+/** One node's sample of the streams of a service code, and the number of streams that the node owns. */
 export interface SharingPart {
   readonly streams: readonly Examined[];
   readonly owned: number;
 }
 
-/** One node sends params of so many characters at most. */
+/** Maximum total length of the params that one node contributes, in characters. */
 const MAX_PART = 1024 * 1024;
 
 const encoder = new TextEncoder();
 
-/** One member of the params, over all streams. */
+/** Statistics of one params field across all analyzed streams. */
 class ParamsMember {
   readonly values = new Set<number>();
-  /** Index of each stream that has it, and what its value adds to the sum of the stream. */
+  /** Indexes of the streams that have this field. `parts` holds the field's hash in each of these streams. */
   readonly streams: number[] = [];
   readonly parts: number[] = [];
 
@@ -44,8 +44,8 @@ class ParamsMember {
 }
 
 /**
- * Why requests of a service that look alike do not share an upstream subscription. Each stream is the sum of numbers, one for
- * each member of its params and its value, so leaving a member out is a subtraction.
+ * Finds the params fields that prevent similar requests from sharing an upstream subscription. Each stream is
+ * represented by the sum of the hashes of its fields, so omitting a field is a subtraction.
  */
 export async function sharingOf(
   dispatcher: AdminContext,
@@ -54,7 +54,7 @@ export async function sharingOf(
 ): Promise<object> {
   const { core, registry } = dispatcher;
   const sums: number[] = [];
-  /** The same where `1` and `"1"` are one, and `null` is as good as nothing. */
+  /** Hash sums with loose equality, where `1` equals `"1"` and a null field equals a missing field. */
   const loose: number[] = [];
   const members = new Map<string, ParamsMember>();
   let subscribers = 0;
@@ -107,7 +107,7 @@ export async function sharingOf(
       const { name, streams, values } = member!;
       return { name, streams: streams.length, values: values.size, upstreams, saved };
     }),
-    // two that go together, such as a user and a session, save nothing one by one
+    // Correlated fields, such as a user ID and a session ID, only save subscriptions when omitted together.
     ...(two !== undefined && two.saved > 2 * (single[0]?.saved ?? 0)
       ? { together: { names: two.members.map(({ name }) => name), upstreams: two.upstreams, saved: two.saved } }
       : {}),
@@ -128,7 +128,7 @@ export async function sharingPart({ core, registry }: AdminContext, code: number
   return { streams, owned };
 }
 
-/** As `sharingOf`, for a whole cluster. */
+/** Like `sharingOf`, but for the streams of all cluster nodes. */
 export async function sharingOfParts(
   dispatcher: AdminContext,
   code: number,
@@ -159,15 +159,15 @@ async function savingOf(
   return { members, upstreams, saved: sums.length - upstreams };
 }
 
-/** Counts different numbers again and again, in short turns. */
+/** Counts the distinct values in a sequence of numbers, in time slices. One instance is reused for many counts. */
 class DistinctNumbers {
   private readonly mask: number;
-  /** A hash table with a place for each number, and the count that put it there: nothing has to be cleared. */
+  /** Open-addressing hash table. `counts` records which count filled each slot, so the table never needs clearing. */
   private readonly numbers: Float64Array;
   private readonly counts: Uint32Array;
   private current = 0;
 
-  /** @param max the numbers of one count, which are hashes */
+  /** @param max Maximum number of values per count. The values must already be hashes. */
   constructor(
     private readonly core: Core,
     max: number,
@@ -195,12 +195,12 @@ class DistinctNumbers {
   }
 }
 
-/** The members of an object. Other params are one member without a name. */
+/** Returns the fields of object params. Any other params value is treated as one unnamed field. */
 function membersOf(params: string): [string, unknown][] {
   if (params === '') return [];
   const text = paramsText(params);
   try {
-    // integers that a double does not hold must not become one
+    // Parse large integers exactly, because rounding to a double could make different values equal.
     const value = /\d{16}/.test(text) ? readJson(encoder.encode(text), text) : (JSON.parse(text) as unknown);
     if (typeof value === 'object' && value !== null && !Array.isArray(value)) return Object.entries(value);
     return [['', value]];
@@ -209,7 +209,7 @@ function membersOf(params: string): [string, unknown][] {
   }
 }
 
-/** A number below 2^46, so that the sum of 100 of them is exact. */
+/** Returns a hash below 2^46, so that the sum of 100 hashes is exact in a double. */
 function hash(text: string): number {
   let high = 0xdeadbeef;
   let low = 0x41c6ce57;

@@ -2,21 +2,21 @@ import type { Peer } from '../../peers/peer.js';
 import { dateOf, paramsText } from '../query/column.js';
 import type { Moment } from '../query/list.js';
 
-/** At most so many of a session are named. */
+/** Maximum number of slow requests listed per session. */
 const MAX_NAMED = 10;
 
 interface SlowRequest {
   readonly code: number;
-  /** Of a live service. */
+  /** Params of the request. Undefined for a queue consumer. */
   readonly params?: string;
-  /** What the handlers were not done with when the client last said so. */
+  /** Bytes that the client's handlers had not finished processing at the client's last report. */
   readonly heldBytes: number;
   readonly waitingBytes: number;
-  /** Milliseconds since 1970. */
+  /** Time the request became slow, as Unix time in milliseconds. */
   readonly since: number;
 }
 
-/** The requests of a session whose handlers are behind. Those that hold most come first. */
+/** Lists the requests of a session that have slow handlers, ordered by unprocessed bytes, largest first. */
 export function slowRequests({ slow, consumers }: Peer, at: Moment): SlowRequest[] {
   const all: SlowRequest[] = [];
   for (const [{ code, params }, { port, outbox, since }] of slow?.entries() ?? []) {

@@ -3,24 +3,24 @@ import { Stream } from '../../streams/stream.js';
 import { array, counter, dateOf, integer, paramsText, text } from '../query/column.js';
 import type { List } from '../query/list.js';
 
-/** One row for each distinct request. */
+/** All streams, one per distinct combination of service code and params. */
 export const streams: List<Stream> = {
   columns: {
     code: integer('Service code.', ({ code }) => code),
-    service: text('Name of the service in the configuration.', ({ service }) => service.definition.name),
-    params: text('Params of the request as text, or as hex after 0x.', ({ params }) => paramsText(params)),
-    line: integer('Number of the stream on the wire; the view "stream" takes it.', ({ line }) => line),
-    status: text('pending (not answered yet), live or stale.', ({ status }) => status),
-    since: integer('When its status began, milliseconds since 1970.', ({ since }, at) => dateOf(since, at)),
-    reason: text('Why it is stale, or what it waits for.', reasonOf),
-    generation: integer('Number of the upstream subscription that answered last.', ({ generation }) => generation),
-    subscribers: integer('Subscribers that share it.', ({ subscribers }) => subscribers),
-    lanes: integer('Different filters and ways of delivery among them.', ({ laneCount }) => laneCount),
-    upstreams: array('The providers that were asked, each with the state of its subscription.', ({ upstreams: all }) =>
+    service: text('Display name of the service.', ({ service }) => service.definition.name),
+    params: text('Params of the request as text, or as hex with the prefix 0x.', ({ params }) => paramsText(params)),
+    line: integer('Line ID of the stream, as accepted by the "stream" view.', ({ line }) => line),
+    status: text('"pending" (no response yet), "live" or "stale".', ({ status }) => status),
+    since: integer('Time of the last status change, as Unix time in milliseconds.', ({ since }, at) => dateOf(since, at)),
+    reason: text('Reason why the stream is stale or pending.', reasonOf),
+    generation: integer('Generation number of the upstream subscription that responded last.', ({ generation }) => generation),
+    subscribers: integer('Number of subscribers.', ({ subscribers }) => subscribers),
+    lanes: integer('Number of lanes (groups of subscribers with the same filter and delivery options).', ({ laneCount }) => laneCount),
+    upstreams: array('Upstream subscriptions of the stream, each with its provider and state.', ({ upstreams: all }) =>
       all.map(({ provider, state }) => ({ provider: provider.label, state })),
     ),
-    messagesIn: counter('Responses of providers.', ({ messagesIn }) => messagesIn),
-    messagesOut: counter('Responses for subscribers, once for each of them.', ({ messagesOut }) => messagesOut),
+    messagesIn: counter('Responses received from providers.', ({ messagesIn }) => messagesIn),
+    messagesOut: counter('Responses delivered to subscribers, counted once per subscriber.', ({ messagesOut }) => messagesOut),
   },
   inCluster: (self) => ({ owner: text(OWNER, (stream) => ownerOf(stream, self)) }),
   all: ({ registry }) => registry.allStreams(),
@@ -32,7 +32,7 @@ export const streams: List<Stream> = {
   },
 };
 
-export const OWNER = 'The node that asks the provider.';
+export const OWNER = 'Node that holds the upstream subscription.';
 
 export function ownerOf({ service: { placement: places }, code, params }: Stream, self: string): string {
   return places === undefined ? self : (places.ownerOf(code, params) ?? '');

@@ -8,25 +8,25 @@ import type { List } from '../query/list.js';
 import { OWNER, ownerOf, streams } from './streams.js';
 
 const columns: List<StreamMember>['columns'] = {
-  session: integer('Id of the session.', ({ peer }) => peer.id),
-  name: text('Name of the session.', ({ peer }) => peer.name),
+  session: integer('Session ID.', ({ peer }) => peer.id),
+  name: text('Session name.', ({ peer }) => peer.name),
   code: integer('Service code.', ({ code }) => code),
   params: text('Params of the request.', ({ lane }) => paramsText(lane.stream.params)),
-  stream: integer('Line of the stream.', ({ lane }) => lane.stream.line),
+  stream: integer('Line ID of the stream.', ({ lane }) => lane.stream.line),
   status: text('Status of the stream.', ({ lane }) => lane.stream.status),
-  lane: integer('Number of the lane: subscribers with the same one get the same copies.', ({ lane }) => lane.line),
-  filter: text('What it lets through; empty: everything.', ({ lane }) => lane.options.filter?.text ?? ''),
-  return: text('Return handler.', ({ lane }) => lane.options.returnHandler),
-  group: text('Group whose members take turns; empty: none.', ({ lane }) => lane.options.group),
-  rate: integer('Responses a second and key, for "latest".', ({ lane }) => lane.options.rate),
-  overflow: text('What happens when it is too slow.', ({ overflow }) => overflow),
-  requests: integer('Requests of the session that it is for.', ({ requestCount }) => requestCount),
-  behind: flag('Whether responses wait for it.', ({ newestEntry }) => newestEntry !== undefined),
+  lane: integer('Line ID of the lane. Subscribers in the same lane receive the same responses.', ({ lane }) => lane.line),
+  filter: text('Filter expression. Empty if the subscription is unfiltered.', ({ lane }) => lane.options.filter?.text ?? ''),
+  return: text('Name of the return handler.', ({ lane }) => lane.options.returnHandler),
+  group: text('Group whose members share the responses round-robin. Empty if there is no group.', ({ lane }) => lane.options.group),
+  rate: integer('Maximum responses per second and key, for the return handler "latest".', ({ lane }) => lane.options.rate),
+  overflow: text('Overflow policy, applied when the subscriber is too slow.', ({ overflow }) => overflow),
+  requests: integer('Number of requests of the session that share this subscription.', ({ requestCount }) => requestCount),
+  behind: flag('Whether the subscription has a backlog.', ({ newestEntry }) => newestEntry !== undefined),
   messages: counter(
-    'Responses that its filter let through since it joined; without a filter those of the stream.',
+    'Responses that passed the filter since the subscriber joined. Without a filter, all responses of the stream.',
     ({ counter, lane }) => counter?.total ?? lane.stream.messagesIn,
   ),
-  lost: counter('Responses that it did not get.', (member) => member.peer.lostBy(member)),
+  lost: counter('Responses that the subscriber lost.', (member) => member.peer.lostBy(member)),
 };
 
 const members = {
@@ -59,7 +59,7 @@ export const subscriptionsOfSession: List<StreamMember> = {
   *all({ peers }, { id }) {
     const seen = new Set<object>();
     for (const subscriber of peers.get(id as number)?.requests.values() ?? []) {
-      // several requests may be for one
+      // Several requests may share one subscription, which is listed only once.
       if (!(subscriber instanceof StreamMember) || (subscriber.requestCount > 1 && seen.has(subscriber))) continue;
       if (subscriber.requestCount > 1) seen.add(subscriber);
       yield subscriber;
@@ -68,22 +68,22 @@ export const subscriptionsOfSession: List<StreamMember> = {
 };
 
 export const streamInputs = {
-  line: { description: 'Its "line" in the view "streams".', type: 'integer', minimum: 1, maximum: 0xffff_ffff },
-  code: { description: 'Its service code, instead of "line".', type: 'integer', minimum: 1, maximum: 0xffff_ffff },
-  params: { description: 'Its params, with "code": any JSON value.' },
+  line: { description: 'Line ID of the stream, as listed by the "streams" view.', type: 'integer', minimum: 1, maximum: 0xffff_ffff },
+  code: { description: 'Service code of the stream, as an alternative to "line".', type: 'integer', minimum: 1, maximum: 0xffff_ffff },
+  params: { description: 'Params of the stream (any JSON value), used with "code".' },
 } as const satisfies Inputs;
 
-/** @throws TrunklineError PARAMS_INVALID: there is none */
+/** @throws TrunklineError PARAMS_INVALID if the stream does not exist. */
 export function findStream(dispatcher: AdminContext, { line, code, params }: Fields): Stream {
   if (line !== undefined) {
-    return streams.find(dispatcher, line) ?? invalid(`there is no stream ${String(line)}: it may have ended`);
+    return streams.find(dispatcher, line) ?? invalid(`stream ${String(line)} does not exist: it may have ended`);
   }
-  return streamFor(dispatcher, { code, params }) ?? invalid(`nobody subscribes to ${code} with these params`);
+  return streamFor(dispatcher, { code, params }) ?? invalid(`no stream has the code ${code} and these params`);
 }
 
 /** @throws TrunklineError PARAMS_INVALID */
 export function streamFor({ registry }: AdminContext, { code, params }: Fields): Stream | undefined {
-  if (code === undefined) return invalid('line is left out, or code and params');
+  if (code === undefined) return invalid('specify either line, or code and params');
   const key = Array.from(encodeParams(params), (byte) => String.fromCharCode(byte)).join('');
   return registry.find(code as number, key);
 }

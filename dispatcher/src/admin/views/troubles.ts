@@ -7,42 +7,45 @@ import { dateOf, paramsText } from '../query/column.js';
 import type { Moment } from '../query/list.js';
 import { bytesText, counted, shortName } from '../words.js';
 
-/** Most troubles of one answer, the worst ones. */
+/** Maximum number of problems in an overview. The most severe problems are listed. */
 export const MAX_TROUBLES = 100;
-/** A request that waits for so long for its first answer is one that nobody answers, ms. */
+/** Time without a first response after which a request is reported as unanswered, in milliseconds. */
 const UNANSWERED_AFTER = 5000;
-/** For so long it is told that a subscriber lost something which has caught up, ms. */
+/** Time for which message loss is still reported after the subscriber has caught up, in milliseconds. */
 const LOSS_SHOWN = 60_000;
 
-/** The kinds of troubles, the worst first. */
+/** Problem kinds, most severe first. */
 const kinds = ['store', 'node', 'stale', 'unserved', 'unanswered', 'away', 'behind', 'unread', 'dead'] as const;
 export type TroubleKind = (typeof kinds)[number];
 
-/** Something that is wrong, in words, with what it hits and what can be done. */
+/** A problem listed in the overview, with its impact and a suggested remedy. */
 export interface Trouble {
   readonly kind: TroubleKind;
   readonly text: string;
-  /** Milliseconds since 1970; 0: nobody knows. */
+  /** Start of the problem, as Unix time in milliseconds, or 0 if unknown. */
   readonly since: number;
-  /** Subscribers that it hits. */
+  /** Number of affected subscribers. */
   readonly subscribers: number;
-  /** Messages of a queue that it hits. */
+  /** Number of affected queue messages. */
   readonly messages: number;
   readonly advice: string;
-  /** The command that shows more, or does something about it. */
+  /** CLI command that shows details or fixes the problem. */
   readonly command: string;
-  /** Finds the streams that have it in the view "streams". */
+  /** Filter expression that selects the affected streams in the "streams" view. */
   readonly where?: string;
-  /** What it is about, for actions: a service code, a stream that is alone with it, a session, a group of a queue. */
+  /**
+   * Affected service code. Like `line` (set if only one stream is affected), `session` and `group`, a target for
+   * actions.
+   */
   readonly code?: number;
   readonly line?: number;
   readonly session?: number;
   readonly group?: string;
-  /** In a cluster: the node that has it. */
+  /** Affected node, in a cluster. */
   readonly node?: string;
 }
 
-/** Keeps the worst troubles, and counts all. */
+/** Collects the most severe problems and counts all problems. */
 export class Worst {
   total = 0;
   private readonly kept: Trouble[] = [];
@@ -70,19 +73,19 @@ export class Worst {
   }
 }
 
-/** What was found by going through everything. */
+/** The result of scanning a dispatcher for problems. */
 export interface Findings {
   readonly troubles: readonly Trouble[];
   readonly total: number;
-  /** Streams whose provider is silent or gone. */
+  /** Number of streams whose provider is unresponsive or disconnected. */
   readonly stale: number;
-  /** Requests that wait as nobody provides what they ask for. */
+  /** Number of streams that are waiting for a provider. */
   readonly unserved: number;
-  /** Sessions for which responses wait. */
+  /** Number of sessions with a backlog. */
   readonly behind: number;
 }
 
-/** Looks for everything that is wrong, in turns with the work of the dispatcher. */
+/** Scans the dispatcher for problems, in time slices so that message delivery continues. */
 export async function findTroubles(dispatcher: AdminContext, at: Moment): Promise<Findings> {
   const worst = new Worst();
   const { refusal } = dispatcher.queues.committer;
@@ -97,22 +100,22 @@ export async function findTroubles(dispatcher: AdminContext, at: Moment): Promis
 function storeTrouble({ code, message }: { readonly code: string; readonly message: string }): Trouble {
   return {
     kind: 'store',
-    text: `the store of the queues takes nothing: ${code} ${message}`.trimEnd(),
+    text: `the queue store cannot write: ${code} ${message}`.trimEnd(),
     since: 0,
     subscribers: 0,
     messages: 0,
-    advice: 'Publishers are refused until it writes again. Is the disk full, or read-only?',
+    advice: 'Publishing is rejected until the store can write again. Check whether the disk is full or read-only.',
     command: 'trunkline queues',
   };
 }
 
 type SourceTrouble = 'stale' | 'unserved' | 'unanswered';
 
-/** Streams of one service that have the same trouble. */
+/** Aggregates the streams of one service that have the same problem. */
 class Source {
   streams = 0;
   subscribers = 0;
-  /** The one that has it for longest. */
+  /** The stream that has had the problem longest. */
   private first: Stream | undefined = undefined;
 
   constructor(
@@ -148,21 +151,24 @@ class Source {
     const command = `trunkline streams --where '${where}'`;
     if (kind === 'unserved') {
       const text = `${what}: no provider`;
-      return { ...common, text, command, advice: `They are answered as soon as somebody provides ${code}.` };
+      return { ...common, text, command, advice: `Start a provider for service ${code}. Waiting subscribers are then served automatically.` };
     }
     if (kind === 'unanswered') {
       const provider = shortName(first.upstreams[0]?.provider.label ?? '');
-      const text = `${what}: not answered${provider === '' ? '' : ` by ${provider}`}`;
-      return { ...common, text, command, advice: 'The provider was asked, and is asked again. Is it busy?' };
+      const text = `${what}: no response${provider === '' ? '' : ` from ${provider}`}`;
+      return { ...common, text, command, advice: 'The dispatcher keeps retrying the request. Check whether the provider is overloaded.' };
     }
     const by = service.silent === '' ? '' : `: ${shortName(service.silent)}`;
     const text = `${what} ${one ? 'is' : 'are'} stale, ${first.reason}${by}`;
-    const advice = 'Subscribers see old data until the provider is back or another one comes. It is asked by itself.';
+    const advice = 'Subscribers see stale data until a provider is available. The dispatcher then resubscribes automatically.';
     return { ...common, text, command, advice };
   }
 }
 
-/** A stream that comes from another node is counted there, and told here, too, for the subscribers that it hits. */
+/**
+ * Adds stream problems. A stream owned by another node is counted there, but also listed here for its local
+ * subscribers.
+ */
 async function addStreams(
   { core, registry }: AdminContext,
   worst: Worst,
@@ -201,23 +207,23 @@ function troubleOf({ status, served, missing, since }: Stream, now: number): Sou
   return now - since >= UNANSWERED_AFTER ? 'unanswered' : undefined;
 }
 
-/** Static providers that are not connected. Another one may do their work meanwhile. */
+/** Adds a problem for each disconnected static provider, even if another provider serves its streams. */
 function addAbsent({ statics }: AdminContext, worst: Worst): void {
   for (const { up, label } of statics.all()) {
     if (up) continue;
     worst.add({
       kind: 'away',
-      text: `the provider ${shortName(label)} is not connected`,
+      text: `provider ${shortName(label)} is not connected`,
       since: 0,
       subscribers: 0,
       messages: 0,
-      advice: 'The dispatcher dials it again and again. Does it run, and does it listen there?',
+      advice: 'The dispatcher keeps trying to connect. Check that the provider is running and listens on this address.',
       command: 'trunkline providers',
     });
   }
 }
 
-/** Returns how many sessions are behind. */
+/** Adds a problem for each slow session, and returns the number of sessions with a backlog. */
 async function addSessions({ core, peers }: AdminContext, worst: Worst, at: Moment): Promise<number> {
   let behind = 0;
   await core.background.each(peers.values(), (peer) => {
@@ -233,7 +239,7 @@ async function addSessions({ core, peers }: AdminContext, worst: Worst, at: Mome
 
 function slowSession(peer: Peer, waitingBytes: number, at: Moment): Trouble {
   const { id, lost, behindSince, lostAt } = peer;
-  const waits = waitingBytes > 0 ? `: ${bytesText(waitingBytes)} wait` : ' was behind';
+  const waits = waitingBytes > 0 ? `: ${bytesText(waitingBytes)} backlog` : ' was behind';
   return {
     kind: 'behind',
     text: `${shortName(peer.name)}${waitingBytes > 0 ? ' is behind' : ''}${waits}${lost > 0 ? `, ${counted(lost, 'response')} lost` : ''}`,
@@ -241,13 +247,13 @@ function slowSession(peer: Peer, waitingBytes: number, at: Moment): Trouble {
     subscribers: 1,
     messages: 0,
     advice:
-      'Its handlers or its connection are too slow: a filter or the return handler "latest" leaves it less to do.',
+      'The client\'s handlers or connection are too slow. Reduce its load with a filter or the return handler "latest".',
     command: `trunkline session ${id}`,
     session: id,
   };
 }
 
-/** Groups for which messages wait and nobody reads, and dead letters. */
+/** Adds problems for dead letters and for consumer groups that have a backlog but no active consumer. */
 async function addQueues({ core, queues }: AdminContext, worst: Worst, at: Moment): Promise<void> {
   const deadLetters = new Set([...queues.all()].map(({ declaration }) => declaration.options.deadLetter));
   const troubled: QueueEntry[] = [];
@@ -271,22 +277,22 @@ async function addQueues({ core, queues }: AdminContext, worst: Worst, at: Momen
         kind: 'dead',
         text: `${counted(queue.depth, 'dead letter')} in ${name}`,
         messages: queue.depth,
-        advice: 'No consumer could handle them: each says why in its attributes.',
+        advice: 'These messages could not be processed. The attributes of each message give the reason.',
         command: `trunkline peek ${code}`,
       });
     }
     for (const { name: group, members, paused, waitingCount } of queue.groups.values()) {
       if ((members.length > 0 && !paused) || waitingCount === 0) continue;
       const what = paused
-        ? `the group ${shortName(group)} is paused`
-        : `nobody reads for the group ${shortName(group)}`;
+        ? `group ${shortName(group)} is paused`
+        : `group ${shortName(group)} has no consumers`;
       const quoted = /^[\w.-]+$/.test(group) ? group : `'${shortName(group).replaceAll("'", `'\\''`)}'`;
       worst.add({
         ...common,
         kind: 'unread',
-        text: `${name}: ${what}, ${counted(waitingCount, 'message waits', 'messages wait')}`,
+        text: `${name}: ${what}, ${counted(waitingCount, 'message waiting', 'messages waiting')}`,
         messages: waitingCount,
-        advice: paused ? 'Its consumers get nothing until it is resumed.' : 'What waits is kept for its next consumer.',
+        advice: paused ? 'Consumers receive no messages until the group is resumed.' : 'The backlog is retained until a consumer connects.',
         command: `trunkline ${paused ? 'resume' : 'consume'} ${code} --group ${quoted}`,
         group,
       });
