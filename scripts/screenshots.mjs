@@ -137,9 +137,9 @@ async function littleTrouble(address) {
   const waiting = await subscriber(address, 'new-dashboard');
   waiting.subscribe(3050, { params: { file: '/var/log/other.log' } }, () => {});
   const group = await subscriber(address, 'mailer');
-  const consumption = group.consume(4001, { group: 'mails' }, () => {});
-  await consumption.accepted();
-  await consumption.close();
+  const consumer = group.consume(4001, { group: 'mails' }, () => {});
+  await consumer.accepted();
+  await consumer.close();
 }
 
 /** The same on a bad day. */

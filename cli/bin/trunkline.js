@@ -5,7 +5,7 @@ const main = new URL('../dist/main.js', import.meta.url);
 if (existsSync(main)) {
   await import(main.href);
 } else {
-  // npm skips the build of a package from a git address with --ignore-scripts, and says nothing.
-  console.error('trunkline: it is not built; install it without --ignore-scripts, or from its tarball');
+  // With --ignore-scripts, npm silently skips building a package that is installed from a git URL.
+  console.error('trunkline: the package is not built; reinstall it without --ignore-scripts, or install its tarball');
   process.exitCode = 1;
 }

@@ -2,7 +2,7 @@ import { connect } from 'trunkline/publisher';
 
 const provider = await connect('tcp://127.0.0.1:7400');
 
-// Called once for each symbol, however many subscribe to it.
+// The handler is called once per symbol, regardless of the number of subscribers.
 provider.provide(1001, (subscription) => {
   const { symbol } = subscription.params;
   let price = 100;
@@ -10,5 +10,5 @@ provider.provide(1001, (subscription) => {
     price += Math.random() - 0.5;
     subscription.respond({ symbol, price });
   }, 100);
-  return () => clearInterval(timer); // when the last subscriber has left
+  return () => clearInterval(timer); // Runs when the last subscriber leaves.
 });

@@ -1,13 +1,13 @@
 const INITIAL_BYTES = 64 * 1024;
-/** Longest UTF-8 of a UTF-16 unit. */
+/** Maximum number of UTF-8 bytes per UTF-16 code unit. */
 const MAX_UNIT_BYTES = 3;
 
-/** Collects text and bytes, one behind the other, in one buffer that grows. */
+/** A growable buffer for appending strings and bytes. */
 export class ByteBuffer {
   size = 0;
   private buffer: Buffer = Buffer.allocUnsafe(INITIAL_BYTES);
 
-  /** What it has, as a view: good until the next `write` or `clear`. */
+  /** A view of the buffered bytes, valid until the next `write` or `clear`. */
   get bytes(): Buffer {
     return this.buffer.subarray(0, this.size);
   }
@@ -16,7 +16,7 @@ export class ByteBuffer {
     return this.buffer.length;
   }
 
-  /** Takes a copy of bytes. */
+  /** Appends a copy of `part`. */
   write(part: string | Uint8Array): void {
     if (typeof part === 'string') {
       this.reserve(part.length * MAX_UNIT_BYTES);

@@ -8,24 +8,24 @@ import { complain } from './output.js';
 
 export const DEFAULT_ADDRESS = 'tcp://127.0.0.1:7400';
 
-/** What every command that talks to a dispatcher takes. */
+/** Options shared by all commands that connect to a dispatcher. */
 export const connectionOptions = {
   dispatcher: {
     value: 'ADDRESS',
-    help: `address(es) of the dispatcher, divided by commas; else TRUNKLINE_DISPATCHER, else ${DEFAULT_ADDRESS}`,
+    help: `dispatcher addresses, comma-separated (default: $TRUNKLINE_DISPATCHER or ${DEFAULT_ADDRESS})`,
   },
-  token: { value: 'TOKEN', help: 'credentials; better in TRUNKLINE_TOKEN, which others cannot see' },
+  token: { value: 'TOKEN', help: 'access token; prefer $TRUNKLINE_TOKEN, which is not visible in the process list' },
   'curve-server-key': {
     value: 'KEY',
-    help: 'public key of the dispatcher, for encryption; else TRUNKLINE_CURVE_SERVER_KEY',
+    help: "the dispatcher's public key; enables encryption (default: $TRUNKLINE_CURVE_SERVER_KEY)",
   },
   'curve-secret-key-file': {
     value: 'FILE',
-    help: 'own secret key (trunkline keygen); else TRUNKLINE_CURVE_SECRET_KEY_FILE, else a new one',
+    help: 'your secret key file (default: $TRUNKLINE_CURVE_SECRET_KEY_FILE or a temporary key)',
   },
   'curve-public-key': {
     value: 'KEY',
-    help: 'checked against the secret key, if given; else TRUNKLINE_CURVE_PUBLIC_KEY',
+    help: 'your public key, checked against the secret key (default: $TRUNKLINE_CURVE_PUBLIC_KEY)',
   },
 } as const satisfies Options;
 
@@ -39,26 +39,29 @@ export function connectOptions(input: Input, command: string): ConnectOptions {
   return { ...processOptions(input, command), ...(curve === undefined ? {} : { curve }) };
 }
 
-/** What a listening process has of them too. */
+/** Returns the session name and token, which apply to both connecting and listening processes. */
 export function processOptions(input: Input, command: string): { readonly name: string; readonly token?: string } {
-  // The process is the command's own, and may have to keep pace with a fast stream.
+  // The CLI owns its process, so it may tune garbage collection to keep up with fast streams.
   collectGarbageEarly();
   const token = input.text('token') ?? process.env.TRUNKLINE_TOKEN;
   return { name: `trunkline-${command}-${process.pid}`, ...(token === undefined ? {} : { token }) };
 }
 
-/** A client that connects in the background and comes back by itself. */
+/** Creates a client that connects in the background and reconnects automatically. */
 export function openClient(input: Input, command: string): Client {
   const client = new Client(openConnection(addressesOf(input), connectOptions(input, command)));
   client.on('error', (error: TrunklineError) => complain(`${error.code}: ${error.message}`));
   client.on('waiting', ({ code, message }) => {
-    // Each command says in its own way that there is no dispatcher.
+    // Each command reports a missing dispatcher with its own message.
     if (code !== 'DISCONNECTED') complain(message);
   });
   return client;
 }
 
-/** For commands that end with an answer: rejects when the handshake is refused, which `openClient` has told. */
+/**
+ * Rejects if the dispatcher refuses the handshake. The failure has no message, because `openClient` already printed the
+ * error.
+ */
 export function refusalOf(client: Client): Promise<never> {
   return new Promise((_, reject) => {
     client.on('error', ({ code }) => {

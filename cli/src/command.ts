@@ -5,10 +5,13 @@ import { Exit, Failure } from './exit.js';
 import { didYouMean } from './suggestions.js';
 
 export interface Option {
-  /** What stands for the value in the help; a flag has none. Completion offers files for FILE. */
+  /**
+   * Placeholder for the option's value in the help. Undefined for a boolean flag. Shell completion offers files for
+   * FILE.
+   */
   readonly value?: string;
   readonly help: string;
-  /** Every value there is, for an option with a fixed list. */
+  /** The allowed values, if the option accepts only a fixed set. */
   readonly choices?: readonly string[];
 }
 
@@ -18,16 +21,16 @@ export interface Command {
   readonly name: string;
   readonly summary: string;
   /**
-   * What follows the name and the options, in the words of the help. Completion offers files for FILE, service codes for
-   * CODE, and words such as `bash|zsh|fish` themselves.
+   * The operands as shown in the usage line. Shell completion offers files for FILE, service codes for CODE, and the
+   * listed words for alternatives such as `bash|zsh|fish`.
    */
   readonly operands?: string;
-  /** How many operands there are, before `--`. */
+  /** Allowed number of operands before `--`. */
   readonly count: { readonly min: number; readonly max: number };
   /** Whether a command line may follow `--`. */
   readonly takesCommand?: boolean;
   readonly options: Options;
-  /** More paragraphs for the help. */
+  /** Additional paragraphs at the end of the help. */
   readonly details?: string;
   /** Returns the exit code. */
   run(input: Input): Promise<number>;
@@ -36,15 +39,15 @@ export interface Command {
 const usage = (message: string): Failure => new Failure(Exit.USAGE, message);
 
 export async function unknownCommand(name: string, known: readonly string[]): Promise<Failure> {
-  return usage(`unknown command ${name}${await didYouMean(name, known)} (trunkline --help lists them)`);
+  return usage(`unknown command ${name}${await didYouMean(name, known)} (see trunkline --help)`);
 }
 
-/** The command line of one command. */
+/** The parsed options and operands of a command. */
 export class Input {
   constructor(
     private readonly values: Readonly<Record<string, string | true>>,
     readonly operands: readonly string[],
-    /** What follows `--`. */
+    /** The arguments after `--`. */
     readonly command: readonly string[],
   ) {}
 
@@ -61,7 +64,7 @@ export class Input {
     return text === undefined ? undefined : integerOf(`--${name}`, text, min, max);
   }
 
-  /** Milliseconds. */
+  /** Parses a duration option, in milliseconds. */
   duration(name: string): number | undefined {
     const text = this.text(name);
     if (text === undefined) return undefined;
@@ -72,7 +75,7 @@ export class Input {
     return value;
   }
 
-  /** JSON with exact integers. */
+  /** Parses `--params` as JSON, preserving large integers. */
   params(): unknown {
     const text = this.text('params');
     if (text === undefined) return undefined;
@@ -84,7 +87,7 @@ export class Input {
     }
   }
 
-  /** The service code that is the first operand. */
+  /** Parses the first operand as a service code. */
   code(): number {
     return integerOf('the service code', this.operands[0]!, 1, 0xffff_ffff);
   }
@@ -93,7 +96,7 @@ export class Input {
 export function integerOf(what: string, text: string, min: number, max: number): number {
   const value = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (value >= min && value <= max) return value;
-  throw usage(`${what} must be an integer ${min}..${max}, not ${JSON.stringify(text)}`);
+  throw usage(`${what} must be an integer from ${min} to ${max}, not ${JSON.stringify(text)}`);
 }
 
 /** @throws Failure USAGE */
@@ -139,18 +142,18 @@ async function optionValue(
   const option = Object.hasOwn(options, name) ? options[name] : undefined;
   if (option === undefined) {
     const hint = await didYouMean(name, [...Object.keys(options), 'help'], '--');
-    throw usage(`unknown option ${rawName}${hint} (trunkline ${command} --help lists them)`);
+    throw usage(`unknown option ${rawName}${hint} (see trunkline ${command} --help)`);
   }
   if (option.value === undefined) {
     if (value !== undefined) throw usage(`${rawName} takes no value`);
     return true;
   }
-  if (value === undefined) throw usage(`${rawName} needs a value: ${rawName} ${option.value}`);
+  if (value === undefined) throw usage(`${rawName} requires a value: ${rawName} ${option.value}`);
   if (option.choices !== undefined) await checkChoice(rawName, option.choices, value);
   return value;
 }
 
-/** @throws Failure USAGE for a value that is not in the list */
+/** @throws Failure USAGE if the value is not one of the choices. */
 export async function checkChoice(what: string, choices: readonly string[], value: string): Promise<void> {
   if (choices.includes(value)) return;
   const hint = await didYouMean(value, choices);
@@ -159,18 +162,18 @@ export async function checkChoice(what: string, choices: readonly string[], valu
 
 function checkOperands(command: Command, operands: readonly string[], rest: readonly string[]): void {
   const { name, count, takesCommand = false } = command;
-  if (operands.length < count.min) throw usage(`${name} needs ${command.operands} (trunkline ${name} --help)`);
+  if (operands.length < count.min) throw usage(`${name} requires ${command.operands} (see trunkline ${name} --help)`);
   const extra = operands[count.max] ?? (takesCommand ? undefined : rest[0]);
   if (extra === undefined) return;
-  const hint = takesCommand ? '; put -- before the command that it runs' : '';
-  throw usage(`${name} does not know what to do with ${JSON.stringify(extra)}${hint}`);
+  const hint = takesCommand ? '; put -- before the command to run' : '';
+  throw usage(`unexpected argument ${JSON.stringify(extra)} for ${name}${hint}`);
 }
 
 export const exitHelp = `Exit codes:
-  0  done; also after SIGINT or SIGTERM, and when the reader of the output went away
-  1  failed: connection refused for good or closed, stream ended with an error, address in use
-  2  the command line or a configuration file is wrong
-  3  the request was refused; the coded reason is on standard error
-  4  no answer in the time given with --timeout
-  130, 143  SIGINT or SIGTERM came before the answer of request, or before publish had stored everything
-  A stream that ends with the exit code of a command (EXITED) makes sub and request exit with it.`;
+  0  success; also after SIGINT or SIGTERM, or when the output pipe is closed
+  1  failure: connection refused or closed permanently, stream ended with an error, address in use
+  2  invalid command line or configuration file
+  3  request rejected; the error code is printed to standard error
+  4  timeout (see --timeout)
+  130, 143  SIGINT or SIGTERM interrupted request before its response, or publish before all messages were stored
+If a stream ends with the exit code of a provider's command (EXITED), sub and request exit with that code.`;

@@ -11,7 +11,7 @@ export interface KeyPair {
 
 const usage = (message: string): Failure => new Failure(Exit.USAGE, message);
 
-/** An option, else its environment variable; empty is absent. */
+/** Reads an option, falling back to its environment variable. An empty variable counts as unset. */
 function setting(input: Input, name: string): { readonly value: string; readonly from: string } | undefined {
   const variable = `TRUNKLINE_${name.replaceAll('-', '_').toUpperCase()}`;
   const option = input.text(name);
@@ -27,32 +27,41 @@ function publicKey(input: Input, name: string): string | undefined {
   return found.value;
 }
 
-/** Keys of a command that dials; undefined: plain text. @throws Failure USAGE */
+/**
+ * Returns the CURVE keys for connecting, or undefined for an unencrypted connection.
+ * @throws Failure USAGE
+ */
 export function curveOf(input: Input): ConnectCurve | undefined {
   const serverKey = publicKey(input, 'curve-server-key');
   const pair = pairOf(input);
   if (serverKey !== undefined) return { serverKey, ...pair };
   if (pair === undefined) return undefined;
-  throw usage('own keys need --curve-server-key, the public key of the dispatcher');
+  throw usage('--curve-secret-key-file requires --curve-server-key, the public key of the dispatcher');
 }
 
-/** The own pair, from the secret key alone. @throws Failure USAGE */
+/**
+ * Reads the secret key file and derives the key pair.
+ * @throws Failure USAGE
+ */
 export function pairOf(input: Input): KeyPair | undefined {
   const file = setting(input, 'curve-secret-key-file');
   const expected = publicKey(input, 'curve-public-key');
   if (file === undefined) {
-    if (expected !== undefined) throw usage('--curve-public-key needs --curve-secret-key-file');
+    if (expected !== undefined) throw usage('--curve-public-key requires --curve-secret-key-file');
     return undefined;
   }
   const { key: secretKey } = keysIn<{ key: string }>(file.value, parseKey);
   const own = publicKeyOf(secretKey)!;
   if (expected !== undefined && expected !== own) {
-    throw usage(`the secret key in ${file.value} does not belong to the public key`);
+    throw usage(`the secret key in ${file.value} does not match the public key`);
   }
   return { publicKey: own, secretKey };
 }
 
-/** Public keys, one a line. @throws Failure USAGE */
+/**
+ * Reads the file of allowed public keys, which has one key per line.
+ * @throws Failure USAGE
+ */
 export function allowedKeysOf(input: Input): readonly string[] | undefined {
   const file = setting(input, 'curve-allowed-keys-file');
   return file === undefined ? undefined : keysIn<{ keys: readonly string[] }>(file.value, parseKeys).keys;

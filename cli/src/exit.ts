@@ -1,20 +1,20 @@
 import { constants } from 'node:os';
 import { TrunklineError } from '@trunkline/proto';
 
-/** Exit codes of every command; `sub` and `request` also hand on that of a command behind the stream. */
+/** Exit codes of all commands. `sub` and `request` can also exit with the exit code of the provider's command. */
 export const Exit = {
   OK: 0,
-  /** It did not work: lost, closed, ended with an error, address in use. */
+  /** General failure, such as a closed connection, a stream error or an address in use. */
   FAILED: 1,
-  /** The command line or a configuration file is wrong. */
+  /** The command line or a configuration file is invalid. */
   USAGE: 2,
-  /** The dispatcher or the provider refused. */
+  /** The dispatcher or the provider rejected the request. */
   REFUSED: 3,
-  /** No answer in the time given. */
+  /** No response arrived within the timeout. */
   TIMEOUT: 4,
 } as const;
 
-/** Ends a command with an exit code and, unless it is empty, a message. */
+/** An error that ends a command with an exit code. The message is printed unless it is empty. */
 export class Failure extends Error {
   constructor(
     readonly exit: number,
@@ -26,7 +26,7 @@ export class Failure extends Error {
 
 const usageCodes: readonly string[] = ['OPTION_INVALID', 'PARAMS_INVALID', 'ADDRESS_INVALID', 'CONFIG_INVALID'];
 
-/** What an error that ended a command means to the caller. */
+/** Converts any error to a `Failure` with the appropriate exit code. */
 export function failureOf(error: unknown): Failure {
   if (error instanceof Failure) return error;
   if (error instanceof TrunklineError) return new Failure(exitOf(error), `${error.code}: ${error.message}`);
@@ -38,12 +38,12 @@ function exitOf({ code }: TrunklineError): number {
   return usageCodes.includes(code) ? Exit.USAGE : Exit.FAILED;
 }
 
-/** The exit code that stands for a command's own: a shell sees only eight bits, and failure must not turn into 0. */
+/** Maps the exit code of a provider's command to eight bits, without turning a failure into 0. */
 export function passedOn(exit: number): number {
   return exit === 0 ? Exit.OK : exit & 0xff || Exit.FAILED;
 }
 
-/** As a shell names it: 128 and the signal's number. */
+/** Returns the conventional exit code for a signal: 128 plus the signal number. */
 export function interruptedBy(signal: NodeJS.Signals): number {
   return 128 + constants.signals[signal];
 }

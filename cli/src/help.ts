@@ -1,20 +1,20 @@
 import { type Command, exitHelp, type Option } from './command.js';
 
-/** A command with a line that shows it at work. */
+/** A command and its usage example. */
 export interface HelpEntry {
   readonly command: Command;
   readonly example: string;
 }
 
-/** Commands for one purpose. */
+/** A section of related commands in the help. */
 export interface CommandGroup {
   readonly title: string;
-  /** Which services their operand CODE means. */
+  /** The kind of service that the CODE operand of these commands refers to, for shell completion. */
   readonly codes: 'live' | 'queue';
   readonly entries: readonly HelpEntry[];
 }
 
-/** The help of `trunkline` itself; each group shows the example of its first command. */
+/** Renders `trunkline --help`. Each section shows the example of its first command. */
 export function overview(groups: readonly CommandGroup[]): string {
   const width = Math.max(...groups.flatMap(({ entries }) => entries.map(({ command }) => command.name.length)));
   const sections = groups.flatMap(({ title, entries }) => [
@@ -28,18 +28,18 @@ export function overview(groups: readonly CommandGroup[]): string {
     '',
   ]);
   const more =
-    'trunkline COMMAND --help tells the options of a command, and trunkline --version which version this is.';
+    'Run trunkline COMMAND --help for the options of a command, or trunkline --version for the version.';
   return ['trunkline COMMAND …', '', ...sections, more, '', exitHelp].join('\n');
 }
 
-/** The help of one command. */
+/** Renders `trunkline COMMAND --help`. */
 export function helpOf({ command, example }: HelpEntry): string {
   const { name, operands = '', summary, options, details } = command;
   const rows = Object.entries(options).map(([option, description]): [string, string] => [
     `--${option}${description.value === undefined ? '' : ` ${description.value}`}`,
     optionHelp(description),
   ]);
-  rows.push(['-h, --help', 'show this']);
+  rows.push(['-h, --help', 'show this help']);
   const usage = `trunkline ${name} ${operands}`.trim();
   const lines = [usage, '', summary, '', 'Example:', `  ${example}`, '', 'Options:', ...columns(rows)];
   return [...lines, ...(details === undefined ? [] : ['', details])].join('\n');
@@ -49,7 +49,7 @@ function optionHelp({ help, choices }: Option): string {
   return choices === undefined ? help : `${help}: ${choices.join(', ')}`;
 }
 
-/** Two columns; the left one is as wide as its longest entry, or wider. */
+/** Formats rows as two columns. The left column is at least `min` characters wide. */
 export function columns(rows: readonly (readonly [string, string])[], min = 0): string[] {
   const width = Math.max(min, ...rows.map(([left]) => left.length));
   return rows.map(([left, right]) => `  ${left.padEnd(width)}  ${right}`);

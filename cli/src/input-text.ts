@@ -3,8 +3,9 @@ type Decoder = InstanceType<typeof TextDecoder>;
 const BYTE_ORDER_MARKS = { 'utf-16le': [0xff, 0xfe], 'utf-16be': [0xfe, 0xff] } as const;
 
 /**
- * Bytes of an input as they are, but for UTF-16, which is made UTF-8: Windows writes it into files, and lines could not
- * be told apart in it. It is known by its byte order mark and a first character of one byte: no line of UTF-8 begins so.
+ * Passes input through unchanged, except UTF-16, which is converted to UTF-8. Windows tools write UTF-16 files, which
+ * cannot be split into lines bytewise. UTF-16 is detected by a byte order mark followed by a Latin-1 character, a
+ * sequence that is never valid UTF-8.
  */
 export class InputText {
   private begun = false;

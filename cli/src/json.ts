@@ -1,6 +1,6 @@
 import { type DataMessage, markedJson, printable, writeJson } from '@trunkline/proto';
 
-/** JSON in which integers beyond 2^53 keep their digits. */
+/** Serializes a value as JSON, preserving integers above 2^53. */
 export function toJson(value: unknown): string {
   return writeJson(value) ?? 'null';
 }
@@ -9,12 +9,14 @@ export function attributesJson(attrs: DataMessage['attrs']): object {
   return Object.fromEntries(Object.entries(attrs).map(([name, value]) => [name, markedJson(value)]));
 }
 
-/** Whether a value is an object with this one member: the way to write what JSON has no form for. */
+/**
+ * Whether a value is an object with only the field `name`. Such wrappers encode values that JSON lacks, such as bytes.
+ */
 export function isMarked<Name extends string>(value: unknown, name: Name): value is Record<Name, unknown> {
   return typeof value === 'object' && value !== null && name in value && Object.keys(value).length === 1;
 }
 
-/** A response of a service, or a message of a queue: only the latter counts its deliveries. */
+/** A service response or a queue message. Only queue messages have `deliveries`. */
 export type PrintedMessage = DataMessage & {
   readonly snapshot?: boolean;
   readonly removed?: boolean;
@@ -22,7 +24,10 @@ export type PrintedMessage = DataMessage & {
   readonly redelivered?: boolean;
 };
 
-/** One line of JSON for a message. @throws TrunklineError META_INVALID */
+/**
+ * Formats a message as one line of JSON.
+ * @throws TrunklineError META_INVALID
+ */
 export function messageJson(message: PrintedMessage): string {
   const { deliveries, code, sequence, generation, snapshot = false, tag, key } = message;
   const attrs = attributesJson(message.attrs);
@@ -41,13 +46,13 @@ function withBody(fields: object, body: string): string {
   return `${toJson(fields).slice(0, -1)},"body":${body}}`;
 }
 
-/** `"json": true` stands where the body is JSON that would be taken for text or bytes. */
+/** Appends a JSON body. Adds `"json": true` if the body could be mistaken for text or base64 bytes. */
 export function withJsonBody(fields: object, json: string): string {
   const body: unknown = /^["{]/.test(json) ? JSON.parse(json) : undefined;
   return withBody(typeof body === 'string' || isMarked(body, 'base64') ? { ...fields, json: true } : fields, json);
 }
 
-/** The body as text; undefined when it is not UTF-8. */
+/** Returns the body as a string, or undefined if the body is not valid UTF-8. */
 export function bodyText(message: DataMessage): string | undefined {
   try {
     return message.text();
@@ -56,18 +61,20 @@ export function bodyText(message: DataMessage): string | undefined {
   }
 }
 
-/** A JSON text on one line, with its numbers as they are; undefined when it is none. */
+/**
+ * Joins a JSON text into one line without reformatting its numbers. Returns undefined if the text is not valid JSON.
+ */
 export function jsonLine(text: string): string | undefined {
   try {
     JSON.parse(text);
   } catch {
     return undefined;
   }
-  // A JSON string has its line breaks escaped, so these stand between the values.
+  // Line breaks inside JSON strings are escaped, so any raw line break is whitespace between tokens.
   return text.trim().replaceAll(/[\r\n]+/g, ' ');
 }
 
-/** The text of a member of a JSON object, as it stands there. The object is valid JSON. */
+/** Returns the source text of a top-level field of a JSON object. The input must be valid JSON. */
 export function memberText(object: string, name: string): string | undefined {
   let found: string | undefined;
   let member: string | undefined;
@@ -77,7 +84,7 @@ export function memberText(object: string, name: string): string | undefined {
     const char = object[at]!;
     if (char === '"') {
       const end = endOfText(object, at);
-      // a value has a name before it
+      // The first string of each field is its name.
       if (depth === 1 && member === undefined) member = JSON.parse(object.slice(at, end + 1));
       at = end;
     } else if (char === '{' || char === '[') depth++;
@@ -91,7 +98,7 @@ export function memberText(object: string, name: string): string | undefined {
   return found;
 }
 
-/** Where the quote stands that ends the text which begins at `start`. */
+/** Returns the index of the closing quote of the JSON string that starts at `start`. */
 function endOfText(json: string, start: number): number {
   let end = json.indexOf('"', start + 1);
   for (;;) {
@@ -102,12 +109,15 @@ function endOfText(json: string, start: number): number {
   }
 }
 
-/** The body for people; what is not UTF-8 is shown as base64. */
+/** Returns the body as text for display, or as base64 if the body is not valid UTF-8. */
 export function readableBody(message: DataMessage): string {
   return bodyText(message) ?? `base64:${Buffer.from(message.body).toString('base64')}`;
 }
 
-/** One line for people. @throws TrunklineError META_INVALID */
+/**
+ * Formats a message as one human-readable line.
+ * @throws TrunklineError META_INVALID
+ */
 export function messageLine(message: PrintedMessage): string {
   const { sequence, snapshot = false, tag, key, attrs, deliveries = 1 } = message;
   const parts = [

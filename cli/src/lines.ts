@@ -1,14 +1,17 @@
-/** Cuts a stream of bytes into lines without their line feeds. */
+/** Splits a byte stream into lines, removing the line feeds. */
 export class LineSplitter {
   private parts: Uint8Array[] = [];
   private size = 0;
 
   constructor(
-    /** The longest line, bytes. */
+    /** Maximum line length, in bytes. */
     private readonly maxBytes: number,
   ) {}
 
-  /** The lines that this chunk completes. @throws RangeError a line is longer than the limit */
+  /**
+   * Returns the lines completed by this chunk.
+   * @throws RangeError if a line exceeds the maximum length.
+   */
   push(chunk: Uint8Array): Uint8Array[] {
     const lines: Uint8Array[] = [];
     let start = 0;
@@ -20,7 +23,7 @@ export class LineSplitter {
     return lines;
   }
 
-  /** What follows the last line feed, if anything does. */
+  /** Returns the unterminated last line, or undefined if there is none. */
   rest(): Uint8Array | undefined {
     return this.size === 0 ? undefined : this.complete(new Uint8Array(0));
   }

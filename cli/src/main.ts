@@ -43,7 +43,7 @@ async function main(args: readonly string[]): Promise<number> {
   return Exit.OK;
 }
 
-// The process ends by itself once its output is written: process.exit would cut it.
+// Set `exitCode` instead of calling `process.exit`, which would truncate pending output.
 try {
   const exit = await main(process.argv.slice(2));
   process.exitCode = exit || (process.exitCode ?? Exit.OK);

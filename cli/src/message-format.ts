@@ -10,11 +10,11 @@ interface Placeholder {
   readonly field: Field;
 }
 
-/** Those of kcat's `-f` that mean something here, and `%g`. */
+/** Placeholders of `--output`: the applicable ones from kcat's `-f` option, plus `%g` for the tag. */
 const placeholders: Readonly<Record<string, Placeholder>> = {
   s: { help: 'body', field: ({ body }) => body },
   S: { help: 'length of the body in bytes', field: ({ bodyLength }) => String(bodyLength) },
-  R: { help: 'the same as 4 bytes, big endian', field: ({ bodyLength }) => fourBytes(bodyLength) },
+  R: { help: 'length of the body as a 4-byte big-endian integer', field: ({ bodyLength }) => fourBytes(bodyLength) },
   k: { help: 'key', field: ({ key }) => key },
   K: { help: 'length of the key in bytes', field: ({ key }) => String(Buffer.byteLength(key)) },
   g: { help: 'tag', field: ({ tag }) => tag },
@@ -43,12 +43,12 @@ function attributesText(attrs: PrintedMessage['attrs']): string {
     .join(',');
 }
 
-/** A byte by its number, anything else that can be told apart: a placeholder, an escape, or text up to the next one. */
+/** Matches one token of a format: a placeholder, a hex or octal byte, an escape sequence, or literal text. */
 const part = /%(?<placeholder>.?)|\\x(?<hex>[0-9a-f]{1,2})|\\(?<octal>[0-3]?[0-7]{1,2})|\\(?<letter>.?)|[^%\\]+/gisu;
 
 /**
- * Reads a format: text with placeholders and escapes. It says what is written for a message, a line feed included.
- * @param terminal What other processes have sent is shown without control characters.
+ * Parses an `--output` format into literal bytes and field getters. No line feed is added.
+ * @param terminal Whether to escape control characters in message content.
  * @throws Failure USAGE
  */
 export function parseFormat(format: string, terminal: boolean): readonly (Uint8Array | Field)[] {
@@ -89,5 +89,5 @@ function escaped(letter: string): string {
 }
 
 function unknown(what: string): Failure {
-  return new Failure(Exit.USAGE, `--output does not know ${what}; it knows\n${formatHelp}`);
+  return new Failure(Exit.USAGE, `unknown sequence ${what} in --output; the valid sequences are\n${formatHelp}`);
 }

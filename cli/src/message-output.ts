@@ -8,37 +8,40 @@ import { note, stdout } from './output.js';
 export const outputOptions = {
   output: {
     value: 'FORMAT',
-    help: 'messages alone in standard output, as body, json or a text such as "%k %s\\n"; the rest in standard error',
+    help: 'message format: body, json or a template such as "%k %s\\n"; events go to standard error',
   },
-  json: { help: 'one JSON object a line' },
+  json: { help: 'print one JSON object per line' },
 } as const satisfies Options;
 
-export const outputHelp = `With --output standard output has messages and nothing else:
-  body    the body as it is, and a line feed
-  json    a message as --json prints it
-  FORMAT  any text with one of these, without a line feed of its own:
+export const outputHelp = `With --output, standard output contains only messages, in one of these formats:
+  body    the unmodified body, followed by a line feed
+  json    the message as printed by --json
+  FORMAT  a template with the following placeholders; no line feed is added
 ${formatHelp.replaceAll(/^/gm, '        ')}
-On a terminal, control characters of a message, and those that turn the direction of text, are shown as \\xNN or \\uNNNN.`;
+On a terminal, control characters and bidirectional text marks are shown as \\xNN or \\uNNNN.`;
 
-/** How messages and events are written, as `--output` and `--json` say. */
+/** Writes messages and events in the format selected by `--output` or `--json`. */
 export class MessageOutput {
-  /** Writes one message to standard output. @throws TrunklineError META_INVALID */
+  /**
+   * Writes one message to standard output.
+   * @throws TrunklineError META_INVALID
+   */
   readonly message: (message: PrintedMessage) => void;
-  /** Events are lines of JSON among the messages. */
+  /** Whether events are written as JSON lines between the messages. */
   readonly json: boolean;
-  /** Standard output has messages only. */
+  /** Whether standard output is reserved for messages. */
   readonly messagesOnly: boolean;
 
   constructor(input: Input) {
     const format = input.text('output');
     this.json = input.flag('json');
     this.messagesOnly = format !== undefined;
-    if (this.json && format !== undefined) throw new Failure(Exit.USAGE, 'give one of --json and --output');
+    if (this.json && format !== undefined) throw new Failure(Exit.USAGE, '--json and --output cannot be used together');
     if (format === undefined) this.message = this.json ? writeJson : writeLine;
     else this.message = writerOf(format, process.stdout.isTTY === true);
   }
 
-  /** @param text for people */
+  /** @param text Human-readable form of the event, used without `--json`. */
   event(fields: object, text: string): void {
     if (this.json) stdout.line(toJson(fields));
     else if (this.messagesOnly) note(`-- ${text}`);
@@ -49,7 +52,9 @@ export class MessageOutput {
 const writeLine = (message: PrintedMessage) => stdout.line(messageLine(message));
 const writeJson = (message: PrintedMessage) => stdout.line(messageJson(message));
 
-/** In a JSON text only strings can have them, but for tabs. */
+/**
+ * Writes JSON with control characters escaped. Apart from tabs, control characters can only occur inside JSON strings.
+ */
 const writeHarmlessJson = (message: PrintedMessage) => stdout.line(printableJson(messageJson(message)));
 
 function writeBody({ body }: PrintedMessage): void {
@@ -62,11 +67,11 @@ function writerOf(format: string, terminal: boolean): (message: PrintedMessage) 
   if (format === 'body') return terminal ? (message) => stdout.line(printable(readableBody(message))) : writeBody;
   const pieces = parseFormat(format, terminal);
   if (!pieces.some((piece) => typeof piece === 'function')) {
-    const example = "a text with placeholders such as '%k %s\\n'";
+    const example = "a template with placeholders such as '%k %s\\n'";
     throw new Failure(Exit.USAGE, `--output must be body, json or ${example}, not ${JSON.stringify(format)}`);
   }
   return (message) => {
-    // A meta that cannot be decoded throws here, before a part of the message is written.
+    // Decode the metadata first, so that invalid metadata throws before any part of the message is written.
     if (message.meta === undefined) return;
     for (const piece of pieces) stdout.write(typeof piece === 'function' ? piece(message) : piece);
   };

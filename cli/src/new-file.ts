@@ -2,26 +2,25 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { Exit, Failure } from './exit.js';
 
-/** Why a file could not be written, and what to do about it. */
+/** Explanations of file system errors, keyed by error code. */
 const reasons: Readonly<Record<string, string>> = {
-  EACCES: 'permission denied; choose another folder, or let this user write there',
-  EPERM: 'permission denied; choose another folder, or let this user write there',
-  EROFS: 'the file system is read-only; choose another folder',
-  ENOSPC: 'the device is full',
-  ENOENT: 'there is no such folder',
-  ENOTDIR: 'a file stands where a folder has to be',
+  EACCES: 'permission denied; choose another directory, or give this user write permission',
+  EPERM: 'permission denied; choose another directory, or give this user write permission',
+  EROFS: 'the file system is read-only; choose another directory',
+  ENOSPC: 'the disk is full',
+  ENOENT: 'the directory does not exist',
+  ENOTDIR: 'part of the path is not a directory',
 };
 
 /**
- * Writes a file that is not there yet, and makes its folder if need be. False: there is such a file, and it stays as it
- * is.
+ * Creates a file and any missing parent directories. Returns false, without writing, if the file already exists.
  * @throws Failure FAILED
  */
 export function writeNewFile(file: string, text: string, mode = 0o666): boolean {
   try {
     mkdirSync(dirname(file), { recursive: true });
   } catch (error) {
-    // A file in the place of the folder is EEXIST, too.
+    // `mkdir` reports EEXIST if the directory's path is a file.
     throw failure(file, codeOf(error) === 'EEXIST' ? 'ENOTDIR' : codeOf(error), error);
   }
   try {

@@ -2,24 +2,24 @@ import { write } from 'node:fs';
 import { printableLines, printableMessage } from '@trunkline/proto';
 import { ByteBuffer } from './byte-buffer.js';
 
-/** Waiting bytes beyond which a writer should wait for room. */
+/** Number of buffered bytes above which writers should pause. */
 const HIGH_WATER = 256 * 1024;
-/** A longer buffer is let go once it is written, so that one large message does not cost memory for good. */
+/** Larger buffers are released after writing, so that one large message does not hold memory permanently. */
 const MAX_SPARE_BYTES = 4 * 1024 * 1024;
 const RETRY_MS = 5;
 
 /**
- * Writes to a file descriptor off the event loop, in order and whole, however slow the reader is: a blocked pipe must
- * neither stop heartbeats nor be cut at the exit. A reader that goes away closes it without a message.
+ * Writes to a file descriptor asynchronously, in order and completely. A blocked pipe neither stops heartbeats nor
+ * truncates the output at exit. If the reader closes the pipe, the output closes silently.
  */
 export class Output {
   closed = false;
-  /** What waits to be written. While one buffer is written the other one is filled. */
+  /** Data waiting to be written. This buffer is filled while the spare buffer is being written. */
   private waiting = new ByteBuffer();
   private spare = new ByteBuffer();
   private writing = false;
   private waiters: (() => void)[] = [];
-  /** Settled with what is being written, and with what comes behind it. */
+  /** Completion of the write in progress (`current`) and of the next write (`following`). */
   private current: Written | undefined;
   private following: Written | undefined;
   private onClosed: () => void = () => {};
@@ -29,7 +29,7 @@ export class Output {
     private readonly failed: (error: Error) => void,
   ) {}
 
-  /** Called once, when the reader is gone. */
+  /** Registers a callback that runs once when the output closes. */
   whenClosed(run: () => void): void {
     this.onClosed = run;
     if (this.closed) run();
@@ -39,7 +39,7 @@ export class Output {
     return this.waiting.size >= HIGH_WATER;
   }
 
-  /** Resolves when a writer may go on. */
+  /** Resolves when the buffer has space for more data. */
   room(): Promise<void> {
     if (!this.full || this.closed) return Promise.resolve();
     return new Promise((resolve) => {
@@ -48,8 +48,8 @@ export class Output {
   }
 
   /**
-   * Resolves when everything that was given until now is written; false: it never will be. All who ask before the same
-   * write get the same promise.
+   * Resolves to true when all data buffered so far has been written, or to false if the output closes first. Callers
+   * that wait for the same write share one promise.
    */
   written(): Promise<boolean> {
     if (this.closed) return NEVER_WRITTEN;
@@ -66,7 +66,7 @@ export class Output {
     this.write(`${text}\n`);
   }
 
-  /** Takes a copy of bytes. */
+  /** Buffers a copy of `part` for writing. */
   write(part: string | Uint8Array): void {
     if (this.closed || part.length === 0) return;
     this.waiting.write(part);
@@ -87,7 +87,7 @@ export class Output {
   private send(bytes: Uint8Array): void {
     write(this.fd, bytes, 0, bytes.length, null, (error, written) => {
       if (error !== null) {
-        // Another process that shares the descriptor may have made it non-blocking.
+        // Another process that shares the descriptor may have made the descriptor non-blocking.
         if (error.code === 'EAGAIN') setTimeout(() => this.send(bytes), RETRY_MS);
         else this.end(error);
         return;
@@ -126,25 +126,25 @@ class Written {
   });
 }
 
-/** What stands in the last line of the terminal for a while. */
+/** A temporary line at the bottom of the terminal, such as a progress line. */
 export interface StatusLine {
   erase(): void;
 }
 
 let statusLine: StatusLine | undefined;
 
-/** Whatever goes to standard error erases this line first. */
+/** Registers the status line, which is erased before anything else is written to standard error. */
 export function setStatusLine(line: StatusLine | undefined): void {
   statusLine = line;
 }
 
-/** Lines to standard error. Much of what they say comes from other processes, whose control characters a terminal would obey. */
+/** Writes lines to standard error. Control characters are escaped, because the text may come from other processes. */
 export function note(lines: string): void {
   statusLine?.erase();
   process.stderr.write(`${printableLines(lines)}\n`);
 }
 
-/** A message to standard error that says who speaks. */
+/** Writes a message to standard error, prefixed with the program name. */
 export function complain(message: string): void {
   note(`trunkline: ${printableMessage(message)}`);
 }

@@ -2,28 +2,26 @@ import { fstatSync } from 'node:fs';
 import { setStatusLine } from './output.js';
 
 const REDRAW_MS = 250;
-/** The rate is that of the last two seconds. */
+/** Number of samples over which the rate is averaged (two seconds). */
 const RATE_SAMPLES = 8;
 const ERASE = '\r\x1b[K';
 
-/** What a progress line needs of a terminal. */
+/** The subset of a TTY stream that `Progress` uses. */
 export interface Terminal {
   readonly isTTY?: boolean;
   readonly columns?: number;
   write(text: string): unknown;
 }
 
-/**
- * One line on standard error that says how far long work is, and is erased at its end. Without a terminal there is none.
- */
+/** A progress line on standard error, erased when the work ends. Does nothing if standard error is not a terminal. */
 export class Progress {
   private readonly timer: NodeJS.Timeout | undefined;
   private readonly samples: { readonly time: number; readonly count: number }[] = [];
   private shown = false;
 
   /**
-   * @param count of what is done, for the rate
-   * @param text of the line, with the rate as `1,234/s`
+   * @param count Returns the number of completed items, from which the rate is computed.
+   * @param text Returns the line to show, given a formatted rate such as `1,234/s`.
    */
   constructor(
     private readonly count: () => number,
@@ -36,7 +34,7 @@ export class Progress {
     this.timer = setInterval(() => this.draw(), REDRAW_MS);
   }
 
-  /** Whether there is a terminal to draw on. */
+  /** Whether the progress line is drawn on a terminal. */
   get active(): boolean {
     return this.timer !== undefined;
   }
@@ -63,14 +61,14 @@ export class Progress {
     const first = this.samples[0]!;
     const last = this.samples.at(-1)!;
     const rate = ((last.count - first.count) * 1000) / Math.max(1, last.time - first.time);
-    // A line that is longer than the terminal is wide would be wrapped, and only its last part erased.
+    // Truncate to the terminal width, because a wrapped line could not be erased completely.
     const line = this.text(`${grouped(Math.round(rate))}/s`).slice(0, (this.terminal.columns || 80) - 1);
     this.terminal.write(`${ERASE}${line}`);
     this.shown = true;
   }
 }
 
-/** 1234567 as 1,234,567. */
+/** Formats a number with thousands separators. */
 export function grouped(count: number): string {
   return count.toLocaleString('en-US');
 }
@@ -82,7 +80,7 @@ export function byteText(bytes: number): string {
   return `${power === 0 ? bytes : (bytes / 1024 ** power).toFixed(1)} ${units[power]}`;
 }
 
-/** Size of the file that a descriptor is open for; undefined for anything else. */
+/** Returns the size of the regular file behind a descriptor, or undefined for pipes and terminals. */
 export function fileSize(fd: number): number | undefined {
   try {
     const target = fstatSync(fd);

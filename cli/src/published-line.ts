@@ -4,7 +4,7 @@ import { isMarked, memberText } from './json.js';
 
 const text = new TextDecoder('utf-8', { fatal: true });
 const known: readonly string[] = ['body', 'tag', 'key', 'attrs', 'contentType', 'ttlMs', 'delayMs', 'json'];
-/** Fields that `consume --json` and `peek --json` print, and for which a new message gets values of its own. */
+/** Fields printed by `consume --json` and `peek --json` that are ignored when a message is republished. */
 const ignored: readonly string[] = [
   'code',
   'sequence',
@@ -15,21 +15,24 @@ const ignored: readonly string[] = [
   'redelivered',
   'ageMs',
 ];
-/** What `peek --json` prints in place of `body` where that is not JSON. */
+/** Fields that `peek --json` prints instead of `body` if the body is not JSON. */
 const otherBodies: readonly string[] = ['text', 'hex'];
 
-/** Doubles that JSON has no number for, or writes as another one. */
+/** Floating-point values that JSON numbers cannot represent. */
 const doubles: readonly unknown[] = ['NaN', 'Infinity', '-Infinity', '-0'];
 
-/** The message that a line of JSON stands for; undefined for a blank line. @throws Error what is wrong with the line */
+/**
+ * Parses one line of `publish --json` input. Returns undefined for a blank line.
+ * @throws Error if the line is invalid.
+ */
 export function publishedLine(line: Uint8Array): PublishMessage | undefined {
   const json = decode(line);
   if (json.trim() === '') return undefined;
   const fields = objectOf(readJson(line, json));
   for (const name of Object.keys(fields)) {
     if (known.includes(name) || ignored.includes(name) || otherBodies.includes(name)) continue;
-    if (name === 'size') throw new Error(`${fields.size} bytes are too many for peek: consume has the whole body`);
-    throw new Error(`unknown field ${JSON.stringify(name)}: a message has ${known.join(', ')}`);
+    if (name === 'size') throw new Error(`peek truncated this body of ${fields.size} bytes: use consume to get the whole body`);
+    throw new Error(`unknown field ${JSON.stringify(name)}: the valid fields are ${known.join(', ')}`);
   }
   const meta: Record<string, unknown> = {};
   for (const name of known)
@@ -38,7 +41,7 @@ export function publishedLine(line: Uint8Array): PublishMessage | undefined {
   return { ...(meta as Partial<Meta>), ...bodyOf(fields, json) };
 }
 
-/** Without a byte order mark. */
+/** Decodes UTF-8 and strips a byte order mark. */
 function decode(line: Uint8Array): string {
   try {
     return text.decode(line);
@@ -54,28 +57,28 @@ function objectOf(value: unknown): LineFields {
   throw new Error('not a JSON object');
 }
 
-/** With `"json": true` a text or {"base64": …} is JSON, too. */
+/** Extracts the message body. With `"json": true`, a string or {"base64": …} is also published as JSON. */
 function bodyOf(fields: LineFields, line: string): { body?: unknown; json?: boolean } {
   const { body, text, hex, json = false } = fields;
   if (typeof json !== 'boolean') throw new Error('"json" must be true or false');
-  if ([body, text, hex].filter((each) => each !== undefined).length > 1) throw new Error('it has more than one body');
+  if ([body, text, hex].filter((each) => each !== undefined).length > 1) throw new Error('only one of "body", "text" and "hex" is allowed');
   if (text !== undefined) return { body: textOf(text) };
   if (hex !== undefined) return { body: bytesOfHex(hex) };
   if (body === undefined) return { body };
   if (!json && typeof body === 'string') return { body };
   if (!json && isMarked(body, 'base64')) return { body: bytesOf(body.base64) };
-  // As it stands: another program may tell 1.0 from 1.
+  // Publish the original JSON text, because some consumers distinguish 1.0 from 1.
   return { body: memberText(line, 'body'), json: true };
 }
 
 function textOf(value: unknown): string {
-  if (typeof value !== 'string') throw new Error('"text" is not followed by a text');
+  if (typeof value !== 'string') throw new Error('"text" must be a string');
   return value;
 }
 
 function bytesOfHex(value: unknown): Uint8Array {
   if (typeof value !== 'string' || !/^(?:[0-9a-f]{2})*$/i.test(value))
-    throw new Error('"hex" is not followed by hex digits');
+    throw new Error('"hex" must be a string of hex digit pairs');
   return Uint8Array.from(Buffer.from(value, 'hex'));
 }
 
@@ -87,13 +90,13 @@ function attributes(attrs: unknown): unknown {
 function attribute(value: unknown): unknown {
   if (isMarked(value, 'base64')) return bytesOf(value.base64);
   if (!isMarked(value, 'double')) return value;
-  if (!doubles.includes(value.double)) throw new Error(`"double" is followed by one of ${doubles.join(', ')}`);
+  if (!doubles.includes(value.double)) throw new Error(`"double" must be one of ${doubles.join(', ')}`);
   return Number(value.double);
 }
 
 function bytesOf(value: unknown): Uint8Array {
   if (typeof value !== 'string' || !/^[A-Za-z0-9+/]*={0,2}$/.test(value) || value.length % 4 !== 0) {
-    throw new Error('"base64" is not followed by base64');
+    throw new Error('"base64" must be a valid base64 string');
   }
   return Uint8Array.from(Buffer.from(value, 'base64'));
 }

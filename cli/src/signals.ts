@@ -1,8 +1,8 @@
 const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 /**
- * Calls `run` at the first signal that asks the process to end; a second one ends it at once. Returns the way to take
- * this back.
+ * Calls `run` on the first termination signal. A second signal terminates the process immediately. Returns a function
+ * that removes the handlers.
  */
 export function onSignal(run: (signal: NodeJS.Signals) => void): () => void {
   const off = () => {

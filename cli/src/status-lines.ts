@@ -1,54 +1,54 @@
 import { table } from './table.js';
 
-/** What each field of the view `status` means to an operator, in the order of importance. */
+/** Descriptions of the fields of the `status` view, in display order. */
 const meanings: Readonly<Record<string, string>> = {
-  addresses: 'where the dispatcher listens',
-  http: 'its HTTP port',
-  uptimeMs: 'milliseconds since its start',
-  sessions: 'peers that are connected',
-  subscribers: 'subscribers that share the streams',
-  streams: 'distinct requests that somebody subscribes to',
-  stale: 'streams whose provider is silent or gone',
-  withoutProvider: 'streams that nobody provides',
-  queues: 'queues it serves',
-  requests: 'requests of subscribers and consumers so far',
-  accepted: 'requests that were accepted',
-  refusals: 'requests that were refused, those of operators included',
-  resends: 'requests sent again to a provider that did not answer',
-  hanging: 'requests that a provider left without an answer for long; trunkline providers names those of now',
-  probes: 'silent streams whose provider was asked whether it is there',
-  gaps: 'responses left out for slow subscribers, who are notified',
-  forgottenKeys: 'keys that late subscribers do not get, as more are in use than their service keeps',
-  conflated: 'responses replaced by newer ones of the same key',
-  outdated: 'responses of a provider that no longer serves the stream',
-  unrecorded: 'responses that a queue should record and did not take',
-  filterErrors: 'filters that failed on a response, which then does not match',
-  handlerErrors: 'errors in modules of the configuration',
-  faults: 'faults of the dispatcher itself; the log has each',
-  droppedLogLines: 'lines of its log that were dropped, as nobody took them',
-  commits: 'commits to the store of the queues',
-  filters: 'different filters in use',
-  lines: 'streams and consumers that have a number on the wire',
-  timers: 'timers that run',
-  unknownLine: 'messages for a stream that nobody has any more',
-  strangers: 'messages that are no Trunkline Protocol',
+  addresses: 'listener addresses',
+  http: 'HTTP listener address',
+  uptimeMs: 'uptime in milliseconds',
+  sessions: 'connected sessions',
+  subscribers: 'active subscribers',
+  streams: 'active streams (distinct requests)',
+  stale: 'streams whose provider is unresponsive or disconnected',
+  withoutProvider: 'streams without a provider',
+  queues: 'queues on this dispatcher',
+  requests: 'requests received from subscribers and consumers',
+  accepted: 'requests accepted',
+  refusals: 'requests rejected, including admin requests',
+  resends: 'requests resent to a provider after a timeout',
+  hanging: 'requests left unanswered by a provider for a long time (see trunkline providers)',
+  probes: 'liveness probes sent to providers of idle streams',
+  gaps: 'responses dropped for slow subscribers and reported as gaps',
+  forgottenKeys: 'keys omitted from snapshots because the key limit was reached',
+  conflated: 'responses replaced by a newer response with the same key',
+  outdated: 'responses discarded because their provider no longer serves the stream',
+  unrecorded: 'responses that a recording queue did not accept',
+  filterErrors: 'filter evaluations that failed and counted as no match',
+  handlerErrors: 'errors thrown by custom handler modules',
+  faults: 'internal errors (see the log)',
+  droppedLogLines: 'log lines dropped because the log output was blocked',
+  commits: 'commits to the queue store',
+  filters: 'distinct filters in use',
+  lines: 'line IDs in use by streams and consumers',
+  timers: 'active timers',
+  unknownLine: 'messages received for a stream that no longer exists',
+  strangers: 'messages that did not follow the Trunkline protocol',
 };
 const transportMeanings: Readonly<Record<string, string>> = {
-  droppedFrames: 'messages of ZeroMQ with a wrong number of frames',
-  droppedSends: 'batches for a peer that was gone',
-  unreachable: 'peers that went away without a word',
-  refusedHandshakes: 'connections refused before a session began',
-  silent: 'connections closed because no session began on them',
-  faults: 'errors of sockets',
+  droppedFrames: 'ZeroMQ messages with an invalid number of frames',
+  droppedSends: 'batches dropped because the peer had disconnected',
+  unreachable: 'peers that disconnected without closing their session',
+  refusedHandshakes: 'connections rejected before a session started',
+  silent: 'connections closed because no session started in time',
+  faults: 'socket errors',
 };
 const limitMeanings: Readonly<Record<string, string>> = {
-  sessions: 'sessions refused: too many, or too many a second',
-  requests: 'requests refused: too many a second',
-  subscriptions: 'requests refused: too many subscriptions of one session',
-  filters: 'requests refused: too many filters of one session',
+  sessions: 'sessions rejected by the session limit or rate limit',
+  requests: 'requests rejected by the rate limit',
+  subscriptions: 'requests rejected by the limit of subscriptions per session',
+  filters: 'requests rejected by the limit of filters per session',
 };
 
-/** The view `status` for people: what matters most comes first, and each line says what it counts. */
+/** Formats the `status` view as a table with a description of each field, most important fields first. */
 export function statusLines(view: Readonly<Record<string, unknown>>): string[] {
   const { counters, transport, limited, ...fields } = view;
   const all: Readonly<Record<string, unknown>> = { ...fields, ...(counters as object) };
@@ -63,7 +63,7 @@ export function statusLines(view: Readonly<Record<string, unknown>>): string[] {
       means[name] ?? '',
     ]);
   const more = [...inner('limited', limited, limitMeanings), ...inner('transport', transport, transportMeanings)];
-  return table(['what', 'value', 'meaning'], [...rows, ...more]);
+  return table(['field', 'value', 'description'], [...rows, ...more]);
 }
 
 const text = (value: unknown): string => (Array.isArray(value) ? value.join(' ') : String(value));

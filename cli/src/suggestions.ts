@@ -1,4 +1,4 @@
-/** Commands and options under the names that other systems, and other habits, have for them. */
+/** Synonyms of commands and options, including their names in other messaging systems. */
 const otherWords: Readonly<Record<string, readonly string[]>> = {
   sub: ['subscribe', 'listen', 'watch', 'follow', 'tail', 'monitor'],
   request: ['call', 'get', 'ask', 'query', 'rpc', 'invoke', 'fetch'],
@@ -37,7 +37,7 @@ const otherWords: Readonly<Record<string, readonly string[]>> = {
   '--json': ['format', 'output', 'o'],
 };
 
-/** The known word that was probably meant: one that begins so, one that others use for it, or one with a slip. */
+/** Guesses the intended command or option by synonym, then by prefix, then by edit distance. */
 async function meant(word: string, known: readonly string[], prefix: string): Promise<string | undefined> {
   const lower = word.toLowerCase();
   const other = known.find((each) => otherWords[prefix + each]?.includes(lower));
@@ -47,7 +47,7 @@ async function meant(word: string, known: readonly string[], prefix: string): Pr
   return closest(word, known);
 }
 
-/** `; did you mean sub?`, or nothing. */
+/** Returns a suggestion such as `; did you mean sub?`, or an empty string. */
 export async function didYouMean(word: string, known: readonly string[], prefix = ''): Promise<string> {
   const guess = await meant(word, known, prefix);
   return guess === undefined ? '' : `; did you mean ${prefix}${guess}?`;

@@ -1,7 +1,7 @@
 import { printable } from '@trunkline/proto';
 import { toJson } from './json.js';
 
-/** Rows below their titles; columns of numbers stand to the right. */
+/** Formats rows as a text table with a header line. Numeric columns are right-aligned. */
 export function table(titles: readonly string[], rows: readonly (readonly unknown[])[]): string[] {
   const cells = rows.map((row) => row.map(cellText));
   const widths = titles.map((title, column) =>

@@ -2,9 +2,9 @@ import type { Client } from '@trunkline/subscriber/core';
 
 const ASK_AGAIN_MS = 2000;
 
-/** How many messages of a queue wait for a group, asked for every two seconds; for a progress line. */
+/** Polls the backlog of a consumer group every two seconds, for the progress line. */
 export class WaitingCount {
-  /** Undefined as long as the dispatcher has not answered, and where it shows nothing. */
+  /** Number of waiting messages. Undefined until the first response, or if the backlog is unavailable. */
   count: number | undefined;
   private timer: NodeJS.Timeout | undefined;
   private stopped = false;
@@ -12,9 +12,9 @@ export class WaitingCount {
   constructor(
     private readonly client: Client,
     private readonly code: number,
-    /** Undefined for a consumer that reads alone. */
+    /** Name of the consumer group. Undefined for a consumer without a group. */
     private readonly group: string | undefined,
-    /** Sequence of the last message that has come. */
+    /** Returns the sequence number of the last message received. */
     private readonly position: () => number,
   ) {
     void this.ask();
@@ -32,7 +32,7 @@ export class WaitingCount {
       const group = queue?.groups.find(({ name }) => name === this.group);
       this.count = group?.waiting ?? (queue && Math.max(0, queue.last - this.position()));
     } catch {
-      // The progress line goes without it; what is wrong concerns the consumer, too, which reports it.
+      // Omit the backlog from the progress line. The consumer reports connection errors itself.
       this.count = undefined;
     }
     if (!this.stopped) this.timer = setTimeout(() => void this.ask(), ASK_AGAIN_MS);

@@ -6,26 +6,26 @@ import { MessageOutput, outputOptions } from './message-output.js';
 import { complain, stdout } from './output.js';
 import { onSignal } from './signals.js';
 
-/** After so long without an answer or a message the user is told why, ms. */
+/** Time without a response or message after which a hint is printed, in milliseconds. */
 export const QUIET_MS = 1000;
 
 export const watchOptions = {
-  count: { value: 'N', help: 'end after N messages' },
-  timeout: { value: 'DURATION', help: 'give up after so long without an answer or without the dispatcher' },
+  count: { value: 'N', help: 'exit after N messages' },
+  timeout: { value: 'DURATION', help: 'exit if the dispatcher is unavailable or does not respond for this long' },
   ...outputOptions,
   ...connectionOptions,
 } as const satisfies Options;
 
 /**
- * What commands have around them that print what comes: they end by themselves, by a signal, when the reader of the
- * output goes away, or after the time given without an answer.
+ * Shared lifecycle of `sub` and `consume`. The command exits when it has finished, on a signal, when the output pipe
+ * closes, or on timeout.
  */
 export class Watch {
   readonly client: Client;
   readonly output: MessageOutput;
-  /** It ends with as many messages. */
+  /** Number of messages after which the command exits. */
   readonly maxMessages: number;
-  /** Nothing is printed any more. */
+  /** Whether the command is exiting and must not print anything more. */
   over = false;
   private readonly timeout: number | undefined;
   private giveUp: NodeJS.Timeout | undefined;
@@ -42,14 +42,14 @@ export class Watch {
     this.client = openClient(input, name);
   }
 
-  /** The address, or the addresses, for people. */
+  /** The dispatcher address or addresses, for use in messages. */
   get where(): string {
     return this.client.connection.address;
   }
 
   /**
-   * @param quiet called once if there is no dispatcher at the beginning
-   * @param leave what is to be done before the connection is closed
+   * @param quiet Called once if no dispatcher is reachable shortly after the start.
+   * @param leave Cleanup to run before the connection is closed.
    */
   async run(begin: () => void, quiet: () => void, leave?: () => Promise<void>): Promise<number> {
     const off = onSignal(() => this.finish(Exit.OK));
@@ -76,12 +76,12 @@ export class Watch {
     this.resolve(exit);
   }
 
-  /** From now on the dispatcher has the time given to answer, or to come back. */
+  /** Starts or restarts the `--timeout` timer for a response or a reconnection. */
   waitAtMost(): void {
     if (this.timeout === undefined) return;
     clearTimeout(this.giveUp);
     this.giveUp = setTimeout(() => {
-      complain(`TIMEOUT: no answer from ${this.where} in ${this.timeout} ms`);
+      complain(`TIMEOUT: no response from ${this.where} within ${this.timeout} ms`);
       this.finish(Exit.TIMEOUT);
     }, this.timeout);
   }
@@ -97,7 +97,7 @@ export function gapFields({ count, first, last, reason }: GapEvent): object {
 
 export function gapText({ count, first, last, reason }: GapEvent): string {
   const range = first === 0 ? '' : `, ${first}..${last}`;
-  return `gap: ${count === 0 ? 'some' : count} left out${range} (${reason})`;
+  return `gap: ${count === 0 ? 'some' : count} lost${range} (${reason})`;
 }
 
 export function definedOnly(fields: Readonly<Record<string, unknown>>): object {

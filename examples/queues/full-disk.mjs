@@ -96,8 +96,8 @@ async function publish() {
 
 // a group that has its messages, and one that will need them later
 const held = [];
-const consumption = client.consume(CODE, { group: 'g', window: 500, ack: 'manual' }, (message) => held.push(message));
-await consumption.accepted;
+const consumer = client.consume(CODE, { group: 'g', window: 500, ack: 'manual' }, (message) => held.push(message));
+await consumer.accepted;
 let refusal;
 while (refusal === undefined) refusal = await publish();
 say(`${confirmed.size} messages of 10 kB stored, then refused: ${refusal.code}: ${refusal.message}`);

@@ -10,32 +10,32 @@ import { statusLines } from '../status-lines.js';
 import { table } from '../table.js';
 
 const DEFAULT_TIMEOUT = 5000;
-/** How many entries one request asks for. */
+/** Number of rows fetched per request. */
 const PAGE = 1000;
 
 type ViewRow = Readonly<Record<string, unknown>>;
 
 export const adminOptions = {
-  json: { help: 'everything, as JSON' },
-  timeout: { value: 'DURATION', help: 'how long to wait for an answer; default 5s' },
-  node: { value: 'NAME', help: 'in a cluster: the node that it is for' },
+  json: { help: 'print all fields as JSON' },
+  timeout: { value: 'DURATION', help: 'response timeout (default: 5s)' },
+  node: { value: 'NAME', help: 'cluster node to address' },
   ...connectionOptions,
 } as const;
 
-/** What `--node` adds to a question. */
+/** Returns the request params for `--node`. */
 export function nodeOf(input: Input): { readonly node?: string } {
   const node = input.text('node');
   return node === undefined ? {} : { node };
 }
 
-/** Says where an answer of a cluster is not that of all nodes. */
+/** Prints a warning if some cluster nodes did not respond. */
 function checked(answer: unknown): ViewRow {
   const { missing = [] } = answer as { missing?: string[] };
-  if (missing.length > 0) complain(`no answer from ${missing.join(', ')}: what is there is left out`);
+  if (missing.length > 0) complain(`no response from ${missing.join(', ')}: the result is incomplete`);
   return answer as ViewRow;
 }
 
-/** Asks the dispatcher itself, service code 0. */
+/** Sends a request to the admin API (service code 0). */
 export async function ask(client: Client, input: Input, params: object): Promise<ViewRow> {
   const timeoutMs = input.duration('timeout') ?? DEFAULT_TIMEOUT;
   try {
@@ -46,29 +46,29 @@ export async function ask(client: Client, input: Input, params: object): Promise
     const { address } = client.connection;
     const reason =
       client.state === 'connected'
-        ? `the dispatcher at ${address} has not answered within ${timeoutMs} ms; --timeout gives it longer`
-        : `no dispatcher answers at ${address}`;
+        ? `the dispatcher at ${address} did not respond within ${timeoutMs} ms; increase --timeout to wait longer`
+        : `cannot connect to a dispatcher at ${address}`;
     throw new Failure(Exit.TIMEOUT, `TIMEOUT: ${reason}`);
   }
 }
 
-/** What a list takes beside `adminOptions`. */
+/** Options of list commands, in addition to `adminOptions`. */
 const listOptions = {
-  sort: { value: 'NAME', help: 'sort by a member of --json; -NAME: the greatest first' },
-  where: { value: 'FILTER', help: "only rows that match, such as 'lost > 0'; the names are those of --json" },
-  find: { value: 'TEXT', help: 'only rows with this text somewhere, in any case' },
-  limit: { value: 'N', help: 'at most N rows' },
-  columns: { value: 'NAMES', help: 'show these members of --json, divided by commas' },
-  every: { value: 'DURATION', help: 'print it again and again, such as every 1s, until Ctrl-C' },
+  sort: { value: 'NAME', help: 'sort by this field of the --json output; use -NAME for descending order' },
+  where: { value: 'FILTER', help: "show only rows that match a filter over the --json fields, such as 'lost > 0'" },
+  find: { value: 'TEXT', help: 'show only rows that contain this text (case-insensitive)' },
+  limit: { value: 'N', help: 'show at most N rows' },
+  columns: { value: 'NAMES', help: 'comma-separated fields of the --json output to show' },
+  every: { value: 'DURATION', help: 'refresh at this interval, such as 1s, until interrupted' },
 } as const;
 
-/** The question of a list, as the options have it. */
+/** Builds the params of a list request from the command-line options. */
 function questionOf(input: Input, params: object): object {
   const given = (['sort', 'where', 'find'] as const).map((name) => [name, input.text(name)] as const);
   return { ...params, ...nodeOf(input), ...Object.fromEntries(given.filter(([, text]) => text !== undefined)) };
 }
 
-/** All rows, or the first `--limit` of them, with what else the answer says. */
+/** Fetches all pages, up to `--limit` rows. The other fields of the result come from the last page. */
 async function everyPage(client: Client, input: Input, params: object): Promise<ViewRow & { items: ViewRow[] }> {
   const wanted = input.integer('limit', 1) ?? Number.POSITIVE_INFINITY;
   const items: ViewRow[] = [];
@@ -81,7 +81,7 @@ async function everyPage(client: Client, input: Input, params: object): Promise<
   return { ...page, items };
 }
 
-/** Prints the answer to a question, or with `--every` each of its answers. */
+/** Prints a list once, or repeatedly with `--every`. */
 async function show(
   client: Client,
   input: Input,
@@ -110,7 +110,7 @@ async function show(
   return Exit.OK;
 }
 
-/** Prints rows with their usual columns, or those that the user names. What they are sorted by is always among them. */
+/** Prints rows with the default columns or those given by `--columns`. The sort column is always included. */
 function printTable(input: Input, usual: readonly Column[], rows: readonly ViewRow[]): void {
   const names = input.text('columns')?.split(',');
   const columns = names === undefined ? [...usual] : names.map((name) => field(name.trim()));
@@ -119,10 +119,10 @@ function printTable(input: Input, usual: readonly Column[], rows: readonly ViewR
   if (row !== undefined && names !== undefined) {
     const unknown = columns.find(([name]) => !Object.hasOwn(row, name));
     if (unknown !== undefined) {
-      throw new Failure(Exit.USAGE, `there is no ${JSON.stringify(unknown[0])}, but ${Object.keys(row).join(', ')}`);
+      throw new Failure(Exit.USAGE, `unknown column ${JSON.stringify(unknown[0])}; the columns are ${Object.keys(row).join(', ')}`);
     }
   }
-  // rows of a cluster say where they are
+  // In a cluster, add the columns that name the node.
   for (const name of names === undefined ? ['node', 'owner'] : []) {
     if (row?.[name] !== undefined && !columns.some(([title]) => title === name)) columns.push(field(name));
   }
@@ -153,14 +153,14 @@ export const field = (title: string, name = title): Column => [
   name,
 ];
 
-/** A list of the dispatcher: all of its pages, as a table or a JSON array. */
+/** Defines a command that prints all pages of a list view as a table or JSON array. */
 export function list(name: string, summary: string, columns: readonly Column[]): Command {
   return {
     name,
     summary,
     count: { min: 0, max: 0 },
     options: { ...listOptions, ...adminOptions },
-    details: 'Exit codes: 3 refused, 4 no answer in time.',
+    details: 'Exit codes: 3 request rejected, 4 timeout.',
     run: (input) =>
       withClient(input, name, (client) =>
         show(client, input, { show: name }, ({ items }) => {
@@ -177,7 +177,7 @@ const upstreams = (entry: ViewRow): string =>
     .map(({ provider, state }) => `${provider}:${state}`)
     .join(' ');
 
-export const services = list('services', 'list the services and queues: who asks for what', [
+export const services = list('services', 'list services and queues with their subscriber counts', [
   ['codes', codes],
   field('name'),
   field('streams'),
@@ -187,7 +187,7 @@ export const services = list('services', 'list the services and queues: who asks
   field('kind'),
 ]);
 
-export const streams = list('streams', 'list the streams: one for each distinct request', [
+export const streams = list('streams', 'list streams (one per distinct code and params)', [
   field('code'),
   field('service'),
   field('params'),
@@ -200,13 +200,13 @@ export const streams = list('streams', 'list the streams: one for each distinct 
   field('out', 'messagesOut'),
 ]);
 
-/** Requests that a row names: code and params. */
+/** Formats a list of requests as their codes and params. */
 const requestsOf = (named: unknown): string =>
   ((named ?? []) as { code: number; params?: string }[])
     .map(({ code, params = '' }) => `${code} ${params}`.trimEnd())
     .join(', ');
 
-export const sessions = list('sessions', 'list the sessions', [
+export const sessions = list('sessions', 'list connected sessions', [
   field('id'),
   field('name'),
   field('link'),
@@ -223,10 +223,10 @@ export const sessions = list('sessions', 'list the sessions', [
   ['slow', (entry) => requestsOf(entry.slow)],
 ]);
 
-/** How many hang, and the first of them. */
+/** Formats the number of hanging requests, followed by the first few requests. */
 const hanging = (entry: ViewRow): string => `${entry.hanging ?? 0} ${requestsOf(entry.hangingRequests)}`.trimEnd();
 
-export const providers = list('providers', 'list the providers', [
+export const providers = list('providers', 'list providers', [
   field('name'),
   field('kind'),
   field('up'),
@@ -237,7 +237,7 @@ export const providers = list('providers', 'list the providers', [
   ['hanging', hanging, 'hanging'],
 ]);
 
-export const nodes = list('nodes', 'list the dispatchers of the cluster, and how they are', [
+export const nodes = list('nodes', 'list cluster nodes and their state', [
   field('node'),
   field('state'),
   field('share'),
@@ -249,7 +249,7 @@ export const nodes = list('nodes', 'list the dispatchers of the cluster, and how
   field('version'),
 ]);
 
-export const audit = list('audit', 'show what was refused and what operators did, the newest first', [
+export const audit = list('audit', 'show the audit log of denied requests and admin actions, newest first', [
   ['time', ({ time }) => new Date(Number(time)).toISOString(), 'time'],
   field('session'),
   field('name'),
@@ -272,15 +272,15 @@ const memberColumns: readonly Column[] = [
 
 export const stream: Command = {
   name: 'stream',
-  summary: 'show who shares a stream, and with which filters',
+  summary: 'show the subscribers of a stream and their filters',
   operands: 'CODE',
   count: { min: 1, max: 1 },
   options: {
-    params: { value: 'JSON', help: 'params of the stream; none if left out' },
+    params: { value: 'JSON', help: 'params of the stream (default: none)' },
     ...listOptions,
     ...adminOptions,
   },
-  details: 'Exit codes: 3 there is no such stream, 4 no answer in time.',
+  details: 'Exit codes: 3 stream not found, 4 timeout.',
   run: (input) =>
     withClient(input, 'stream', (client) => {
       const params = input.params();
@@ -294,14 +294,14 @@ export const stream: Command = {
 
 export const session: Command = {
   name: 'session',
-  summary: 'show what a session subscribes to, and what it lost',
+  summary: 'show the subscriptions of a session and its lost messages',
   operands: 'SESSION',
   count: { min: 1, max: 1 },
   options: { ...listOptions, ...adminOptions },
-  details: 'The id of the session is that of `trunkline sessions`. Exit codes: 3 there is none, 4 no answer in time.',
+  details: 'SESSION is an ID from `trunkline sessions`. Exit codes: 3 session not found, 4 timeout.',
   run: (input) =>
     withClient(input, 'session', (client) => {
-      const id = integerOf('the session', input.operands[0]!, 1, Number.MAX_SAFE_INTEGER);
+      const id = integerOf('the session ID', input.operands[0]!, 1, Number.MAX_SAFE_INTEGER);
       return show(client, input, { show: 'session', id }, (answer) => {
         if (input.flag('json')) stdout.line(toJson(answer));
         else printTable(input, [field('code'), field('params'), field('status'), ...memberColumns], answer.items);
@@ -311,10 +311,10 @@ export const session: Command = {
 
 export const status: Command = {
   name: 'status',
-  summary: 'show how a dispatcher is doing',
+  summary: 'show the addresses, uptime and counters of a dispatcher',
   count: { min: 0, max: 0 },
   options: adminOptions,
-  details: 'Exit codes: 3 refused, 4 no answer in time.',
+  details: 'Exit codes: 3 request rejected, 4 timeout.',
   run: (input) =>
     withClient(input, 'status', async (client) => {
       const shown = await ask(client, input, { show: 'status' });
@@ -326,28 +326,28 @@ export const status: Command = {
 
 export const kick: Command = {
   name: 'kick',
-  summary: 'end a session for good',
+  summary: 'close a session permanently',
   operands: 'SESSION',
   count: { min: 1, max: 1 },
-  options: { ...adminOptions, json: { help: '{"kicked": true} or {"kicked": false}' } },
+  options: { ...adminOptions, json: { help: 'print {"kicked": true} or {"kicked": false}' } },
   details:
-    'The id of the session is that of `trunkline sessions`. Exit codes: 1 there is no such session, 4 no answer.',
+    'SESSION is an ID from `trunkline sessions`. Exit codes: 1 session not found, 4 timeout.',
   run: (input) =>
     withClient(input, 'kick', async (client) => {
-      const session = integerOf('the session', input.operands[0]!, 1, Number.MAX_SAFE_INTEGER);
+      const session = integerOf('the session ID', input.operands[0]!, 1, Number.MAX_SAFE_INTEGER);
       const { kicked } = await ask(client, input, { do: 'kick', session });
       if (input.flag('json')) stdout.line(JSON.stringify({ kicked }));
-      else if (kicked !== true) throw new Failure(Exit.FAILED, `there is no session ${session}`);
+      else if (kicked !== true) throw new Failure(Exit.FAILED, `session ${session} does not exist`);
       return kicked === true ? Exit.OK : Exit.FAILED;
     }),
 };
 
 export const reload: Command = {
   name: 'reload',
-  summary: 'let a dispatcher read its configuration file again',
+  summary: 'reload the configuration file of a running dispatcher',
   count: { min: 0, max: 0 },
-  options: { ...adminOptions, json: { help: 'what changed, as JSON' } },
-  details: 'The same as SIGHUP: the file is applied whole or not at all. Exit codes: 3 the file is wrong, 4 no answer.',
+  options: { ...adminOptions, json: { help: 'print the changes as JSON' } },
+  details: 'Equivalent to SIGHUP. Either all changes are applied or none. Exit codes: 3 invalid configuration, 4 timeout.',
   run: (input) =>
     withClient(input, 'reload', async (client) => {
       const report = await ask(client, input, { do: 'reload' });

@@ -8,11 +8,11 @@ import { adminOptions, ask, field, list, withClient } from './admin.js';
 
 type BrokerAnswer = Readonly<Record<string, unknown>>;
 
-const vhostOption = { vhost: { value: 'NAME', help: 'the virtual host; default /' } } as const;
-const argumentsOption = { arguments: { value: 'JSON', help: 'arguments, a JSON object' } } as const;
-const exitCodes = 'Exit codes: 1 there was nothing to delete, 3 refused, 4 no answer in time.';
+const vhostOption = { vhost: { value: 'NAME', help: 'virtual host (default: /)' } } as const;
+const argumentsOption = { arguments: { value: 'JSON', help: 'AMQP arguments as a JSON object' } } as const;
+const exitCodes = 'Exit codes: 1 nothing to delete, 3 request rejected, 4 timeout.';
 
-export const vhosts = list('vhosts', 'list the virtual hosts for AMQP clients', [
+export const vhosts = list('vhosts', 'list AMQP virtual hosts', [
   field('name'),
   field('connections'),
   field('exchanges'),
@@ -20,7 +20,7 @@ export const vhosts = list('vhosts', 'list the virtual hosts for AMQP clients', 
   field('bindings'),
 ]);
 
-export const exchanges = list('exchanges', 'list the exchanges for AMQP clients', [
+export const exchanges = list('exchanges', 'list AMQP exchanges', [
   field('vhost'),
   field('name'),
   field('type'),
@@ -28,7 +28,7 @@ export const exchanges = list('exchanges', 'list the exchanges for AMQP clients'
   field('bindings'),
 ]);
 
-export const bindings = list('bindings', 'list where messages go from exchanges', [
+export const bindings = list('bindings', 'list AMQP bindings', [
   field('vhost'),
   field('source'),
   field('key'),
@@ -36,7 +36,7 @@ export const bindings = list('bindings', 'list where messages go from exchanges'
   field('to'),
 ]);
 
-/** A command that declares something, or with `--delete` deletes it. */
+/** Defines a command that declares an AMQP object, or deletes the object with `--delete`. */
 function declaration(
   command: Pick<Command, 'name' | 'summary' | 'operands' | 'count' | 'options'>,
   params: (input: Input) => object,
@@ -46,9 +46,9 @@ function declaration(
     ...command,
     options: {
       ...command.options,
-      delete: { help: 'delete it' },
+      delete: { help: 'delete instead of declaring' },
       ...adminOptions,
-      json: { help: 'the answer as JSON' },
+      json: { help: 'print the result as JSON' },
     },
     details: exitCodes,
     run: (input) =>
@@ -59,7 +59,7 @@ function declaration(
         else if (!deletes || answer.deleted === true) stdout.line(deletes ? 'deleted' : 'declared');
         if (!deletes || answer.deleted === true) return Exit.OK;
         if (input.flag('json')) return Exit.FAILED;
-        throw new Failure(Exit.FAILED, `there is no such ${command.name === 'bind' ? 'binding' : command.name}`);
+        throw new Failure(Exit.FAILED, `the ${command.name === 'bind' ? 'binding' : command.name} does not exist`);
       }),
   };
 }
@@ -67,7 +67,7 @@ function declaration(
 export const vhost = declaration(
   {
     name: 'vhost',
-    summary: 'add a virtual host for AMQP clients, or delete one with everything in it',
+    summary: 'create an AMQP virtual host, or delete one with all its contents',
     operands: 'NAME',
     count: { min: 1, max: 1 },
     options: {},
@@ -79,13 +79,13 @@ export const vhost = declaration(
 export const exchange = declaration(
   {
     name: 'exchange',
-    summary: 'declare an exchange for AMQP clients, or delete one',
+    summary: 'declare or delete an AMQP exchange',
     operands: 'NAME',
     count: { min: 1, max: 1 },
     options: {
       type: {
         value: 'TYPE',
-        help: 'how it chooses queues; default direct',
+        help: 'exchange type (default: direct)',
         choices: ['direct', 'fanout', 'topic', 'headers'],
       },
       ...argumentsOption,
@@ -99,10 +99,10 @@ export const exchange = declaration(
 export const bind = declaration(
   {
     name: 'bind',
-    summary: 'bring messages from an exchange to a queue, or with --exchange to another exchange',
+    summary: 'bind a queue or another exchange to an exchange, or delete the binding',
     operands: 'SOURCE DESTINATION [KEY]',
     count: { min: 2, max: 3 },
-    options: { exchange: { help: 'the destination is an exchange' }, ...argumentsOption, ...vhostOption },
+    options: { exchange: { help: 'DESTINATION is an exchange instead of a queue' }, ...argumentsOption, ...vhostOption },
   },
   (input) => {
     const [source, destination, key = ''] = input.operands;
@@ -136,11 +136,11 @@ function parse(text: string, what: string): unknown {
 
 export const definitions: Command = {
   name: 'definitions',
-  summary: 'take exchanges, queues and bindings that RabbitMQ has exported, or print what is there',
+  summary: 'import a RabbitMQ definitions file, or export the current definitions',
   operands: '[FILE]',
   count: { min: 0, max: 1 },
-  options: { ...vhostOption, ...adminOptions, json: { help: 'the answer as JSON' } },
-  details: 'What cannot be taken is named on standard error. Exit codes: 3 refused, 4 no answer in time.',
+  options: { ...vhostOption, ...adminOptions, json: { help: 'print the result as JSON' } },
+  details: 'Definitions that cannot be imported are listed on standard error. Exit codes: 3 request rejected, 4 timeout.',
   run: (input) =>
     withClient(input, 'definitions', async (client) => {
       const [file] = input.operands;
@@ -165,7 +165,7 @@ async function textOf(file: string): Promise<string> {
 function report(answer: BrokerAnswer, json: boolean): number {
   const { taken, left } = answer as { taken: Record<string, number>; left: string[] };
   const counts = Object.entries(taken).map(([kind, count]) => `${count} ${kind}`);
-  stdout.line(json ? toJson(answer) : `taken: ${counts.join(', ')}`);
-  if (left.length > 0 && !json) note(`not taken:\n  ${left.join('\n  ')}`);
+  stdout.line(json ? toJson(answer) : `imported: ${counts.join(', ')}`);
+  if (left.length > 0 && !json) note(`not imported:\n  ${left.join('\n  ')}`);
   return Exit.OK;
 }

@@ -4,16 +4,16 @@ import { stdout } from '../output.js';
 
 export const check: Command = {
   name: 'check',
-  summary: 'check configuration files without starting anything',
+  summary: 'validate configuration files without starting a dispatcher',
   operands: 'FILE…',
   count: { min: 1, max: Number.POSITIVE_INFINITY },
   options: {
     json: {
-      help: 'an array of {"file", "problems": [{"path", "message", "line", "column"}]}, and "warnings" of the same form',
+      help: 'print an array of {"file", "problems", "warnings"}; each entry is {"path", "message", "line", "column"}',
     },
   },
-  details: `Prints every problem of every file, one a line: FILE:LINE:COLUMN: PATH: message. Exit code 0 when there is
-none, else 2. What is allowed and hardly meant is a warning, which changes no exit code.`,
+  details: `Prints one line per problem, as FILE:LINE:COLUMN: PATH: message. Exits with 0 if all files are valid, otherwise 2.
+Settings that are valid but probably unintended produce a warning, which does not affect the exit code.`,
   async run(input: Input): Promise<number> {
     const { checkFiles, formatChecks } = await import('@trunkline/dispatcher');
     const checked = await checkFiles(input.operands);

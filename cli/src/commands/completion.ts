@@ -10,19 +10,19 @@ const shells: Readonly<Record<string, (groups: readonly CommandGroup[]) => strin
 
 export const completion: Command = {
   name: 'completion',
-  summary: 'print a script that lets a shell complete the command line',
+  summary: 'print a shell completion script',
   operands: Object.keys(shells).join('|'),
   count: { min: 1, max: 1 },
   options: {},
-  details: `For every shell from now on, put this line into its file:
+  details: `To enable completion permanently, add the line for your shell to its startup file:
   bash  ~/.bashrc                    source <(trunkline completion bash)
-  zsh   ~/.zshrc, behind compinit    source <(trunkline completion zsh)
+  zsh   ~/.zshrc, after compinit     source <(trunkline completion zsh)
   fish  ~/.config/fish/config.fish   trunkline completion fish | source
-Completes commands, options, files and fixed values, and the codes that the running dispatcher knows. \`trunkline\` has to be
-in the PATH: completion does not work behind npx.`,
+The script completes commands, options, files, fixed values and the service codes of the running dispatcher.
+\`trunkline\` must be in the PATH, because completion does not work through npx.`,
   async run({ operands: [shell] }: Input): Promise<number> {
     await checkChoice('the shell', Object.keys(shells), shell!);
-    // The table of commands has this command in it, so it cannot be there when this module is loaded.
+    // Imported lazily, because the command table itself imports this module.
     const { groups } = await import('./index.js');
     stdout.write(shells[shell!]!(groups));
     return Exit.OK;

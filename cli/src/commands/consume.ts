@@ -1,5 +1,5 @@
 import type { TrunklineError } from '@trunkline/proto';
-import type { ConsumeOptions, Consumption, QueueMessage } from '@trunkline/subscriber/core';
+import type { ConsumeOptions, Consumer, QueueMessage } from '@trunkline/subscriber/core';
 import { type Command, type Input, integerOf } from '../command.js';
 import { Exit, Failure } from '../exit.js';
 import { groupNameOf } from '../group.js';
@@ -11,39 +11,43 @@ import { WaitingCount } from '../waiting-count.js';
 import { definedOnly, gapFields, gapText, QUIET_MS, Watch, watchOptions } from '../watch.js';
 
 const DEFAULT_WINDOW = 256;
-/** How long the end waits for output that is not written yet, ms. */
+/** Time to wait for pending output at exit, in milliseconds. */
 const LAST_LINES_MS = 1000;
 
 export const consume: Command = {
   name: 'consume',
-  summary: 'read a queue, print and acknowledge what comes',
+  summary: 'print and acknowledge messages from a queue',
   operands: 'CODE',
   count: { min: 1, max: 1 },
   options: {
     group: {
       value: 'NAME',
-      help: 'share the messages with the others of this group; left out: read alone what is published from now on',
+      help: 'consumer group to join; without a group, only newly published messages are read',
     },
-    filter: { value: 'EXPR', help: "CEL over tag, key, attrs and body; the group's" },
-    window: { value: 'N', help: `at most N messages delivered and not acknowledged; default ${DEFAULT_WINDOW}` },
+    filter: { value: 'EXPR', help: 'CEL filter over tag, key, attrs and body; applies to the whole group' },
+    window: { value: 'N', help: `maximum number of unacknowledged messages (default: ${DEFAULT_WINDOW})` },
     start: {
       value: 'WHERE',
-      help: 'where a new group begins: earliest (default), latest (default without --group) or after:SEQUENCE',
+      help: 'start of a new group: earliest (default), latest (default without --group) or after:SEQUENCE',
     },
-    idle: { value: 'DURATION', help: 'end when the dispatcher was there and no message came for so long' },
+    idle: { value: 'DURATION', help: 'exit after this long without a message while connected' },
     ...watchOptions,
   },
-  details: `A message is acknowledged when its line is written; what is not goes back to the group. With --json a message is
-as \`sub --json\` prints it, with "deliveries", how often it was delivered, and "redelivered" if somebody may have got it before;
-everything else is {"event": gap, error or end}.
+  details: `A message is acknowledged after it has been written to the output. Unwritten messages return to the group.
+
+With --json, a message has the format of \`sub --json\`, plus "deliveries" (the delivery count) and "redelivered"
+(a consumer may have received it before). Other lines are events, with "event" set to gap, error or end.
+
 ${outputHelp}
-While the output goes into a file, a terminal at standard error shows how many messages have come.
-Waits for a dispatcher that is not there, and goes on when it comes back.
-Exit codes: 1 the queue is gone, or the dispatcher refused the session, 3 refused, 4 no answer in time.`,
+
+If the output is redirected to a file and standard error is a terminal, a progress line is shown.
+If the dispatcher is unavailable, the command waits and resumes automatically.
+
+Exit codes: 1 queue deleted or session refused, 3 request rejected, 4 timeout.`,
   run: (input: Input) => new Reader(input).run(),
 };
 
-/** What the handler of a message returns that is not to be acknowledged. */
+/** A promise that never settles. A handler returns this promise to leave its message unacknowledged. */
 const never = new Promise<void>(() => {});
 
 class Reader {
@@ -52,12 +56,12 @@ class Reader {
   private readonly idle: number | undefined;
   private readonly options: ConsumeOptions;
   private readonly watch: Watch;
-  private consumption: Consumption | undefined;
+  private consumer: Consumer | undefined;
   private seen = 0;
   private lastSequence = 0;
   private quiet: NodeJS.Timeout | undefined;
   private silence: NodeJS.Timeout | undefined;
-  /** The write that messages wait for, and what their handlers return: one promise for all messages of a write. */
+  /** The pending write. All messages in one write share one acknowledgement promise. */
   private write: Promise<boolean> | undefined;
   private acknowledgement: Promise<void> = never;
 
@@ -70,7 +74,7 @@ class Reader {
       group: this.group,
       filter: input.text('filter'),
       window,
-      // One write has many messages, and the handler of each of them waits for it.
+      // One write covers many messages, so all their handlers must be able to wait concurrently.
       concurrency: window,
       start: startOf(input.text('start')),
     };
@@ -97,7 +101,10 @@ class Reader {
     }
   }
 
-  /** Only beside a file: whatever reads a pipe may write to the same terminal, and the line would stand among its own. */
+  /**
+   * Shows progress only if the output is a file. The reader of a pipe may share the terminal, and the output would
+   * interleave.
+   */
   private showProgress(): () => void {
     if (fileSize(1) === undefined) return () => {};
     let waiting: WaitingCount | undefined;
@@ -117,10 +124,10 @@ class Reader {
 
   private begin(): void {
     const { watch } = this;
-    const consumption = watch.client.consume(this.code, this.options, (message) => this.print(message));
-    this.consumption = consumption;
+    const consumer = watch.client.consume(this.code, this.options, (message) => this.print(message));
+    this.consumer = consumer;
     let accepted = false;
-    consumption.on('state', (state) => {
+    consumer.on('state', (state) => {
       clearTimeout(this.quiet);
       if (state === 'active') {
         if (!accepted) this.explainSilence();
@@ -133,30 +140,35 @@ class Reader {
         watch.waitAtMost();
       }
     });
-    consumption.on('waiting', ({ message }) => complain(`waiting: ${message}`));
-    consumption.on('gap', (gap) => this.event(gapFields(gap), gapText(gap)));
-    consumption.on('error', ({ code, message }) =>
+    consumer.on('waiting', ({ message }) => complain(`waiting: ${message}`));
+    consumer.on('gap', (gap) => this.event(gapFields(gap), gapText(gap)));
+    consumer.on('error', ({ code, message }) =>
       this.event({ event: 'error', code, message }, `${code}: ${message}`),
     );
-    consumption.on('end', ({ code, message }) => {
+    consumer.on('end', ({ code, message }) => {
       this.event({ event: 'end', code, message }, `${code}: ${message}`);
       watch.finish(accepted ? Exit.FAILED : Exit.REFUSED);
     });
   }
 
-  /** Whoever reads alone and did not say where to begin may wait for messages that were published before. */
+  /**
+   * Prints a hint if a consumer without `--group` or `--start` receives nothing, because it skips existing messages.
+   */
   private explainSilence(): void {
     if (this.group !== undefined || this.options.start !== undefined) return;
     this.silence = setTimeout(() => {
       if (this.seen > 0 || this.watch.over) return;
       complain(
-        'nothing has come: without --group only messages that are published from now on are read; ' +
-          '--start earliest reads those that are there, too',
+        'no messages yet: without --group, only newly published messages are read; ' +
+          'use --start earliest to include existing messages',
       );
     }, QUIET_MS);
   }
 
-  /** What is printed by now is acknowledged if it can be written; everything else goes back to the group. */
+  /**
+   * Waits briefly for printed messages to be written and acknowledged, then closes the consumer. Other messages return
+   * to the group.
+   */
   private async leave(): Promise<void> {
     clearTimeout(this.quiet);
     clearTimeout(this.silence);
@@ -166,7 +178,7 @@ class Reader {
     });
     await Promise.race([stdout.written().then(nextTurn), tooLate]);
     clearTimeout(limit);
-    await this.consumption?.close();
+    await this.consumer?.close();
   }
 
   private startIdle(): void {
@@ -180,7 +192,7 @@ class Reader {
 
   private print(message: QueueMessage): Promise<void> {
     const { watch } = this;
-    // The group gets the message back at the end, because its handler never resolves.
+    // The handler never resolves, so the message returns to the group when the consumer closes.
     if (watch.over || this.seen >= watch.maxMessages) return never;
     watch.output.message(message);
     this.seen++;
@@ -189,7 +201,10 @@ class Reader {
     return this.seen < watch.maxMessages ? this.whenWritten() : this.last(message);
   }
 
-  /** Never resolves when the output cannot be written: then the message goes back to the group. */
+  /**
+   * Resolves when the current output has been written. Never resolves if the write fails, so the message returns to the
+   * group.
+   */
   private whenWritten(): Promise<void> {
     const write = stdout.written();
     if (write !== this.write) {
@@ -201,7 +216,7 @@ class Reader {
 
   private async last(message: QueueMessage): Promise<void> {
     await this.whenWritten();
-    // Its acknowledgement goes out behind those of the messages before it. So its answer is the last one.
+    // Wait one iteration, so that this acknowledgement is sent, and confirmed, after all earlier ones.
     await nextTurn();
     await message.ack().catch((error: TrunklineError) => complain(`message ${message.sequence}: ${error.message}`));
     this.watch.finish(Exit.OK);

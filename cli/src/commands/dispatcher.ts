@@ -5,7 +5,9 @@ import type { Command, Input } from '../command.js';
 import { Exit, Failure, failureOf } from '../exit.js';
 import { complain } from '../output.js';
 
-/** Taken from the current folder without --config; `trunkline init` writes the first. */
+/**
+ * Configuration files looked up in the current directory if `--config` is omitted. `trunkline init` writes the first.
+ */
 const usualFiles: readonly string[] = ['trunkline.json', 'trunkline.jsonc'];
 
 export const dispatcher: Command = {
@@ -16,13 +18,13 @@ export const dispatcher: Command = {
   options: {
     config: {
       value: 'FILE',
-      help: `its configuration, read again at every SIGHUP; else ${usualFiles.join(' or ')} in the current folder`,
+      help: `configuration file (default: ${usualFiles.join(' or ')} in the current directory)`,
     },
   },
-  details: `Logs JSON lines to standard error. SIGHUP applies the file anew, whole or not at all. SIGTERM and SIGINT stop it
-within the "drain" time of the configuration, a second one at once.
-Every problem of a configuration is a line, FILE:LINE:COLUMN: PATH: message, with exit code 2; an address that something
-else listens at ends it with exit code 1.`,
+  details: `Logs JSON lines to standard error. SIGHUP reloads the configuration; either all changes are applied or none.
+SIGTERM or SIGINT starts a graceful shutdown, limited by the "drain" setting. A second signal exits immediately.
+
+Exit codes: 1 address in use, 2 invalid configuration (printed as FILE:LINE:COLUMN: PATH: message).`,
   async run(input: Input): Promise<number> {
     const file = input.text('config') ?? usualFile();
     const { ConfigurationError, formatChecks, runDaemon } = await import('@trunkline/dispatcher');
@@ -38,20 +40,20 @@ else listens at ends it with exit code 1.`,
   },
 };
 
-/** What to do about an error at the start, by its code. */
+/** Suggested remedies for startup errors, keyed by error code. */
 const advice: Readonly<Record<string, (file: string, message: string) => string>> = {
   ADDRESS_IN_USE: (file, message) =>
-    `end what listens there, perhaps another dispatcher, or change "${keyOf(message)}" in ${file}`,
+    `stop the process that uses the address (perhaps another dispatcher), or change "${keyOf(message)}" in ${file}`,
   ADDRESS_INVALID: (file, message) => `change "${keyOf(message)}" in ${file}`,
-  STORE_LOCKED: (file) => `end the dispatcher that uses it, or change "dataDirectory" in ${file}`,
-  STORE_FAILED: (file) => `let this user write there, or change "dataDirectory" in ${file}`,
-  STORE_FULL: (file) => `make room there, or change "dataDirectory" in ${file}`,
+  STORE_LOCKED: (file) => `stop the dispatcher that uses the directory, or change "dataDirectory" in ${file}`,
+  STORE_FAILED: (file) => `give this user write permission, or change "dataDirectory" in ${file}`,
+  STORE_FULL: (file) => `free some disk space, or change "dataDirectory" in ${file}`,
 };
 
-/** The key of the configuration that has the address. */
+/** Returns the configuration key that holds the address mentioned in an error message. */
 const keyOf = (message: string): string => (message.includes('http://') ? 'http' : 'listen');
 
-/** The same error, with its exit code, and a second line that says what to do. */
+/** Adds a second line with a suggested remedy to a startup error, keeping its exit code. */
 function withAdvice(error: unknown, file: string): unknown {
   const { exit, message } = failureOf(error);
   const next = error instanceof TrunklineError ? advice[error.code] : undefined;
@@ -62,9 +64,9 @@ function withAdvice(error: unknown, file: string): unknown {
 function usualFile(): string {
   const file = usualFiles.find((name) => existsSync(name));
   if (file === undefined) {
-    const way = `there is no ${usualFiles[0]} in this folder, and trunkline init writes one`;
-    throw new Failure(Exit.USAGE, `dispatcher needs --config FILE: ${way}`);
+    const way = `there is no ${usualFiles[0]} in the current directory (run trunkline init to create one)`;
+    throw new Failure(Exit.USAGE, `dispatcher requires --config FILE: ${way}`);
   }
-  complain(`the configuration is ${file} of this folder`);
+  complain(`using ${file} from the current directory`);
   return file;
 }

@@ -28,7 +28,7 @@ import { sub } from './sub.js';
 import { token } from './token.js';
 import { top } from './top.js';
 
-/** All commands by what people do with them. Help and completion are made of this table. */
+/** All commands, grouped by task. The help and the completion scripts are generated from this table. */
 export const groups: readonly CommandGroup[] = [
   {
     title: 'Run a dispatcher',
@@ -66,7 +66,7 @@ export const groups: readonly CommandGroup[] = [
     ],
   },
   {
-    title: 'AMQP clients',
+    title: 'AMQP',
     codes: 'queue',
     entries: [
       { command: exchanges, example: 'trunkline exchanges' },
@@ -79,7 +79,7 @@ export const groups: readonly CommandGroup[] = [
     ],
   },
   {
-    title: 'Operate',
+    title: 'Operations',
     codes: 'live',
     entries: [
       { command: top, example: 'trunkline top' },
@@ -98,7 +98,7 @@ export const groups: readonly CommandGroup[] = [
     ],
   },
   {
-    title: 'Keys and shells',
+    title: 'Credentials and shell completion',
     codes: 'live',
     entries: [
       { command: keygen, example: 'trunkline keygen --out dispatcher' },

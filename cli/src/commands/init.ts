@@ -9,31 +9,31 @@ import { writeNewFile } from '../new-file.js';
 import { stdout } from '../output.js';
 
 const templates = fileURLToPath(new URL('../../init/', import.meta.url));
-/** The package `trunkline`, or a clone of its repository: both have the same folders. */
+/** Root of the installed `trunkline` package or of a clone of the repository, which have the same layout. */
 const packageFolder = resolve(templates, '../..');
 const SCHEMA = 'config/schema/trunkline.schema.json';
 
-/** What `init` writes, with what each file is for. */
+/** The files that `init` creates, each with a description. */
 const files: readonly (readonly [name: string, purpose: string])[] = [
-  ['trunkline.json', 'the configuration of the dispatcher'],
-  ['provide.mjs', 'a provider: a price each 100 ms'],
+  ['trunkline.json', 'dispatcher configuration'],
+  ['provide.mjs', 'a provider that sends a price every 100 ms'],
   ['subscribe.mjs', 'a subscriber that prints the prices'],
 ];
 
 export const init: Command = {
   name: 'init',
-  summary: 'write a first configuration, a provider and a subscriber',
+  summary: 'create a starter configuration, provider and subscriber',
   operands: '[DIRECTORY]',
   count: { min: 0, max: 1 },
   options: {},
-  details: `Writes ${files.map(([name]) => name).join(', ')} into the directory, or into the current one, and says how to start them.
-A file that is there stays as it is.`,
+  details: `Creates ${files.map(([name]) => name).join(', ')} in DIRECTORY (default: the current directory)
+and prints how to run them. Existing files are not overwritten.`,
   async run({ operands: [directory = '.'] }: Input): Promise<number> {
     const folder = resolve(directory);
     const rows = files.map(([name, purpose]): [string, string] => {
       const file = join(directory, name);
       const text = readFileSync(join(templates, name), 'utf8').replace(`../../${SCHEMA}`, schemaFrom(folder));
-      return writeNewFile(file, text) ? [`wrote ${file}`, purpose] : [`kept ${file}`, 'it was there before'];
+      return writeNewFile(file, text) ? [`wrote ${file}`, purpose] : [`kept ${file}`, 'already exists'];
     });
     const where = folder === process.cwd() ? '' : ` in ${directory}`;
     const install = [`First, install the package${where}:`, '', `  npm install ${packageFolder}`, ''];
@@ -41,7 +41,7 @@ A file that is there stays as it is.`,
       ...columns(rows),
       '',
       ...(findsPackage(folder) ? [] : install),
-      `Next,${where === '' ? '' : `${where},`} each in a terminal of its own:`,
+      `Next,${where === '' ? '' : `${where},`} run each command in a separate terminal:`,
       '',
       '  npx trunkline dispatcher',
       '  node provide.mjs',
@@ -52,7 +52,7 @@ A file that is there stays as it is.`,
   },
 };
 
-/** Whether a program in this folder can import the package. */
+/** Whether the `trunkline` package can be imported from this directory. */
 function findsPackage(folder: string): boolean {
   try {
     createRequire(join(folder, 'provide.mjs')).resolve('trunkline/publisher');
@@ -63,8 +63,8 @@ function findsPackage(folder: string): boolean {
 }
 
 /**
- * The way from a configuration to its schema. Through `node_modules` it holds on every machine with the same packages;
- * inside of a clone it leads to the schema of the clone.
+ * Returns the relative path from a configuration file to its JSON schema. A path through `node_modules` is preferred
+ * because it is portable. Inside a clone of the repository, the clone's schema is used.
  */
 function schemaFrom(folder: string): string {
   const parents = parentsOf(folder);
@@ -75,7 +75,7 @@ function schemaFrom(folder: string): string {
   return path.startsWith('.') ? path : `./${path}`;
 }
 
-/** The folder itself, the one it is in, and so on. */
+/** Returns a directory and all its ancestors, nearest first. */
 function parentsOf(folder: string): string[] {
   const parent = dirname(folder);
   return parent === folder ? [folder] : [folder, ...parentsOf(parent)];

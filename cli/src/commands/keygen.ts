@@ -9,11 +9,11 @@ const SECRET_MODE = 0o600;
 
 export const keygen: Command = {
   name: 'keygen',
-  summary: 'make a pair of keys for encryption (CURVE)',
+  summary: 'generate a key pair for CURVE encryption',
   count: { min: 0, max: 0 },
-  options: { out: { value: 'NAME', help: 'write NAME.public and NAME.secret, which only its owner may read' } },
-  details: `Prints "public KEY" and "secret KEY"; with --out the public key alone. Files that are there are not overwritten.
-docs/security.md says which key goes where.`,
+  options: { out: { value: 'NAME', help: 'write the keys to NAME.public and NAME.secret (readable only by its owner)' } },
+  details: `Prints "public KEY" and "secret KEY", or only the public key with --out. Existing files are not overwritten.
+See docs/security.md for where to configure each key.`,
   async run(input: Input): Promise<number> {
     const { publicKey, secretKey } = curveKeyPair();
     const name = input.text('out');
@@ -34,8 +34,8 @@ docs/security.md says which key goes where.`,
   },
 };
 
-/** @throws Failure FAILED, also where there is such a file: a key that is in use must not be lost */
+/** @throws Failure FAILED if the file cannot be written or already exists. An existing key may be in use. */
 function write(file: string, key: string, mode?: number): void {
   if (writeNewFile(file, `${key}\n`, mode)) return;
-  throw new Failure(Exit.FAILED, `${file} is there already, and keys are not overwritten; choose another name`);
+  throw new Failure(Exit.FAILED, `${file} already exists, and keys are never overwritten; choose another name`);
 }

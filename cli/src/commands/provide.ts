@@ -12,42 +12,45 @@ const DEFAULT_KILL = 5000;
 
 export const provide: Command = {
   name: 'provide',
-  summary: 'serve a command as a service',
+  summary: 'serve the output of a command as a service',
   operands: 'CODE[-CODE] -- COMMAND ARGS…',
   count: { min: 1, max: 1 },
   takesCommand: true,
   options: {
-    connect: { value: 'ADDRESS', help: 'dial in to the dispatcher there; the same as --dispatcher' },
-    bind: { value: 'ADDRESS', help: 'listen there instead, for a dispatcher whose forwarding table names the address' },
-    everywhere: { help: 'dial in to all addresses at once, which are nodes of one cluster' },
-    'timeout-kill': { value: 'DURATION', help: 'from SIGTERM to SIGKILL when a command has to end; default 5s' },
+    connect: { value: 'ADDRESS', help: 'connect to the dispatcher at this address (same as --dispatcher)' },
+    bind: { value: 'ADDRESS', help: 'listen on this address instead, for a dispatcher that lists it as a static provider' },
+    everywhere: { help: 'connect to all addresses at once (the nodes of one cluster)' },
+    'timeout-kill': { value: 'DURATION', help: 'delay between SIGTERM and SIGKILL when stopping a command (default: 5s)' },
     ...connectionOptions,
     'curve-allowed-keys-file': {
       value: 'FILE',
-      help: 'with --bind and own keys: public keys of the dispatchers that may dial, one a line; without it any that has the own public key may',
+      help: 'with --bind and a secret key: public keys of the allowed dispatchers, one per line (default: any key)',
     },
   },
-  details: `Starts the command once for each distinct request, however many subscribe, and ends it with the last of them:
-SIGTERM to its process group, SIGKILL after --timeout-kill.
-  Params      the JSON text in TRUNKLINE_PARAMS ({} where there are none), the service code in TRUNKLINE_CODE. {name} in
-              ARGS is replaced by that param, as one argument that no shell reads; {{name}} stands for {name} itself. A
-              param that is missing refuses the request, and so does one that begins with "-" and would be an option:
-              behind a "--" in ARGS it is not.
-  Responses   each line of its standard output. A line that is a JSON object is a JSON body with its scalar fields as
-              attrs and its texts "key" and "tag" as key and tag; any other line is text.
-  End         its exit is the END, EXITED with the exit code (128 + the signal's number for a signal), once its output is
-              closed too. A line longer than a message may be ends it with MESSAGE_TOO_LARGE.
-  A slow dispatcher holds up the command at its standard output; no line is left out. Standard error passes through.
-  Commands end with this process. That it is killed (SIGKILL) is noticed by a guard, a /bin/sh in a group of its own,
-  which ends them then. A command that leaves its process group is not followed.
-Several processes may provide one code: the send handler of the service chooses.
-Exit codes: 0 after SIGINT or SIGTERM, 1 when the dispatcher ends the session for good, 2 wrong command line.`,
+  details: `Runs COMMAND once per distinct request, regardless of the number of subscribers. When the last subscriber leaves,
+the command's process group receives SIGTERM, and SIGKILL after --timeout-kill.
+
+  Params     TRUNKLINE_PARAMS holds the params as JSON ({} if there are none) and TRUNKLINE_CODE the service code.
+             {name} in ARGS is replaced by that param, as a single argument and without a shell. Write {{name}}
+             for a literal {name}. The request is rejected if a param is missing, or if it starts with "-" and
+             could be read as an option. Such values are allowed after a "--" in ARGS.
+  Responses  Each line of standard output is one response. A JSON object is sent as a JSON body, with its scalar
+             fields as attrs and its string fields "key" and "tag" as key and tag. Any other line is sent as text.
+  End        When the command has exited and closed its output, the stream ends with EXITED and the exit code
+             (128 + the signal number after a signal). An oversized line ends the stream with MESSAGE_TOO_LARGE.
+
+A slow dispatcher applies backpressure to the command's output, so no line is dropped. Standard error is inherited.
+Commands stop when this process exits. After a SIGKILL, a /bin/sh watchdog in a separate process group stops them.
+Processes that leave their process group are not tracked.
+If several processes provide the same code, the send handler of the service chooses between them.
+
+Exit codes: 0 after SIGINT or SIGTERM, 1 session closed permanently by the dispatcher, 2 invalid command line.`,
   run,
 };
 
 async function run(input: Input): Promise<number> {
   const [command, ...args] = input.command;
-  if (command === undefined) throw new Failure(Exit.USAGE, 'provide needs a command after --');
+  if (command === undefined) throw new Failure(Exit.USAGE, 'provide requires a command after --');
   const codes = codesOf(input.operands[0]!);
   const service = new CommandService({ command, args }, input.duration('timeout-kill') ?? DEFAULT_KILL);
   const killAll = () => service.killAll();
@@ -65,12 +68,12 @@ async function run(input: Input): Promise<number> {
 
 function codesOf(text: string): Codes {
   const [first, last = first, more] = text.split('-');
-  if (more !== undefined) throw new Failure(Exit.USAGE, `${JSON.stringify(text)} is no range of service codes`);
+  if (more !== undefined) throw new Failure(Exit.USAGE, `${JSON.stringify(text)} is not a valid range of service codes`);
   const [from, to] = [first!, last!].map((code) => integerOf('a service code', code, 1, 0xffff_ffff)) as [
     number,
     number,
   ];
-  if (from > to) throw new Failure(Exit.USAGE, `the range ${text} ends before it begins`);
+  if (from > to) throw new Failure(Exit.USAGE, `the range ${text} ends before it starts`);
   return { from, to };
 }
 
@@ -96,23 +99,23 @@ async function serve(input: Input, codes: Codes, service: CommandService, signal
   return exit;
 }
 
-/** The token is what a dispatcher must show. */
+/** Builds the options for `--bind`. In this mode, the connecting dispatcher must present the token. */
 function bindOptions(input: Input): BindOptions {
   const pair = pairOf(input);
   const allowedKeys = allowedKeysOf(input);
   if (pair === undefined && allowedKeys !== undefined) {
-    throw new Failure(Exit.USAGE, 'allowed keys need --curve-secret-key-file');
+    throw new Failure(Exit.USAGE, '--curve-allowed-keys-file requires --curve-secret-key-file');
   }
   const curve = pair === undefined ? {} : { curve: { ...pair, ...(allowedKeys === undefined ? {} : { allowedKeys }) } };
   return { ...processOptions(input, 'provide'), ...curve };
 }
 
-/** Undefined when a signal came before the dispatcher. */
+/** Connects or binds the provider. Returns undefined if a signal arrives before the connection is established. */
 async function open(input: Input, signal: AbortSignal): Promise<Provider | undefined> {
   const address = input.text('bind');
   const target = input.text('connect');
   if (address !== undefined && target !== undefined) {
-    throw new Failure(Exit.USAGE, 'provide takes one of --connect and --bind');
+    throw new Failure(Exit.USAGE, '--connect and --bind cannot be used together');
   }
   try {
     if (address !== undefined) return await bind(address, bindOptions(input));

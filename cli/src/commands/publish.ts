@@ -12,41 +12,48 @@ import { publishedLine } from '../published-line.js';
 import { onSignal } from '../signals.js';
 
 const DEFAULT_IN_FLIGHT = 2048;
-/** Bytes of the longest line. No dispatcher takes a longer message. */
+/** Maximum length of an input line, in bytes. No dispatcher accepts a larger message. */
 const MAX_LINE_BYTES = 64 * 1024 * 1024;
-/** More is not read while so many bytes wait for their confirmation: half of what a provider keeps. */
+/** Reading pauses while this many bytes are unconfirmed. The limit is half of the SDK's publish buffer. */
 const MAX_IN_FLIGHT_BYTES = 32 * 1024 * 1024;
-/** What a message needs beside its line, its key and its tag. */
+/** Estimated overhead per message in bytes, in addition to its body, key and tag. */
 const MESSAGE_BYTES = 64;
 const RETRY_MS = 500;
-/** How long a signal waits for confirmations that are under way, ms. */
+/** Time to wait for outstanding confirmations after a signal, in milliseconds. */
 const LAST_ANSWERS_MS = 2000;
 const CARRIAGE_RETURN = 0x0d;
 
 export const publish: Command = {
   name: 'publish',
-  summary: 'publish each line of standard input into a queue',
+  summary: 'publish each line of standard input to a queue',
   operands: 'CODE',
   count: { min: 1, max: 1 },
   options: {
-    json: { help: 'each line is {"body", "tag", "key", "attrs", "contentType", "ttlMs", "delayMs"}, all optional' },
-    key: { value: 'KEY', help: 'key of all messages that have none of their own' },
-    tag: { value: 'TAG', help: 'tag of all messages that have none of their own' },
-    'in-flight': { value: 'N', help: `at most N messages without a confirmation; default ${DEFAULT_IN_FLIGHT}` },
-    retry: { help: 'try again what is refused because the queue or the store is full; it may come behind later lines' },
-    timeout: { value: 'DURATION', help: 'how long to wait for the confirmation of a message; default 5m' },
+    json: { help: 'read JSON lines with optional "body", "tag", "key", "attrs", "contentType", "ttlMs", "delayMs"' },
+    key: { value: 'KEY', help: 'default key for the messages' },
+    tag: { value: 'TAG', help: 'default tag for the messages' },
+    'in-flight': { value: 'N', help: `maximum number of unconfirmed messages (default: ${DEFAULT_IN_FLIGHT})` },
+    retry: { help: 'retry messages rejected because the queue or store is full; may reorder messages' },
+    timeout: { value: 'DURATION', help: 'timeout for the confirmation of a message (default: 5m)' },
     ...connectionOptions,
   },
-  details: `Ends with the input, when everything is confirmed. Waits for a dispatcher that is not there; what is not
-confirmed when it goes away is sent again when it comes back, and stored once. A line is published byte by byte, without
-its line feed (LF or CRLF); UTF-16 with a byte order mark becomes UTF-8. In JSON a text as body is published as text,
-{"base64": …} as bytes, anything else as JSON; with "json": true those two are JSON, too. An attribute may be {"base64": …}
-or {"double": "NaN"}, "Infinity", "-Infinity" or "-0". Blank lines are left out; what \`consume --json\` and
-\`peek --json\` print can be published again.
-The first line that is wrong, or refused, ends the reading; the lines before it are waited for. SIGINT and SIGTERM end it
-too, with 0 if everything that had come was stored, otherwise as below. On a terminal, standard error shows how far it is.
-Exit codes: 1 the dispatcher refused the session, 2 a line is wrong, 3 something was refused, 4 no confirmation in time, 130
-(SIGINT) or 143 (SIGTERM) interrupted.`,
+  details: `Exits when the input ends and all messages are confirmed. If the dispatcher is unavailable, the command waits.
+Unconfirmed messages are resent after a reconnection and are stored only once.
+
+Each line is published unchanged, without its line ending (LF or CRLF). UTF-16 input with a byte order mark is
+converted to UTF-8.
+
+With --json, a string body is published as text, {"base64": …} as bytes and any other value as JSON. Set
+"json": true to publish the first two as JSON as well. An attribute can be {"base64": …}, or {"double": …} with
+"NaN", "Infinity", "-Infinity" or "-0". Blank lines are skipped. The output of \`consume --json\` and
+\`peek --json\` is valid input.
+
+Reading stops at the first invalid or rejected line, and the command waits for earlier lines to be confirmed.
+SIGINT and SIGTERM also stop reading; the exit code is 0 if all input received so far was stored.
+If standard error is a terminal, a progress line is shown.
+
+Exit codes: 1 session refused, 2 invalid line, 3 message rejected, 4 confirmation timeout,
+130 (SIGINT) or 143 (SIGTERM) interrupted.`,
   run: (input: Input) => new LinePublisher(input).run(),
 };
 
@@ -70,13 +77,13 @@ class LinePublisher {
   private inFlightBytes = 0;
   private failure: Failure | undefined;
   private interruption: NodeJS.Signals | undefined;
-  /** Nothing that has come so far is still to be published. */
+  /** Whether all input received so far has been handed to the provider. */
   private caughtUp = true;
-  /** The input has come to its end. */
+  /** Whether the input has ended. */
   private ended = false;
-  /** Nothing more is read. */
+  /** Whether reading has stopped. */
   private stopped = false;
-  /** Nothing more is waited for, either. */
+  /** Whether the command has also stopped waiting for confirmations. */
   private over = false;
   private wake: () => void = () => {};
 
@@ -112,7 +119,8 @@ class LinePublisher {
     });
     const size = fileSize(0);
     const off = onSignal((signal) => {
-      // Only the next turn tells whether a pipe has more. A file that was not read to its end has.
+      // Whether a pipe has more data is only known in the next event-loop iteration. A partly read file always has
+      // more.
       setImmediate(() => {
         this.interruption = signal;
         this.caughtUp &&= this.ended || size === undefined;
@@ -120,7 +128,7 @@ class LinePublisher {
         last = setTimeout(() => this.end(), provider.state === 'connected' ? LAST_ANSWERS_MS : 0);
       });
     });
-    // The line would stand among the lines that somebody types.
+    // No progress line for interactive input, because it would overwrite what the user types.
     const progress = process.stdin.isTTY ? undefined : this.showProgress(size);
     try {
       provider.attach(openConnection(addressesOf(input), connectOptions(input, 'publish')));
@@ -140,7 +148,7 @@ class LinePublisher {
     if (this.interruption !== undefined && !this.isDone) {
       throw new Failure(
         interruptedBy(this.interruption),
-        `interrupted behind line ${this.lines}, not all is published`,
+        `interrupted after line ${this.lines}: not all input was published`,
       );
     }
     return Exit.OK;
@@ -168,7 +176,7 @@ class LinePublisher {
 
   private stopReading(): void {
     this.stopped = true;
-    // An input that neither ends nor sends anything would keep the process alive.
+    // An idle, open standard input would keep the process alive.
     process.stdin.destroy();
     this.wake();
   }
@@ -184,7 +192,7 @@ class LinePublisher {
     });
   }
 
-  // ---- the input ----
+  // ---- Input ----
 
   private async read(): Promise<void> {
     try {
@@ -194,14 +202,14 @@ class LinePublisher {
         for (const line of this.split(this.text.push(chunk))) {
           if (!this.hasRoom) await this.room();
           if (this.stopped) return;
-          // The rejection of a message that is wrong comes before anything of the next line is sent.
+          // Yield once, so that the rejection of an invalid message is handled before the next line is sent.
           if (!this.take(line)) await undefined;
         }
         if (this.stopped) return;
         this.caughtUp = true;
       }
     } catch (error) {
-      // `stopReading` has destroyed the stream, which ends the reading with an error.
+      // `stopReading` destroys the stream, which makes the iteration throw.
       if (this.stopped) return;
       this.fail(new Failure(Exit.FAILED, `cannot read the input: ${(error as Error).message}`));
       return;
@@ -218,12 +226,12 @@ class LinePublisher {
     try {
       return this.splitter.push(chunk);
     } catch (error) {
-      this.fail(new Failure(Exit.USAGE, `behind line ${this.lines}: ${(error as Error).message}`));
+      this.fail(new Failure(Exit.USAGE, `after line ${this.lines}: ${(error as Error).message}`));
       return [];
     }
   }
 
-  /** Returns whether the provider has taken a message. */
+  /** Publishes one line. Returns whether the provider accepted a message for sending. */
   private take(line: Uint8Array): boolean {
     const { unconfirmed } = this.provider;
     this.lines++;
@@ -247,7 +255,7 @@ class LinePublisher {
     while (!this.hasRoom && !this.stopped) await this.change();
   }
 
-  // ---- confirmations ----
+  // ---- Confirmations ----
 
   private publish(message: PublishMessage, line: number, length: number): void {
     this.inFlight++;
@@ -280,7 +288,7 @@ class LinePublisher {
       return;
     }
     const text = error instanceof Error ? error.message : String(error);
-    // After the end every message in flight fails; the count reports them together.
+    // At shutdown all in-flight messages fail. The final count reports these failures together.
     if (!this.over) this.fail(new Failure(exitOf(code), `line ${line}: ${code}: ${text}`));
     this.settled(length);
   }

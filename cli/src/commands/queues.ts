@@ -18,7 +18,7 @@ interface GroupRow {
   readonly paused?: boolean;
 }
 
-export const queues = list('queues', 'list the queues and their groups', [
+export const queues = list('queues', 'list queues and their consumer groups', [
   field('code'),
   field('name'),
   field('storage'),
@@ -39,16 +39,16 @@ function groupText({ name, position, waiting, outstanding, members, paused }: Gr
 
 export const peek: Command = {
   name: 'peek',
-  summary: 'look at messages of a queue without taking them',
+  summary: 'show messages in a queue without consuming them',
   operands: 'CODE',
   count: { min: 1, max: 1 },
   options: {
-    after: { value: 'SEQUENCE', help: 'begin behind this one; default: the oldest' },
-    limit: { value: 'N', help: 'at most N messages, up to 1000; default 10' },
+    after: { value: 'SEQUENCE', help: 'start after this sequence number (default: start at the oldest message)' },
+    limit: { value: 'N', help: 'show at most N messages, up to 1000 (default: 10)' },
     ...adminOptions,
-    json: { help: 'one JSON object a line' },
+    json: { help: 'print one JSON object per line' },
   },
-  details: 'Exit codes: 3 refused, 4 no answer in time.',
+  details: 'Exit codes: 3 request rejected, 4 timeout.',
   run: (input) =>
     withClient(input, 'peek', async (client) => {
       const after = input.integer('after', 0);
@@ -67,7 +67,10 @@ export const peek: Command = {
     }),
 };
 
-/** With `json` the text is JSON. A dispatcher that does not know `verbatim` has it as `body`. */
+/**
+ * A peeked message. If `json` is true, `text` holds a JSON body. Older dispatchers return JSON bodies in `body`
+ * instead.
+ */
 type Peeked = PeekedMessage & { readonly json?: boolean };
 
 function peekedJson({ json = false, ...item }: Peeked): string {
@@ -92,8 +95,8 @@ function peeked({ sequence, ageMs, tag = '', key = '', attrs = {}, body, text, h
 type QueueFields = Readonly<Record<string, unknown>>;
 
 /**
- * A command that does one thing to a queue.
- * @param result the line that it prints, or a Failure: there was nothing to do it to
+ * Defines a command that runs one admin action on a queue.
+ * @param result Returns the line to print, or a `Failure` if the target of the action does not exist.
  */
 function action(
   command: Pick<Command, 'name' | 'summary' | 'operands' | 'options' | 'details'> & { operandCount: number },
@@ -104,7 +107,7 @@ function action(
   return {
     ...rest,
     count: { min: operandCount, max: operandCount },
-    options: { ...options, ...adminOptions, json: { help: 'the answer as JSON' } },
+    options: { ...options, ...adminOptions, json: { help: 'print the result as JSON' } },
     run: (input) =>
       withClient(input, command.name, async (client) => {
         const fields = { code: input.code(), ...params(input) };
@@ -122,7 +125,7 @@ function action(
   };
 }
 
-/** On a terminal, shows for how long it has been waited for an answer. */
+/** Shows the elapsed time on a terminal while waiting for a response. */
 async function withElapsed<T>(name: string, answer: Promise<T>): Promise<T> {
   const start = performance.now();
   const progress = new Progress(
@@ -136,19 +139,19 @@ async function withElapsed<T>(name: string, answer: Promise<T>): Promise<T> {
   }
 }
 
-const codes = 'Exit codes: 3 refused, 4 no answer in time.';
-const groupOption = { group: { value: 'NAME', help: 'the group' } };
+const codes = 'Exit codes: 3 request rejected, 4 timeout.';
+const groupOption = { group: { value: 'NAME', help: 'consumer group (required)' } };
 
 function groupOf(input: Input): string {
   const group = groupNameOf(input);
-  if (group === undefined) throw new Failure(Exit.USAGE, '--group is needed');
+  if (group === undefined) throw new Failure(Exit.USAGE, '--group is required');
   return group;
 }
 
 export const purge = action(
   {
     name: 'purge',
-    summary: 'drop all messages of a queue',
+    summary: 'delete all messages in a queue',
     operands: 'CODE',
     operandCount: 1,
     options: {},
@@ -161,15 +164,15 @@ export const purge = action(
 export const remove = action(
   {
     name: 'remove',
-    summary: 'take one message out of a queue',
+    summary: 'delete one message from a queue',
     operands: 'CODE SEQUENCE',
     operandCount: 2,
     options: {},
-    details: 'Exit codes: 1 there is no such message, 3 refused, 4 no answer in time.',
+    details: 'Exit codes: 1 message not found, 3 request rejected, 4 timeout.',
   },
   (input) => ({
     do: 'remove',
-    sequence: integerOf('the sequence', input.operands[1]!, 1, Number.MAX_SAFE_INTEGER),
+    sequence: integerOf('the sequence number', input.operands[1]!, 1, Number.MAX_SAFE_INTEGER),
   }),
   ({ removed }, { operands: [code, sequence] }) =>
     removed === true ? 'removed' : new Failure(Exit.FAILED, `queue ${code} has no message ${sequence}`),
@@ -178,7 +181,7 @@ export const remove = action(
 export const redeliver = action(
   {
     name: 'redeliver',
-    summary: 'deliver again now what a group holds unacknowledged or has put off',
+    summary: "redeliver a group's unacknowledged and delayed messages now",
     operands: 'CODE',
     operandCount: 1,
     options: groupOption,
@@ -191,20 +194,21 @@ export const redeliver = action(
 export const pause = action(
   {
     name: 'pause',
-    summary: 'stop deliveries to a group until it is resumed',
+    summary: 'pause delivery to a consumer group',
     operands: 'CODE',
     operandCount: 1,
     options: groupOption,
-    details: `What its consumers have they may acknowledge. Restarts change nothing. ${codes}`,
+    details: `Consumers can still acknowledge the messages they hold. The group stays paused across restarts.
+${codes}`,
   },
   (input) => ({ do: 'pauseGroup', group: groupOf(input) }),
-  ({ changed }) => (changed === true ? 'paused' : 'paused already'),
+  ({ changed }) => (changed === true ? 'paused' : 'already paused'),
 );
 
 export const resume = action(
   {
     name: 'resume',
-    summary: 'let deliveries to a paused group go on',
+    summary: 'resume delivery to a paused consumer group',
     operands: 'CODE',
     operandCount: 1,
     options: groupOption,
@@ -221,8 +225,8 @@ export const declare = action(
     operands: 'CODE',
     operandCount: 1,
     options: {
-      name: { value: 'NAME', help: 'for people' },
-      options: { value: 'JSON', help: 'as in a configuration file, such as \'{"maxAge":"24h"}\'' },
+      name: { value: 'NAME', help: 'display name (default: the code)' },
+      options: { value: 'JSON', help: 'queue options as in the configuration file, such as \'{"maxAge":"24h"}\'' },
     },
     details: codes,
   },
@@ -242,11 +246,11 @@ function optionsOf(input: Input): unknown {
 export const deleteQueue = action(
   {
     name: 'delete',
-    summary: 'delete a queue that was declared at run time, or with --group one group of a queue',
+    summary: 'delete a queue that was declared at run time, or a consumer group',
     operands: 'CODE',
     operandCount: 1,
-    options: { group: { value: 'NAME', help: 'forget this group and its position, nothing else' } },
-    details: 'Exit codes: 1 there is no such queue, 3 refused, 4 no answer in time.',
+    options: { group: { value: 'NAME', help: 'delete only this consumer group and its position' } },
+    details: 'Exit codes: 1 queue not found, 3 request rejected, 4 timeout.',
   },
   (input) => (input.text('group') === undefined ? { do: 'deleteQueue' } : { do: 'deleteGroup', group: groupOf(input) }),
   ({ deleted }, input) =>

@@ -11,25 +11,26 @@ import { onSignal } from '../signals.js';
 import { gapText, QUIET_MS } from '../watch.js';
 
 const DEFAULT_TIMEOUT = 30_000;
-/** The longest answer that is collected from the responses of a stream. */
+/** Maximum size of the output collected from a stream's responses, in bytes. */
 const MAX_ANSWER_BYTES = 64 * 1024 * 1024;
 const LINE_FEED = 0x0a;
 
 export const request: Command = {
   name: 'request',
-  summary: 'ask a service once and print its answer',
+  summary: 'send one request to a service and print the response',
   operands: 'CODE',
   count: { min: 1, max: 1 },
   options: {
-    params: { value: 'JSON', help: 'with the code, what identifies the request' },
-    timeout: { value: 'DURATION', help: 'how long to wait for the dispatcher and the answer; default 30s' },
-    json: { help: 'print the whole response, as sub --json does' },
+    params: { value: 'JSON', help: 'request params; the code and params identify the stream' },
+    timeout: { value: 'DURATION', help: 'timeout for connecting and receiving the response (default: 30s)' },
+    json: { help: 'print the response with its metadata, like sub --json' },
     ...connectionOptions,
   },
-  details: `Prints the body of the final response. Where a stream ends without one, as that of a command does, everything it sent
-is the answer: it is printed at the end, one response a line, and the exit code is that of the command.
-Exit codes: 1 the stream ended and had sent nothing, 3 refused, 4 no answer in time, 130 (SIGINT) or 143 (SIGTERM)
-interrupted before the answer.`,
+  details: `Prints the body of the final response. If the stream ends without a final response, as with \`trunkline provide\`,
+all responses are printed at the end, one per line, and the exit code is that of the provider's command.
+
+Exit codes: 1 stream ended without a response, 3 request rejected, 4 timeout,
+130 (SIGINT) or 143 (SIGTERM) interrupted before the response.`,
   async run(input: Input): Promise<number> {
     const code = input.code();
     const params = input.params();
@@ -59,15 +60,15 @@ interrupted before the answer.`,
   },
 };
 
-/** The final response, or everything that came before an end without one. */
+/** Collects the result of a request: the final response, or all responses if the stream ends without a final one. */
 class Answer {
   readonly output = new ByteBuffer();
-  /** Resolves with the exit code when the answer is there; rejects when there is none. */
+  /** Resolves with the exit code when the result is complete. Rejects if the request fails. */
   readonly exit: Promise<number>;
   private readonly write: (message: Message) => void;
   private generation = 0;
   private responses = 0;
-  /** Why `output` is not all that the stream has sent. */
+  /** Reason why `output` is incomplete, or an empty string. */
   private missing = '';
 
   constructor(client: Client, code: number, params: unknown, json: boolean) {
@@ -83,7 +84,7 @@ class Answer {
       subscription.on('gap', (gap) => {
         this.missing = gapText(gap);
       });
-      // The end reports a refusal, too.
+      // A rejected request is also reported by the `end` event.
       subscription.on('error', () => {});
       subscription.on('end', (end) => this.ended(end).then(resolve, reject));
     });
@@ -102,42 +103,42 @@ class Answer {
     this.generation = generation;
     this.responses++;
     if (this.output.size + message.length <= MAX_ANSWER_BYTES) this.write(message);
-    else this.missing = `the answer has more than ${byteText(MAX_ANSWER_BYTES)}: use trunkline sub`;
+    else this.missing = `the output exceeds ${byteText(MAX_ANSWER_BYTES)}: use trunkline sub`;
   }
 
-  /** There is a new subscription at the provider, which sends everything again. */
+  /** Discards the collected output, because a new upstream subscription sends all responses again. */
   private beginAnew(): void {
     this.output.clear();
     this.missing = '';
   }
 
-  /** @param before how many responses others had got by then */
+  /** @param before Number of responses that the stream sent before this request joined. */
   private joined(before: number): void {
-    if (before > 0) this.missing = `somebody else had asked before, and got ${before} of its responses already`;
+    if (before > 0) this.missing = `the request joined an existing stream and missed ${before} of its responses`;
   }
 
-  /** A terminal would obey the control characters of a text. */
+  /** Writes a message body. Control characters are escaped on a terminal, which would otherwise interpret them. */
   private body(message: Message): void {
     const { body } = message;
     this.output.write(process.stdout.isTTY ? printableLines(readableBody(message)) : body);
     if (body.at(-1) !== LINE_FEED) this.output.write('\n');
   }
 
-  /** @throws Failure there is no answer */
+  /** @throws Failure if the stream ended without a result. */
   private async ended({ code, message, exit }: EndEvent): Promise<number> {
     const status = passedOn(exit ?? 0);
     const complete = code === 'EXITED' || (code === 'COMPLETED' && this.responses > 0);
     if (!complete) throw new Failure(exitOf(code), `${code}: ${message}`);
     if (status !== Exit.OK) complain(`${code}: ${message}`);
     if (this.missing === '') return status;
-    complain(`the answer is not whole: ${this.missing}`);
+    complain(`the output is incomplete: ${this.missing}`);
     return status || Exit.FAILED;
   }
 }
 
 const ownCodes: readonly ErrorCode[] = ['OPTION_INVALID', 'PARAMS_INVALID'];
 
-/** The answer to a request that got none: it was refused, unless something else is known. */
+/** Returns the exit code for a request that ended without a result. The default is `REFUSED`. */
 function exitOf(code: ErrorCode): number {
   if (ownCodes.includes(code)) return Exit.USAGE;
   return code === 'COMPLETED' ? Exit.FAILED : Exit.REFUSED;

@@ -5,7 +5,7 @@ import { stdout } from '../output.js';
 import { table } from '../table.js';
 import { adminOptions, ask, withClient } from './admin.js';
 
-/** The view `sharing` of a dispatcher. */
+/** Response of the admin view `sharing`. */
 interface SharingView {
   readonly streams: number;
   readonly examined: number;
@@ -22,12 +22,14 @@ interface SharingView {
 
 export const sharing: Command = {
   name: 'sharing',
-  summary: 'show why requests of a service do not share upstream subscriptions, and what that costs',
+  summary: 'show which params prevent requests from sharing an upstream subscription',
   operands: 'CODE',
   count: { min: 1, max: 1 },
   options: adminOptions,
-  details: `Requests share one upstream subscription if their params are equal. A member that says who asks, such as a user or a
-session, keeps apart what is the same for everybody. Exit codes: 3 refused, 4 no answer in time.`,
+  details: `Requests share an upstream subscription if their params are equal. A field that identifies the caller, such as a user
+or session ID, prevents sharing even if all callers get the same data.
+
+Exit codes: 3 request rejected, 4 timeout.`,
   run: (input) =>
     withClient(input, 'sharing', async (client) => {
       const code = input.code();
@@ -40,29 +42,29 @@ session, keeps apart what is the same for everybody. Exit codes: 3 refused, 4 no
 
 function linesOf(code: number, view: SharingView): string[] {
   const { streams, examined, subscribers, members, together, writtenDifferently } = view;
-  if (streams === 0) return [`nobody subscribes to ${code}`];
+  if (streams === 0) return [`service ${code} has no subscribers`];
   const part = examined < streams ? ` (the first ${examined} of ${streams})` : '';
   const plural = (count: number, what: string) => `${count} ${what}${count === 1 ? '' : 's'}`;
   const shared = plural(examined, 'upstream subscription');
   const lines = [`${plural(subscribers, 'subscriber')} of ${code}, ${shared}${part}`];
   if (members.length > 0) {
     const rows = members.map(({ name, values, upstreams, saved }) => [
-      name === '' ? '(the params themselves)' : name,
+      name === '' ? '(entire params)' : name,
       values,
       upstreams,
       saved,
     ]);
-    lines.push('', ...table(['member of the params', 'values', 'subscriptions without it', 'fewer'], rows));
+    lines.push('', ...table(['params field', 'distinct values', 'subscriptions without it', 'saved'], rows));
   }
   const [best] = members;
   const names = together?.names ?? (best !== undefined && best.saved > 0 && best.name !== '' ? [best.name] : []);
   const { saved, upstreams } = together ?? best ?? { saved: 0, upstreams: examined };
   if (names.length > 0) {
     const text = names.map((name) => JSON.stringify(name)).join(' and ');
-    lines.push('', `Without ${text} there would be ${upstreams}: ${saved} fewer, if the answers do not depend on it.`);
+    lines.push('', `Omitting ${text} would reduce the upstream subscriptions by ${saved}, to ${upstreams}, if the responses do not depend on it.`);
   }
   if (writtenDifferently > 0) {
-    lines.push('', `${writtenDifferently} differ only in how the same values are written, such as 1 and "1".`);
+    lines.push('', `Streams that differ only in notation, such as 1 and "1": ${writtenDifferently}`);
   }
   return lines;
 }

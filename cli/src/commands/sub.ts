@@ -16,32 +16,37 @@ import { definedOnly, gapFields, gapText, Watch, watchOptions } from '../watch.j
 
 export const sub: Command = {
   name: 'sub',
-  summary: 'subscribe to a service and print what comes',
+  summary: 'subscribe to a service and print its messages',
   operands: 'CODE',
   count: { min: 1, max: 1 },
   options: {
-    params: { value: 'JSON', help: 'with the code, what identifies the request' },
-    filter: { value: 'EXPR', help: "CEL over tag, key, attrs and body, such as 'attrs.price > 100.0'" },
-    return: { value: 'NAME', help: 'return handler: broadcast, group, latest or one of the configuration' },
-    group: { value: 'NAME', help: 'share the stream with the others of this group; means --return group' },
-    rate: { value: 'N', help: 'at most N messages a second for each key; means --return latest' },
-    start: { value: 'WHERE', help: 'kept (default), live or after:SEQUENCE[@EPOCH]' },
+    params: { value: 'JSON', help: 'request params; the code and params identify the stream' },
+    filter: { value: 'EXPR', help: "CEL filter over tag, key, attrs and body, such as 'attrs.price > 100.0'" },
+    return: { value: 'NAME', help: 'return handler: broadcast, group, latest or a custom handler' },
+    group: { value: 'NAME', help: 'share the messages with other members of this group; implies --return group' },
+    rate: { value: 'N', help: 'at most N messages per second and key; implies --return latest' },
+    start: { value: 'WHERE', help: 'start position: kept (snapshot first; default), live or after:SEQUENCE[@EPOCH]' },
     overflow: {
       value: 'POLICY',
-      help: 'what happens when this reader is slow',
+      help: 'what to do when this subscriber is too slow',
       choices: ['dropOldest', 'latest', 'disconnect', 'block'],
     },
     ...watchOptions,
   },
-  details: `With --json a message is {"code","sequence","generation","snapshot","tag","key","attrs","body"}: the body as JSON
-where it is JSON, else as text where it is UTF-8, else {"base64": …}. "contentType" is there where the message has one, and "json": true
-where a body that looks like text or {"base64": …} is JSON, and "removed": true where the source took the key back. Everything else is {"event": …}:
+  details: `With --json, a message is {"code","sequence","generation","snapshot","tag","key","attrs","body"}. The body is JSON,
+a string (other UTF-8) or {"base64": …} (binary). These fields appear only when they apply:
+  "contentType"    the message has a content type
+  "json": true     the body is JSON, although it looks like text or {"base64": …}
+  "removed": true  the provider deleted the key
+Other lines are events, {"event": NAME, …}, with these names and fields:
   status  state (live, stale, disconnected), reason, generation, sequence, epoch
   gap     count, first, last, reason
   error   code, message
   end     code, message, exit
+
 ${outputHelp}
-Waits for a dispatcher that is not there, and subscribes again by itself when it comes back.
+
+If the dispatcher is unavailable, the command waits and resubscribes automatically.
 
 ${exitHelp}`,
   run: (input: Input) => new Printer(input).run(),
@@ -72,14 +77,14 @@ function startOf(text: string | undefined): StartOption | undefined {
   return epoch === undefined ? { after: sequence } : { after: sequence, epoch: Buffer.from(epoch, 'hex') };
 }
 
-/** One subscription on its way to standard output. */
+/** Prints the messages and events of one subscription. */
 class Printer {
   private readonly code: number;
   private readonly options: SubscribeOptions;
   private readonly watch: Watch;
   private subscription: Subscription | undefined;
   private accepted = false;
-  /** There may be something that was kept before. */
+  /** Whether the subscription may start with a snapshot of retained responses. */
   private keeps = false;
   private seen = 0;
 
@@ -113,19 +118,21 @@ class Printer {
     subscription.on('end', (end) => this.end(end));
   }
 
-  // ---- what comes ----
+  // ---- Messages and events ----
 
   private message(message: Message): Promise<void> | undefined {
     if (this.watch.over) return undefined;
     this.watch.output.message(message);
     if (++this.seen >= this.watch.maxMessages) this.watch.finish(Exit.OK);
-    // A slow reader holds back the credit, and the overflow policy of the service decides what that means.
+    // A slow output pipe withholds flow-control credit, so the overflow policy of the service applies.
     return stdout.full ? stdout.room() : undefined;
   }
 
-  /** Standard output is as long as there are messages and changes. */
+  /**
+   * Reports the end of the snapshot on standard error, so that standard output has only messages and status changes.
+   */
   private snapshot(count: number): void {
-    if (!this.watch.over && this.keeps) note(`-- snapshot: ${count} kept before, live from here`);
+    if (!this.watch.over && this.keeps) note(`-- snapshot: ${count} retained, live from here`);
   }
 
   private event(fields: object, text: string): void {
@@ -164,7 +171,7 @@ class Printer {
   }
 
   private failed(code: string, message: string): void {
-    // The error event has reported a refusal before.
+    // A rejected request was already reported by the `error` event.
     if (this.accepted || this.watch.client.state === 'closed') complain(`the stream ended: ${code}: ${message}`);
     this.watch.finish(this.accepted ? Exit.FAILED : Exit.REFUSED);
   }

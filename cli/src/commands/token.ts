@@ -7,12 +7,12 @@ const TOKEN_BYTES = 32;
 
 export const token: Command = {
   name: 'token',
-  summary: 'make a token for a role, and its entry for the configuration',
+  summary: 'generate an access token and its configuration entry',
   operands: 'ROLE',
   count: { min: 1, max: 1 },
-  options: { name: { value: 'NAME', help: 'for people: who has it; default: the role' } },
-  details: `Prints the token, which only its user needs, and the line for "access.tokens", which has its hash.
-docs/security.md says what roles are.`,
+  options: { name: { value: 'NAME', help: "display name of the token's user (default: the role)" } },
+  details: `Prints the token, which you give to its user, and an entry for "access.tokens", which contains only the token's hash.
+See docs/authentication.md for roles.`,
   async run(input: Input): Promise<number> {
     const [role] = input.operands;
     const made = randomBytes(TOKEN_BYTES).toString('base64url');

@@ -17,21 +17,27 @@ const DEFAULT_LIMIT = 20;
 
 export const top: Command = {
   name: 'top',
-  summary: 'watch a dispatcher: what is wrong, and who is busy',
+  summary: 'show a live view of problems and traffic',
   operands: `[${views.join('|')}]`,
   count: { min: 0, max: 1 },
   options: {
-    sort: { value: 'NAME', help: 'sort by a member of --json; -NAME: the greatest first' },
-    find: { value: 'TEXT', help: 'only rows with this text, or that match a filter such as "lost > 0"' },
-    limit: { value: 'N', help: 'rows without a terminal; default 20' },
-    every: { value: 'DURATION', help: 'how often it looks; default 1s' },
-    once: { help: 'print one table and end, as without a terminal' },
+    sort: { value: 'NAME', help: 'sort by this field of the --json output; use -NAME for descending order' },
+    find: { value: 'TEXT', help: 'show only rows that contain this text or match a filter such as "lost > 0"' },
+    limit: { value: 'N', help: 'number of rows in non-interactive output (default: 20)' },
+    every: { value: 'DURATION', help: 'refresh interval (default: 1s)' },
+    once: { help: 'print one table and exit (the default without a terminal)' },
     ...adminOptions,
-    json: { help: 'the overview and the rows, as JSON, once' },
+    json: { help: 'print the overview and the rows once, as JSON' },
   },
-  details: `All rows are sorted, not only those on the screen. Keys: 1 to 5 choose the table, s what it is sorted by, r the other way round,
-/ finds rows, space shows totals instead of rates, enter shows more of a row, k ends a session, q ends the command.
-Exit codes: 3 refused, 4 no answer in time.`,
+  details: `Sorting covers all rows, not only the visible ones.
+
+Keys:
+  1-5    select a table              space  toggle between rates and totals
+  s      sort by the next column     enter  show the details of a row
+  r      reverse the sort order      k      kick (close) the selected session
+  /      search or filter            q      quit
+
+Exit codes: 3 request rejected, 4 timeout.`,
   async run(input) {
     const view = input.operands[0] ?? 'services';
     await checkChoice('the table', views, view);
@@ -65,7 +71,7 @@ function printOnce(input: Input, table: TopTable): Promise<number> {
 }
 
 async function watch(input: Input, table: TopTable): Promise<number> {
-  // it says on the screen what the others say on standard error
+  // `openClient` is not used because it writes to standard error. `top` shows the connection state on screen.
   const client = new Client(openConnection(addressesOf(input), connectOptions(input, 'top')));
   client.on('waiting', () => {});
   let end: (failure?: Failure) => void = () => {};

@@ -1,7 +1,7 @@
 import type { CommandGroup } from '../help.js';
 import { codesCommand, operandsOf, type Values, valuesOf } from './values.js';
 
-/** Works with bash 3.2, which macOS has. */
+/** Generates the bash completion script. The script is compatible with bash 3.2, which ships with macOS. */
 export function bash(groups: readonly CommandGroup[]): string {
   const names = groups.flatMap(({ entries }) => entries.map(({ command }) => command.name));
   const commands = groups.flatMap((group) =>
@@ -17,7 +17,7 @@ export function bash(groups: readonly CommandGroup[]): string {
         .map(([option, description]) => `    '${name} --${option}') offer='${offer(valuesOf(description))}' ;;`),
     ),
   );
-  return `# Completion of trunkline for bash: source <(trunkline completion bash)
+  return `# Trunkline completion for bash: source <(trunkline completion bash)
 _trunkline() {
   local word=\${COMP_WORDS[COMP_CWORD]} before=\${COMP_WORDS[COMP_CWORD - 1]} command=\${COMP_WORDS[1]}
   local options='' offer='' IFS=$' \\t\\n' index
@@ -26,7 +26,7 @@ _trunkline() {
     COMPREPLY=($(compgen -W '${names.join(' ')} help --help --version' -- "$word"))
     return
   fi
-  # What follows -- is a command line of its own.
+  # The arguments after -- form a separate command line.
   for ((index = 2; index < COMP_CWORD; index++)); do
     if [ "\${COMP_WORDS[index]}" = -- ]; then
       COMPREPLY=($(compgen -c -f -- "$word"))
@@ -64,7 +64,7 @@ complete -F _trunkline trunkline
 `;
 }
 
-/** What the script understands: a list of words, a kind of codes, or an option of `compgen`. */
+/** Encodes completion values for the bash script: a word list, a kind of service code, or a `compgen` option. */
 function offer(values: Values | undefined): string {
   if (values === undefined) return '';
   if (typeof values !== 'string') return `words ${values.join(' ')}`;

@@ -20,7 +20,7 @@ export function fish(groups: readonly CommandGroup[]): string {
       ];
     }),
   );
-  return `# Completion of trunkline for fish: trunkline completion fish | source
+  return `# Trunkline completion for fish: trunkline completion fish | source
 function __trunkline_codes
     ${codesCommand('trunkline', '$argv[1]')}
 end

@@ -1,15 +1,17 @@
 import type { Option } from '../command.js';
 import type { CommandGroup, HelpEntry } from '../help.js';
 
-/** What a shell offers in one place: fixed words, files, or the codes of services that a running dispatcher lists. */
+/**
+ * Completion candidates for one argument: fixed words, files, directories, or service codes from a running dispatcher.
+ */
 export type Values = readonly string[] | 'files' | 'directories' | 'live' | 'queue';
 
-/** Undefined: anything may stand there, and nothing is offered. */
+/** Returns the completion candidates for an option's value, or undefined if the value is free-form. */
 export function valuesOf({ value, choices }: Option): Values | undefined {
   return choices ?? (value === 'FILE' ? 'files' : undefined);
 }
 
-/** What may stand behind the name of a command. */
+/** Returns the completion candidates for a command's first operand. */
 export function operandsOf({ command: { operands = '' } }: HelpEntry, { codes }: CommandGroup): Values | undefined {
   const [first = ''] = operands.replaceAll(/[[\]…]/g, '').split(' ');
   if (first.includes('|')) return first.split('|');
@@ -18,8 +20,8 @@ export function operandsOf({ command: { operands = '' } }: HelpEntry, { codes }:
 }
 
 /**
- * A pipe that prints the codes of one kind, and nothing without a dispatcher. Both arguments are in the words of the
- * shell: how it calls `trunkline`, and its variable with the kind.
+ * Returns a shell pipeline that prints the service codes of one kind, or nothing if no dispatcher is running. Both
+ * arguments are shell expressions: the `trunkline` executable and the variable that holds the kind.
  */
 export function codesCommand(trunkline: string, kind: string): string {
   const program = '$NF == kind && $1 ~ /^[0-9]+$/ { print $1 }';

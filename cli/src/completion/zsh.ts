@@ -7,7 +7,7 @@ export function zsh(groups: readonly CommandGroup[]): string {
   const names = entries.map(({ command: { name, summary } }) => `        ${quoted(`${name}:${summary}`)}`);
   const cases = groups.flatMap((group) => group.entries.map((entry) => caseOf(entry, group)));
   return `#compdef trunkline
-# Completion of trunkline for zsh: source <(trunkline completion zsh), behind compinit
+# Trunkline completion for zsh: source <(trunkline completion zsh), after compinit
 _trunkline() {
   local curcontext=$curcontext state line
   typeset -A opt_args
@@ -20,7 +20,7 @@ ${names.join('\n')}
       _describe command commands
       ;;
     rest)
-      # What follows -- is a command line of its own.
+      # The arguments after -- form a separate command line.
       integer dashes=$words[(i)--]
       if (( dashes < CURRENT )); then
         shift $dashes words
@@ -38,7 +38,7 @@ _trunkline_codes() {
   local -a codes=($(${codesCommand('trunkline', '$1')}))
   compadd -a codes
 }
-# Called by name when it was loaded from a folder of fpath.
+# When autoloaded from fpath, this file runs as the function _trunkline.
 if [[ $funcstack[1] == _trunkline ]]; then
   _trunkline "$@"
 else
@@ -68,7 +68,7 @@ function actionOf(values: Values | undefined): string {
   if (values === undefined) return ' ';
   if (values === 'files') return '_files';
   if (values === 'directories') return '_files -/';
-  // A space before the function keeps its only argument the kind.
+  // The leading space stops zsh from passing extra arguments to the function.
   return typeof values === 'string' ? ` _trunkline_codes ${values}` : `(${values.join(' ')})`;
 }
 

@@ -1,16 +1,16 @@
 import { TrunklineError } from '@trunkline/proto';
 import { toJson } from '../json.js';
 
-/** `{{name}}` stands for the text `{name}`. */
+/** Matches a `{name}` placeholder, or `{{name}}`, which is the escape for a literal `{name}`. */
 const placeholder = /\{\{([A-Za-z_][\w.-]*)\}\}|\{([A-Za-z_][\w.-]*)\}/g;
 
-/** What no command takes for an option. */
+/** Matches negative numbers, which commands do not mistake for options. */
 const number = /^-\d[\d.eE+-]*$/;
 
 /**
- * Puts params in the place of `{name}` in each argument, and never more than one argument in the place of one: no
- * shell reads them. A param cannot become an option either, unless it stands behind `--`, where none are looked for.
- * @throws TrunklineError REFUSED: a param is missing, or cannot be an argument
+ * Replaces `{name}` placeholders with params. Each template yields exactly one argument, and no shell is involved. To
+ * prevent option injection, a param may only start with "-" if its placeholder follows `--`.
+ * @throws TrunklineError REFUSED if a param is missing or unsafe as an argument.
  */
 export function fillArguments(templates: readonly string[], params: unknown): string[] {
   const fields = typeof params === 'object' && params !== null ? (params as Readonly<Record<string, unknown>>) : {};
@@ -21,7 +21,7 @@ export function fillArguments(templates: readonly string[], params: unknown): st
     );
     const isOption = filled.startsWith('-') && !template.startsWith('-') && !number.test(filled);
     if (isOption && (end < 0 || index < end)) {
-      throw new TrunklineError('REFUSED', `the param for ${template} may not begin with "-"`);
+      throw new TrunklineError('REFUSED', `the param for ${template} must not start with "-"`);
     }
     return filled;
   });
@@ -30,9 +30,9 @@ export function fillArguments(templates: readonly string[], params: unknown): st
 function argumentOf(fields: Readonly<Record<string, unknown>>, name: string): string {
   const value = Object.hasOwn(fields, name) ? fields[name] : undefined;
   if (value === undefined || value === null) {
-    throw new TrunklineError('REFUSED', `the command needs the param ${JSON.stringify(name)}`);
+    throw new TrunklineError('REFUSED', `the command requires the param ${JSON.stringify(name)}`);
   }
   const text = typeof value === 'string' ? value : toJson(value);
-  if (text.includes('\0')) throw new TrunklineError('REFUSED', `the param ${JSON.stringify(name)} has a NUL character`);
+  if (text.includes('\0')) throw new TrunklineError('REFUSED', `the param ${JSON.stringify(name)} contains a NUL character`);
   return text;
 }

@@ -8,11 +8,14 @@ import { respondLine } from './response.js';
 
 export interface CommandTemplate {
   readonly command: string;
-  /** With `{name}` where a param goes. */
+  /** Argument templates, with `{name}` placeholders for params. */
   readonly args: readonly string[];
 }
 
-/** A command as a service: started once for each distinct request, ended by its last unsubscribe. */
+/**
+ * Serves a command as a service. The command starts once per distinct request and stops when the last subscriber
+ * leaves.
+ */
 export class CommandService {
   private readonly running = new Set<ProcessGroup>();
   private readonly guard: Guard;
@@ -24,7 +27,10 @@ export class CommandService {
     this.guard = new Guard(killAfterMs);
   }
 
-  /** The provider's handler. @throws TrunklineError REFUSED, PARAMS_INVALID: nothing was started */
+  /**
+   * The provider's request handler.
+   * @throws TrunklineError REFUSED or PARAMS_INVALID if the command could not be started.
+   */
   readonly handle = async (subscription: Subscription): Promise<() => void> => {
     const { command, args } = this.template;
     const { params, paramsBytes, code } = subscription;
@@ -41,19 +47,19 @@ export class CommandService {
     };
   };
 
-  /** Resolves when every command has ended; the provider was closed before. */
+  /** Resolves when all commands have exited. The provider must be closed first. */
   async close(): Promise<void> {
     await Promise.all([...this.running].map((group) => group.gone));
     this.guard.close();
   }
 
-  /** For the exit of the process, which cannot wait for anything. */
+  /** Kills all commands synchronously, for use in a process exit handler. */
   killAll(): void {
     for (const group of this.running) group.kill();
   }
 }
 
-/** Sends each line of the output as a response, and the exit as the END. Never rejects. */
+/** Sends each output line of a command as a response, then ends the stream with the exit code. Never rejects. */
 async function forward(group: ProcessGroup, subscription: Subscription): Promise<void> {
   try {
     const splitter = new LineSplitter(defaultSessionLimits.maxMessage);
@@ -73,14 +79,14 @@ async function forward(group: ProcessGroup, subscription: Subscription): Promise
 }
 
 /**
- * Waits while the dispatcher cannot take more. The pipe of the command fills meanwhile, so that the command waits, too, and no line is
- * left out.
+ * Sends one line, waiting while the dispatcher applies backpressure. The command's pipe then fills and blocks the
+ * command, so no line is dropped.
  */
 function send(subscription: Subscription, line: Uint8Array): Promise<void> | undefined {
   return respondLine(subscription, line) ? undefined : retry(subscription, line);
 }
 
-/** Rejects when the subscription is over. */
+/** Resends a line whenever the subscription drains. Rejects if the subscription ends. */
 async function retry(subscription: Subscription, line: Uint8Array): Promise<void> {
   do await subscription.drained();
   while (!respondLine(subscription, line));

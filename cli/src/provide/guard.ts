@@ -1,8 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 
 /**
- * Reads process groups from standard input, "+ ID" and "- ID". Its end means that the parent is gone, however that
- * came about: groups that are left are ended then.
+ * Watchdog script. Tracks process groups from "+ ID" and "- ID" lines on standard input. End of input means that the
+ * parent has exited, and the script then terminates the remaining groups.
  */
 const script = `
 groups=
@@ -19,8 +19,8 @@ for group in $groups; do kill -s KILL -- "-$group"; done
 `;
 
 /**
- * A small process of its own that outlives a SIGKILL of this one and ends the commands it has started. It runs on a
- * POSIX shell; without one, a command notices the death of its parent only when it next writes.
+ * A watchdog process that stops the running commands if this process is killed with SIGKILL. The watchdog needs a POSIX
+ * shell. Without a shell, a command only notices that its parent has died at its next write.
  */
 export class Guard {
   private child: ChildProcess | undefined;
@@ -36,7 +36,7 @@ export class Guard {
     this.send(`- ${group}`);
   }
 
-  /** Nothing of it keeps the process alive afterwards. */
+  /** Stops the watchdog, so that it does not keep this process alive. */
   close(): void {
     this.child?.stdin?.end();
   }
@@ -48,7 +48,7 @@ export class Guard {
 
   private start(): ChildProcess {
     const seconds = String(Math.max(1, Math.ceil(this.graceMs / 1000)));
-    // It has a group of its own, because a signal to the group of the parent must not end it.
+    // The watchdog runs in its own process group, so that it survives a signal sent to the parent's group.
     const child = spawn('/bin/sh', ['-c', script, 'trunkline-guard', seconds], {
       detached: true,
       stdio: ['pipe', 'ignore', 'ignore'],

@@ -5,19 +5,19 @@ import { interruptedBy } from '../exit.js';
 import type { Guard } from './guard.js';
 
 export interface Exited {
-  /** As a shell has it: 128 and the signal's number where a signal ended it. */
+  /** Exit code of the command, or 128 plus the signal number if a signal terminated it. */
   readonly exit: number;
   readonly message: string;
 }
 
-/** How often it is checked whether anybody is left in a group whose command has ended, ms. */
+/** Interval for polling whether a process group is empty after its command has exited, in milliseconds. */
 const LOOK_MS = 20;
 
-/** A command in a process group of its own, so that what it starts ends with it. */
+/** A command running in its own process group, so that its child processes can be stopped with it. */
 export class ProcessGroup {
-  /** Resolves when the command itself has ended. */
+  /** Resolves when the command's main process has exited. */
   readonly exited: Promise<Exited>;
-  /** Resolves when nothing of the group is left. */
+  /** Resolves when all processes in the group have exited. */
   readonly gone: Promise<void>;
   private readonly pid: number;
   private killTimer: NodeJS.Timeout | undefined;
@@ -38,7 +38,7 @@ export class ProcessGroup {
     this.exited = new Promise((resolve) => {
       child.once('exit', (code, signal) => {
         this.exitedAlready = true;
-        // Processes that the command has started and left behind end with it.
+        // Stop any child processes that the command left running.
         this.lookTimer = setInterval(() => this.look(), LOOK_MS);
         this.stop();
         resolve(exitOf(code, signal));
@@ -46,7 +46,7 @@ export class ProcessGroup {
     });
   }
 
-  /** @throws TrunklineError REFUSED: it cannot be started */
+  /** @throws TrunklineError REFUSED if the command cannot be started. */
   static async start(
     command: string,
     args: readonly string[],
@@ -68,7 +68,7 @@ export class ProcessGroup {
     return this.child.stdout!;
   }
 
-  /** SIGTERM to the group, and SIGKILL after a while to what is still there. */
+  /** Sends SIGTERM to the group, followed by SIGKILL after the grace period. */
   stop(): void {
     if (!this.signal('SIGTERM')) this.left();
     else this.killTimer ??= setTimeout(() => this.kill(), this.killAfterMs);
@@ -78,13 +78,13 @@ export class ProcessGroup {
     if (!this.signal(0)) this.left();
   }
 
-  /** Ends it at once; does not wait. */
+  /** Sends SIGKILL to the group without waiting for the processes to exit. */
   kill(): void {
     this.signal('SIGKILL');
     this.left();
   }
 
-  /** Returns whether the group has anybody left. */
+  /** Sends a signal to the group. Returns false if the group has no processes left. */
   private signal(signal: NodeJS.Signals | 0): boolean {
     try {
       return process.kill(-this.pid, signal);
@@ -94,7 +94,7 @@ export class ProcessGroup {
   }
 
   private left(): void {
-    // A command that was killed is gone for `signal` before its exit event has come. That event calls this again.
+    // A killed process can disappear before its `exit` event fires. The event handler calls this method again.
     if (!this.exitedAlready) return;
     clearTimeout(this.killTimer);
     clearInterval(this.lookTimer);
@@ -106,9 +106,9 @@ export class ProcessGroup {
 function cannotStart(command: string, error: unknown): TrunklineError {
   const { code, message } = error as NodeJS.ErrnoException;
   const reasons: Readonly<Record<string, string>> = {
-    ENOENT: 'there is no such command',
-    EACCES: 'it may not be executed',
-    E2BIG: 'its arguments are too long',
+    ENOENT: 'command not found',
+    EACCES: 'permission denied',
+    E2BIG: 'argument list too long',
   };
   return new TrunklineError('REFUSED', `cannot start ${command}: ${reasons[code ?? ''] ?? message}`, { cause: error });
 }

@@ -6,9 +6,10 @@ const MAX_UINT = 2n ** 64n - 1n;
 const MIN_INT = -(2n ** 63n);
 
 /**
- * Sends a line of output. One that is a JSON object becomes a JSON body, as it stands, with its scalar fields as
- * attributes and the texts `key` and `tag` as key and tag, too; any other line is text.
- * Returns whether it was taken. @throws TrunklineError MESSAGE_TOO_LARGE
+ * Sends one output line as a response. A JSON object is sent unchanged as a JSON body, with its scalar fields as
+ * attributes and its string fields `key` and `tag` as key and tag. Any other line is sent as text. Returns false under
+ * backpressure.
+ * @throws TrunklineError MESSAGE_TOO_LARGE
  */
 export function respondLine(subscription: Subscription, line: Uint8Array): boolean {
   const fields = objectOf(line);
@@ -16,7 +17,7 @@ export function respondLine(subscription: Subscription, line: Uint8Array): boole
   try {
     return subscription.respond(line, { json: true, ...metaOf(fields) });
   } catch (error) {
-    // The fields are more than a meta can carry. The body has them all anyway.
+    // The fields exceed the metadata limits. Send the line without attributes, since the body contains all fields.
     if (error instanceof TrunklineError && error.code === 'META_INVALID')
       return subscription.respond(line, { json: true });
     throw error;

@@ -1,13 +1,16 @@
 import { printable } from '@trunkline/proto';
 
-/** Characters that take two cells of a terminal: East Asian ones, and pictures. */
+/** Characters that occupy two terminal cells: East Asian wide characters and emoji. */
 const WIDE =
   /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6]|\p{Emoji_Presentation}/u;
 const segmenter = new Intl.Segmenter('en', { granularity: 'grapheme' });
 
 const isAscii = (text: string): boolean => /^[\x20-\x7e]*$/.test(text);
 
-/** The text in exactly so many cells: cut with `~` at its end, or filled up with spaces. Nothing in it moves the cursor. */
+/**
+ * Pads or truncates text to exactly `width` terminal cells. Truncated text ends with `~`. Control characters are
+ * escaped.
+ */
 export function fit(text: string, width: number, right = false): string {
   const safe = printable(text);
   if (isAscii(safe)) {
@@ -32,7 +35,7 @@ export function fit(text: string, width: number, right = false): string {
   return right ? fill + cut : cut + fill;
 }
 
-/** Breaks a text between words into lines of at most so many characters; what does not fit into the last is cut. */
+/** Wraps text at word boundaries. The last of `maxLines` lines takes all remaining words and may exceed `width`. */
 export function wrap(text: string, width: number, maxLines: number): string[] {
   const lines: string[] = [];
   for (const word of printable(text).split(' ')) {

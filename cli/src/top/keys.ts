@@ -1,4 +1,4 @@
-/** Keys with a name; any other is the character that it types. */
+/** Names of special keys, by their terminal input sequence. Other keys are represented by their character. */
 const named: Readonly<Record<string, string>> = {
   '\x1b[A': 'up',
   '\x1bOA': 'up',
@@ -24,10 +24,13 @@ const named: Readonly<Record<string, string>> = {
 };
 
 const ESCAPE = '\x1b';
-/** One key: what begins with an escape character, or a character. */
+/** Matches one key press: an escape sequence or a single character. */
 const KEY = new RegExp(`${ESCAPE}\\[[0-9;?]*[ -/]*[@-~]|${ESCAPE}O.|[^]`, 'gu');
 
-/** What was typed, key by key: a slow line brings several at once. Keys without a meaning are left out. */
+/**
+ * Splits terminal input into keys, since a slow connection can deliver several at once. Unknown control keys are
+ * dropped.
+ */
 export function keysOf(input: string): string[] {
   return [...input.matchAll(KEY)].map(([key]) => named[key] ?? key).filter((key) => !/^\p{Cc}/u.test(key));
 }

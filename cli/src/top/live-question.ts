@@ -1,7 +1,7 @@
 import type { Client, Subscription } from '@trunkline/subscriber/core';
 import { toJson } from '../json.js';
 
-/** A view of the dispatcher that is asked again and again. Another question takes its place. */
+/** A subscription to a live admin view. Setting a different query replaces the subscription. */
 export class LiveQuestion<Answer> {
   private asked = '';
   private subscription: Subscription | undefined = undefined;

@@ -4,23 +4,22 @@ import { stdout } from '../output.js';
 const ENTER = '\x1b[?1049h\x1b[?25l\x1b[?7l\x1b[2J';
 const LEAVE = '\x1b[0m\x1b[?7h\x1b[?25h\x1b[?1049l';
 
-/** Signals that end a process at once if nobody listens. */
+/** Signals that terminate the process immediately unless they are handled. */
 const deadly: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGABRT', 'SIGUSR2'];
 
 /**
- * The terminal while a command has it for itself. Only lines that changed are written, and none while the ones before are
- * still on their way: a slow line shows the newest state, not every one. However the process ends, but for SIGKILL, the
- * terminal is as it was.
+ * Full-screen terminal output. Only changed lines are redrawn, and frames are skipped while a write is pending, so a
+ * slow connection shows the latest state. The terminal is restored on every kind of exit except SIGKILL.
  */
 export class Screen {
   private shown: string[] = [];
   private next: readonly string[] | undefined = undefined;
   private writing = false;
   private active = false;
-  /** Also called for an error that nobody catches, before it is printed. */
+  /** Restores the terminal on exit, and before an uncaught exception is printed. */
   private readonly restore = () => this.leaveNow();
   private readonly killed = (signal: NodeJS.Signals) => {
-    // whoever else listens brings the command to its end
+    // If another listener handles the signal, that listener shuts the command down.
     if (process.listenerCount(signal) > 1) return;
     this.leaveNow();
     process.off(signal, this.killed);
@@ -43,7 +42,7 @@ export class Screen {
   open(): void {
     process.on('exit', this.restore);
     process.on('uncaughtExceptionMonitor', this.restore);
-    // before the others, which stop to listen with the first signal
+    // Run before the other listeners, which unregister themselves on the first signal.
     for (const signal of deadly) process.prependListener(signal, this.killed);
     process.stdin.setEncoding('utf8');
     process.stdin.on('data', this.onKeys);
@@ -87,7 +86,7 @@ export class Screen {
     this.writing = false;
   }
 
-  /** Ctrl-Z: the shell has the terminal until it lets the process go on. */
+  /** Handles Ctrl-Z: restores the terminal for the shell until the process is resumed. */
   suspend(): void {
     this.leaveNow();
     process.once('SIGCONT', () => {
@@ -97,14 +96,14 @@ export class Screen {
     process.kill(process.pid, 'SIGTSTP');
   }
 
-  /** Synchronous, as there may be no later moment. */
+  /** Restores the terminal synchronously, because the process may be about to exit. */
   private leaveNow(): void {
     if (!this.active) return;
     this.active = false;
     try {
       process.stdin.setRawMode(false);
     } catch {
-      // the terminal is gone
+      // The terminal has been closed.
     }
     for (let attempt = 0; attempt < 100; attempt++) {
       try {

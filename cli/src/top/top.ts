@@ -10,11 +10,11 @@ import { columnsOf, memberTables, type TopColumn, type TopRow, type TopTable, ta
 interface ListAnswer {
   readonly items: readonly TopRow[];
   readonly total: number;
-  /** Of a cluster: so many of them can be shown. */
+  /** Number of rows that can be scrolled to in a cluster. */
   readonly reach?: number;
 }
 
-/** Lines of troubles above the table. */
+/** Maximum number of problems shown above the table. */
 const MAX_TROUBLES = 3;
 const style = {
   reverse: (text: string) => `\x1b[7m${text}\x1b[0m`,
@@ -31,10 +31,10 @@ export interface TopOptions {
   readonly node?: string;
 }
 
-/** What is typed at the bottom: a filter, or the answer to a question. */
+/** The prompt in the bottom line: a search input or a kick confirmation. */
 type Prompt = { readonly kind: 'find'; text: string } | { readonly kind: 'kick'; readonly row: TopRow };
 
-/** The command `top` on a terminal: what is shown, and what each key does. */
+/** The interactive `top` screen: its state, rendering and key bindings. */
 export class Top {
   private readonly screen: Screen;
   private readonly overview: LiveQuestion<Overview>;
@@ -49,12 +49,12 @@ export class Top {
   private reach = 0;
   private readonly node: string | undefined;
   private first = 0;
-  /** Key of the row that the cursor is on, and where that was last. */
+  /** Key of the selected row. `cursor` holds the row's last known position on screen. */
   private selected = '';
   private cursor = 0;
   private details: TopRow | undefined = undefined;
   private prompt: Prompt | undefined = undefined;
-  /** What the last key or question came to. */
+  /** Status message for the bottom line, such as the result of the last action. */
   private notice = '';
 
   constructor(
@@ -113,7 +113,7 @@ export class Top {
     this.draw();
   }
 
-  // ---- questions ----
+  // ---- Queries ----
 
   private ask(): void {
     const { table, details, sort, find, rates, first } = this;
@@ -140,7 +140,7 @@ export class Top {
     this.selected = selected === undefined ? '' : this.table.key(selected);
   }
 
-  // ---- keys ----
+  // ---- Key handling ----
 
   private press(key: string): void {
     this.notice = '';
@@ -184,7 +184,7 @@ export class Top {
     k: () => {
       const row = this.details ?? this.rows[this.cursor];
       if (this.table.view === 'sessions' && row !== undefined) this.prompt = { kind: 'kick', row };
-      else this.notice = 'k ends a session: press 3 and choose one';
+      else this.notice = 'k closes a session: press 3 and select a session first';
     },
     enter: () => {
       const row = this.rows[this.cursor];
@@ -202,7 +202,7 @@ export class Top {
     end: () => this.move(Number.POSITIVE_INFINITY),
   };
 
-  /** Moves the cursor over all rows; at the edge of the screen the rows move. */
+  /** Moves the cursor, scrolling at the edges of the screen. */
   private move(by: number): void {
     if (this.details !== undefined) return;
     const { visibleRows } = this;
@@ -213,7 +213,7 @@ export class Top {
       this.moveTo(target - this.first);
       return;
     }
-    // the row comes with the next answer
+    // The newly selected row arrives with the next update.
     this.cursor = target - this.first;
     this.selected = '';
   }
@@ -238,20 +238,20 @@ export class Top {
   private answer({ id, name, node }: TopRow, key: string): void {
     this.prompt = undefined;
     if (key !== 'y') {
-      this.notice = 'nothing was ended';
+      this.notice = 'cancelled';
       return;
     }
     this.client.request(0, { params: { do: 'kick', session: id, node }, timeoutMs: 5000 }).then(
       (answer) => {
         const { kicked } = answer.json() as { kicked: boolean };
-        this.say(kicked ? `session ${id} (${name}) was ended` : `session ${id} was gone`);
+        this.say(kicked ? `closed session ${id} (${name})` : `session ${id} no longer exists`);
       },
       (error) => this.say((error as Error).message),
     );
     this.leaveDetails();
   }
 
-  // ---- what is shown ----
+  // ---- Rendering ----
 
   private get visibleRows(): number {
     return Math.max(1, this.screen.rows - this.headLines().length - 2);
@@ -260,15 +260,15 @@ export class Top {
   private headLines(): string[] {
     const { columns } = this.screen;
     if (this.client.state !== 'connected') {
-      return [style.alarm(fit(`no dispatcher at ${this.client.connection.address}: trying again`, columns))];
+      return [style.alarm(fit(`cannot connect to a dispatcher at ${this.client.connection.address}: retrying`, columns))];
     }
-    if (this.head === undefined) return [fit('connected, asking …', columns)];
+    if (this.head === undefined) return [fit('connected, loading …', columns)];
     const { sentence, items, total } = this.head;
     const lines = wrap(sentence, columns, 2).map((line) => style.bold(fit(line, columns)));
     const room = Math.max(0, Math.min(MAX_TROUBLES, this.screen.rows - 10));
     const shown = items.slice(0, room);
     shown.forEach(({ text, subscribers }, index) => {
-      const hits = subscribers > 1 ? `, hits ${subscribers} subscribers` : '';
+      const hits = subscribers > 1 ? `, affects ${subscribers} subscribers` : '';
       const more = index === shown.length - 1 && total > shown.length ? `  (and ${total - shown.length} more)` : '';
       lines.push(style.alarm(`! ${fit(text + hits, columns - 2 - more.length)}${more}`));
     });
@@ -320,13 +320,13 @@ export class Top {
   private footer(): string {
     const { columns } = this.screen;
     const { prompt, notice } = this;
-    if (prompt?.kind === 'find') return fit(`find (words, or a filter such as lost > 0): ${prompt.text}_`, columns);
+    if (prompt?.kind === 'find') return fit(`find (text, or a filter such as lost > 0): ${prompt.text}_`, columns);
     if (prompt?.kind === 'kick') {
       const { id, name, requests } = prompt.row;
-      return style.alarm(fit(`End session ${id} (${name}) with its ${requests} subscriptions for good? y/n`, columns));
+      return style.alarm(fit(`Close session ${id} (${name}) and its ${requests} subscriptions permanently? y/n`, columns));
     }
     if (notice !== '') return style.alarm(fit(notice, columns));
-    const place = `${this.total} ${this.table.view}${this.find === '' ? '' : ` with ${this.find}`}  `;
+    const place = `${this.total} ${this.table.view}${this.find === '' ? '' : ` matching ${this.find}`}  `;
     const keys =
       this.details === undefined
         ? '1-5 tables  s sort  r reverse  / find  space rates  enter details  k kick  q quit'
@@ -335,7 +335,7 @@ export class Top {
   }
 }
 
-/** A line of titles and one for each row. The title of what it is sorted by is in capitals. */
+/** Renders a header line and one line per row. The title of the sort column is upper case. */
 function tableOf(columns: readonly TopColumn[], rows: readonly TopRow[], width: number, sorted: string): string[] {
   const fixed = columns.reduce((sum, column) => sum + (column.width ?? 0) + 1, -1);
   const flexible = columns.filter((column) => column.width === undefined).length;
