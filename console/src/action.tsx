@@ -2,23 +2,26 @@ import type { ComponentChildren } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 
 interface ActionProps {
-  /** What stands on the button. */
+  /** Label of the button. */
   readonly name: string;
-  /** What it will hit, in words. */
+  /** Confirmation text that describes what the action affects. */
   readonly question: ComponentChildren;
-  /** Does it, and says what came of it. */
+  /** Runs the action and resolves to a result message. */
   readonly run: () => Promise<string>;
 }
 
 interface AskedAction extends ActionProps {
   readonly button: object;
-  /** What stood on the button when it was pressed. */
+  /** The button's label at the time it was pressed. */
   readonly label: string;
-  /** Set from the confirmation on; without a text until the answer is there. */
+  /** Set once the user has confirmed. The text is empty until the action completes. */
   readonly result?: { readonly text: string; readonly failed: boolean };
 }
 
-/** The page has one dialog, which outlives its button: an action may take away what its button belongs to. */
+/**
+ * The action shown in the page's single dialog. The dialog outlives its button, because an action can remove the
+ * button's row.
+ */
 let asked: AskedAction | undefined;
 let draw: (action: AskedAction | undefined) => void = () => {};
 
@@ -29,7 +32,7 @@ function ask(action: AskedAction | undefined): void {
 
 const isAsking = (button: object): boolean => asked?.button === button && asked.result === undefined;
 
-/** A button that asks back, and tells what came of it. */
+/** A button that asks for confirmation, runs an action and shows the result. */
 export function Action(props: ActionProps) {
   const button = useRef<HTMLButtonElement>(null);
   useLayoutEffect(() => {
@@ -58,7 +61,7 @@ async function confirm(action: AskedAction): Promise<void> {
   if (asked === running) ask({ ...action, result });
 }
 
-/** The question of the action that was pressed, and then its result. */
+/** The modal dialog that shows the confirmation text of an action, and then its result. */
 export function ActionDialog() {
   const [action, setAction] = useState(asked);
   const dialog = useRef<HTMLDialogElement>(null);
@@ -74,11 +77,11 @@ export function ActionDialog() {
   }, []);
   if (action === undefined) return null;
   const leave = () => {
-    // brings the focus back to the button
+    // Closing the dialog returns the focus to the button.
     dialog.current?.close();
     ask(undefined);
   };
-  // the browser tells it later, when the next question may be open
+  // The `close` event fires asynchronously, when the dialog of another action may already be open.
   const closed = (event: Event) => {
     if (event.currentTarget === dialog.current) ask(undefined);
   };

@@ -6,7 +6,7 @@ setInterval(() => {
   for (const watcher of watchers) watcher();
 }, 1000);
 
-/** For how long something has been so. It grows by itself, and nothing around it is looked at again. */
+/** Shows the time elapsed since a timestamp. Updates itself without re-rendering its parent. */
 export function Age({ since }: { readonly since: number }) {
   const text = durationText(Date.now() - since);
   const [, drawAt] = useState(0);

@@ -5,7 +5,7 @@ import { moment } from './format.js';
 import { useSeries } from './history.js';
 import { onResize } from './resize.js';
 
-/** The library comes with the first chart. */
+/** The chart library, loaded on first use. */
 let library: Promise<typeof uPlot> | undefined;
 const load = () => {
   library ??= import('uplot').then((module) => module.default);
@@ -47,7 +47,7 @@ function optionsOf(width: number, height: number, small: boolean): uPlot.Options
   };
 }
 
-/** Responses in (pale) and out of a service over the last ten minutes. */
+/** Chart of a service's incoming (light) and outgoing (dark) responses per second over the last ten minutes. */
 export function ServiceChart({ service, small = false }: { readonly service: string; readonly small?: boolean }) {
   const place = useRef<HTMLElement>(null);
   const chart = useRef<uPlot | undefined>(undefined);
@@ -81,6 +81,6 @@ export function ServiceChart({ service, small = false }: { readonly service: str
   }, [series]);
   const last = series?.out.at(-1) ?? 0;
   const most = series?.out.reduce((a, b) => Math.max(a, b), 0) ?? 0;
-  const text = `${exactText(last)} responses a second to subscribers, at most ${exactText(most)} in the last ten minutes`;
+  const text = `${exactText(last)} responses per second to subscribers, peak ${exactText(most)} in the last ten minutes`;
   return <figure class={small ? 'spark' : 'chart'} ref={place} aria-label={text} title={text} />;
 }

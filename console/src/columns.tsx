@@ -17,9 +17,11 @@ import type {
   SubscriberRow,
 } from './rows.js';
 
-/* What each list shows. What is something to look at has the accent colour; zeros are pale. */
+/*
+ * Column definitions of the console's lists. Values that need attention use the accent colour, and zeros are dimmed.
+ */
 
-/** A count that should be 0. */
+/** Shows a count that is normally 0, highlighted if it is not. */
 export const Bad = ({ count }: { readonly count: number }) =>
   count === 0 ? <span class="quiet">0</span> : <b class="alarm">{compactText(count)}</b>;
 
@@ -29,7 +31,7 @@ export const Count = ({ count }: { readonly count: number }) =>
 type More<R extends Row> = Partial<GridColumn<R>>;
 type Member<R extends Row> = keyof R & string;
 
-/** A column with a text of the row. */
+/** Defines a column that shows a field as text. */
 const text = <R extends Row>(title: string, member: Member<R>, more: More<R> = {}): GridColumn<R> => ({
   title,
   member,
@@ -44,18 +46,18 @@ const count = <R extends Row>(title: string, member: Member<R>, more: More<R> = 
   value: ({ [member]: value }) => <Count count={value as number} />,
   ...more,
 });
-/** A column of counts that should be 0. */
+/** Defines a column of counts that are normally 0. */
 const bad = <R extends Row>(title: string, member: Member<R>, more: More<R> = {}): GridColumn<R> =>
   count(title, member, { value: ({ [member]: value }) => <Bad count={value as number} />, ...more });
 
-/** A column with the name of a node. */
+/** Defines a column with a node name, shown only in a cluster. */
 const place = <R extends Row>(title: string, member: Member<R>, from = 760): GridColumn<R> =>
   text(title, member, { width: '6rem', from, inCluster: true });
 
 export const codesOf = ({ from, to }: Pick<ServiceRow, 'from' | 'to'>): string =>
   from === to ? String(from) : `${from}–${to}`;
 
-/** A stream's params in a list; many have none. */
+/** Shows the params of a stream, or a placeholder if the stream has none. */
 export const Params = ({ text: params }: { readonly text: string }) =>
   params === '' ? (
     <span class="quiet">no params</span>
@@ -63,7 +65,10 @@ export const Params = ({ text: params }: { readonly text: string }) =>
     <code title={params.slice(0, 2000)}>{params.slice(0, 300)}</code>
   );
 
-/** The address of a stream: code and params stay the same when it comes again; its line does not. */
+/**
+ * Returns the URL of a stream's page. Code and params are preferred to the line ID, which changes when the stream
+ * reopens.
+ */
 export function streamAddress({
   code,
   params,
@@ -71,7 +76,7 @@ export function streamAddress({
   node,
 }: Pick<StreamRow, 'code' | 'params' | 'line' | 'node'>): string {
   try {
-    // integers that a double does not hold would become another request
+    // Large integers would be rounded by `JSON.parse` and then identify a different stream.
     if (params !== '' && /\d{16}/.test(params)) throw new RangeError();
     if (params !== '') JSON.parse(params);
     if (params.length > 2000) throw new RangeError();
@@ -90,9 +95,9 @@ export const Status = ({ row }: { readonly row: Pick<StreamRow, 'status' | 'reas
     </span>
   );
 
-/** What is let through. */
+/** Shows a filter expression, or a placeholder if there is no filter. */
 export const FilterText = ({ text: filter }: { readonly text: string }) =>
-  filter === '' ? <span class="quiet">everything</span> : <code title={filter}>{filter}</code>;
+  filter === '' ? <span class="quiet">no filter</span> : <code title={filter}>{filter}</code>;
 
 export const streamColumns: readonly GridColumn<StreamRow>[] = [
   text('code', 'code', { width: '6.5rem' }),
@@ -111,7 +116,7 @@ export const streamColumns: readonly GridColumn<StreamRow>[] = [
   place('owner', 'owner', 900),
   text('reason', 'reason', { from: 1200 }),
   count('subscribers', 'subscribers', { width: '8rem', from: 420 }),
-  count('lanes', 'lanes', { width: '5rem', from: 1000, hint: 'different filters and ways of delivery' }),
+  count('lanes', 'lanes', { width: '5rem', from: 1000, hint: 'groups of subscribers with the same filter and delivery options' }),
   count('in/s', 'messagesIn', { from: 640 }),
   count('out/s', 'messagesOut', { from: 640 }),
 ];
@@ -125,14 +130,14 @@ export const sessionColumns: readonly GridColumn<SessionRow>[] = [
   },
   place('node', 'node'),
   text('user', 'user', { from: 1100, value: ({ user, role }) => [user, role].filter(Boolean).join(', ') }),
-  text('from', 'link', { from: 900 }),
+  text('address', 'link', { from: 900 }),
   text('since', 'since', { width: '6.5rem', from: 1000, value: ({ since }) => moment(since) }),
   count('subscriptions', 'requests', { width: '9rem', from: 640 }),
   count('in/s', 'messagesIn', { from: 800 }),
   count('out/s', 'messagesOut', { from: 500 }),
-  bad('waits', 'outboxBytes', {
+  bad('backlog', 'outboxBytes', {
     width: '6.5rem',
-    hint: 'what the session has not taken yet',
+    hint: 'bytes waiting to be sent to the session',
     value: ({ outboxBytes }) =>
       outboxBytes === 0 ? <span class="quiet">0</span> : <b class="alarm">{bytesText(outboxBytes)}</b>,
   }),
@@ -143,18 +148,18 @@ export const providerColumns: readonly GridColumn<ProviderRow>[] = [
   text('name', 'name', { value: ({ name }) => name || '(no name)' }),
   place('node', 'node'),
   text('kind', 'kind', { width: '6rem', from: 500 }),
-  text('state', 'up', { width: '6rem', value: ({ up }) => (up ? 'up' : <b class="alarm">away</b>) }),
+  text('state', 'up', { width: '6rem', value: ({ up }) => (up ? 'up' : <b class="alarm">down</b>) }),
   count('streams', 'streams', { width: '6.75rem' }),
   count('in/s', 'messagesIn', { from: 420 }),
-  count('probes', 'probes', { from: 800, hint: 'questions whether it is still there, as it was silent' }),
-  bad('missed', 'unansweredProbes', { from: 800, hint: 'probes that it did not answer in time' }),
+  count('probes', 'probes', { from: 800, hint: 'liveness probes sent while the provider was idle' }),
+  bad('missed', 'unansweredProbes', { from: 800, hint: 'liveness probes that timed out' }),
   count('unanswered', 'unanswered', {
     width: '7rem',
     from: 500,
-    hint: 'requests that it was sent and has not answered',
+    hint: 'requests sent to the provider that have no response yet',
   }),
-  count('waiting', 'waiting', { from: 640, hint: 'requests that wait their turn' }),
-  count('starts', 'starts', { from: 640 }),
+  count('queued', 'waiting', { from: 640, hint: 'requests queued for sending to the provider' }),
+  count('connects', 'starts', { width: '6.5rem', from: 640 }),
 ];
 
 export const nodeColumns: readonly GridColumn<NodeRow>[] = [
@@ -171,27 +176,27 @@ export const nodeColumns: readonly GridColumn<NodeRow>[] = [
     value: ({ state }) => (['up', 'leaving', 'left'].includes(state) ? state : <b class="alarm">{state}</b>),
   }),
   text('since', 'since', { width: '6.5rem', value: ({ since }) => moment(since) }),
-  text('reached at', 'address', { from: 800 }),
+  text('address', 'address', { from: 800 }),
   text('services', 'differs', {
     width: '7rem',
     from: 640,
     value: ({ differs }) => differs && <b class="alarm">differ</b>,
   }),
   text('version', 'version', { width: '6rem', from: 900 }),
-  count('taken', 'share', { from: 560, hint: 'how much of its part it has', value: ({ share }) => `${share} %` }),
+  count('share', 'share', { from: 560, hint: 'percentage of its share of streams that the node has taken over', value: ({ share }) => `${share} %` }),
   count('streams', 'upstreams', {
     from: 420,
-    hint: 'what the node that serves this page gets from it, or from providers',
+    hint: 'streams that the node serving this page receives from this node, or from providers',
   }),
 ];
 
-/** A group and what waits for it, in a line. */
+/** Shows the name and backlog of a consumer group inline. */
 const GroupWords = ({ group }: { readonly group: GroupRow }) => {
   const { name, waiting, online, paused } = group;
   return (
     <span class="group">
       {name} {compactText(waiting)}
-      {paused ? <b class="alarm"> paused</b> : !online && waiting > 0 && <b class="alarm"> nobody reads</b>}
+      {paused ? <b class="alarm"> paused</b> : !online && waiting > 0 && <b class="alarm"> no consumers</b>}
     </span>
   );
 };
@@ -212,7 +217,7 @@ export const queueColumns: readonly GridColumn<QueueRow>[] = [
   }),
   count('in/s', 'published', { from: 800 }),
   {
-    title: 'groups, with what waits',
+    title: 'groups and backlog',
     value: ({ groups }) => groups.map((group) => <GroupWords key={group.name} group={group} />),
   },
 ];
@@ -220,7 +225,7 @@ export const queueColumns: readonly GridColumn<QueueRow>[] = [
 export const connectionColumns: readonly GridColumn<ConnectionRow>[] = [
   text('id', 'id', { width: '4.5rem' }),
   {
-    title: 'from',
+    title: 'address',
     member: 'name',
     value: ({ id, name }) => <a href={addressOf('connection', { id })}>{name.replace(/ -> .*/, '')}</a>,
   },
@@ -237,11 +242,11 @@ export const connectionColumns: readonly GridColumn<ConnectionRow>[] = [
   count('unacknowledged', 'unacknowledged', {
     width: '10rem',
     from: 640,
-    hint: 'messages that it has and did not acknowledge yet',
+    hint: 'messages delivered to the connection and not yet acknowledged',
   }),
 ];
 
-/** How a channel publishes, in words. */
+/** Display text for each publishing mode of a channel. */
 const publishing: Readonly<Record<string, string>> = {
   plain: 'without confirms',
   confirms: 'with confirms',
@@ -252,18 +257,19 @@ export const channelColumns: readonly GridColumn<ChannelRow>[] = [
   text('channel', 'number', { width: '7rem' }),
   text('publishes', 'mode', { value: ({ mode }) => publishing[mode] ?? mode }),
   count('consumers', 'consumers', { width: '7rem', from: 420 }),
-  count('at most', 'prefetch', {
+  count('prefetch', 'prefetch', {
+ width: '6.5rem',
     from: 420,
-    hint: 'messages that each consumer takes before it acknowledges',
-    value: ({ prefetch }) => (prefetch === 0 ? <span class="quiet">any</span> : prefetch),
+    hint: 'maximum unacknowledged messages per consumer',
+    value: ({ prefetch }) => (prefetch === 0 ? <span class="quiet">unlimited</span> : prefetch),
   }),
   count('unacknowledged', 'unacknowledged', { width: '10rem' }),
 ];
 
 export const auditColumns: readonly GridColumn<AuditRow>[] = [
   text('time', 'time', { width: '9rem', value: ({ time }) => moment(time) }),
-  text('who', 'name', {
-    value: ({ name, role }) => [name, role].filter(Boolean).join(', ') || <span class="quiet">nobody known</span>,
+  text('user', 'name', {
+    value: ({ name, role }) => [name, role].filter(Boolean).join(', ') || <span class="quiet">anonymous</span>,
   }),
   text('session', 'session', {
     width: '5rem',
@@ -275,7 +281,7 @@ export const auditColumns: readonly GridColumn<AuditRow>[] = [
   text('action', 'action'),
   text('target', 'target', { from: 420 }),
   text('result', 'result', { value: ({ result }) => (result === 'ok' ? 'ok' : <span class="alarm">{result}</span>) }),
-  count('times', 'count', { from: 640 }),
+  count('count', 'count', { from: 640 }),
 ];
 
 export const subscriptionColumns: readonly GridColumn<SubscriberRow>[] = [
@@ -294,12 +300,12 @@ export const subscriptionColumns: readonly GridColumn<SubscriberRow>[] = [
     width: '5rem',
     value: ({ status }) => (status === 'live' ? 'live' : <span class="alarm">{status}</span>),
   }),
-  text('too slow', 'overflow', { width: '8rem', from: 900, hint: 'what happens when it is too slow' }),
-  count('got/s', 'messages', { from: 640 }),
+  text('overflow', 'overflow', { width: '8rem', from: 900, hint: 'policy applied when the subscriber is too slow' }),
+  count('out/s', 'messages', { from: 640 }),
   bad('lost/s', 'lost'),
 ];
 
-/** Responses for subscribers. What consumers of a queue take is on its own page. */
+/** Shows the responses delivered by a live service. For a queue, deliveries are shown on the queue's page instead. */
 export const Delivered = ({ row }: { readonly row: ServiceRow }) =>
   row.kind === 'queue' ? <span class="quiet">–</span> : <Count count={row.messagesOut} />;
 
@@ -311,12 +317,12 @@ export const serviceColumns: readonly GridColumn<ServiceRow>[] = [
     value: ({ from, to, name }) => <a href={addressOf('service', { from, to })}>{name}</a>,
   },
   count('subscribers', 'subscribers', { width: '8rem', from: 420 }),
-  count('upstream', 'upstreams', { width: '6.5rem', from: 640, hint: 'subscriptions at providers' }),
+  count('upstream', 'upstreams', { width: '6.5rem', from: 640, hint: 'upstream subscriptions to providers' }),
   {
-    title: 'shared',
+    title: 'sharing',
     width: '6.5rem',
     numeric: true,
-    hint: 'subscribers for one upstream subscription',
+    hint: 'subscribers per upstream subscription',
     value: ({ subscribers, upstreams }) => factorText(subscribers, upstreams),
   },
   count('in/s', 'messagesIn', { from: 640 }),

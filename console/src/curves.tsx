@@ -2,14 +2,16 @@ import { useLayoutEffect, useState } from 'preact/hooks';
 import { onResize } from './resize.js';
 
 interface CurvesProps {
-  /** The boxes are in it; each says by `data-end` what it is called in `links`. */
+  /** Container of the boxes. The `data-end` attribute of each box is the box's name in `links`. */
   readonly within: { readonly current: HTMLElement | null };
   readonly links: readonly (readonly [from: string, to: string])[];
-  /** Something else whenever the boxes may stand elsewhere. */
+  /** A key that must change whenever the boxes may have moved. */
   readonly shape?: string;
 }
 
-/** Curves from boxes to those on their right. One below the other there is nothing to connect. */
+/**
+ * Draws connector curves between boxes from left to right. No curves are drawn when the boxes are stacked vertically.
+ */
 export function Curves({ within, links, shape = '' }: CurvesProps) {
   const [paths, setPaths] = useState<readonly string[]>([]);
   const drawn = JSON.stringify([links, shape]);

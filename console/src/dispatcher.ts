@@ -2,9 +2,12 @@ import type { Client } from '@trunkline/subscriber';
 import { connect } from '@trunkline/subscriber';
 import { useEffect, useState } from 'preact/hooks';
 
-/* The page is a subscriber like any other; what it shows are live requests of service code 0, see view.ts. */
+/*
+ * The console's connection. The console is an ordinary subscriber that watches live views of service code 0 (see
+ * view.ts).
+ */
 
-/** How the page stands with the dispatcher. */
+/** State of the console's connection to the dispatcher. */
 export type LinkState =
   | { readonly kind: 'connecting'; readonly reason: string }
   | { readonly kind: 'connected' }
@@ -23,7 +26,10 @@ function setLink(state: LinkState): void {
   for (const watcher of watchers) watcher();
 }
 
-/** A link may bring a token behind `#`, which neither a server nor a log ever sees. It leaves the address at once. */
+/**
+ * Moves a token from the URL fragment to session storage. Browsers do not send the fragment, so no server or log sees
+ * the token.
+ */
 function takeToken(): void {
   const token = /^#token=([^&]+)/.exec(location.hash)?.[1];
   if (token === undefined) return;
@@ -58,12 +64,12 @@ export async function enter(token?: string): Promise<void> {
 
 function refused({ message, code }: Error & { readonly code?: string }): void {
   const asks = /UNAUTHENTICATED/.test(`${code} ${message}`);
-  const wrong = sessionStorage.getItem(TOKEN) === null ? '' : 'This token is not known, or has expired.';
+  const wrong = sessionStorage.getItem(TOKEN) === null ? '' : 'The token is invalid or has expired.';
   sessionStorage.removeItem(TOKEN);
   setLink(asks ? { kind: 'login', reason: wrong } : { kind: 'refused', reason: message });
 }
 
-/** Calls `run` whenever the page stands otherwise with the dispatcher. Returns the way to end it. */
+/** Calls `run` whenever the connection state changes. Returns a function that removes the listener. */
 export function onLink(run: () => void): () => void {
   watchers.add(run);
   return () => void watchers.delete(run);
@@ -79,13 +85,13 @@ export function useLink(): LinkState {
   return state;
 }
 
-/** Does something, or asks once. Rejects with what the dispatcher says. */
+/** Sends one admin request. Rejects with the dispatcher's error. */
 export async function act<Answer>(params: object): Promise<Answer> {
-  if (client === undefined || link.kind !== 'connected') throw new Error('the dispatcher is away');
+  if (client === undefined || link.kind !== 'connected') throw new Error('not connected to the dispatcher');
   return (await client.request(0, { params, timeoutMs: 10_000 })).json() as Answer;
 }
 
-/** The client itself, for subscriptions. With another token there is another one. */
+/** Returns the current client, for subscriptions. Logging in with another token creates a new client. */
 export function theClient(): Client | undefined {
   return client;
 }

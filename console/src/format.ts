@@ -1,9 +1,11 @@
-/* Times and bytes of the page; the numbers of every door are in words.ts of the dispatcher. */
+/*
+ * Formatting of times and bytes for the console. Number formats shared with the CLI are in the dispatcher's words.ts.
+ */
 
 const clock = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit', second: '2-digit' });
 const day = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short', hour: '2-digit', minute: '2-digit' });
 
-/** The time of today, or the date with it. */
+/** Formats a timestamp as a time of day, including the date if the timestamp is more than 12 hours away. */
 export function moment(date: number): string {
   return Math.abs(Date.now() - date) < 12 * 3_600_000 ? clock.format(date) : day.format(date);
 }

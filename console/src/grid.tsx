@@ -10,42 +10,46 @@ export type Row = Readonly<Record<string, unknown>>;
 export interface GridColumn<R extends Row> {
   readonly title: string;
   readonly value: (row: R) => ComponentChildren;
-  /** One without a width takes what the others leave. */
+  /** CSS width. Columns without a width share the remaining space. */
   readonly width?: string;
-  /** Member of the row that it is sorted by. */
+  /** Field to sort by when the column header is clicked. */
   readonly member?: string;
   readonly numeric?: boolean;
-  /** Shown where the table has at least so many pixels. */
+  /** Minimum table width, in pixels, at which the column is shown. */
   readonly from?: number;
   readonly hint?: string;
-  /** Shown only where rows are those of nodes. */
+  /** Whether the column is shown only in a cluster. */
   readonly inCluster?: true;
 }
 
 export interface GridAnswer<R> {
   readonly items: readonly R[];
   readonly total: number;
-  /** Of a cluster: so many of them can be shown. */
+  /** Number of rows that can be scrolled to in a cluster. */
   readonly reach?: number;
 }
 
-/** Height of a row, as in style.css. */
+/** Row height in pixels. Must match style.css. */
 const ROW = 28;
-/** Rows are asked for in blocks, so that little scrolling asks for nothing. */
+/** Rows are fetched in blocks of this size, so that scrolling a short distance needs no request. */
 const BLOCK = 20;
-/** Shortest time between two questions while somebody scrolls, ms. */
+/** Minimum time between two requests while scrolling, in milliseconds. */
 const SCROLL_PAUSE = 80;
-/** Rows drawn above and below those in sight, and how far somebody scrolls before others are. */
+/**
+ * Number of rows rendered above and below the viewport. `STEP` is the scroll distance in rows that triggers a render.
+ */
 const MARGIN = 6;
 const STEP = 4;
-/** Most rows that come into the page with one frame. */
+/** Maximum number of rows added to the DOM per frame. */
 const NEW_ROWS = 16;
-/** Browsers know no elements of any height. */
+/** Maximum number of scrollable rows, because browsers limit the height of an element. */
 const MAX_ROWS = 500_000;
 
 interface GridProps<R extends Row> {
   readonly label: string;
-  /** A view of the dispatcher with its inputs, but for what the table itself asks: it sorts over all rows there. */
+  /**
+   * The admin view and its inputs. The grid adds the sort order and paging, which the dispatcher applies to all rows.
+   */
   readonly question: object;
   readonly columns: readonly GridColumn<R>[];
   readonly rowKey: (row: R) => string;
@@ -56,8 +60,8 @@ interface GridProps<R extends Row> {
 }
 
 /**
- * A list of the dispatcher, however long: only the rows in sight and some around them are asked for, only those in sight are in
- * the page, and of these only the ones that changed are drawn again.
+ * A virtualized table for an admin list of any length. Only rows near the viewport are fetched and rendered, and only
+ * changed rows are re-rendered.
  */
 export function Grid<R extends Row>(props: GridProps<R>) {
   const { label, question, rowKey, sort, onSort, empty, onAnswer } = props;
@@ -85,7 +89,7 @@ export function Grid<R extends Row>(props: GridProps<R>) {
   const above = Math.min(total, Math.max(shownBlock, first - MARGIN));
   const rows = wanted.slice(0, useGrowing(above, wanted.length));
   const below = Math.max(0, total - above - rows.length);
-  // the place of rows that are out of sight
+  // Spacers that take the place of the rows outside the viewport.
   const unseen = { '--above': `${above * ROW}px`, '--below': `${below * ROW}px` };
   return (
     <>
@@ -112,7 +116,7 @@ export function Grid<R extends Row>(props: GridProps<R>) {
           </thead>
           <tbody style={unseen}>
             {rows.map((row, index) => (
-              // by place: other texts in the same cells cost half of what rows cost that move
+              // Rows are keyed by position, because updating cell text costs half as much as moving rows.
               <GridRow key={above + index} row={row} columns={columns} index={above + index + 2} />
             ))}
           </tbody>
@@ -122,14 +126,17 @@ export function Grid<R extends Row>(props: GridProps<R>) {
       </div>
       {(answer?.total ?? 0) > total && (
         <p>
-          The first {exactText(total)} of {exactText(answer!.total)}: find something to see the others.
+          Showing the first {exactText(total)} of {exactText(answer!.total)} rows. Search to see the others.
         </p>
       )}
     </>
   );
 }
 
-/** What is in sight: its size, the first row to draw, and the first one to ask for. Another subject is shown from its top. */
+/**
+ * Tracks the viewport size, the first row to render and the first row to fetch. Scrolls to the top when `subject`
+ * changes.
+ */
 function useScrolling(subject: string) {
   const scroller = useRef<HTMLDivElement>(null);
   const [size, setSize] = useState({ width: innerWidth, height: 600 });
@@ -150,7 +157,7 @@ function useScrolling(subject: string) {
       frame = 0;
       setFirst(Math.floor(row() / STEP) * STEP);
     };
-    // other rows are asked for a few times a second, however fast somebody scrolls
+    // Throttle requests to a few per second, regardless of the scroll speed.
     const ask = () => {
       pause = 0;
       setBlock(Math.max(0, Math.floor(row() / BLOCK) - 1) * BLOCK);
@@ -172,7 +179,7 @@ function useScrolling(subject: string) {
   return { scroller, size, first, block };
 }
 
-/** How many of the `wanted` rows from the place `first` on are drawn. An empty table fills within a few frames. */
+/** Returns how many of the `wanted` rows to render in this frame, so that an empty table fills over several frames. */
 function useGrowing(first: number, wanted: number): number {
   const [drawn, setDrawn] = useState({ first, count: 0 });
   const staying = Math.min(drawn.first + drawn.count, first + wanted) - Math.max(drawn.first, first);
@@ -187,7 +194,10 @@ interface GridRowProps<R extends Row> {
   readonly index: number;
 }
 
-/** Rows that say the same are the same object: nothing of them is looked at again. */
+/**
+ * A table row that skips rendering if its data is unchanged. Unchanged rows keep their object identity (see
+ * `useSteadyRows`).
+ */
 class GridRow<R extends Row> extends Component<GridRowProps<R>> {
   override shouldComponentUpdate({ row, columns, index }: GridRowProps<R>): boolean {
     const { props } = this;

@@ -2,14 +2,17 @@ import { useEffect, useState } from 'preact/hooks';
 import type { ServiceRow } from './rows.js';
 import { watchView } from './view.js';
 
-/** The charts show ten minutes, a point every two seconds. The dispatcher keeps no history: it begins with the page. */
+/**
+ * Charts cover ten minutes, with one point every two seconds. The dispatcher stores no history, so charts start when
+ * the page loads.
+ */
 const EVERY = '2s';
 const POINTS = 300;
-/** Services with a chart, the busiest ones. */
+/** Number of services, the busiest first, for which history is recorded. */
 const MAX_SERVICES = 200;
 
 export interface Series {
-  /** Seconds since 1970. */
+  /** Unix time in seconds. */
   readonly times: number[];
   readonly in: number[];
   readonly out: number[];
@@ -26,16 +29,16 @@ function add(row: ServiceRow, time: number): void {
   series.in.push(row.messagesIn);
   series.out.push(row.messagesOut);
   if (series.times.length > POINTS) for (const values of Object.values(series)) values.shift();
-  // another object tells charts that there is something to draw
+  // A new object identity triggers a redraw of the chart.
   all.set(key, { ...series });
 }
 
-/** Keeps the history for as long as the page is open. */
+/** Records the message rates of services for as long as the page is open. */
 export function recordHistory(): void {
   const question = { show: 'services', sort: '-messagesOut', limit: MAX_SERVICES, rates: true };
   let first = true;
   const onAnswer = ({ value }: { readonly value: unknown }) => {
-    // the first rates are those since the start of the dispatcher
+    // Skip the first sample, whose rates are averages since the dispatcher started.
     if (first) {
       first = false;
       return;
@@ -48,7 +51,7 @@ export function recordHistory(): void {
   watchView(question, EVERY, { onAnswer });
 }
 
-/** The last ten minutes of a service. */
+/** Returns the message rates of a service over the last ten minutes. */
 export function useSeries(key: string): Series | undefined {
   const [series, setSeries] = useState(all.get(key));
   useEffect(() => {

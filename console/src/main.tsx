@@ -33,9 +33,9 @@ interface PageProps {
 
 interface Page {
   readonly title: string;
-  /** Right that it needs beside `view`. */
+  /** Permission required in addition to `view`. */
   readonly right?: string;
-  /** The page in the navigation that it belongs to, if it is not there itself. */
+  /** Parent page to highlight in the navigation, for pages without their own entry. */
   readonly part?: string;
   readonly show: (props: PageProps) => ComponentChildren;
 }
@@ -72,7 +72,7 @@ function App() {
   const page = pages[route.view];
   useEffect(() => {
     document.title = page === undefined || route.view === 'overview' ? 'Trunkline' : `${page.title} – Trunkline`;
-    // on a phone the names of the views are wider than the screen
+    // On a phone, the navigation is wider than the screen.
     document.querySelector('nav [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'nearest' });
   }, [page, route.view]);
   if (link.kind === 'login') return <Login reason={link.reason} />;
@@ -94,21 +94,21 @@ function App() {
           ))}
       </nav>
       <main class={link.kind === 'away' ? 'old' : ''}>
-        {page === undefined ? <p class="empty">There is no such page.</p> : page.show({ route, me })}
+        {page === undefined ? <p class="empty">Page not found.</p> : page.show({ route, me })}
       </main>
       <ActionDialog />
     </>
   );
 }
 
-/** The sentence that says it all, on every page. */
+/** The header of every page: the health summary, or the connection state while disconnected. */
 function Head({ link }: { readonly link: LinkState }) {
   const { answer: overview, error } = useView<Overview>({ show: 'overview' });
   const words =
     link.kind === 'away'
-      ? `The dispatcher is away since ${moment(link.since)}. This page comes back with it.`
+      ? `Disconnected from the dispatcher at ${moment(link.since)}. Reconnecting automatically.`
       : link.kind === 'refused' || error !== ''
-        ? `The dispatcher refuses: ${link.kind === 'refused' ? link.reason : error}`
+        ? `The dispatcher rejected the request: ${link.kind === 'refused' ? link.reason : error}`
         : link.kind === 'connecting' && overview === undefined
           ? `Connecting … ${link.reason}`
           : undefined;
@@ -141,12 +141,12 @@ function Login({ reason }: { readonly reason: string }) {
         <label for="token">Token</label>
         <input id="token" name="token" type="password" autocomplete="current-password" required />
         <button type="submit" class="strong">
-          Enter
+          Log in
         </button>
         <p class="alarm" role="alert">
           {reason}
         </p>
-        <p class="quiet">It stays in this tab, and ends with it.</p>
+        <p class="quiet">The token is stored only in this tab, until the tab is closed.</p>
       </form>
     </main>
   );

@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 
-/** A command to copy: the next step where there is nothing to see yet. */
+/** A shell command with a copy button, used to suggest a next step on empty pages. */
 export function Command({ text }: { readonly text: string }) {
   const [copied, setCopied] = useState(false);
   const copy = async () => {
@@ -23,12 +23,12 @@ export function Command({ text }: { readonly text: string }) {
 interface FindProps {
   readonly label: string;
   readonly value: string;
-  /** A filter over what is found. */
+  /** Example filter expression for the placeholder. */
   readonly example?: string | undefined;
   readonly onFind: (text: string) => void;
 }
 
-/** Where somebody types what he looks for. `/` leads here. */
+/** A search field. Pressing `/` focuses the field. */
 export function Find({ label, value, example, onFind }: FindProps) {
   const input = useRef<HTMLInputElement>(null);
   useEffect(() => {
@@ -46,7 +46,7 @@ export function Find({ label, value, example, onFind }: FindProps) {
       class="find"
       type="search"
       aria-label={label}
-      placeholder={example === undefined ? 'find' : `find, or a filter such as ${example}`}
+      placeholder={example === undefined ? 'search' : `search, or filter such as ${example}`}
       value={value}
       spellcheck={false}
       onInput={(event) => onFind(event.currentTarget.value)}
@@ -54,10 +54,10 @@ export function Find({ label, value, example, onFind }: FindProps) {
   );
 }
 
-/** So many members of a list or object are shown. */
+/** Maximum number of array elements or object fields shown. */
 const MAX_SHOWN = 200;
 
-/** A JSON value, to be folded. Everything in it is a text node. */
+/** Shows a JSON value as a collapsible tree. All content is rendered as text, never as HTML. */
 export function Json({
   value,
   name,
@@ -96,7 +96,7 @@ function leafText(value: unknown): string {
   return JSON.stringify(value) ?? String(value);
 }
 
-/** What a folded value is about, in one line. */
+/** Returns the one-line preview of a collapsed JSON value. */
 function summaryOf(value: object): string {
   const parts: string[] = [];
   let length = 0;

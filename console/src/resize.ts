@@ -1,6 +1,6 @@
 /**
- * Calls `run` when an element has another size, with the next frame: what it changes may give the element another size again.
- * Returns the way to end it.
+ * Calls `run` in the next frame after an element is resized. The delay avoids an observer loop if `run` resizes the
+ * element again. Returns a function that stops observing.
  */
 export function onResize(element: Element, run: () => void): () => void {
   let frame = 0;

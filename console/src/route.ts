@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'preact/hooks';
 
-/** What the address of the page says behind `#`: a view, and what it is about. */
+/** The page and its parameters, parsed from the URL fragment. */
 export interface Route {
   readonly view: string;
   readonly query: URLSearchParams;
@@ -16,14 +16,14 @@ function routeOf(hash: string): Route {
   return { view: view || 'overview', query: new URLSearchParams(query) };
 }
 
-/** The address of a view, to be shared with others. What is empty is left out. */
+/** Returns the shareable URL fragment of a page. Empty parameters are omitted. */
 export function addressOf(view: string, query: Readonly<Record<string, string | number | undefined>> = {}): string {
   const given = Object.entries(query).filter(([, value]) => value !== undefined && value !== '');
   const text = new URLSearchParams(given.map(([name, value]) => [name, String(value)])).toString();
   return `#/${view === 'overview' ? '' : view}${text === '' ? '' : `?${text}`}`;
 }
 
-/** Puts another query into the address without a new entry in the history of the browser. */
+/** Updates parameters in the URL without adding a browser history entry. */
 export function adjust(route: Route, changes: Readonly<Record<string, string>>): void {
   const query = { ...Object.fromEntries(route.query), ...changes };
   history.replaceState(undefined, '', addressOf(route.view, query));

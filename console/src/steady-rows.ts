@@ -2,14 +2,14 @@ import { useRef } from 'preact/hooks';
 import type { Row } from './grid.js';
 
 interface Shown<R> {
-  /** The question that they answer. */
+  /** The query that produced the rows. */
   asked: string;
   rows: readonly R[];
 }
 
 /**
- * Rows that say the same as before are the same objects, so nobody looks at them again. While they are held each keeps its
- * place: what somebody is about to press does not move away.
+ * Keeps the object identity of unchanged rows, so that they are not re-rendered. While `held` is true, the row order is
+ * frozen, so that a row does not move away from the pointer.
  */
 export function useSteadyRows<R extends Row>(
   items: readonly R[],
@@ -33,7 +33,7 @@ export function useSteadyRows<R extends Row>(
   return next;
 }
 
-/** Lists within a row are short. */
+/** Compares two rows. Nested values are compared as JSON, which is cheap because they are small. */
 function isEqual(a: Row, b: Row): boolean {
   if (a === b) return true;
   for (const name in b) {

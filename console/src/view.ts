@@ -2,16 +2,19 @@ import type { Client, Subscription } from '@trunkline/subscriber';
 import { useEffect, useState } from 'preact/hooks';
 import { onLink, theClient } from './dispatcher.js';
 
-/** A question that nobody has any more ends a little later: the next one may go on with what the dispatcher remembers. */
+/**
+ * Delay before an unused view is unsubscribed, in milliseconds. The delay lets the next query reuse the dispatcher's
+ * rate tracker.
+ */
 const LEAVE_AFTER = 300;
-/** Pause before it is asked again for what there was not, ms. */
+/** Delay before a failed view is retried, in milliseconds. */
 const ASK_AGAIN = 2000;
 
-/** What a view is about is gone and may come again, or its node; or too much was asked at once. */
+/** Error codes that are retried: the view's subject or node may come back, or a limit may clear. */
 const PASSING: readonly string[] = ['PARAMS_INVALID', 'DISCONNECTED', 'SHUTTING_DOWN', 'LIMIT_EXCEEDED'];
 
 interface ViewAnswer {
-  /** As it came: equal texts say the same. */
+  /** The raw JSON, used to detect unchanged responses. */
   readonly text: string;
   readonly value: unknown;
 }
@@ -21,7 +24,7 @@ interface ViewWatcher {
   onError?(message: string): void;
 }
 
-/** A view that is asked for again and again. However many parts of the page show it, it comes once. */
+/** One subscription to a live view, shared by all components that show the view. */
 class SharedView {
   private readonly watchers = new Set<ViewWatcher>();
   private last: ViewAnswer | undefined = undefined;
@@ -37,7 +40,10 @@ class SharedView {
     this.begin();
   }
 
-  /** After a lost connection the client asks again by itself; with another token there is another client. */
+  /**
+   * Subscribes once per client. A client resubscribes automatically after reconnecting, but a new login creates a new
+   * client.
+   */
   private begin(): void {
     const client = theClient();
     if (client?.state !== 'connected' || client === this.askedOf) return;
@@ -85,7 +91,7 @@ class SharedView {
 
 const views = new Map<string, SharedView>();
 
-/** Watches a view until the function that it returns is called. */
+/** Watches a live view. Returns a function that stops watching. */
 export function watchView(question: object, every: string, watcher: ViewWatcher): () => void {
   const params = { ...question, every };
   const name = JSON.stringify(params);
@@ -101,15 +107,18 @@ export function watchView(question: object, every: string, watcher: ViewWatcher)
 
 export interface Live<Answer> {
   readonly answer: Answer | undefined;
-  /** Why there is none. */
+  /** Error message if the view failed, otherwise empty. */
   readonly error: string;
-  /** The question that the answer is for. */
+  /** The query that `answer` belongs to, as JSON. */
   readonly asked: string;
 }
 
 const nothing = { answer: undefined, error: '', asked: '' } as const;
 
-/** The newest answer to a question; the one before stays until there is one. An answer that says the same changes nothing. */
+/**
+ * Returns the latest result of a live view. When the query changes, the previous result stays until the new one
+ * arrives. An unchanged result causes no render.
+ */
 export function useView<Answer>(question: object | undefined, every = '1s'): Live<Answer> {
   const [live, setLive] = useState<Live<Answer>>(nothing);
   const asked = question === undefined ? '' : JSON.stringify(question);
@@ -135,14 +144,14 @@ export interface Me {
   readonly name: string;
   readonly role: string;
   readonly session: number;
-  /** In a cluster: the node that serves the page. */
+  /** The cluster node that serves the console. */
   readonly node?: string;
   readonly rights: readonly string[];
 }
 
 const nobody: Me = { name: '', role: '', session: 0, rights: [] };
 
-/** Who looks, and what he may do. */
+/** Returns the identity and permissions of the current user. */
 export function useMe(): Me {
   return useView<Me>({ show: 'me' }, '10s').answer ?? nobody;
 }

@@ -8,11 +8,11 @@ import { BindingMap } from './binding-map.js';
 import { TestMessage, useTestMessage } from './test-message.js';
 
 const MAX_VHOSTS = 200;
-/** More bindings than that are no picture any more: somebody looks for some of them. */
+/** Maximum number of bindings in the diagram. A larger diagram is unreadable, so the user must search instead. */
 const MAX_BINDINGS = 300;
 const MAX_QUEUES = 1000;
 
-/** Virtual hosts, and where messages go from the exchanges of one of them. */
+/** The AMQP page: virtual hosts, and the exchanges and bindings of the selected host. */
 export function AmqpPage({ route, me }: { readonly route: Route; readonly me: Me }) {
   const { answer: hosts } = useView<GridAnswer<VhostRow>>({ show: 'vhosts', sort: 'name', limit: MAX_VHOSTS }, '2s');
   if (hosts === undefined) return null;
@@ -21,7 +21,7 @@ export function AmqpPage({ route, me }: { readonly route: Route; readonly me: Me
   if (hosts.total === 0) {
     return (
       <div class="empty">
-        <p>Programs for RabbitMQ find no port here. This member of the configuration opens one, after a restart:</p>
+        <p>AMQP is not enabled. To accept RabbitMQ clients, add this to the configuration and restart:</p>
         <p>
           <code>"amqp": {'{}'}</code>
         </p>
@@ -47,7 +47,7 @@ export function AmqpPage({ route, me }: { readonly route: Route; readonly me: Me
           ))}
         </div>
         {host === undefined ? (
-          <p class="empty">There is no virtual host {asked}.</p>
+          <p class="empty">Unknown virtual host {asked}.</p>
         ) : (
           <p>
             <a
@@ -82,9 +82,9 @@ function Exchanges({ vhost, route, me }: { readonly vhost: string; readonly rout
   return (
     <section aria-labelledby="exchanges">
       <div class="bar">
-        <h2 id="exchanges">Exchanges and their bindings</h2>
+        <h2 id="exchanges">Exchanges and bindings</h2>
         <Find
-          label="find bindings"
+          label="search bindings"
           value={find}
           example='key == "paid"'
           onFind={(text) => adjust(route, { find: text })}
@@ -103,8 +103,7 @@ function Exchanges({ vhost, route, me }: { readonly vhost: string; readonly rout
       )}
       {bindings !== undefined && bindings.total > bindings.items.length && (
         <p class="quiet">
-          These are {exactText(bindings.items.length)} of {counted(bindings.total, 'binding')}: find something to see
-          the others.
+          Showing {exactText(bindings.items.length)} of {counted(bindings.total, 'binding')}. Search to see the others.
         </p>
       )}
     </section>

@@ -8,13 +8,13 @@ interface BindingMapProps {
   readonly exchanges: readonly ExchangeRow[];
   readonly bindings: readonly BindingRow[];
   readonly queues: readonly QueueRow[];
-  /** Names of queues that a test message would reach. */
+  /** Names of the queues that the test message would reach. */
   readonly reached: ReadonlySet<string>;
-  /** Whether only some bindings are shown: exchanges without one of them are left out. */
+  /** Whether a search is active. If so, exchanges without a matching binding are hidden. */
   readonly found: boolean;
 }
 
-/** One routing key of an exchange, and everything that it leads to. */
+/** One routing key of an exchange, with all bindings that use the key. */
 interface Way {
   readonly key: string;
   readonly to: BindingRow[];
@@ -24,12 +24,12 @@ const exchangeEnd = (name: string) => `exchange ${name}`;
 const queueEnd = (name: string) => `queue ${name}`;
 const wayEnd = (source: string, key: string) => `way ${JSON.stringify([source, key])}`;
 
-/** Bindings of a headers exchange have no key but headers to match. */
+/** Returns the label of a binding: its routing key, plus its arguments, which a headers exchange matches on. */
 function keyOf({ key, arguments: headers }: BindingRow): string {
   return Object.keys(headers).length === 0 ? key : `${key} ${JSON.stringify(headers)}`.trim();
 }
 
-/** The exchanges with their ways, those that lead to others on the left of them; then the queues in the order of the ways. */
+/** Lays out exchanges in columns, with source exchanges left of their destinations. Queues follow in binding order. */
 function columnsOf(exchanges: readonly ExchangeRow[], bindings: readonly BindingRow[], found: boolean) {
   const ways = new Map<string, Map<string, Way>>();
   for (const binding of bindings) {
@@ -43,7 +43,7 @@ function columnsOf(exchanges: readonly ExchangeRow[], bindings: readonly Binding
   }
   const between = bindings.filter(({ to }) => to === 'exchange');
   const depths = new Map<string, number>();
-  // one step further in each round; exchanges that lead to each other in a circle stay where they are then
+  // Each round pushes destinations one column to the right. The round limit ends the loop for cyclic bindings.
   for (let round = 0; round < Math.min(between.length, 4); round++) {
     for (const { source, destination } of between) {
       depths.set(destination, Math.max(depths.get(destination) ?? 0, Math.min(4, (depths.get(source) ?? 0) + 1)));
@@ -54,7 +54,7 @@ function columnsOf(exchanges: readonly ExchangeRow[], bindings: readonly Binding
   for (const exchange of exchanges) {
     const { name } = exchange;
     const isBound = ways.has(name) || led.has(name);
-    // those that are always there say nothing unless somebody uses them
+    // Hide predeclared exchanges unless they have bindings.
     if (!isBound && (found || name === '' || name.startsWith('amq.'))) continue;
     const depth = depths.get(name) ?? 0;
     columns[depth] ??= [];
@@ -64,7 +64,7 @@ function columnsOf(exchanges: readonly ExchangeRow[], bindings: readonly Binding
   return { ways, columns: columns.filter(Boolean), bound: [...reached] };
 }
 
-/** Where messages go: exchanges with their routing keys, and the queues behind them. */
+/** A diagram of exchanges, their routing keys and the bound queues. */
 export function BindingMap({ exchanges, bindings, queues, reached, found }: BindingMapProps) {
   const map = useRef<HTMLDivElement>(null);
   const { ways, columns, bound } = useMemo(() => columnsOf(exchanges, bindings, found), [exchanges, bindings, found]);
@@ -82,14 +82,14 @@ export function BindingMap({ exchanges, bindings, queues, reached, found }: Bind
   const known = new Map(queues.map((queue) => [queue.amqpName, queue]));
   const alone = found ? [] : queues.map(({ amqpName }) => amqpName).filter((name) => !bound.includes(name));
   if (columns.length === 0 && bound.length + alone.length === 0) {
-    return <p class="empty">{found ? 'Nothing matches.' : 'No program has declared anything here yet.'}</p>;
+    return <p class="empty">{found ? 'No matches.' : 'No exchanges or queues have been declared yet.'}</p>;
   }
   return (
     <div class="wide">
       <div class="map bindings" ref={map}>
         <Curves within={map} links={links} shape={String(columns.map(({ length }) => length))} />
         {columns.map((column, depth) => (
-          <ul class="column" key={depth} aria-label={depth === 0 ? 'exchanges' : 'exchanges that others lead to'}>
+          <ul class="column" key={depth} aria-label={depth === 0 ? 'exchanges' : 'downstream exchanges'}>
             {column.map((exchange) => (
               <ExchangeBox
                 key={exchange.name}
@@ -145,7 +145,7 @@ function QueueBox({ name, queue, reached }: QueueBoxProps) {
     <li class={reached ? 'box reached' : 'box'} data-end={queueEnd(name)}>
       {queue === undefined ? <b>{name}</b> : <a href={addressOf('queue', { code: queue.code })}>{name}</a>}
       {queue !== undefined && <span class="quiet">{compactText(queue.messages)} waiting</span>}
-      {reached && <b>gets the test message</b>}
+      {reached && <b>receives the test message</b>}
     </li>
   );
 }

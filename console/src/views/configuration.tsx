@@ -19,7 +19,7 @@ interface ReloadAnswer {
   readonly moved: number;
 }
 
-/** What is in force, and the way to another one: first look what the file would change, then apply it. */
+/** Shows the active configuration. A reload is first previewed with a dry run and can then be applied. */
 export function ConfigurationPage({ node }: { readonly node: string | undefined }) {
   const { answer: nodes } = useView<GridAnswer<NodeRow>>(
     node === undefined ? undefined : { show: 'nodes', sort: 'node', where: 'share > 0' },
@@ -49,22 +49,22 @@ export function ConfigurationPage({ node }: { readonly node: string | undefined 
             </a>
           ))}
         <button type="button" onClick={() => void rehearse()}>
-          What would a reload change?
+          Preview reload
         </button>
         {rehearsed !== undefined && (
           <Action
             name="Reload"
             question={
               <>
-                <p>Apply the file as it is now, whole or not at all?</p>
+                <p>Reload the configuration file? Either all changes are applied or none.</p>
                 <Changes changes={rehearsed} />
               </>
             }
             run={async () => {
               const done = await act<ReloadAnswer>({ do: 'reload', node });
-              // now the file says what is in force
+              // The file now matches the active configuration.
               setRehearsed({ ...done, unchanged: true });
-              return done.unchanged ? 'There was nothing to change.' : 'It was applied.';
+              return done.unchanged ? 'No changes to apply.' : 'Configuration reloaded.';
             }}
           />
         )}
@@ -83,12 +83,12 @@ export function ConfigurationPage({ node }: { readonly node: string | undefined 
 
 function Changes({ changes }: { readonly changes: ReloadAnswer }) {
   const { unchanged, added, removed, changed, live, restart, ended, moved } = changes;
-  if (unchanged) return <output>Nothing: the file says what is in force.</output>;
+  if (unchanged) return <output>No changes: the file matches the active configuration.</output>;
   const rows: [string, readonly string[]][] = [
     ['added', added],
     ['removed', removed],
     ['changed', changed.map(({ name, fields }) => `${name} (${fields.join(', ')})`)],
-    ['applied at once', live],
+    ['applied immediately', live],
     ['needs a restart', restart],
   ];
   return (
@@ -105,7 +105,7 @@ function Changes({ changes }: { readonly changes: ReloadAnswer }) {
         <div>
           <dt>streams</dt>
           <dd class="alarm">
-            {counted(ended, 'stream')} end, {counted(moved, 'stream')} move to another provider
+            {counted(ended, 'stream')} will end, {counted(moved, 'stream')} will move to another provider
           </dd>
         </div>
       )}

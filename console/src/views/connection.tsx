@@ -7,13 +7,13 @@ import { adjust, type Route } from '../route.js';
 import type { ConnectionRow } from '../rows.js';
 import { type Me, useView } from '../view.js';
 
-/** One connection of an AMQP client, and its channels. */
+/** The page of one AMQP connection and its channels. */
 export function ConnectionPage({ route, me }: { readonly route: Route; readonly me: Me }) {
   const id = Number(route.query.get('id'));
   const { answer } = useView<GridAnswer<ConnectionRow>>({ show: 'connections', where: `id == ${id}`, limit: 1 });
   if (answer === undefined) return null;
   const [connection] = answer.items;
-  if (connection === undefined) return <p class="empty">Connection {id} has ended.</p>;
+  if (connection === undefined) return <p class="empty">Connection {id} is closed.</p>;
   const { name, client, user, vhost, since, state } = connection;
   return (
     <section class="list" aria-labelledby="title">
@@ -26,13 +26,12 @@ export function ConnectionPage({ route, me }: { readonly route: Route; readonly 
             name="Close connection"
             question={
               <p>
-                Close the connection of {client || name}? What it has not acknowledged comes again, to others or to it.
-                Most clients connect again by themselves.
+                Close the connection of {client || name}? Its unacknowledged messages will be redelivered. Most clients reconnect automatically.
               </p>
             }
             run={async () => {
               const { closed } = await act<{ closed: boolean }>({ do: 'closeConnection', connection: id });
-              return closed ? 'It was closed.' : 'It was gone already.';
+              return closed ? 'Connection closed.' : 'The connection was already closed.';
             }}
           />
         )}
@@ -40,7 +39,7 @@ export function ConnectionPage({ route, me }: { readonly route: Route; readonly 
       <p>
         {client && `${client}, `}
         {user} in virtual host {vhost} since {moment(since)}.{' '}
-        {state !== 'running' && <b class="alarm">It is {state}.</b>}
+        {state !== 'running' && <b class="alarm">The connection is {state}.</b>}
       </p>
       <Grid
         label="channels"
@@ -49,7 +48,7 @@ export function ConnectionPage({ route, me }: { readonly route: Route; readonly 
         rowKey={({ number }) => String(number)}
         sort={route.query.get('sort') ?? 'number'}
         onSort={(sort) => adjust(route, { sort })}
-        empty={<p>It has no channel open.</p>}
+        empty={<p>No open channels.</p>}
       />
     </section>
   );

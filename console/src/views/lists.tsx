@@ -17,18 +17,18 @@ import { adjust, type Route } from '../route.js';
 
 interface ListPageProps<R extends Row> {
   readonly route: Route;
-  /** Name of the view, and the title of the page. */
+  /** Name of the admin view to show. */
   readonly view: string;
   readonly title: string;
   readonly columns: readonly GridColumn<R>[];
   readonly rowKey: (row: R) => string;
   readonly sort: string;
   readonly empty: ComponentChildren;
-  /** Filters that are a press away. */
+  /** Preset filters, shown as buttons. */
   readonly filters?: readonly (readonly [name: string, filter: string])[];
 }
 
-/** A whole list: what is looked for and how it is sorted stand in the address. */
+/** A page with one list. The search text and sort order are stored in the URL. */
 function ListPage<R extends Row>({ route, view, title, columns, rowKey, sort, empty, filters = [] }: ListPageProps<R>) {
   const find = route.query.get('find') ?? '';
   const sorted = route.query.get('sort') ?? sort;
@@ -41,7 +41,7 @@ function ListPage<R extends Row>({ route, view, title, columns, rowKey, sort, em
           {title} <span class="quiet">{total === undefined ? '' : exactText(total)}</span>
         </h2>
         <Find
-          label={`find ${title.toLowerCase()}`}
+          label={`search ${title.toLowerCase()}`}
           value={find}
           example={filters[0]?.[1]}
           onFind={(text) => adjust(route, { find: text })}
@@ -65,7 +65,7 @@ function ListPage<R extends Row>({ route, view, title, columns, rowKey, sort, em
         sort={sorted}
         onSort={(next) => adjust(route, { sort: next })}
         onAnswer={onAnswer}
-        empty={find === '' ? empty : <p>Nothing matches.</p>}
+        empty={find === '' ? empty : <p>No matches.</p>}
       />
     </section>
   );
@@ -73,7 +73,7 @@ function ListPage<R extends Row>({ route, view, title, columns, rowKey, sort, em
 
 const tryIt = (
   <>
-    <p>Nobody subscribes to anything yet. This does:</p>
+    <p>There are no streams yet. To subscribe to a service, run:</p>
     <Command text={`npx trunkline sub 2001 --params '{"intervalMs":1000}'`} />
   </>
 );
@@ -87,7 +87,7 @@ export const ServicesPage = ({ route }: { readonly route: Route }) => (
     rowKey={({ from, to }) => `${from}-${to}`}
     sort="-messagesOut"
     filters={[['in use', 'subscribers > 0']]}
-    empty={<p>The configuration has no services.</p>}
+    empty={<p>No services are configured.</p>}
   />
 );
 
@@ -113,7 +113,7 @@ export const SessionsPage = ({ route }: { readonly route: Route }) => (
     rowKey={({ id }) => String(id)}
     sort="-outboxBytes"
     filters={[['behind', 'behind == true']]}
-    empty={<p>Nobody is connected.</p>}
+    empty={<p>No clients are connected.</p>}
   />
 );
 
@@ -125,10 +125,10 @@ export const ProvidersPage = ({ route }: { readonly route: Route }) => (
     columns={providerColumns}
     rowKey={({ name, starts }) => `${name} ${starts}`}
     sort="-streams"
-    filters={[['away', 'up == false']]}
+    filters={[['down', 'up == false']]}
     empty={
       <>
-        <p>Nobody provides anything yet. Any command can:</p>
+        <p>No providers are connected. To serve a command as a service, run:</p>
         <Command text="npx trunkline provide 3010 -- date" />
       </>
     }
@@ -144,7 +144,7 @@ export const NodesPage = ({ route }: { readonly route: Route }) => (
     rowKey={({ node }) => node}
     sort="node"
     filters={[['not up', 'state != "up"']]}
-    empty={<p>This dispatcher is in no cluster.</p>}
+    empty={<p>This dispatcher is not part of a cluster.</p>}
   />
 );
 
@@ -159,7 +159,7 @@ export const QueuesPage = ({ route }: { readonly route: Route }) => (
     filters={[['not empty', 'messages > 0']]}
     empty={
       <>
-        <p>There are no queues. One that survives restarts is declared with</p>
+        <p>There are no queues. To declare a durable queue, run:</p>
         <Command text="npx trunkline declare 4002 --name mails" />
       </>
     }
@@ -170,12 +170,12 @@ export const ConnectionsPage = ({ route }: { readonly route: Route }) => (
   <ListPage
     route={route}
     view="connections"
-    title="Connections of AMQP clients"
+    title="AMQP connections"
     columns={connectionColumns}
     rowKey={({ id }) => String(id)}
     sort="-unacknowledged"
     filters={[['not running', 'state != "running"']]}
-    empty={<p>No AMQP client is connected.</p>}
+    empty={<p>No AMQP clients are connected.</p>}
   />
 );
 
@@ -187,7 +187,7 @@ export const AuditPage = ({ route }: { readonly route: Route }) => (
     columns={auditColumns}
     rowKey={({ time, session, action, target }) => `${time} ${session} ${action} ${target}`}
     sort="-time"
-    filters={[['refused', 'result != "ok"']]}
-    empty={<p>Nothing was refused, and no operator did anything.</p>}
+    filters={[['rejected', 'result != "ok"']]}
+    empty={<p>No denied requests or admin actions have been recorded.</p>}
   />
 );

@@ -10,7 +10,7 @@ import { addressOf } from '../route.js';
 import type { ServiceRow } from '../rows.js';
 import { type Me, useView } from '../view.js';
 
-/** Services with a chart on the first page, the busiest ones. */
+/** Number of services on the overview page, the busiest first. */
 const SHOWN = 24;
 
 export function OverviewPage({ me }: { readonly me: Me }) {
@@ -32,7 +32,7 @@ export function OverviewPage({ me }: { readonly me: Me }) {
         <h2 id="services">Services</h2>
         {answer !== undefined && answer.items.length === 0 && (
           <div class="empty">
-            <p>Nobody subscribes to anything yet. Try one of the services:</p>
+            <p>There are no subscribers yet. To subscribe to a service, run:</p>
             <Command text="npx trunkline sub 2001 --params '{&quot;intervalMs&quot;:1000}'" />
           </div>
         )}
@@ -42,13 +42,13 @@ export function OverviewPage({ me }: { readonly me: Me }) {
               <tr>
                 <th scope="col">name</th>
                 <th scope="col" class="trend">
-                  ten minutes
+                  rate (10 min)
                 </th>
                 <th scope="col" class="number wide-only">
                   subscribers
                 </th>
                 <th scope="col" class="number">
-                  shared
+                  sharing
                 </th>
                 <th scope="col" class="number wide-only">
                   in/s
@@ -72,7 +72,7 @@ export function OverviewPage({ me }: { readonly me: Me }) {
           </table>
         )}
         {answer !== undefined && answer.total > SHOWN && (
-          <a href={addressOf('services')}>all {answer.total} services that are in use</a>
+          <a href={addressOf('services')}>all {answer.total} active services</a>
         )}
       </section>
     </>
@@ -116,9 +116,9 @@ function Troubles({ overview, me }: { readonly overview: Overview | undefined; r
   const { items, total } = overview;
   return (
     <section aria-labelledby="troubles">
-      <h2 id="troubles">What is wrong</h2>
+      <h2 id="troubles">Problems</h2>
       {items.length === 0 ? (
-        <p class="quiet">Nothing.</p>
+        <p class="quiet">No problems.</p>
       ) : (
         <ul class="troubles">
           {items.map((trouble) => (
@@ -140,7 +140,7 @@ function TroubleText({ trouble, date }: { readonly trouble: Trouble; readonly da
   const { text, since, subscribers, advice, kind } = trouble;
   const facts = [
     ...(since === 0 ? [] : [`for ${durationText(date - since)}`]),
-    ...(subscribers > 0 && kind !== 'behind' ? [`hits ${counted(subscribers, 'subscriber')}`] : []),
+    ...(subscribers > 0 && kind !== 'behind' ? [`affects ${counted(subscribers, 'subscriber')}`] : []),
   ];
   return (
     <div>
@@ -152,17 +152,17 @@ function TroubleText({ trouble, date }: { readonly trouble: Trouble; readonly da
   );
 }
 
-/** Troubles that a whole list shows more of. */
+/** The list page that shows details for each kind of problem. */
 const lists: Partial<Record<Trouble['kind'], string>> = { store: 'queues', away: 'providers', node: 'nodes' };
 
-/** What can be done about it, as far as this operator may. */
+/** Buttons for a problem, limited to the actions that the user is permitted to run. */
 function TroubleActions({ trouble, me }: { readonly trouble: Trouble; readonly me: Me }) {
   const { kind, code, session, node } = trouble;
   if (kind === 'behind') {
     return (
       <div class="buttons">
         <a class="button" href={addressOf('session', { id: session, node })}>
-          Look
+          Details
         </a>
         {me.rights.includes('kick') && <Kick session={session!} node={node} what={trouble.text} />}
       </div>
@@ -172,7 +172,7 @@ function TroubleActions({ trouble, me }: { readonly trouble: Trouble; readonly m
     return (
       <div class="buttons">
         <a class="button" href={addressOf('queue', { code })}>
-          Look
+          Details
         </a>
       </div>
     );
@@ -186,13 +186,13 @@ function TroubleActions({ trouble, me }: { readonly trouble: Trouble; readonly m
   return (
     <div class="buttons">
       <a class="button" href={address}>
-        {kind === 'stale' || kind === 'unserved' ? 'Whom it hits' : 'Look'}
+        {kind === 'stale' || kind === 'unserved' ? 'Affected streams' : 'Details'}
       </a>
     </div>
   );
 }
 
-/** Ends a session for good. */
+/** A button that closes a session permanently. */
 export function Kick({
   session,
   node,
@@ -204,16 +204,16 @@ export function Kick({
 }) {
   return (
     <Action
-      name="End session"
+      name="Close session"
       question={
         <>
-          <p>End session {session} for good? The program gets no more messages, and does not come back by itself.</p>
+          <p>Close session {session} permanently? The client receives no more messages and does not reconnect automatically.</p>
           <p class="quiet">{what}</p>
         </>
       }
       run={async () => {
         const { kicked } = await act<{ kicked: boolean }>({ do: 'kick', session, node });
-        return kicked ? 'It was ended.' : 'It was gone already.';
+        return kicked ? 'Session closed.' : 'The session was already closed.';
       }}
     />
   );

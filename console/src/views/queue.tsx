@@ -9,16 +9,16 @@ import type { Route } from '../route.js';
 import type { GroupRow, QueueRow } from '../rows.js';
 import { type Me, useView } from '../view.js';
 
-/** Messages that are looked at with one press. */
+/** Number of messages per page. */
 const PEEKED = 20;
 
-/** One queue: its groups, its messages, and what can be done to both. */
+/** The page of one queue, with its consumer groups, messages and actions. */
 export function QueuePage({ route, me }: { readonly route: Route; readonly me: Me }) {
   const code = Number(route.query.get('code'));
   const { answer } = useView<GridAnswer<QueueRow>>({ show: 'queues', where: `code == ${code}`, limit: 1 });
   if (answer === undefined) return null;
   const [queue] = answer.items;
-  if (queue === undefined) return <p class="empty">There is no queue {code}.</p>;
+  if (queue === undefined) return <p class="empty">Unknown queue {code}.</p>;
   const { name, messages, first, last, storage, groups, declaredBy, oldestAgeMs } = queue;
   const may = me.rights.includes('queues');
   return (
@@ -33,12 +33,11 @@ export function QueuePage({ route, me }: { readonly route: Route; readonly me: M
               name="Purge"
               question={
                 <p>
-                  Drop all {counted(messages, 'message')} of {name} for good? {counted(groups.length, 'group')} will not
-                  get them.
+                  Permanently delete {counted(messages, 'message')} from {name}? This affects {counted(groups.length, 'group')}.
                 </p>
               }
               run={async () =>
-                `${exactText((await act<{ purged: number }>({ do: 'purge', code })).purged)} messages were dropped.`
+                `${counted((await act<{ purged: number }>({ do: 'purge', code })).purged, 'message')} deleted.`
               }
             />
           )}
@@ -47,20 +46,20 @@ export function QueuePage({ route, me }: { readonly route: Route; readonly me: M
               name="Delete queue"
               question={
                 <p>
-                  Delete {name} with {counted(messages, 'message')} and {counted(groups.length, 'group')} for good?
+                  Permanently delete {name} with {counted(messages, 'message')} and {counted(groups.length, 'group')}?
                 </p>
               }
               run={async () => {
                 const { deleted } = await act<{ deleted: boolean }>({ do: 'deleteQueue', code });
-                return deleted ? 'It was deleted.' : 'It was gone already.';
+                return deleted ? 'Queue deleted.' : 'The queue was already deleted.';
               }}
             />
           )}
         </div>
         <p>
           {counted(messages, 'message')}, {bytesText(queue.bytes)} {storage === 'disk' ? 'on disk' : 'in memory'}
-          {messages > 0 && `, ${exactText(first)} to ${exactText(last)}, the oldest ${durationText(oldestAgeMs)} old`}.{' '}
-          {exactText(queue.published)} were published since the start
+          {messages > 0 && `, sequence ${exactText(first)} to ${exactText(last)}, oldest ${durationText(oldestAgeMs)}`}.{' '}
+          {exactText(queue.published)} published since startup
           {queue.dropped > 0 && <b class="alarm">, {exactText(queue.dropped)} dropped</b>}.
         </p>
       </section>
@@ -81,10 +80,10 @@ function Groups({
 }) {
   return (
     <section aria-labelledby="groups">
-      <h2 id="groups">Groups</h2>
+      <h2 id="groups">Consumer groups</h2>
       {groups.length === 0 ? (
         <div class="empty">
-          <p>Nobody reads this queue. This does, and takes turns with others of its group:</p>
+          <p>This queue has no consumer groups. To consume as a member of a group, run:</p>
           <Command text={`npx trunkline consume ${code} --group workers`} />
         </div>
       ) : (
@@ -97,16 +96,16 @@ function Groups({
                   consumers
                 </th>
                 <th scope="col" class="number">
-                  waiting
+                  backlog
                 </th>
                 <th scope="col" class="number">
                   in flight
                 </th>
                 <th scope="col" class="number">
-                  again
+                  redelivered
                 </th>
                 <th scope="col" class="number">
-                  dead
+                  dead-lettered
                 </th>
                 <th scope="col">filter</th>
                 {may && <th scope="col">actions</th>}
@@ -118,7 +117,7 @@ function Groups({
                   <td>{group.name}</td>
                   <td class="number">
                     {group.paused && <b class="alarm">paused, </b>}
-                    {group.online ? group.members.length : <b class="alarm">nobody</b>}
+                    {group.online ? group.members.length : <b class="alarm">none</b>}
                   </td>
                   <td class="number">{exactText(group.waiting)}</td>
                   <td class="number">{exactText(group.outstanding)}</td>
@@ -126,7 +125,7 @@ function Groups({
                   <td class="number">
                     <Bad count={group.deadLettered} />
                   </td>
-                  <td>{group.filter === '' ? <span class="quiet">everything</span> : <code>{group.filter}</code>}</td>
+                  <td>{group.filter === '' ? <span class="quiet">no filter</span> : <code>{group.filter}</code>}</td>
                   {may && (
                     <td>
                       <GroupActions code={code} group={group} />
@@ -151,45 +150,42 @@ function GroupActions({ code, group }: { readonly code: number; readonly group: 
         question={
           paused ? (
             <p>
-              Deliver to {name} again? {counted(waiting, 'message waits', 'messages wait')} for it.
+              Resume delivery to {name}? {counted(waiting, 'message is', 'messages are')} waiting.
             </p>
           ) : (
             <p>
-              Stop deliveries to {name}, also over restarts? {counted(group.members.length, 'consumer')} will get
-              nothing until it is resumed; what is published waits.
+              Pause delivery to {name}? The group stays paused across restarts. Its {counted(group.members.length, 'consumer')} will receive nothing until it is resumed, and new messages stay in the queue.
             </p>
           )
         }
         run={async () => {
           await act({ do: paused ? 'resumeGroup' : 'pauseGroup', code, group: name });
-          return paused ? 'Deliveries go on.' : 'It is paused.';
+          return paused ? 'Delivery resumed.' : 'Delivery paused.';
         }}
       />
       <Action
         name="Redeliver"
         question={
           <p>
-            Deliver again now what {name} has in flight ({exactText(outstanding)}) or has put off? Consumers that are at
-            work on a message may do it twice.
+            Redeliver the messages that {name} has in flight ({exactText(outstanding)}) or has delayed? Messages that are being processed may be processed twice.
           </p>
         }
         run={async () => {
           const { redelivered } = await act<{ redelivered: number }>({ do: 'redeliver', code, group: name });
-          return `${counted(redelivered, 'message comes', 'messages come')} again.`;
+          return `${counted(redelivered, 'message')} will be redelivered.`;
         }}
       />
       {!online && (
         <Action
-          name="Forget"
+          name="Delete group"
           question={
             <p>
-              Forget the group {name} and its position? {counted(waiting, 'message')} that wait for it are not kept for
-              it any more.
+              Delete the group {name} and its position? Its backlog of {counted(waiting, 'message')} will no longer be retained for the group.
             </p>
           }
           run={async () => {
             const { deleted } = await act<{ deleted: boolean }>({ do: 'deleteGroup', code, group: name });
-            return deleted ? 'It was forgotten.' : 'It was gone already.';
+            return deleted ? 'Group deleted.' : 'The group was already deleted.';
           }}
         />
       )}
@@ -210,7 +206,9 @@ interface Peeked {
   readonly unreadable?: string;
 }
 
-/** Looks at messages without taking them. Each press looks anew: they come and go. */
+/**
+ * Browses the messages of a queue without consuming them. The list is fetched on each click and is not updated live.
+ */
 function Messages({ code }: { readonly code: number }) {
   const [items, setItems] = useState<readonly Peeked[] | undefined>(undefined);
   const [error, setError] = useState('');
@@ -228,11 +226,11 @@ function Messages({ code }: { readonly code: number }) {
       <div class="bar">
         <h2 id="messages">Messages</h2>
         <button type="button" onClick={() => void look(0)}>
-          {items === undefined ? 'Look at the oldest' : 'The oldest'}
+          {items === undefined ? 'Browse messages' : 'First page'}
         </button>
         {next !== undefined && items!.length === PEEKED && (
           <button type="button" onClick={() => void look(next)}>
-            Newer ones
+            Next page
           </button>
         )}
       </div>
@@ -241,7 +239,7 @@ function Messages({ code }: { readonly code: number }) {
           {error}
         </p>
       )}
-      {items?.length === 0 && <p class="quiet">There are none.</p>}
+      {items?.length === 0 && <p class="quiet">No messages.</p>}
       <ol class="messages">
         {items?.map((item) => (
           <li key={item.sequence}>
@@ -257,12 +255,12 @@ function Messages({ code }: { readonly code: number }) {
               name="Remove"
               question={
                 <p>
-                  Take message {item.sequence} out of the queue for good? Groups that have not read it do not get it.
+                  Permanently remove message {item.sequence} from the queue? Groups that have not consumed the message will not receive it.
                 </p>
               }
               run={async () => {
                 const { removed } = await act<{ removed: boolean }>({ do: 'remove', code, sequence: item.sequence });
-                return removed ? 'It was removed.' : 'It was gone already.';
+                return removed ? 'Message removed.' : 'The message was already removed.';
               }}
             />
           </li>

@@ -7,7 +7,7 @@ import { addressOf, type Route } from '../route.js';
 import type { ServiceRow, StreamRow } from '../rows.js';
 import { useView } from '../view.js';
 
-/** One service: what happened in the last ten minutes, and why its requests are not shared more. */
+/** The page of one service, with its traffic over the last ten minutes and its sharing analysis. */
 export function ServicePage({ route }: { readonly route: Route }) {
   const from = Number(route.query.get('from'));
   const to = Number(route.query.get('to') ?? from);
@@ -18,7 +18,7 @@ export function ServicePage({ route }: { readonly route: Route }) {
   });
   const row = answer?.items[0];
   if (answer === undefined) return null;
-  if (row === undefined) return <p class="empty">There is no such service: the configuration may have changed.</p>;
+  if (row === undefined) return <p class="empty">Service not found. The configuration may have changed.</p>;
   const { name, subscribers, upstreams, requestsShared, requestsOpened } = row;
   return (
     <>
@@ -29,12 +29,12 @@ export function ServicePage({ route }: { readonly route: Route }) {
         <p>
           {counted(subscribers, 'subscriber')}, {counted(upstreams, 'upstream subscription')}
           {upstreams > 0 && `: ${factorText(subscribers, upstreams)}`}. {exactText(requestsShared)} of{' '}
-          {counted(requestsShared + requestsOpened, 'request')} since the start cost no provider anything.{' '}
-          <a href={addressOf('streams', { find: `code >= ${from} && code <= ${to}` })}>Its streams</a>
+          {counted(requestsShared + requestsOpened, 'request')} since startup joined an existing stream.{' '}
+          <a href={addressOf('streams', { find: `code >= ${from} && code <= ${to}` })}>Show streams</a>
         </p>
         <ServiceChart service={serviceKey(row)} />
         <p class="quiet">
-          Responses a second: from providers (pale), to subscribers (dark). The chart begins when this page was opened.
+          Responses per second from providers (light) and to subscribers (dark), recorded since the console was opened.
         </p>
       </section>
       <Sharing from={from} to={to} />
@@ -57,7 +57,10 @@ interface SharingAnswer {
   readonly writtenDifferently: number;
 }
 
-/** The code of a range with the most subscribers stands for all of it. */
+/**
+ * Shows the sharing analysis of a service. For a range of codes, analyzes the code of the stream with the most
+ * subscribers.
+ */
 function Sharing({ from, to }: { readonly from: number; readonly to: number }) {
   const { answer: most } = useView<GridAnswer<StreamRow>>(
     { show: 'streams', where: `code >= ${from} && code <= ${to}`, sort: '-subscribers', limit: 1 },
@@ -67,8 +70,8 @@ function Sharing({ from, to }: { readonly from: number; readonly to: number }) {
   const { answer } = useView<SharingAnswer>(code === undefined ? undefined : { show: 'sharing', code }, '5s');
   return (
     <section aria-labelledby="sharing">
-      <h2 id="sharing">Why is this not shared more?</h2>
-      {most?.items.length === 0 && <p class="quiet">Nobody subscribes: there is nothing to share.</p>}
+      <h2 id="sharing">Sharing analysis</h2>
+      {most?.items.length === 0 && <p class="quiet">This service has no subscribers.</p>}
       {answer !== undefined && <SharingWords sharing={answer} />}
     </section>
   );
@@ -83,34 +86,32 @@ function SharingWords({ sharing }: { readonly sharing: SharingAnswer }) {
     <>
       {names.length === 0 ? (
         <p>
-          All {counted(streams, 'stream')} of {code} ask for different things: no member of the params keeps equal
-          requests apart.
+          Service {code} has {counted(streams, 'stream')}. Omitting a params field would not save any upstream subscriptions.
         </p>
       ) : (
         <p class="answer">
-          Without{' '}
+          Omitting{' '}
           {names.map((name, index) => (
             <span key={name}>
               {index > 0 && ' and '}
               <code>{name}</code>
             </span>
           ))}{' '}
-          {counted(examined, 'upstream subscription')} of {code} would be <b>{exactText(upstreams)}</b>:{' '}
-          {exactText(saved)} fewer, if the answers do not depend on it.
+          would reduce the upstream subscriptions of service {code} from {exactText(examined)} to <b>{exactText(upstreams)}</b> ({exactText(saved)} fewer), if the responses do not depend on it.
         </p>
       )}
       {writtenDifferently > 0 && (
         <p>
-          {counted(writtenDifferently, 'request')} differ only in how the same values are written, such as 1 and "1".
+          Streams that differ only in notation, such as 1 and "1": {exactText(writtenDifferently)}.
         </p>
       )}
       {members.length > 0 && (
         <table class="members">
           <thead>
             <tr>
-              <th scope="col">member of the params</th>
+              <th scope="col">params field</th>
               <th scope="col" class="number">
-                values
+                distinct values
               </th>
               <th scope="col" class="number">
                 subscriptions without it
@@ -120,7 +121,7 @@ function SharingWords({ sharing }: { readonly sharing: SharingAnswer }) {
           <tbody>
             {members.slice(0, 20).map(({ name, values, upstreams: left }) => (
               <tr key={name}>
-                <td>{name === '' ? 'the params themselves' : <code>{name}</code>}</td>
+                <td>{name === '' ? '(entire params)' : <code>{name}</code>}</td>
                 <td class="number">{exactText(values)}</td>
                 <td class="number">{exactText(left)}</td>
               </tr>

@@ -7,7 +7,7 @@ import type { SessionRow } from '../rows.js';
 import { type Me, useView } from '../view.js';
 import { Kick } from './overview.js';
 
-/** One session: what it subscribes to, what waits for it and what it lost. */
+/** The page of one session, with its subscriptions, backlog and lost messages. */
 export function SessionPage({ route, me }: { readonly route: Route; readonly me: Me }) {
   const id = Number(route.query.get('id'));
   const named = route.query.get('node') ?? undefined;
@@ -28,22 +28,22 @@ export function SessionPage({ route, me }: { readonly route: Route; readonly me:
           {name || '(no name)'}{' '}
           <span class="quiet">
             session {id}
-            {node !== undefined && ` at ${node}`}
+            {node !== undefined && ` on ${node}`}
           </span>
         </h2>
         {me.rights.includes('kick') && !isMe && (
           <Kick
             session={id}
             node={node}
-            what={`${name}: ${counted(requests, 'subscription')}, ${counted(consumers, 'queue')}${provider ? ', and it provides services' : ''}.`}
+            what={`${name}: ${counted(requests, 'subscription')}, ${counted(consumers, 'queue')}${provider ? ', also a provider' : ''}.`}
           />
         )}
       </div>
       <p>
-        {who !== '' && `${who}, `}from {link} since {moment(since)}. It got {compactText(messagesOut)} messages,{' '}
-        {bytesText(bytesOut)}. {outboxBytes > 0 && <b class="alarm">{bytesText(outboxBytes)} wait for it. </b>}
+        {who !== '' && `${who}, `}connected from {link} since {moment(since)}. Received {compactText(messagesOut)} messages,{' '}
+        {bytesText(bytesOut)}. {outboxBytes > 0 && <b class="alarm">{bytesText(outboxBytes)} in the backlog. </b>}
         {lost > 0 && <b class="alarm">{exactText(lost)} responses were lost. </b>}
-        {isMe && 'This is the page that you look at.'}
+        {isMe && 'This is the session of this console page.'}
       </p>
       <Grid
         label="subscriptions"
@@ -54,7 +54,7 @@ export function SessionPage({ route, me }: { readonly route: Route; readonly me:
         onSort={(sort) => adjust(route, { sort })}
         empty={
           <p>
-            It subscribes to no live service{consumers > 0 ? `, and reads ${counted(consumers, 'queue')} or view` : ''}.
+            No subscriptions to live services{consumers > 0 ? `. The session reads ${counted(consumers, 'queue or admin view', 'queues or admin views')}` : ''}.
           </p>
         }
       />

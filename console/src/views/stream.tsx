@@ -7,7 +7,7 @@ import type { StreamRow, SubscriberRow } from '../rows.js';
 import { useView } from '../view.js';
 import { Watch } from './watch.js';
 
-/** Subscribers of one stream that are asked for; each lane names the first few of its own. */
+/** Maximum number of subscribers fetched for a stream. Each lane lists up to `NAMED` of them by name. */
 const LIMIT = 2000;
 const NAMED = 12;
 
@@ -17,7 +17,7 @@ interface StreamAnswer {
   readonly total: number;
 }
 
-/** One distinct request as a map: who answers, what was asked, and who gets which part of it. */
+/** The page of one stream, with a diagram of its providers, params and lanes. */
 export function StreamPage({ route }: { readonly route: Route }) {
   const [line, code, params] = ['line', 'code', 'params'].map((name) => route.query.get(name) ?? '');
   const subject =
@@ -34,7 +34,7 @@ export function StreamPage({ route }: { readonly route: Route }) {
   if (answer === undefined) {
     return error === '' ? null : (
       <div class="empty">
-        <p>Nobody subscribes to this at the moment.</p>
+        <p>This stream has no subscribers at the moment.</p>
         <p class="quiet">{error}</p>
       </div>
     );
@@ -69,12 +69,12 @@ function lanesOf(items: readonly SubscriberRow[]): LaneOfMap[] {
   return [...lanes].map(([lane, members]) => ({ lane, members })).sort((a, b) => b.members.length - a.members.length);
 }
 
-/** What is added each second to a number that grows. */
+/** Returns the increase per second of a counter. */
 function useRate(count: number): number {
   const last = useRef({ count, time: performance.now(), rate: 0 });
   const { current } = last;
   const now = performance.now();
-  // an answer comes each second; what is drawn between two of them changes nothing
+  // Updates arrive once per second. Renders between two updates must not change the rate.
   if (now - current.time > 900) {
     const rate = Math.max(0, ((count - current.count) * 1000) / (now - current.time));
     last.current = { count, time: now, rate: Math.round(rate) };
@@ -106,7 +106,7 @@ function StreamMap({ answer }: { readonly answer: StreamAnswer }) {
         {upstreams.length === 0 && (
           <li class="box look" data-end="provider none">
             <b class="alarm">no provider</b>
-            <span>asked as soon as one comes</span>
+            <span>waiting for a provider to connect</span>
           </li>
         )}
       </ul>
@@ -135,14 +135,14 @@ function Lane({ lane, members, messagesIn }: LaneOfMap & { readonly messagesIn: 
   const how = [
     returned === 'broadcast' ? '' : returned,
     group === '' ? '' : `group ${group}`,
-    rate === 0 ? '' : `${rate} a second`,
-    node === undefined ? '' : `at ${node}`,
+    rate === 0 ? '' : `at most ${rate}/s`,
+    node === undefined ? '' : `on ${node}`,
   ].filter(Boolean);
   const slow = members.some(({ behind, lost }) => behind || lost > 0);
   const part = messagesIn === 0 ? '' : ` of ${compactText(messagesIn)}`;
   return (
     <li class={slow ? 'box look' : 'box'} data-end={`lane ${lane}`}>
-      {filter === '' ? <span>everything</span> : <code>{filter}</code>}
+      {filter === '' ? <span>no filter</span> : <code>{filter}</code>}
       <span class="quiet">
         {filter === '' ? compactText(messagesIn) : `${compactText(messages)}${part}`}/s
         {how.length > 0 && `, ${how.join(', ')}`}
@@ -152,7 +152,7 @@ function Lane({ lane, members, messagesIn }: LaneOfMap & { readonly messagesIn: 
           <li key={session}>
             <a href={addressOf('session', { id: session, node })}>{name || session}</a>
             {behind && <b class="alarm"> behind</b>}
-            {lost > 0 && <b class="alarm"> loses {compactText(lost)}/s</b>}
+            {lost > 0 && <b class="alarm"> losing {compactText(lost)}/s</b>}
           </li>
         ))}
         {members.length > NAMED && <li class="quiet">and {counted(members.length - NAMED, 'session')} more</li>}

@@ -4,13 +4,13 @@ import { Action } from '../action.js';
 import { act } from '../dispatcher.js';
 import type { ExchangeRow } from '../rows.js';
 
-/** Pause after a key before somebody looks where the message would go, ms. */
+/** Debounce delay between the last keystroke and the routing query, in milliseconds. */
 const TYPED = 200;
 
 interface Test {
   readonly exchange: string;
   readonly key: string;
-  /** JSON, as typed. */
+  /** The headers as JSON text. */
   readonly headers: string;
 }
 
@@ -18,9 +18,9 @@ export interface TestMessageState {
   readonly test: Test;
   readonly change: (changes: Partial<Test>) => void;
   readonly vhost: string;
-  /** Queues that it would reach. */
+  /** Queues that the test message would reach. */
   readonly reached: ReadonlySet<string>;
-  /** Whether that is known: nobody has typed anything yet, or it is wrong. */
+  /** Whether `reached` is valid. False while the input is empty or invalid. */
   readonly known: boolean;
   readonly error: string;
 }
@@ -31,11 +31,11 @@ function headersOf(text: string): object {
   if (text.trim() === '') return {};
   const headers: unknown = JSON.parse(text);
   if (typeof headers !== 'object' || headers === null || Array.isArray(headers))
-    throw new Error('headers are an object');
+    throw new Error('headers must be a JSON object');
   return headers;
 }
 
-/** A message that somebody thinks of, and where it would go: nothing is published. */
+/** State of the routing tester, which computes the queues that a message would reach without publishing the message. */
 export function useTestMessage(vhost: string): TestMessageState {
   const [test, setTest] = useState<Test>({ exchange: '', key: '', headers: '' });
   const [state, setState] = useState({ reached: nowhere, known: false, error: '' });
@@ -67,23 +67,23 @@ export function useTestMessage(vhost: string): TestMessageState {
 interface TestMessageProps {
   readonly state: TestMessageState;
   readonly exchanges: readonly ExchangeRow[];
-  /** Whether this operator may publish. */
+  /** Whether the user has permission to publish. */
   readonly may: boolean;
 }
 
-/** The form for it. The picture below shows what it reaches. */
+/** The form of the routing tester. The binding diagram highlights the queues that the message would reach. */
 export function TestMessage({ state, exchanges, may }: TestMessageProps) {
   const { test, change, vhost, reached, known, error } = state;
   const [body, setBody] = useState('');
   const type = exchanges.find(({ name }) => name === test.exchange)?.type;
   const where =
     reached.size === 0
-      ? 'No queue gets it.'
-      : `${counted(reached.size, 'queue gets', 'queues get')} it: ${[...reached].join(', ')}.`;
+      ? 'Routed to no queue.'
+      : `Routed to ${counted(reached.size, 'queue')}: ${[...reached].join(', ')}.`;
   return (
     <div class="bar">
       <label>
-        A message to{' '}
+        Test routing from{' '}
         <select value={test.exchange} onChange={(event) => change({ exchange: event.currentTarget.value })}>
           {exchanges.map(({ name }) => (
             <option key={name} value={name}>
@@ -129,7 +129,7 @@ export function TestMessage({ state, exchanges, may }: TestMessageProps) {
             const { exchange, key, headers } = test;
             const message = { vhost, exchange, key, headers: headersOf(headers), body };
             const { queues } = await act<{ queues: string[] }>({ do: 'publishTo', ...message });
-            return `It is in ${counted(queues.length, 'queue')}: ${queues.join(', ')}.`;
+            return `Published to ${counted(queues.length, 'queue')}: ${queues.join(', ')}.`;
           }}
         />
       )}

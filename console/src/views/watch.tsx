@@ -6,12 +6,12 @@ import { hex, moment } from '../format.js';
 import { Json } from '../parts.js';
 import type { StreamRow } from '../rows.js';
 
-/** So many messages are shown, the newest ones. */
+/** Number of recent messages shown. */
 const SHOWN = 50;
-/** Bytes of a body that is no text. */
+/** Number of bytes shown of a binary body. */
 const HEX_BYTES = 512;
 const TEXT_LENGTH = 4000;
-/** How often the list changes, ms: nobody reads faster. */
+/** Redraw interval of the message list, in milliseconds. */
 const REDRAW = 250;
 
 interface WatchedMessage {
@@ -26,7 +26,7 @@ interface WatchedMessage {
 
 let last = 0;
 
-/** Taken out of the message at once: its bytes go back to the dispatcher. */
+/** Copies the displayed fields of a message, so that the message's buffer is not retained. */
 function watched(message: Message): WatchedMessage {
   const { sequence, tag, key, isJson } = message;
   return { id: ++last, time: Date.now(), sequence, tag, key, json: isJson, body: bodyOf(message) };
@@ -41,7 +41,7 @@ function bodyOf(message: Message): unknown {
   }
 }
 
-/** The messages of the stream as they come, with a filter that the operator types. The page is one more subscriber. */
+/** Shows the live messages of a stream, with an optional filter. The console subscribes like any other client. */
 export function Watch({ stream }: { readonly stream: StreamRow }) {
   const [filter, setFilter] = useState('');
   const [on, setOn] = useState(false);
@@ -94,7 +94,7 @@ export function Watch({ stream }: { readonly stream: StreamRow }) {
           class="find"
           type="text"
           name="filter"
-          aria-label="filter of the messages"
+          aria-label="message filter"
           placeholder={'filter, such as key == "all"'}
           spellcheck={false}
         />
@@ -129,7 +129,7 @@ export function Watch({ stream }: { readonly stream: StreamRow }) {
   );
 }
 
-/** The bytes of a stream's params, which are shown as text or as hex. */
+/** Converts displayed params (text or hex) back to bytes. */
 function paramsOf(text: string): Uint8Array {
   if (/^0x([0-9a-f]{2})+$/.test(text)) {
     return Uint8Array.from(text.slice(2).match(/../g)!, (byte) => Number.parseInt(byte, 16));
