@@ -8,5 +8,8 @@ import { Exit, Failure } from './exit.js';
 export function groupNameOf(input: Input): string | undefined {
   const group = input.text('group');
   if (group !== '') return group;
-  throw new Failure(Exit.USAGE, '--group is empty: check for an unset shell variable, or omit the option to use no group');
+  throw new Failure(
+    Exit.USAGE,
+    '--group is empty: check for an unset shell variable, or omit the option to use no group',
+  );
 }

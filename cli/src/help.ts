@@ -27,8 +27,7 @@ export function overview(groups: readonly CommandGroup[]): string {
     `    ${entries[0]!.example}`,
     '',
   ]);
-  const more =
-    'Run trunkline COMMAND --help for the options of a command, or trunkline --version for the version.';
+  const more = 'Run trunkline COMMAND --help for the options of a command, or trunkline --version for the version.';
   return ['trunkline COMMAND …', '', ...sections, more, '', exitHelp].join('\n');
 }
 

@@ -31,7 +31,8 @@ export function publishedLine(line: Uint8Array): PublishMessage | undefined {
   const fields = objectOf(readJson(line, json));
   for (const name of Object.keys(fields)) {
     if (known.includes(name) || ignored.includes(name) || otherBodies.includes(name)) continue;
-    if (name === 'size') throw new Error(`peek truncated this body of ${fields.size} bytes: use consume to get the whole body`);
+    if (name === 'size')
+      throw new Error(`peek truncated this body of ${fields.size} bytes: use consume to get the whole body`);
     throw new Error(`unknown field ${JSON.stringify(name)}: the valid fields are ${known.join(', ')}`);
   }
   const meta: Record<string, unknown> = {};
@@ -61,7 +62,8 @@ function objectOf(value: unknown): LineFields {
 function bodyOf(fields: LineFields, line: string): { body?: unknown; json?: boolean } {
   const { body, text, hex, json = false } = fields;
   if (typeof json !== 'boolean') throw new Error('"json" must be true or false');
-  if ([body, text, hex].filter((each) => each !== undefined).length > 1) throw new Error('only one of "body", "text" and "hex" is allowed');
+  if ([body, text, hex].filter((each) => each !== undefined).length > 1)
+    throw new Error('only one of "body", "text" and "hex" is allowed');
   if (text !== undefined) return { body: textOf(text) };
   if (hex !== undefined) return { body: bytesOfHex(hex) };
   if (body === undefined) return { body };

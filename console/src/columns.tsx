@@ -116,7 +116,11 @@ export const streamColumns: readonly GridColumn<StreamRow>[] = [
   place('owner', 'owner', 900),
   text('reason', 'reason', { from: 1200 }),
   count('subscribers', 'subscribers', { width: '8rem', from: 420 }),
-  count('lanes', 'lanes', { width: '5rem', from: 1000, hint: 'groups of subscribers with the same filter and delivery options' }),
+  count('lanes', 'lanes', {
+    width: '5rem',
+    from: 1000,
+    hint: 'groups of subscribers with the same filter and delivery options',
+  }),
   count('in/s', 'messagesIn', { from: 640 }),
   count('out/s', 'messagesOut', { from: 640 }),
 ];
@@ -183,7 +187,11 @@ export const nodeColumns: readonly GridColumn<NodeRow>[] = [
     value: ({ differs }) => differs && <b class="alarm">differ</b>,
   }),
   text('version', 'version', { width: '6rem', from: 900 }),
-  count('share', 'share', { from: 560, hint: 'percentage of its share of streams that the node has taken over', value: ({ share }) => `${share} %` }),
+  count('share', 'share', {
+    from: 560,
+    hint: 'percentage of its share of streams that the node has taken over',
+    value: ({ share }) => `${share} %`,
+  }),
   count('streams', 'upstreams', {
     from: 420,
     hint: 'streams that the node serving this page receives from this node, or from providers',
@@ -258,7 +266,7 @@ export const channelColumns: readonly GridColumn<ChannelRow>[] = [
   text('publishes', 'mode', { value: ({ mode }) => publishing[mode] ?? mode }),
   count('consumers', 'consumers', { width: '7rem', from: 420 }),
   count('prefetch', 'prefetch', {
- width: '6.5rem',
+    width: '6.5rem',
     from: 420,
     hint: 'maximum unacknowledged messages per consumer',
     value: ({ prefetch }) => (prefetch === 0 ? <span class="quiet">unlimited</span> : prefetch),

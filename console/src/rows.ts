@@ -1,199 +1,34 @@
-/* What the views of the dispatcher answer, as far as the page shows it. `/openapi.json` describes all of it. */
+/* Row types of the admin views, derived from the dispatcher's column definitions. Type imports add nothing to the bundle. */
+import type * as broker from '../../dispatcher/dist/admin/amqp/broker.js';
+import type { AmqpChannelRow, AmqpConnectionRow } from '../../dispatcher/dist/admin/amqp/clients.js';
+import type { Columns } from '../../dispatcher/dist/admin/query/list.js';
+import type { audit } from '../../dispatcher/dist/admin/views/audit.js';
+import type { nodes } from '../../dispatcher/dist/admin/views/nodes.js';
+import type { queues } from '../../dispatcher/dist/admin/views/queues.js';
+import type { services } from '../../dispatcher/dist/admin/views/services.js';
+import type { providers, sessions } from '../../dispatcher/dist/admin/views/sessions.js';
+import type { streams } from '../../dispatcher/dist/admin/views/streams.js';
+import type { subscriberColumns } from '../../dispatcher/dist/admin/views/subscribers.js';
 
-export type ServiceRow = Readonly<{
-  from: number;
-  to: number;
-  name: string;
-  kind: 'live' | 'queue';
-  streams: number;
-  subscribers: number;
-  upstreams: number;
-  withoutProvider: number;
-  stale: number;
-  messagesIn: number;
-  messagesOut: number;
-  lost: number;
-  requestsShared: number;
-  requestsOpened: number;
-}>;
+/** The JSON row that a table of columns produces. */
+type RowOf<Table extends Columns<never>> = { readonly [Name in keyof Table]: ReturnType<Table[Name]['value']> };
 
-export type NodeRow = Readonly<{
-  node: string;
-  self: boolean;
-  state: string;
-  share: number;
-  since: number;
-  version: string;
-  address: string;
-  upstreams: number;
-  differs: boolean;
-}>;
+/** A row of a list that covers all cluster nodes. `node` is absent for a standalone dispatcher. */
+type ClusterRowOf<Table extends Columns<never>> = RowOf<Table> & { readonly node?: string };
 
-export type StreamRow = Readonly<{
-  /** In a cluster: the node that has the row, and the one that asks the provider. */
-  node?: string;
-  owner?: string;
-  code: number;
-  service: string;
-  params: string;
-  line: number;
-  status: 'pending' | 'live' | 'stale';
-  since: number;
-  reason: string;
-  subscribers: number;
-  lanes: number;
-  upstreams: readonly Readonly<{ provider: string; state: string }>[];
-  messagesIn: number;
-  messagesOut: number;
-}>;
+export type ServiceRow = RowOf<typeof services.columns>;
+export type NodeRow = RowOf<typeof nodes.columns>;
+export type StreamRow = ClusterRowOf<typeof streams.columns> & Partial<RowOf<ReturnType<typeof streams.inCluster>>>;
+export type SubscriberRow = ClusterRowOf<typeof subscriberColumns>;
+export type SessionRow = ClusterRowOf<typeof sessions.columns>;
+export type ProviderRow = ClusterRowOf<typeof providers.columns>;
+export type QueueRow = ClusterRowOf<typeof queues.columns>;
+export type GroupRow = Readonly<QueueRow['groups'][number]>;
+export type AuditRow = ClusterRowOf<typeof audit.columns>;
 
-export type SubscriberRow = Readonly<{
-  node?: string;
-  session: number;
-  name: string;
-  code: number;
-  params: string;
-  stream: number;
-  status: string;
-  lane: number;
-  filter: string;
-  return: string;
-  group: string;
-  rate: number;
-  overflow: string;
-  behind: boolean;
-  messages: number;
-  lost: number;
-}>;
-
-export type SessionRow = Readonly<{
-  node?: string;
-  id: number;
-  name: string;
-  user: string;
-  role: string;
-  link: string;
-  since: number;
-  requests: number;
-  consumers: number;
-  provider: boolean;
-  messagesIn: number;
-  messagesOut: number;
-  bytesIn: number;
-  bytesOut: number;
-  behind: boolean;
-  outboxBytes: number;
-  lost: number;
-}>;
-
-export type ProviderRow = Readonly<{
-  node?: string;
-  name: string;
-  kind: string;
-  up: boolean;
-  starts: number;
-  streams: number;
-  messagesIn: number;
-  probes: number;
-  unansweredProbes: number;
-  unanswered: number;
-  waiting: number;
-}>;
-
-export type GroupRow = Readonly<{
-  name: string;
-  position: number;
-  waiting: number;
-  outstanding: number;
-  online: boolean;
-  /** Its consumers get nothing until it is resumed. */
-  paused: boolean;
-  members: readonly unknown[];
-  filter: string;
-  redelivered: number;
-  deadLettered: number;
-  expired: number;
-}>;
-
-export type QueueRow = Readonly<{
-  node?: string;
-  code: number;
-  name: string;
-  /** Where AMQP clients know it, and by which name. */
-  vhost: string;
-  amqpName: string;
-  declaredBy: string;
-  storage: string;
-  messages: number;
-  bytes: number;
-  first: number;
-  last: number;
-  oldestAgeMs: number;
-  published: number;
-  dropped: number;
-  groups: readonly GroupRow[];
-  privateConsumers: number;
-}>;
-
-export type VhostRow = Readonly<{
-  name: string;
-  connections: number;
-  exchanges: number;
-  queues: number;
-  bindings: number;
-}>;
-
-export type ExchangeRow = Readonly<{
-  vhost: string;
-  name: string;
-  type: string;
-  durable: boolean;
-  bindings: number;
-}>;
-
-export type BindingRow = Readonly<{
-  vhost: string;
-  source: string;
-  destination: string;
-  to: string;
-  key: string;
-  arguments: object;
-}>;
-
-/** A connection of an AMQP client. */
-export type ConnectionRow = Readonly<{
-  id: number;
-  name: string;
-  user: string;
-  vhost: string;
-  client: string;
-  channels: number;
-  consumers: number;
-  unacknowledged: number;
-  state: string;
-  since: number;
-}>;
-
-export type ChannelRow = Readonly<{
-  connection: number;
-  name: string;
-  number: number;
-  consumers: number;
-  prefetch: number;
-  unacknowledged: number;
-  /** plain, confirms or transactions. */
-  mode: string;
-}>;
-
-export type AuditRow = Readonly<{
-  node?: string;
-  time: number;
-  session: number;
-  name: string;
-  role: string;
-  address: string;
-  action: string;
-  target: string;
-  result: string;
-  count: number;
-}>;
+// The AMQP views expose the broker's rows field by field.
+export type VhostRow = Readonly<broker.VhostRow>;
+export type ExchangeRow = Readonly<broker.ExchangeRow>;
+export type BindingRow = Readonly<broker.BindingRow>;
+export type ConnectionRow = Readonly<AmqpConnectionRow>;
+export type ChannelRow = Readonly<AmqpChannelRow>;

@@ -1,6 +1,7 @@
 import { TrunklineError } from '@trunkline/proto';
 import type { Client } from '@trunkline/subscriber/core';
 import { connectionOptions, openClient, refusalOf } from '../client.js';
+import { clusterColumns, columnsNamed, fieldColumn, type ViewRow } from '../columns.js';
 import { type Command, type Input, integerOf } from '../command.js';
 import { Exit, Failure } from '../exit.js';
 import { toJson } from '../json.js';
@@ -12,8 +13,6 @@ import { table } from '../table.js';
 const DEFAULT_TIMEOUT = 5000;
 /** Number of rows fetched per request. */
 const PAGE = 1000;
-
-type ViewRow = Readonly<Record<string, unknown>>;
 
 export const adminOptions = {
   json: { help: 'print all fields as JSON' },
@@ -111,24 +110,24 @@ async function show(
 }
 
 /** Prints rows with the default columns or those given by `--columns`. The sort column is always included. */
-function printTable(input: Input, usual: readonly Column[], rows: readonly ViewRow[]): void {
+function printTable(input: Input, defaults: readonly string[], rows: readonly ViewRow[]): void {
   const names = input.text('columns')?.split(',');
-  const columns = names === undefined ? [...usual] : names.map((name) => field(name.trim()));
+  const columns = names === undefined ? columnsNamed(defaults) : names.map((name) => fieldColumn(name.trim()));
   const sort = input.text('sort')?.replace(/^-/, '');
   const [row] = rows;
   if (row !== undefined && names !== undefined) {
-    const unknown = columns.find(([name]) => !Object.hasOwn(row, name));
+    const unknown = columns.find(({ name }) => !Object.hasOwn(row, name));
     if (unknown !== undefined) {
-      throw new Failure(Exit.USAGE, `unknown column ${JSON.stringify(unknown[0])}; the columns are ${Object.keys(row).join(', ')}`);
+      throw new Failure(
+        Exit.USAGE,
+        `unknown column ${JSON.stringify(unknown.name)}; the columns are ${Object.keys(row).join(', ')}`,
+      );
     }
   }
-  // In a cluster, add the columns that name the node.
-  for (const name of names === undefined ? ['node', 'owner'] : []) {
-    if (row?.[name] !== undefined && !columns.some(([title]) => title === name)) columns.push(field(name));
-  }
-  if (sort !== undefined && !columns.some(([, , member]) => member === sort)) columns.push(field(sort));
-  const titles = columns.map(([title]) => title);
-  const cells = rows.map((each) => columns.map(([, value]) => value(each)));
+  if (names === undefined) columns.push(...clusterColumns(columns, rows));
+  if (sort !== undefined && !columns.some(({ name }) => name === sort)) columns.push(fieldColumn(sort));
+  const titles = columns.map(({ title }) => title);
+  const cells = rows.map((each) => columns.map(({ value }) => value(each)));
   for (const line of table(titles, cells)) stdout.line(line);
 }
 
@@ -145,16 +144,8 @@ export async function withClient(
   }
 }
 
-/** `member`: what `--json` calls it, unless it is made of several members. */
-type Column = readonly [title: string, value: (entry: ViewRow) => unknown, member?: string];
-export const field = (title: string, name = title): Column => [
-  title,
-  name === 'since' ? ({ since }) => new Date(Number(since)).toLocaleTimeString('en-GB') : (entry) => entry[name],
-  name,
-];
-
 /** Defines a command that prints all pages of a list view as a table or JSON array. */
-export function list(name: string, summary: string, columns: readonly Column[]): Command {
+export function list(name: string, summary: string, columns: readonly string[]): Command {
   return {
     name,
     summary,
@@ -171,104 +162,82 @@ export function list(name: string, summary: string, columns: readonly Column[]):
   };
 }
 
-const codes = ({ from, to }: ViewRow): unknown => (from === to ? from : `${from}-${to}`);
-const upstreams = (entry: ViewRow): string =>
-  (entry.upstreams as { provider: string; state: string }[])
-    .map(({ provider, state }) => `${provider}:${state}`)
-    .join(' ');
-
 export const services = list('services', 'list services and queues with their subscriber counts', [
-  ['codes', codes],
-  field('name'),
-  field('streams'),
-  field('subscribers'),
-  field('lost'),
-  field('streams without provider', 'withoutProvider'),
-  field('kind'),
+  'codes',
+  'name',
+  'streams',
+  'subscribers',
+  'lost',
+  'withoutProvider',
+  'kind',
 ]);
 
 export const streams = list('streams', 'list streams (one per distinct code and params)', [
-  field('code'),
-  field('service'),
-  field('params'),
-  field('status'),
-  field('generation'),
-  field('subscribers'),
-  field('lanes'),
-  ['upstreams', upstreams],
-  field('in', 'messagesIn'),
-  field('out', 'messagesOut'),
+  'code',
+  'service',
+  'params',
+  'status',
+  'generation',
+  'subscribers',
+  'lanes',
+  'upstreamStates',
+  'messagesIn',
+  'messagesOut',
 ]);
-
-/** Formats a list of requests as their codes and params. */
-const requestsOf = (named: unknown): string =>
-  ((named ?? []) as { code: number; params?: string }[])
-    .map(({ code, params = '' }) => `${code} ${params}`.trimEnd())
-    .join(', ');
 
 export const sessions = list('sessions', 'list connected sessions', [
-  field('id'),
-  field('name'),
-  field('link'),
-  field('requests'),
-  field('provider'),
-  field('in', 'messagesIn'),
-  field('out', 'messagesOut'),
-  field('bytes in', 'bytesIn'),
-  field('bytes out', 'bytesOut'),
-  field('credit'),
-  field('outbox', 'outboxBytes'),
-  field('lost'),
-  field('limited'),
-  ['slow', (entry) => requestsOf(entry.slow)],
+  'id',
+  'name',
+  'link',
+  'requests',
+  'provider',
+  'messagesIn',
+  'messagesOut',
+  'bytesIn',
+  'bytesOut',
+  'credit',
+  'outboxBytes',
+  'lost',
+  'limited',
+  'slow',
 ]);
 
-/** Formats the number of hanging requests, followed by the first few requests. */
-const hanging = (entry: ViewRow): string => `${entry.hanging ?? 0} ${requestsOf(entry.hangingRequests)}`.trimEnd();
-
 export const providers = list('providers', 'list providers', [
-  field('name'),
-  field('kind'),
-  field('up'),
-  field('starts'),
-  field('streams'),
-  field('unanswered'),
-  field('waiting'),
-  ['hanging', hanging, 'hanging'],
+  'name',
+  'kind',
+  'up',
+  'starts',
+  'streams',
+  'unanswered',
+  'waiting',
+  'hanging',
 ]);
 
 export const nodes = list('nodes', 'list cluster nodes and their state', [
-  field('node'),
-  field('state'),
-  field('share'),
-  field('since'),
-  field('address'),
-  field('upstreams'),
-  field('behind'),
-  field('differs'),
-  field('version'),
+  'node',
+  'state',
+  'share',
+  'since',
+  'address',
+  'upstreams',
+  'behind',
+  'differs',
+  'version',
 ]);
 
 export const audit = list('audit', 'show the audit log of denied requests and admin actions, newest first', [
-  ['time', ({ time }) => new Date(Number(time)).toISOString(), 'time'],
-  field('session'),
-  field('name'),
-  field('role'),
-  field('address'),
-  field('action'),
-  field('target'),
-  field('result'),
-  field('count'),
+  'time',
+  'session',
+  'name',
+  'role',
+  'address',
+  'action',
+  'target',
+  'result',
+  'count',
 ]);
 
-const memberColumns: readonly Column[] = [
-  field('filter'),
-  field('return'),
-  field('group', 'group'),
-  field('overflow'),
-  field('behind'),
-  field('lost'),
-];
+const subscriptionColumns = ['filter', 'return', 'group', 'overflow', 'behind', 'lost'];
 
 export const stream: Command = {
   name: 'stream',
@@ -287,7 +256,7 @@ export const stream: Command = {
       const question = { show: 'stream', code: input.code(), ...(params !== undefined && { params }) };
       return show(client, input, question, (answer) => {
         if (input.flag('json')) stdout.line(toJson(answer));
-        else printTable(input, [field('session'), field('name'), ...memberColumns], answer.items);
+        else printTable(input, ['session', 'name', ...subscriptionColumns], answer.items);
       });
     }),
 };
@@ -304,7 +273,7 @@ export const session: Command = {
       const id = integerOf('the session ID', input.operands[0]!, 1, Number.MAX_SAFE_INTEGER);
       return show(client, input, { show: 'session', id }, (answer) => {
         if (input.flag('json')) stdout.line(toJson(answer));
-        else printTable(input, [field('code'), field('params'), field('status'), ...memberColumns], answer.items);
+        else printTable(input, ['code', 'params', 'status', ...subscriptionColumns], answer.items);
       });
     }),
 };
@@ -330,8 +299,7 @@ export const kick: Command = {
   operands: 'SESSION',
   count: { min: 1, max: 1 },
   options: { ...adminOptions, json: { help: 'print {"kicked": true} or {"kicked": false}' } },
-  details:
-    'SESSION is an ID from `trunkline sessions`. Exit codes: 1 session not found, 4 timeout.',
+  details: 'SESSION is an ID from `trunkline sessions`. Exit codes: 1 session not found, 4 timeout.',
   run: (input) =>
     withClient(input, 'kick', async (client) => {
       const session = integerOf('the session ID', input.operands[0]!, 1, Number.MAX_SAFE_INTEGER);
@@ -347,7 +315,8 @@ export const reload: Command = {
   summary: 'reload the configuration file of a running dispatcher',
   count: { min: 0, max: 0 },
   options: { ...adminOptions, json: { help: 'print the changes as JSON' } },
-  details: 'Equivalent to SIGHUP. Either all changes are applied or none. Exit codes: 3 invalid configuration, 4 timeout.',
+  details:
+    'Equivalent to SIGHUP. Either all changes are applied or none. Exit codes: 3 invalid configuration, 4 timeout.',
   run: (input) =>
     withClient(input, 'reload', async (client) => {
       const report = await ask(client, input, { do: 'reload' });

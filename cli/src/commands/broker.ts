@@ -4,7 +4,7 @@ import type { Command, Input } from '../command.js';
 import { Exit, Failure } from '../exit.js';
 import { toJson } from '../json.js';
 import { note, stdout } from '../output.js';
-import { adminOptions, ask, field, list, withClient } from './admin.js';
+import { adminOptions, ask, list, withClient } from './admin.js';
 
 type BrokerAnswer = Readonly<Record<string, unknown>>;
 
@@ -13,28 +13,16 @@ const argumentsOption = { arguments: { value: 'JSON', help: 'AMQP arguments as a
 const exitCodes = 'Exit codes: 1 nothing to delete, 3 request rejected, 4 timeout.';
 
 export const vhosts = list('vhosts', 'list AMQP virtual hosts', [
-  field('name'),
-  field('connections'),
-  field('exchanges'),
-  field('queues'),
-  field('bindings'),
+  'name',
+  'connections',
+  'exchanges',
+  'queues',
+  'bindings',
 ]);
 
-export const exchanges = list('exchanges', 'list AMQP exchanges', [
-  field('vhost'),
-  field('name'),
-  field('type'),
-  field('durable'),
-  field('bindings'),
-]);
+export const exchanges = list('exchanges', 'list AMQP exchanges', ['vhost', 'name', 'type', 'durable', 'bindings']);
 
-export const bindings = list('bindings', 'list AMQP bindings', [
-  field('vhost'),
-  field('source'),
-  field('key'),
-  field('destination'),
-  field('to'),
-]);
+export const bindings = list('bindings', 'list AMQP bindings', ['vhost', 'source', 'key', 'destination', 'to']);
 
 /** Defines a command that declares an AMQP object, or deletes the object with `--delete`. */
 function declaration(
@@ -102,7 +90,11 @@ export const bind = declaration(
     summary: 'bind a queue or another exchange to an exchange, or delete the binding',
     operands: 'SOURCE DESTINATION [KEY]',
     count: { min: 2, max: 3 },
-    options: { exchange: { help: 'DESTINATION is an exchange instead of a queue' }, ...argumentsOption, ...vhostOption },
+    options: {
+      exchange: { help: 'DESTINATION is an exchange instead of a queue' },
+      ...argumentsOption,
+      ...vhostOption,
+    },
   },
   (input) => {
     const [source, destination, key = ''] = input.operands;
@@ -140,7 +132,8 @@ export const definitions: Command = {
   operands: '[FILE]',
   count: { min: 0, max: 1 },
   options: { ...vhostOption, ...adminOptions, json: { help: 'print the result as JSON' } },
-  details: 'Definitions that cannot be imported are listed on standard error. Exit codes: 3 request rejected, 4 timeout.',
+  details:
+    'Definitions that cannot be imported are listed on standard error. Exit codes: 3 request rejected, 4 timeout.',
   run: (input) =>
     withClient(input, 'definitions', async (client) => {
       const [file] = input.operands;

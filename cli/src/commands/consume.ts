@@ -142,9 +142,7 @@ class Reader {
     });
     consumer.on('waiting', ({ message }) => complain(`waiting: ${message}`));
     consumer.on('gap', (gap) => this.event(gapFields(gap), gapText(gap)));
-    consumer.on('error', ({ code, message }) =>
-      this.event({ event: 'error', code, message }, `${code}: ${message}`),
-    );
+    consumer.on('error', ({ code, message }) => this.event({ event: 'error', code, message }, `${code}: ${message}`));
     consumer.on('end', ({ code, message }) => {
       this.event({ event: 'end', code, message }, `${code}: ${message}`);
       watch.finish(accepted ? Exit.FAILED : Exit.REFUSED);

@@ -11,7 +11,9 @@ export const keygen: Command = {
   name: 'keygen',
   summary: 'generate a key pair for CURVE encryption',
   count: { min: 0, max: 0 },
-  options: { out: { value: 'NAME', help: 'write the keys to NAME.public and NAME.secret (readable only by its owner)' } },
+  options: {
+    out: { value: 'NAME', help: 'write the keys to NAME.public and NAME.secret (readable only by its owner)' },
+  },
   details: `Prints "public KEY" and "secret KEY", or only the public key with --out. Existing files are not overwritten.
 See docs/security.md for where to configure each key.`,
   async run(input: Input): Promise<number> {

@@ -18,9 +18,15 @@ export const provide: Command = {
   takesCommand: true,
   options: {
     connect: { value: 'ADDRESS', help: 'connect to the dispatcher at this address (same as --dispatcher)' },
-    bind: { value: 'ADDRESS', help: 'listen on this address instead, for a dispatcher that lists it as a static provider' },
+    bind: {
+      value: 'ADDRESS',
+      help: 'listen on this address instead, for a dispatcher that lists it as a static provider',
+    },
     everywhere: { help: 'connect to all addresses at once (the nodes of one cluster)' },
-    'timeout-kill': { value: 'DURATION', help: 'delay between SIGTERM and SIGKILL when stopping a command (default: 5s)' },
+    'timeout-kill': {
+      value: 'DURATION',
+      help: 'delay between SIGTERM and SIGKILL when stopping a command (default: 5s)',
+    },
     ...connectionOptions,
     'curve-allowed-keys-file': {
       value: 'FILE',
@@ -68,7 +74,8 @@ async function run(input: Input): Promise<number> {
 
 function codesOf(text: string): Codes {
   const [first, last = first, more] = text.split('-');
-  if (more !== undefined) throw new Failure(Exit.USAGE, `${JSON.stringify(text)} is not a valid range of service codes`);
+  if (more !== undefined)
+    throw new Failure(Exit.USAGE, `${JSON.stringify(text)} is not a valid range of service codes`);
   const [from, to] = [first!, last!].map((code) => integerOf('a service code', code, 1, 0xffff_ffff)) as [
     number,
     number,

@@ -7,35 +7,19 @@ import { groupNameOf } from '../group.js';
 import { jsonLine, toJson, withJsonBody } from '../json.js';
 import { stdout } from '../output.js';
 import { Progress } from '../progress.js';
-import { adminOptions, ask, field, list, withClient } from './admin.js';
-
-interface GroupRow {
-  readonly name: string;
-  readonly position: number;
-  readonly waiting: number;
-  readonly outstanding: number;
-  readonly members: readonly object[];
-  readonly paused?: boolean;
-}
+import { adminOptions, ask, list, withClient } from './admin.js';
 
 export const queues = list('queues', 'list queues and their consumer groups', [
-  field('code'),
-  field('name'),
-  field('storage'),
-  field('messages'),
-  field('bytes'),
-  field('first'),
-  field('last'),
-  ['oldest', (entry) => `${Math.round(Number(entry.oldestAgeMs) / 1000)}s`],
-  [
-    'groups (position, waiting, in flight, members)',
-    (entry) => (entry.groups as GroupRow[]).map(groupText).join('  ') || '-',
-  ],
+  'code',
+  'name',
+  'storage',
+  'messages',
+  'bytes',
+  'first',
+  'last',
+  'oldest',
+  'groups',
 ]);
-
-function groupText({ name, position, waiting, outstanding, members, paused }: GroupRow): string {
-  return `${name}(${position}, ${waiting}, ${outstanding}, ${members.length}${paused === true ? ', paused' : ''})`;
-}
 
 export const peek: Command = {
   name: 'peek',

@@ -61,7 +61,10 @@ function linesOf(code: number, view: SharingView): string[] {
   const { saved, upstreams } = together ?? best ?? { saved: 0, upstreams: examined };
   if (names.length > 0) {
     const text = names.map((name) => JSON.stringify(name)).join(' and ');
-    lines.push('', `Omitting ${text} would reduce the upstream subscriptions by ${saved}, to ${upstreams}, if the responses do not depend on it.`);
+    lines.push(
+      '',
+      `Omitting ${text} would reduce the upstream subscriptions by ${saved}, to ${upstreams}, if the responses do not depend on it.`,
+    );
   }
   if (writtenDifferently > 0) {
     lines.push('', `Streams that differ only in notation, such as 1 and "1": ${writtenDifferently}`);

@@ -2,6 +2,7 @@ import type { Overview } from '@trunkline/dispatcher';
 import { openConnection } from '@trunkline/proto/connect';
 import { Client } from '@trunkline/subscriber/core';
 import { addressesOf, connectOptions } from '../client.js';
+import type { ViewRow } from '../columns.js';
 import { type Command, checkChoice, type Input } from '../command.js';
 import { Exit, Failure } from '../exit.js';
 import { toJson } from '../json.js';
@@ -54,7 +55,7 @@ function printOnce(input: Input, table: TopTable): Promise<number> {
     const limit = input.integer('limit', 1, 10_000) ?? DEFAULT_LIMIT;
     const [sort, find] = [input.text('sort') ?? table.sort, input.text('find') ?? ''];
     const { items, total } = await ask(client, input, { show: table.view, sort, find, limit });
-    const rows = items as readonly Readonly<Record<string, unknown>>[];
+    const rows = items as readonly ViewRow[];
     if (input.flag('json')) {
       stdout.line(toJson({ overview, [table.view]: rows, total }));
       return Exit.OK;
@@ -63,8 +64,8 @@ function printOnce(input: Input, table: TopTable): Promise<number> {
     for (const { text } of overview.items) stdout.line(`! ${text}`);
     stdout.line('');
     const columns = columnsOf(table, rows);
-    const titles = columns.map(({ title }) => title);
-    const cells = rows.map((row) => columns.map(({ value }) => value(row)));
+    const titles = columns.map(({ shortTitle }) => shortTitle);
+    const cells = rows.map((row) => columns.map(({ shortValue }) => shortValue(row)));
     for (const line of tableLines(titles, cells)) stdout.line(line);
     return Exit.OK;
   });

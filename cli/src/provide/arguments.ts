@@ -33,6 +33,7 @@ function argumentOf(fields: Readonly<Record<string, unknown>>, name: string): st
     throw new TrunklineError('REFUSED', `the command requires the param ${JSON.stringify(name)}`);
   }
   const text = typeof value === 'string' ? value : toJson(value);
-  if (text.includes('\0')) throw new TrunklineError('REFUSED', `the param ${JSON.stringify(name)} contains a NUL character`);
+  if (text.includes('\0'))
+    throw new TrunklineError('REFUSED', `the param ${JSON.stringify(name)} contains a NUL character`);
   return text;
 }

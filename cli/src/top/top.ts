@@ -1,14 +1,15 @@
 import type { Overview } from '@trunkline/dispatcher';
 import type { Client } from '@trunkline/subscriber/core';
+import type { Column, ViewRow } from '../columns.js';
 import { toJson } from '../json.js';
 import { fit, wrap } from './cells.js';
 import { keysOf } from './keys.js';
 import { LiveQuestion } from './live-question.js';
 import { Screen } from './screen.js';
-import { columnsOf, memberTables, type TopColumn, type TopRow, type TopTable, tables } from './tables.js';
+import { columnsOf, detailColumns, type TopTable, tables } from './tables.js';
 
 interface ListAnswer {
-  readonly items: readonly TopRow[];
+  readonly items: readonly ViewRow[];
   readonly total: number;
   /** Number of rows that can be scrolled to in a cluster. */
   readonly reach?: number;
@@ -32,7 +33,7 @@ export interface TopOptions {
 }
 
 /** The prompt in the bottom line: a search input or a kick confirmation. */
-type Prompt = { readonly kind: 'find'; text: string } | { readonly kind: 'kick'; readonly row: TopRow };
+type Prompt = { readonly kind: 'find'; text: string } | { readonly kind: 'kick'; readonly row: ViewRow };
 
 /** The interactive `top` screen: its state, rendering and key bindings. */
 export class Top {
@@ -44,7 +45,7 @@ export class Top {
   private find: string;
   private rates = true;
   private head: Overview | undefined = undefined;
-  private rows: readonly TopRow[] = [];
+  private rows: readonly ViewRow[] = [];
   private total = 0;
   private reach = 0;
   private readonly node: string | undefined;
@@ -52,7 +53,7 @@ export class Top {
   /** Key of the selected row. `cursor` holds the row's last known position on screen. */
   private selected = '';
   private cursor = 0;
-  private details: TopRow | undefined = undefined;
+  private details: ViewRow | undefined = undefined;
   private prompt: Prompt | undefined = undefined;
   /** Status message for the bottom line, such as the result of the last action. */
   private notice = '';
@@ -220,9 +221,9 @@ export class Top {
 
   private sortByNext(): void {
     const { columns } = this.table;
-    const at = columns.findIndex(({ member }) => member === this.sort.replace(/^-/, ''));
+    const at = columns.findIndex(({ sortBy }) => sortBy === this.sort.replace(/^-/, ''));
     const next = columns[(at + 1) % columns.length]!;
-    this.sort = next.numeric === true ? `-${next.member}` : next.member;
+    this.sort = next.numeric === true ? `-${next.sortBy}` : next.sortBy;
   }
 
   private type(prompt: Prompt & { readonly kind: 'find' }, key: string): void {
@@ -235,7 +236,7 @@ export class Top {
     else if ([...key].length === 1) prompt.text += key;
   }
 
-  private answer({ id, name, node }: TopRow, key: string): void {
+  private answer({ id, name, node }: ViewRow, key: string): void {
     this.prompt = undefined;
     if (key !== 'y') {
       this.notice = 'cancelled';
@@ -260,7 +261,9 @@ export class Top {
   private headLines(): string[] {
     const { columns } = this.screen;
     if (this.client.state !== 'connected') {
-      return [style.alarm(fit(`cannot connect to a dispatcher at ${this.client.connection.address}: retrying`, columns))];
+      return [
+        style.alarm(fit(`cannot connect to a dispatcher at ${this.client.connection.address}: retrying`, columns)),
+      ];
     }
     if (this.head === undefined) return [fit('connected, loading …', columns)];
     const { sentence, items, total } = this.head;
@@ -287,10 +290,10 @@ export class Top {
   private tableLines(): string[] {
     const { table, rows, sort, rates, cursor, visibleRows } = this;
     const columns = columnsOf(table, rows).map((column) =>
-      rates && column.rate === true ? { ...column, title: `${column.title}/s` } : column,
+      rates && column.rate === true ? { ...column, shortTitle: `${column.shortTitle}/s` } : column,
     );
-    const member = sort.replace(/^-/, '');
-    const lines = tableOf(columns, rows.slice(0, visibleRows), this.screen.columns, member).map((line, index) =>
+    const sorted = sort.replace(/^-/, '');
+    const lines = tableOf(columns, rows.slice(0, visibleRows), this.screen.columns, sorted).map((line, index) =>
       index === 0 || index - 1 === cursor ? style.reverse(line) : line,
     );
     if (rows.length === 0)
@@ -298,7 +301,7 @@ export class Top {
     return lines;
   }
 
-  private detailLines(details: TopRow): string[] {
+  private detailLines(details: ViewRow): string[] {
     const { columns } = this.screen;
     const { table, rows } = this;
     const current =
@@ -311,7 +314,7 @@ export class Top {
         return `${title}  ${fit(typeof each === 'string' ? each : toJson(each), columns - width - 2)}`;
       });
     });
-    const inner = memberTables[table.view.replace(/s$/, '')];
+    const inner = detailColumns[table.view.replace(/s$/, '')];
     if (table.more === undefined || inner === undefined) return members;
     const [title, ...lines] = tableOf(inner, rows, columns, '');
     return [style.reverse(title!), ...lines, '', ...members];
@@ -323,7 +326,9 @@ export class Top {
     if (prompt?.kind === 'find') return fit(`find (text, or a filter such as lost > 0): ${prompt.text}_`, columns);
     if (prompt?.kind === 'kick') {
       const { id, name, requests } = prompt.row;
-      return style.alarm(fit(`Close session ${id} (${name}) and its ${requests} subscriptions permanently? y/n`, columns));
+      return style.alarm(
+        fit(`Close session ${id} (${name}) and its ${requests} subscriptions permanently? y/n`, columns),
+      );
     }
     if (notice !== '') return style.alarm(fit(notice, columns));
     const place = `${this.total} ${this.table.view}${this.find === '' ? '' : ` matching ${this.find}`}  `;
@@ -336,12 +341,12 @@ export class Top {
 }
 
 /** Renders a header line and one line per row. The title of the sort column is upper case. */
-function tableOf(columns: readonly TopColumn[], rows: readonly TopRow[], width: number, sorted: string): string[] {
+function tableOf(columns: readonly Column[], rows: readonly ViewRow[], width: number, sorted: string): string[] {
   const fixed = columns.reduce((sum, column) => sum + (column.width ?? 0) + 1, -1);
   const flexible = columns.filter((column) => column.width === undefined).length;
   const rest = Math.max(8, Math.floor((width - fixed) / Math.max(1, flexible)));
   const line = (texts: readonly string[]) =>
     fit(texts.map((text, index) => fit(text, columns[index]!.width ?? rest, columns[index]!.numeric)).join(' '), width);
-  const titles = columns.map(({ title, member }) => (member === sorted ? title.toUpperCase() : title));
-  return [line(titles), ...rows.map((row) => line(columns.map(({ value }) => value(row))))];
+  const titles = columns.map(({ shortTitle, sortBy }) => (sortBy === sorted ? shortTitle.toUpperCase() : shortTitle));
+  return [line(titles), ...rows.map((row) => line(columns.map(({ shortValue }) => shortValue(row))))];
 }

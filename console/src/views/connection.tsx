@@ -26,7 +26,8 @@ export function ConnectionPage({ route, me }: { readonly route: Route; readonly 
             name="Close connection"
             question={
               <p>
-                Close the connection of {client || name}? Its unacknowledged messages will be redelivered. Most clients reconnect automatically.
+                Close the connection of {client || name}? Its unacknowledged messages will be redelivered. Most clients
+                reconnect automatically.
               </p>
             }
             run={async () => {

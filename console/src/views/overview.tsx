@@ -207,7 +207,10 @@ export function Kick({
       name="Close session"
       question={
         <>
-          <p>Close session {session} permanently? The client receives no more messages and does not reconnect automatically.</p>
+          <p>
+            Close session {session} permanently? The client receives no more messages and does not reconnect
+            automatically.
+          </p>
           <p class="quiet">{what}</p>
         </>
       }

@@ -33,7 +33,8 @@ export function QueuePage({ route, me }: { readonly route: Route; readonly me: M
               name="Purge"
               question={
                 <p>
-                  Permanently delete {counted(messages, 'message')} from {name}? This affects {counted(groups.length, 'group')}.
+                  Permanently delete {counted(messages, 'message')} from {name}? This affects{' '}
+                  {counted(groups.length, 'group')}.
                 </p>
               }
               run={async () =>
@@ -154,7 +155,9 @@ function GroupActions({ code, group }: { readonly code: number; readonly group: 
             </p>
           ) : (
             <p>
-              Pause delivery to {name}? The group stays paused across restarts. Its {counted(group.members.length, 'consumer')} will receive nothing until it is resumed, and new messages stay in the queue.
+              Pause delivery to {name}? The group stays paused across restarts. Its{' '}
+              {counted(group.members.length, 'consumer')} will receive nothing until it is resumed, and new messages
+              stay in the queue.
             </p>
           )
         }
@@ -167,7 +170,8 @@ function GroupActions({ code, group }: { readonly code: number; readonly group: 
         name="Redeliver"
         question={
           <p>
-            Redeliver the messages that {name} has in flight ({exactText(outstanding)}) or has delayed? Messages that are being processed may be processed twice.
+            Redeliver the messages that {name} has in flight ({exactText(outstanding)}) or has delayed? Messages that
+            are being processed may be processed twice.
           </p>
         }
         run={async () => {
@@ -180,7 +184,8 @@ function GroupActions({ code, group }: { readonly code: number; readonly group: 
           name="Delete group"
           question={
             <p>
-              Delete the group {name} and its position? Its backlog of {counted(waiting, 'message')} will no longer be retained for the group.
+              Delete the group {name} and its position? Its backlog of {counted(waiting, 'message')} will no longer be
+              retained for the group.
             </p>
           }
           run={async () => {
@@ -255,7 +260,8 @@ function Messages({ code }: { readonly code: number }) {
               name="Remove"
               question={
                 <p>
-                  Permanently remove message {item.sequence} from the queue? Groups that have not consumed the message will not receive it.
+                  Permanently remove message {item.sequence} from the queue? Groups that have not consumed the message
+                  will not receive it.
                 </p>
               }
               run={async () => {

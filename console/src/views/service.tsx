@@ -86,7 +86,8 @@ function SharingWords({ sharing }: { readonly sharing: SharingAnswer }) {
     <>
       {names.length === 0 ? (
         <p>
-          Service {code} has {counted(streams, 'stream')}. Omitting a params field would not save any upstream subscriptions.
+          Service {code} has {counted(streams, 'stream')}. Omitting a params field would not save any upstream
+          subscriptions.
         </p>
       ) : (
         <p class="answer">
@@ -97,13 +98,12 @@ function SharingWords({ sharing }: { readonly sharing: SharingAnswer }) {
               <code>{name}</code>
             </span>
           ))}{' '}
-          would reduce the upstream subscriptions of service {code} from {exactText(examined)} to <b>{exactText(upstreams)}</b> ({exactText(saved)} fewer), if the responses do not depend on it.
+          would reduce the upstream subscriptions of service {code} from {exactText(examined)} to{' '}
+          <b>{exactText(upstreams)}</b> ({exactText(saved)} fewer), if the responses do not depend on it.
         </p>
       )}
       {writtenDifferently > 0 && (
-        <p>
-          Streams that differ only in notation, such as 1 and "1": {exactText(writtenDifferently)}.
-        </p>
+        <p>Streams that differ only in notation, such as 1 and "1": {exactText(writtenDifferently)}.</p>
       )}
       {members.length > 0 && (
         <table class="members">

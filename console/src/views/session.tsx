@@ -40,8 +40,9 @@ export function SessionPage({ route, me }: { readonly route: Route; readonly me:
         )}
       </div>
       <p>
-        {who !== '' && `${who}, `}connected from {link} since {moment(since)}. Received {compactText(messagesOut)} messages,{' '}
-        {bytesText(bytesOut)}. {outboxBytes > 0 && <b class="alarm">{bytesText(outboxBytes)} in the backlog. </b>}
+        {who !== '' && `${who}, `}connected from {link} since {moment(since)}. Received {compactText(messagesOut)}{' '}
+        messages, {bytesText(bytesOut)}.{' '}
+        {outboxBytes > 0 && <b class="alarm">{bytesText(outboxBytes)} in the backlog. </b>}
         {lost > 0 && <b class="alarm">{exactText(lost)} responses were lost. </b>}
         {isMe && 'This is the session of this console page.'}
       </p>
@@ -54,7 +55,11 @@ export function SessionPage({ route, me }: { readonly route: Route; readonly me:
         onSort={(sort) => adjust(route, { sort })}
         empty={
           <p>
-            No subscriptions to live services{consumers > 0 ? `. The session reads ${counted(consumers, 'queue or admin view', 'queues or admin views')}` : ''}.
+            No subscriptions to live services
+            {consumers > 0
+              ? `. The session reads ${counted(consumers, 'queue or admin view', 'queues or admin views')}`
+              : ''}
+            .
           </p>
         }
       />

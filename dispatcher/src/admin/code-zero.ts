@@ -89,7 +89,10 @@ function reply(peer: Peer, request: number, body: Uint8Array): void {
 function checkLength(peer: Peer, body: Uint8Array): void {
   const length = HEADER_BYTES + body.length;
   if (length <= peer.session.peerMaxMessage) return;
-  throw new TrunklineError('MESSAGE_TOO_LARGE', `the response is too large (${length} bytes): retry with a smaller limit`);
+  throw new TrunklineError(
+    'MESSAGE_TOO_LARGE',
+    `the response is too large (${length} bytes): retry with a smaller limit`,
+  );
 }
 
 function accept({ session }: Peer, request: number, line: number): void {
@@ -114,7 +117,9 @@ function watch(admin: Admin, caller: Caller, params: unknown, peer: Peer, reques
   let watched = 0;
   for (const { code } of consumers.values()) if (code === 0) watched++;
   if (watched >= MAX_WATCHED || core.lines.full) {
-    throw new TrunklineError('LIMIT_EXCEEDED', `too many live views: the session already has ${watched}`, { retryable: true });
+    throw new TrunklineError('LIMIT_EXCEEDED', `too many live views: the session already has ${watched}`, {
+      retryable: true,
+    });
   }
   const watcher = new SessionWatcher(peer, request);
   try {

@@ -113,7 +113,9 @@ export class LiveViews {
     let view = this.views.get(question);
     if (view === undefined) {
       if (this.views.size >= MAX_LIVE_VIEWS) {
-        throw new TrunklineError('LIMIT_EXCEEDED', `too many live views: the limit is ${MAX_LIVE_VIEWS}`, { retryable: true });
+        throw new TrunklineError('LIMIT_EXCEEDED', `too many live views: the limit is ${MAX_LIVE_VIEWS}`, {
+          retryable: true,
+        });
       }
       view = new LiveView(this.core, every, ask, (error) => this.fail(question, error));
       this.views.set(question, view);

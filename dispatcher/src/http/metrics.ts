@@ -22,8 +22,10 @@ type Metric<T> = readonly [
 
 const streamsHelp = 'Number of streams (distinct requests) of the service, by status.';
 const upstreamsHelp = 'Number of upstream subscriptions to providers, by state.';
-const requestsHelp = 'Subscriber requests, by result: shared (joined an existing stream), opened (started a new stream) or refused.';
-const lostHelp = 'Responses lost by subscribers, by reason: overflow (subscriber too slow) or history (resumed too late).';
+const requestsHelp =
+  'Subscriber requests, by result: shared (joined an existing stream), opened (started a new stream) or refused.';
+const lostHelp =
+  'Responses lost by subscribers, by reason: overflow (subscriber too slow) or history (resumed too late).';
 
 const serviceMetrics: readonly Metric<Service>[] = [
   ['subscribers', 'gauge', '', 'Number of subscribers of the service.', ({ subscribers }) => subscribers],
@@ -45,12 +47,24 @@ const serviceMetrics: readonly Metric<Service>[] = [
       ({ totals }) => totals.upstreams[state],
     ],
   ),
-  ['streams_without_provider', 'gauge', '', 'Number of streams that have no provider.', ({ unserved }) => unserved.size],
+  [
+    'streams_without_provider',
+    'gauge',
+    '',
+    'Number of streams that have no provider.',
+    ({ unserved }) => unserved.size,
+  ],
   ['requests_total', 'counter', label('result', 'shared'), requestsHelp, ({ totals }) => totals.shared],
   ['requests_total', 'counter', label('result', 'opened'), requestsHelp, ({ totals }) => totals.opened],
   ['requests_total', 'counter', label('result', 'refused'), requestsHelp, ({ totals }) => totals.refused],
   ['responses_received_total', 'counter', '', 'Responses received from providers.', ({ totals }) => totals.received],
-  ['response_bytes_received_total', 'counter', '', 'Size of the responses received from providers, in bytes.', ({ totals }) => totals.receivedBytes],
+  [
+    'response_bytes_received_total',
+    'counter',
+    '',
+    'Size of the responses received from providers, in bytes.',
+    ({ totals }) => totals.receivedBytes,
+  ],
   [
     'responses_delivered_total',
     'counter',
@@ -58,7 +72,13 @@ const serviceMetrics: readonly Metric<Service>[] = [
     'Responses delivered to subscribers, counted once per subscriber. Includes responses that are lost later.',
     ({ totals }) => totals.delivered,
   ],
-  ['response_bytes_delivered_total', 'counter', '', 'Size of the responses delivered to subscribers, in bytes.', ({ totals }) => totals.deliveredBytes],
+  [
+    'response_bytes_delivered_total',
+    'counter',
+    '',
+    'Size of the responses delivered to subscribers, in bytes.',
+    ({ totals }) => totals.deliveredBytes,
+  ],
   ['responses_lost_total', 'counter', label('reason', 'overflow'), lostHelp, ({ totals }) => totals.overflowed],
   ['responses_lost_total', 'counter', label('reason', 'history'), lostHelp, ({ totals }) => totals.forgotten],
   [
@@ -88,9 +108,21 @@ const serviceMetrics: readonly Metric<Service>[] = [
 const queueMetrics: readonly Metric<QueueEntry>[] = [
   ['queue_messages', 'gauge', '', 'Number of messages in the queue.', ({ queue }) => queue.depth],
   ['queue_bytes', 'gauge', '', 'Size of the messages in the queue, in bytes.', ({ queue }) => queue.bytes],
-  ['queue_published_total', 'counter', '', 'Messages published to the queue and stored.', ({ queue }) => queue.counters.published],
+  [
+    'queue_published_total',
+    'counter',
+    '',
+    'Messages published to the queue and stored.',
+    ({ queue }) => queue.counters.published,
+  ],
   ['queue_dropped_total', 'counter', '', 'Messages dropped from the queue.', ({ queue }) => queue.counters.dropped],
-  ['queue_acknowledged_total', 'counter', '', 'Queue deliveries acknowledged by consumers.', ({ queue }) => queue.counters.acknowledged],
+  [
+    'queue_acknowledged_total',
+    'counter',
+    '',
+    'Queue deliveries acknowledged by consumers.',
+    ({ queue }) => queue.counters.acknowledged,
+  ],
   [
     'queue_redelivered_total',
     'counter',
@@ -205,8 +237,18 @@ async function addQueues(text: MetricsText, { core, queues }: AdminContext): Pro
   }
   addMetrics(text, 'queue', queueMetrics, values);
   text.add('trunkline_queue_oldest_age_seconds', 'gauge', 'Age of the oldest message in the queue, in seconds.', ages);
-  text.add('trunkline_queue_group_waiting', 'gauge', 'Number of messages waiting for delivery to the consumer group.', waiting);
-  text.add('trunkline_queue_group_unacknowledged', 'gauge', 'Number of messages delivered to the consumer group and not yet acknowledged.', unacknowledged);
+  text.add(
+    'trunkline_queue_group_waiting',
+    'gauge',
+    'Number of messages waiting for delivery to the consumer group.',
+    waiting,
+  );
+  text.add(
+    'trunkline_queue_group_unacknowledged',
+    'gauge',
+    'Number of messages delivered to the consumer group and not yet acknowledged.',
+    unacknowledged,
+  );
   text.add('trunkline_queue_group_paused', 'gauge', '1 if the consumer group is paused, otherwise 0.', paused);
 }
 
@@ -232,10 +274,13 @@ async function addSessions(text: MetricsText, { core, peers, statics }: AdminCon
   const transports = [...byTransport].map(([name, count]): MetricSample => [label('transport', name), count]);
   text.add('trunkline_sessions', 'gauge', 'Number of connected sessions, by transport.', transports);
   text.add('trunkline_sessions_behind', 'gauge', 'Number of sessions with a backlog of responses.', [['', behind]]);
-  text.add('trunkline_outbox_bytes', 'gauge', 'Size of the responses buffered for slow subscribers, in bytes.', [['', bytes]]);
+  text.add('trunkline_outbox_bytes', 'gauge', 'Size of the responses buffered for slow subscribers, in bytes.', [
+    ['', bytes],
+  ]);
   const help = 'Number of requests sent to providers that have no response yet.';
   text.add('trunkline_provider_unanswered_requests', 'gauge', help, [['', unanswered]]);
-  const hangs = 'Number of provider requests unanswered for so long that they no longer count against the concurrency limit.';
+  const hangs =
+    'Number of provider requests unanswered for so long that they no longer count against the concurrency limit.';
   text.add('trunkline_provider_hanging_requests', 'gauge', hangs, [['', hanging]]);
   const ended = [...core.endedSessions].map(([code, count]): MetricSample => [label('code', code), count]);
   text.add('trunkline_sessions_ended_total', 'counter', 'Sessions that ended, by reason code.', ended);
@@ -249,7 +294,8 @@ function addNodes(text: MetricsText, { cluster }: AdminContext): void {
   for (const { state } of nodes) states.set(state, (states.get(state) ?? 0) + 1);
   const samples = [...states].map(([state, count]): MetricSample => [label('state', state), count]);
   text.add('trunkline_nodes', 'gauge', 'Number of cluster nodes, by state.', samples);
-  const help = 'Number of streams received from each node. For the local node, the number of upstream subscriptions to providers.';
+  const help =
+    'Number of streams received from each node. For the local node, the number of upstream subscriptions to providers.';
   const upstreams = nodes.map(({ node, upstreams: count }): MetricSample => [label('from', node), count]);
   text.add('trunkline_node_upstreams', 'gauge', help, upstreams.slice(0, MAX_LABELS));
 }
@@ -274,20 +320,34 @@ function addProcess(
     core.counters.refusals,
   );
   const audited = [...core.audit.results].map(([result, count]): MetricSample => [label('result', result), count]);
-  text.add('trunkline_audited_total', 'counter', 'Audit log events, by result: ok for a completed admin action, otherwise the error code.', audited);
+  text.add(
+    'trunkline_audited_total',
+    'counter',
+    'Audit log events, by result: ok for a completed admin action, otherwise the error code.',
+    audited,
+  );
   const limited = Object.entries(core.limits.reached).map(
     ([name, count]): MetricSample => [label('limit', name), count],
   );
   const { silent = 0 } = transportCounters as { readonly silent?: number };
-  const limitedHelp =
-    'Sessions, requests and connections rejected or closed because of a limit, by limit.';
+  const limitedHelp = 'Sessions, requests and connections rejected or closed because of a limit, by limit.';
   text.add('trunkline_limited_total', 'counter', limitedHelp, [...limited, [label('limit', 'helloWithin'), silent]]);
-  one('trunkline_faults_total', 'counter', 'Internal errors of the dispatcher. Each error is also logged.', core.counters.faults);
+  one(
+    'trunkline_faults_total',
+    'counter',
+    'Internal errors of the dispatcher. Each error is also logged.',
+    core.counters.faults,
+  );
   text.add('trunkline_info', 'gauge', 'Always 1. The labels give the Trunkline and Node.js versions.', [
     [`${label('version', dispatcherVersion)},${label('node', process.versions.node)}`, 1],
   ]);
   const { user, system } = process.cpuUsage();
-  one('process_cpu_seconds_total', 'counter', 'User and system CPU time of the process, in seconds.', (user + system) / 1e6);
+  one(
+    'process_cpu_seconds_total',
+    'counter',
+    'User and system CPU time of the process, in seconds.',
+    (user + system) / 1e6,
+  );
   one('process_resident_memory_bytes', 'gauge', 'Resident memory of the process, in bytes.', process.memoryUsage.rss());
   one(
     'process_start_time_seconds',
@@ -295,7 +355,8 @@ function addProcess(
     'Start time of the process, as Unix time in seconds.',
     Date.now() / 1000 - process.uptime(),
   );
-  if (files !== undefined) one('process_open_fds', 'gauge', 'Number of open file descriptors, including sockets.', files);
+  if (files !== undefined)
+    one('process_open_fds', 'gauge', 'Number of open file descriptors, including sockets.', files);
 }
 
 /** Counts the open file descriptors. Returns undefined on systems without `/proc`. */

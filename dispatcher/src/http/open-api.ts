@@ -23,9 +23,11 @@ const errorSchema = {
   },
 };
 const refusals = Object.fromEntries(
-  Object.entries({ 400: 'The request is invalid.', 401: 'Authentication is required.', 403: 'The caller lacks the required permission.' }).map(
-    ([status, description]) => [status, { description, content: json(errorSchema) }],
-  ),
+  Object.entries({
+    400: 'The request is invalid.',
+    401: 'Authentication is required.',
+    403: 'The caller lacks the required permission.',
+  }).map(([status, description]) => [status, { description, content: json(errorSchema) }]),
 );
 
 type RowMembers = NonNullable<View['columns']>;

@@ -13,7 +13,10 @@ export function questionOf(show: string, query: URLSearchParams): Fields {
   for (const [name, text] of query) {
     const schema = Object.hasOwn(inputs, name) ? inputs[name] : undefined;
     if (schema === undefined) {
-      throw new TrunklineError('PARAMS_INVALID', `unknown parameter ${name}; ${show} accepts ${Object.keys(inputs).join(', ')}`);
+      throw new TrunklineError(
+        'PARAMS_INVALID',
+        `unknown parameter ${name}; ${show} accepts ${Object.keys(inputs).join(', ')}`,
+      );
     }
     if (Object.hasOwn(fields, name)) throw new TrunklineError('PARAMS_INVALID', `${name} is given twice`);
     fields[name] = inputOf(name, schema.type, text);

@@ -34,7 +34,12 @@ export class Scrapes {
     );
     const answers = new MetricsText();
     const samples = nodes.map((node): MetricSample => [label(NODE_LABEL, node), texts.has(node) ? 1 : 0]);
-    answers.add('trunkline_node_scraped', 'gauge', '1 if the metrics of the cluster node are included in this scrape, otherwise 0.', samples);
+    answers.add(
+      'trunkline_node_scraped',
+      'gauge',
+      '1 if the metrics of the cluster node are included in this scrape, otherwise 0.',
+      samples,
+    );
     return joinMetrics([...texts].map(([node, text]) => [label(NODE_LABEL, node), text])) + answers.toString();
   }
 

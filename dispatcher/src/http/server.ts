@@ -317,7 +317,9 @@ export class HttpServer {
     const isLong = !(Number(request.headers['content-length']) <= MAX_BODY);
     if (!isLong) return (await bodyOf(request)).toString();
     if (this.longBodies >= MAX_LONG_BODIES) {
-      throw new TrunklineError('LIMIT_EXCEEDED', 'too many large requests in progress: retry later', { retryable: true });
+      throw new TrunklineError('LIMIT_EXCEEDED', 'too many large requests in progress: retry later', {
+        retryable: true,
+      });
     }
     this.longBodies++;
     try {

@@ -74,11 +74,17 @@ export const queueActions: Readonly<Record<string, Action>> = {
       return { removed };
     },
   ),
-  redeliver: action('Redelivers the unacknowledged and delayed messages of a consumer group immediately.', group, async (dispatcher, fields) => ({
-    redelivered: groupOf(dispatcher, fields).redeliver(),
-  })),
-  pauseGroup: action('Pauses delivery to a consumer group. The group stays paused across restarts.', group, (dispatcher, fields) =>
-    pause(dispatcher, fields, true),
+  redeliver: action(
+    'Redelivers the unacknowledged and delayed messages of a consumer group immediately.',
+    group,
+    async (dispatcher, fields) => ({
+      redelivered: groupOf(dispatcher, fields).redeliver(),
+    }),
+  ),
+  pauseGroup: action(
+    'Pauses delivery to a consumer group. The group stays paused across restarts.',
+    group,
+    (dispatcher, fields) => pause(dispatcher, fields, true),
   ),
   resumeGroup: action('Resumes delivery to a paused consumer group.', group, (dispatcher, fields) =>
     pause(dispatcher, fields, false),
@@ -97,8 +103,18 @@ export const queueActions: Readonly<Record<string, Action>> = {
         maximum: Number.MAX_SAFE_INTEGER,
         default: 0,
       },
-      limit: { description: 'Maximum number of messages to return.', type: 'integer', minimum: 1, maximum: MAX_PEEK, default: 10 },
-      exact: { description: 'Return integers above 2^53-1 as JSON numbers instead of strings.', type: 'boolean', default: false },
+      limit: {
+        description: 'Maximum number of messages to return.',
+        type: 'integer',
+        minimum: 1,
+        maximum: MAX_PEEK,
+        default: 10,
+      },
+      exact: {
+        description: 'Return integers above 2^53-1 as JSON numbers instead of strings.',
+        type: 'boolean',
+        default: false,
+      },
       verbatim: {
         description: 'Return JSON bodies exactly as published, and attributes in a form that preserves their type.',
         type: 'boolean',
@@ -118,7 +134,8 @@ async function declareQueue(
   fields: Fields,
 ): Promise<object> {
   const { code, name = String(code), options } = fields as { code: number; name?: string; options: unknown };
-  if (!isWellFormed(name)) invalid('name contains an unpaired surrogate: check whether it was truncated in the middle of a character');
+  if (!isWellFormed(name))
+    invalid('name contains an unpaired surrogate: check whether it was truncated in the middle of a character');
   const owner = owners.find(code);
   if (owner?.kind === 'service') {
     const service = JSON.stringify(owner.service.name);

@@ -50,13 +50,16 @@ export class ClusterAdmin {
    * @throws TrunklineError PARAMS_INVALID, DISCONNECTED, or the action's own error.
    */
   run(name: string, action: Action, fields: Fields, node: string | undefined): Promise<string> {
-    if (action.at === 'named' && node === undefined) invalid('node is required: session IDs are only unique within a node');
+    if (action.at === 'named' && node === undefined)
+      invalid('node is required: session IDs are only unique within a node');
     const home = this.homeOf(action, fields);
     if (
       name === 'declareQueue' &&
       (this.dispatcher.configuration.cluster?.home === undefined || (node ?? home) !== home)
     ) {
-      invalid('queues must be declared on the node named by "cluster.home", because the other nodes look for them there');
+      invalid(
+        'queues must be declared on the node named by "cluster.home", because the other nodes look for them there',
+      );
     }
     return this.ask(this.known(node) ?? home, { kind: 'do', name, fields });
   }

@@ -24,10 +24,12 @@ interface NodeRows {
 export async function mergedPage(nodes: readonly string[], fields: Fields, ask: AskParts): Promise<string> {
   const { after, limit, sort = '' } = fields as { after: number | string; limit: number; sort?: string };
   const skipped = typeof after === 'number' ? after : 0;
-  if (skipped >= REACH) invalid(`a numeric "after" must be below ${REACH} in a cluster: use the "next" cursor, or specify a node`);
+  if (skipped >= REACH)
+    invalid(`a numeric "after" must be below ${REACH} in a cluster: use the "next" cursor, or specify a node`);
   const end = Math.min(REACH, skipped + limit);
   const [counted, ...places] = typeof after === 'string' ? after.split(',') : [];
-  if (counted !== undefined && places.length === 0) invalid('this "after" cursor belongs to a single node: specify that node');
+  if (counted !== undefined && places.length === 0)
+    invalid('this "after" cursor belongs to a single node: specify that node');
   const starts =
     counted === undefined ? nodes.map((node) => [node, 0] as const) : places.map((place) => place.split('='));
   const parts = await ask(new Map(starts.map(([node, from]) => [node!, { ...fields, after: from, limit: end }])));

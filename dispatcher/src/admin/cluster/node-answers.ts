@@ -44,7 +44,8 @@ export class NodeAnswers {
   async answer({ kind, name, fields, every }: NodeQuestion): Promise<string> {
     const { dispatcher, lists } = this;
     if (dispatcher.core.stopping) throw new TrunklineError('SHUTTING_DOWN', undefined, { retryable: true });
-    if (!Object.hasOwn(kind === 'do' ? actions : views, name)) invalid(`this node does not support ${name}: the nodes run different versions`);
+    if (!Object.hasOwn(kind === 'do' ? actions : views, name))
+      invalid(`this node does not support ${name}: the nodes run different versions`);
     if (kind === 'do') return writeJson(await actions[name]!.run(dispatcher, fields))!;
     const view = views[name]!;
     const live = every === undefined ? undefined : this.lend(subjectOf(name, fields), every);

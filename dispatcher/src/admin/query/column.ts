@@ -3,27 +3,33 @@ import type { ListColumn, Moment } from './list.js';
 type ColumnValue<Row, T> = (row: Row, at: Moment) => T;
 
 /** Defines an integer column. The description appears in `/openapi.json`. */
-export const integer = <Row>(description: string, value: ColumnValue<Row, number>): ListColumn<Row> => ({
+export const integer = <Row>(description: string, value: ColumnValue<Row, number>): ListColumn<Row, number> => ({
   type: 'integer',
   description,
   value,
 });
 /** Defines a monotonically increasing column, which live views can show as a rate. */
-export const counter = <Row>(description: string, value: ColumnValue<Row, number>): ListColumn<Row> => ({
+export const counter = <Row>(description: string, value: ColumnValue<Row, number>): ListColumn<Row, number> => ({
   ...integer(description, value),
   counts: true,
 });
-export const text = <Row>(description: string, value: ColumnValue<Row, string>): ListColumn<Row> => ({
+export const text = <Row, Text extends string = string>(
+  description: string,
+  value: ColumnValue<Row, Text>,
+): ListColumn<Row, Text> => ({
   type: 'string',
   description,
   value,
 });
-export const flag = <Row>(description: string, value: ColumnValue<Row, boolean>): ListColumn<Row> => ({
+export const flag = <Row>(description: string, value: ColumnValue<Row, boolean>): ListColumn<Row, boolean> => ({
   type: 'boolean',
   description,
   value,
 });
-export const array = <Row>(description: string, value: ColumnValue<Row, readonly unknown[]>): ListColumn<Row> => ({
+export const array = <Row, Item>(
+  description: string,
+  value: ColumnValue<Row, readonly Item[]>,
+): ListColumn<Row, readonly Item[]> => ({
   type: 'array',
   description,
   value,

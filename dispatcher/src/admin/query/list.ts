@@ -18,12 +18,12 @@ export interface Moment {
 }
 
 /** A column of an admin list. Columns can be sorted and filtered by, and are described in `/openapi.json`. */
-export interface ListColumn<Row> {
+export interface ListColumn<Row, Value = unknown> {
   readonly type: 'integer' | 'string' | 'boolean' | 'array' | 'object';
   readonly description: string;
   /** Whether the column is a counter. With the `rates` input, counters are reported as increase per second. */
   readonly counts?: true;
-  readonly value: (row: Row, at: Moment) => unknown;
+  readonly value: (row: Row, at: Moment) => Value;
 }
 export type Columns<Row> = Readonly<Record<string, ListColumn<Row>>>;
 
@@ -71,7 +71,13 @@ export const listInputs = {
     type: 'boolean',
     default: false,
   },
-  limit: { description: 'Maximum number of rows to return.', type: 'integer', minimum: 1, maximum: 10_000, default: 1000 },
+  limit: {
+    description: 'Maximum number of rows to return.',
+    type: 'integer',
+    minimum: 1,
+    maximum: 10_000,
+    default: 1000,
+  },
   after: {
     description: 'Start of the page: the "next" cursor of the previous response, or a row offset.',
     type: ['integer', 'string'],

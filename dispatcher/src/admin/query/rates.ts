@@ -135,7 +135,10 @@ export class Rates {
   /** @throws TrunklineError LIMIT_EXCEEDED if the last sample exceeded `MAX_RATED_ROWS`. */
   check(): void {
     if (!this.full) return;
-    throw new TrunklineError('LIMIT_EXCEEDED', `rates are not available for more than ${MAX_RATED_ROWS} rows: retry without "rates"`);
+    throw new TrunklineError(
+      'LIMIT_EXCEEDED',
+      `rates are not available for more than ${MAX_RATED_ROWS} rows: retry without "rates"`,
+    );
   }
 }
 

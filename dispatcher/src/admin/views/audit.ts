@@ -3,7 +3,7 @@ import { integer, text } from '../query/column.js';
 import type { List } from '../query/list.js';
 
 /** Recent audit log entries, newest first. */
-export const audit: List<AuditEntry> = {
+export const audit = {
   columns: {
     time: integer('Time of the event, as Unix time in milliseconds.', ({ time }) => time),
     session: integer('ID of the requesting session, or 0 if there was no session.', ({ session }) => session),
@@ -18,4 +18,4 @@ export const audit: List<AuditEntry> = {
   all: ({ core }) => core.audit.newest(),
   key: (entry) => entry,
   find: (_, key) => key as AuditEntry,
-};
+} satisfies List<AuditEntry>;

@@ -5,7 +5,7 @@ import type { Moment } from '../query/list.js';
 /** Maximum number of hanging requests listed per provider. */
 const MAX_NAMED = 10;
 
-interface HangingRequest {
+export interface HangingRequest {
   readonly code: number;
   readonly params: string;
   /** Time the request was sent, as Unix time in milliseconds. */

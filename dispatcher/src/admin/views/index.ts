@@ -43,7 +43,11 @@ export const views: Readonly<Record<string, View>> = {
     vhosts: listView('vhosts', 'AMQP virtual hosts.', vhosts),
     exchanges: listView('exchanges', 'AMQP exchanges.', exchanges),
     bindings: listView('bindings', 'AMQP bindings.', bindings),
-    policies: listView('policies', 'Policies, which apply arguments to all queues and exchanges with matching names.', policies),
+    policies: listView(
+      'policies',
+      'Policies, which apply arguments to all queues and exchanges with matching names.',
+      policies,
+    ),
     connections: listView('connections', 'AMQP connections.', connections),
     channels: listView('channels', 'AMQP channels.', channels),
     consumers: listView('consumers', 'AMQP consumers.', consumers),
@@ -99,7 +103,8 @@ export const views: Readonly<Record<string, View>> = {
   },
   sharing: {
     right: 'view',
-    summary: 'Params fields that prevent requests from sharing a stream, and the upstream subscriptions saved by omitting each field.',
+    summary:
+      'Params fields that prevent requests from sharing a stream, and the upstream subscriptions saved by omitting each field.',
     inputs: {
       code: { description: 'Service code.', type: 'integer', minimum: 1, maximum: 0xffff_ffff, required: true },
     } satisfies Inputs,

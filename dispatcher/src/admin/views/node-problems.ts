@@ -12,14 +12,20 @@ const byState: Partial<Record<NodeState['state'], Words>> = {
     'is unreachable',
     'The node is still a member, so its streams are stale on this node. Check the network between the nodes.',
   ],
-  alone: ['has lost its NATS connection', 'The node receives no membership updates. Check that NATS is running and reachable from the node.'],
+  alone: [
+    'has lost its NATS connection',
+    'The node receives no membership updates. Check that NATS is running and reachable from the node.',
+  ],
   joining: [
     'has not joined the cluster',
     'The node subscribes to no provider until it joins. Check that NATS is reachable and has JetStream enabled.',
   ],
 };
 const SILENT: Words = ['is not responding', 'All totals and lists exclude this node.'];
-const DIFFERS: Words = ['has different services or queue home nodes', 'Configure the same services and home nodes on all nodes, then reload each node.'];
+const DIFFERS: Words = [
+  'has different services or queue home nodes',
+  'Configure the same services and home nodes on all nodes, then reload each node.',
+];
 const HOMELESS: Words = [
   'is down, and its queues are unavailable',
   'Publishers and consumers wait for the node. Its stored messages are available again when it restarts.',

@@ -3,7 +3,7 @@ import { dateOf, flag, integer, text } from '../query/column.js';
 import type { List } from '../query/list.js';
 
 /** The cluster nodes as seen from this node. Empty for a standalone dispatcher. */
-export const nodes: List<NodeState> = {
+export const nodes = {
   columns: {
     node: text('Name of the node.', ({ node }) => node),
     self: flag('Whether this is the node that answered the request.', ({ self }) => self),
@@ -11,20 +11,29 @@ export const nodes: List<NodeState> = {
       'One of: up, joining (owns no streams yet), leaving, alone (cannot renew its lease), unreachable (a member without a session to this node), left (shut down gracefully) or lost. Left and lost nodes are listed for an hour.',
       ({ state }) => state,
     ),
-    share: integer('Percentage of its share of streams that the node has taken over. A joining node ramps up in steps.', ({ share }) =>
-      Math.round(share * 100),
+    share: integer(
+      'Percentage of its share of streams that the node has taken over. A joining node ramps up in steps.',
+      ({ share }) => Math.round(share * 100),
     ),
-    since: integer('Time the node appeared or disappeared, as Unix time in milliseconds.', ({ since }, at) => dateOf(since, at)),
+    since: integer('Time the node appeared or disappeared, as Unix time in milliseconds.', ({ since }, at) =>
+      dateOf(since, at),
+    ),
     version: text('Trunkline version of the node.', ({ version }) => version),
-    address: text('Address used to reach the node, either directly over TCP or through NATS.', ({ address }) => address),
+    address: text(
+      'Address used to reach the node, either directly over TCP or through NATS.',
+      ({ address }) => address,
+    ),
     upstreams: integer(
       'Number of streams received from the node. For the local node, the number of upstream subscriptions to providers.',
       ({ upstreams }) => upstreams,
     ),
     behind: flag('Whether the node still serves streams that now belong to another node.', ({ behind }) => behind),
-    differs: flag('Whether the services configured on the node differ from those of the local node.', ({ differs }) => differs),
+    differs: flag(
+      'Whether the services configured on the node differ from those of the local node.',
+      ({ differs }) => differs,
+    ),
   },
   all: ({ cluster }) => cluster?.nodes() ?? [],
   key: ({ node }) => node,
   find: ({ cluster }, key) => cluster?.nodes().find(({ node }) => node === key),
-};
+} satisfies List<NodeState>;

@@ -3,20 +3,20 @@ import { array, counter, integer, text } from '../query/column.js';
 import type { List, ListColumn } from '../query/list.js';
 
 /** A queue, plus the values of its row that must be loaded from the store. */
-interface QueueRow {
+interface LoadedQueue {
   readonly entry: QueueEntry;
   /** Time the oldest message was stored, on the queue's clock. */
   oldest: number | undefined;
 }
 
-const options: ListColumn<QueueRow> = {
+const options: ListColumn<LoadedQueue> = {
   type: 'object',
   description: 'Queue options, in the format of the configuration file.',
   value: ({ entry }) => entry.declaration.options,
 };
 
 /** The queues and their consumer groups. */
-export const queues: List<QueueRow> = {
+export const queues = {
   columns: {
     code: integer('Service code.', ({ entry }) => entry.declaration.code),
     name: text('Display name of the queue.', ({ entry }) => entry.declaration.name),
@@ -58,9 +58,9 @@ export const queues: List<QueueRow> = {
   async read(row) {
     row.oldest = await row.entry.queue.chunks.oldest().catch(() => undefined);
   },
-};
+} satisfies List<LoadedQueue>;
 
-function groupView(group: Group): object {
+function groupView(group: Group) {
   const { name, position, waitingCount, inFlightCount, members, paused, filter } = group;
   const { redelivered, deadLettered, expired } = group;
   return {

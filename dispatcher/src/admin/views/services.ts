@@ -2,7 +2,7 @@ import type { QueueEntry } from '../../queues/index.js';
 import { ServiceTotals } from '../../streams/service-totals.js';
 import { Service } from '../../streams/services.js';
 import { counter, integer, text } from '../query/column.js';
-import type { List, ListColumn } from '../query/list.js';
+import type { Columns, List, ListColumn } from '../query/list.js';
 
 /** An entry of the forwarding table: a live service or a queue, including queues declared at run time. */
 type Entry = Service | QueueEntry;
@@ -29,24 +29,33 @@ function consumersOf({ queue }: QueueEntry): number {
 }
 
 /** Live services and queues. Both use the same columns, and a queue's consumers count as its subscribers. */
-export const services: List<Entry> = {
+export const services = {
   columns: {
     from: integer('First service code of the range.', (entry) => rangeEnd(entry, 'from')),
     to: integer('Last service code of the range.', (entry) => rangeEnd(entry, 'to')),
-    name: text('Display name of the service or queue.', (entry) => (isQueue(entry) ? entry.declaration : entry.definition).name),
+    name: text(
+      'Display name of the service or queue.',
+      (entry) => (isQueue(entry) ? entry.declaration : entry.definition).name,
+    ),
     kind: text('"live" or "queue".', (entry) => (isQueue(entry) ? 'queue' : 'live')),
     streams: integer('Number of streams (distinct requests).', (entry) => (isQueue(entry) ? 0 : entry.streams)),
     subscribers: integer('Number of subscribers, or of consumers for a queue.', (entry) =>
       isQueue(entry) ? consumersOf(entry) : entry.subscribers,
     ),
     upstreams: integer('Number of upstream subscriptions to providers.', (entry) => totalsOf(entry).upstreamCount),
-    withoutProvider: integer('Number of streams without a provider.', (entry) => (isQueue(entry) ? 0 : entry.unserved.size)),
+    withoutProvider: integer('Number of streams without a provider.', (entry) =>
+      isQueue(entry) ? 0 : entry.unserved.size,
+    ),
     resendAfter: duration('Time to wait for a response before a request is resent.', 'resendAfter'),
     probeAfter: duration('Idle time after which a provider is probed.', 'probeAfter'),
     linger: duration('Time a stream stays open after its last subscriber leaves.', 'linger'),
-    stale: integer('Number of streams whose provider is unresponsive or disconnected.', (entry) => totalsOf(entry).streams.stale),
-    staleMs: integer('Total time that streams have been stale, summed over all streams, in milliseconds.', (entry, { now }) =>
-      Math.round(totalsOf(entry).staleMs(now)),
+    stale: integer(
+      'Number of streams whose provider is unresponsive or disconnected.',
+      (entry) => totalsOf(entry).streams.stale,
+    ),
+    staleMs: integer(
+      'Total time that streams have been stale, summed over all streams, in milliseconds.',
+      (entry, { now }) => Math.round(totalsOf(entry).staleMs(now)),
     ),
     requestsShared: counter('Requests that joined an existing stream.', (entry) => totalsOf(entry).shared),
     requestsOpened: counter('Requests that opened a new stream.', (entry) => totalsOf(entry).opened),
@@ -55,13 +64,22 @@ export const services: List<Entry> = {
       isQueue(entry) ? entry.queue.counters.published : entry.totals.received,
     ),
     bytesIn: counter('Bytes received from providers.', (entry) => totalsOf(entry).receivedBytes),
-    messagesOut: counter('Responses delivered to subscribers, counted once per subscriber.', (entry) => totalsOf(entry).delivered),
+    messagesOut: counter(
+      'Responses delivered to subscribers, counted once per subscriber.',
+      (entry) => totalsOf(entry).delivered,
+    ),
     bytesOut: counter('Bytes delivered to subscribers.', (entry) => totalsOf(entry).deliveredBytes),
     lost: counter('Responses that subscribers lost, or messages that the queue dropped.', (entry) =>
       isQueue(entry) ? entry.queue.counters.dropped : entry.totals.overflowed + entry.totals.forgotten,
     ),
-    forgottenKeys: counter('Keys omitted from snapshots because the key limit was reached.', (entry) => totalsOf(entry).forgottenKeys),
-    conflated: counter('Responses replaced by a newer response with the same key.', (entry) => totalsOf(entry).conflated),
+    forgottenKeys: counter(
+      'Keys omitted from snapshots because the key limit was reached.',
+      (entry) => totalsOf(entry).forgottenKeys,
+    ),
+    conflated: counter(
+      'Responses replaced by a newer response with the same key.',
+      (entry) => totalsOf(entry).conflated,
+    ),
   },
   inCluster: () => ({
     fromNodes: integer('Number of streams received from other nodes.', (entry) => totalsOf(entry).fromNodes),
@@ -72,7 +90,7 @@ export const services: List<Entry> = {
   },
   key: (entry) => entry,
   find: (_, key) => key as Entry,
-};
+} satisfies List<Entry>;
 
 type SummedRow = Record<string, string | number>;
 
@@ -81,8 +99,9 @@ type SummedRow = Record<string, string | number>;
  * @param rows The rows of all nodes, each serialized as JSON.
  */
 export function summedServices(rows: readonly string[]): List<SummedRow> {
-  const names = Object.keys(services.columns);
-  const added = names.filter((name) => services.columns[name]!.type === 'integer' && name !== 'from' && name !== 'to');
+  const own: Columns<Entry> = services.columns;
+  const names = Object.keys(own);
+  const added = names.filter((name) => own[name]!.type === 'integer' && name !== 'from' && name !== 'to');
   const sums = new Map<string, SummedRow>();
   for (const item of rows) {
     const row = JSON.parse(item) as SummedRow;
@@ -91,9 +110,7 @@ export function summedServices(rows: readonly string[]): List<SummedRow> {
     if (sum === undefined) sums.set(`${row.from} ${row.to}`, row);
     else for (const name of added) sum[name] = Number(sum[name]) + Number(row[name]);
   }
-  const columns = names.map(
-    (name) => [name, { ...services.columns[name]!, value: (row: SummedRow) => row[name] }] as const,
-  );
+  const columns = names.map((name) => [name, { ...own[name]!, value: (row: SummedRow) => row[name] }] as const);
   return {
     columns: Object.fromEntries(columns),
     all: () => sums.values(),

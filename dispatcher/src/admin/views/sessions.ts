@@ -13,11 +13,14 @@ const faults: ListColumn<Peer> = {
 };
 
 /** All connected sessions. */
-export const sessions: List<Peer> = {
+export const sessions = {
   columns: {
     id: integer('Session ID, as accepted by the "kick" action.', ({ id }) => id),
     name: text('Name that the client reported.', ({ name }) => name),
-    user: text("Name of the client's token or key. Empty if the client is anonymous.", ({ principal }) => principal.name),
+    user: text(
+      "Name of the client's token or key. Empty if the client is anonymous.",
+      ({ principal }) => principal.name,
+    ),
     role: text('Role of the client. Empty if the client is unrestricted.', ({ principal }) => principal.role.name),
     link: text('Transport and address of the connection.', ({ session }) => session.link.label),
     since: integer('Start of the session, as Unix time in milliseconds.', ({ since }, at) => dateOf(since, at)),
@@ -29,13 +32,19 @@ export const sessions: List<Peer> = {
     bytesIn: counter('Bytes received from the session.', ({ session }) => session.bytesIn),
     bytesOut: counter('Bytes sent to the session.', ({ session }) => session.bytesOut),
     credit: integer('Remaining flow-control credit of the session, in bytes.', ({ session }) => session.credit),
-    behind: flag('Whether the session has a backlog because it reads too slowly.', ({ waitingBytes }) => waitingBytes > 0),
+    behind: flag(
+      'Whether the session has a backlog because it reads too slowly.',
+      ({ waitingBytes }) => waitingBytes > 0,
+    ),
     outboxBytes: integer("Size of the session's backlog, in bytes.", ({ waitingBytes }) => waitingBytes),
     heldBytes: integer(
       'Bytes for which the session applies backpressure to providers, with overflow "block".',
       ({ heldBytes }) => heldBytes,
     ),
-    slow: array('Requests with slow handlers: code, params, bytes held by the handlers and bytes in the outbox.', slowRequests),
+    slow: array(
+      'Requests with slow handlers: code, params, bytes held by the handlers and bytes in the outbox.',
+      slowRequests,
+    ),
     lost: counter('Responses that the session lost.', ({ lost }) => lost),
     limited: integer('Requests rejected because the session exceeded a limit.', ({ limited }) => limited),
     faults,
@@ -43,7 +52,7 @@ export const sessions: List<Peer> = {
   all: ({ peers }) => peers.values(),
   key: ({ id }) => id,
   find: ({ peers }, key) => peers.get(key as number),
-};
+} satisfies List<Peer>;
 
 function* allProviders({ peers, statics }: AdminContext): Generator<Provider> {
   yield* statics.all();
@@ -53,16 +62,20 @@ function* allProviders({ peers, statics }: AdminContext): Generator<Provider> {
 }
 
 /** All connected providers, plus static providers that are disconnected. */
-export const providers: List<Provider> = {
+export const providers = {
   columns: {
     name: text('Name that the provider reported, or its address.', ({ label }) => label),
-    kind: text('"static" (listed in the configuration), "relay" (another dispatcher) or "dynamic".', ({ address, relay }) =>
-      relay !== undefined ? 'relay' : address === undefined ? 'dynamic' : 'static',
+    kind: text(
+      '"static" (listed in the configuration), "relay" (another dispatcher) or "dynamic".',
+      ({ address, relay }) => (relay !== undefined ? 'relay' : address === undefined ? 'dynamic' : 'static'),
     ),
     up: flag('Whether the provider is connected.', ({ up }) => up),
     starts: integer('Number of times the provider has connected.', ({ starts }) => starts),
     streams: integer('Number of streams that the provider serves.', ({ upstreams }) => upstreams.size),
-    messagesIn: counter('Responses and other messages received from the provider.', ({ session }) => session?.messagesIn ?? 0),
+    messagesIn: counter(
+      'Responses and other messages received from the provider.',
+      ({ session }) => session?.messagesIn ?? 0,
+    ),
     probes: integer('Liveness probes sent to the provider since it first connected.', ({ probes }) => probes),
     unansweredProbes: integer('Liveness probes that timed out.', (provider) => provider.unansweredProbes),
     unanswered: integer('Requests sent to the provider that have no response yet.', ({ pacer }) => pacer.unanswered),
@@ -76,4 +89,4 @@ export const providers: List<Provider> = {
   all: allProviders,
   key: (provider) => provider,
   find: (_, key) => key as Provider,
-};
+} satisfies List<Provider>;

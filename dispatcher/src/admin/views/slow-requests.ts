@@ -5,7 +5,7 @@ import type { Moment } from '../query/list.js';
 /** Maximum number of slow requests listed per session. */
 const MAX_NAMED = 10;
 
-interface SlowRequest {
+export interface SlowRequest {
   readonly code: number;
   /** Params of the request. Undefined for a queue consumer. */
   readonly params?: string;

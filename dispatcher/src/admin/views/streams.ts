@@ -4,23 +4,34 @@ import { array, counter, dateOf, integer, paramsText, text } from '../query/colu
 import type { List } from '../query/list.js';
 
 /** All streams, one per distinct combination of service code and params. */
-export const streams: List<Stream> = {
+export const streams = {
   columns: {
     code: integer('Service code.', ({ code }) => code),
     service: text('Display name of the service.', ({ service }) => service.definition.name),
     params: text('Params of the request as text, or as hex with the prefix 0x.', ({ params }) => paramsText(params)),
     line: integer('Line ID of the stream, as accepted by the "stream" view.', ({ line }) => line),
     status: text('"pending" (no response yet), "live" or "stale".', ({ status }) => status),
-    since: integer('Time of the last status change, as Unix time in milliseconds.', ({ since }, at) => dateOf(since, at)),
+    since: integer('Time of the last status change, as Unix time in milliseconds.', ({ since }, at) =>
+      dateOf(since, at),
+    ),
     reason: text('Reason why the stream is stale or pending.', reasonOf),
-    generation: integer('Generation number of the upstream subscription that responded last.', ({ generation }) => generation),
+    generation: integer(
+      'Generation number of the upstream subscription that responded last.',
+      ({ generation }) => generation,
+    ),
     subscribers: integer('Number of subscribers.', ({ subscribers }) => subscribers),
-    lanes: integer('Number of lanes (groups of subscribers with the same filter and delivery options).', ({ laneCount }) => laneCount),
+    lanes: integer(
+      'Number of lanes (groups of subscribers with the same filter and delivery options).',
+      ({ laneCount }) => laneCount,
+    ),
     upstreams: array('Upstream subscriptions of the stream, each with its provider and state.', ({ upstreams: all }) =>
       all.map(({ provider, state }) => ({ provider: provider.label, state })),
     ),
     messagesIn: counter('Responses received from providers.', ({ messagesIn }) => messagesIn),
-    messagesOut: counter('Responses delivered to subscribers, counted once per subscriber.', ({ messagesOut }) => messagesOut),
+    messagesOut: counter(
+      'Responses delivered to subscribers, counted once per subscriber.',
+      ({ messagesOut }) => messagesOut,
+    ),
   },
   inCluster: (self) => ({ owner: text(OWNER, (stream) => ownerOf(stream, self)) }),
   all: ({ registry }) => registry.allStreams(),
@@ -30,7 +41,7 @@ export const streams: List<Stream> = {
     const owner = core.lines.get(key as number);
     return owner instanceof Stream && owner.line === key ? owner : undefined;
   },
-};
+} satisfies List<Stream>;
 
 export const OWNER = 'Node that holds the upstream subscription.';
 

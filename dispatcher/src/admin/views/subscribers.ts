@@ -7,30 +7,45 @@ import { counter, flag, integer, paramsText, text } from '../query/column.js';
 import type { List } from '../query/list.js';
 import { OWNER, ownerOf, streams } from './streams.js';
 
-const columns: List<StreamMember>['columns'] = {
+export const subscriberColumns = {
   session: integer('Session ID.', ({ peer }) => peer.id),
   name: text('Session name.', ({ peer }) => peer.name),
   code: integer('Service code.', ({ code }) => code),
   params: text('Params of the request.', ({ lane }) => paramsText(lane.stream.params)),
   stream: integer('Line ID of the stream.', ({ lane }) => lane.stream.line),
   status: text('Status of the stream.', ({ lane }) => lane.stream.status),
-  lane: integer('Line ID of the lane. Subscribers in the same lane receive the same responses.', ({ lane }) => lane.line),
-  filter: text('Filter expression. Empty if the subscription is unfiltered.', ({ lane }) => lane.options.filter?.text ?? ''),
+  lane: integer(
+    'Line ID of the lane. Subscribers in the same lane receive the same responses.',
+    ({ lane }) => lane.line,
+  ),
+  filter: text(
+    'Filter expression. Empty if the subscription is unfiltered.',
+    ({ lane }) => lane.options.filter?.text ?? '',
+  ),
   return: text('Name of the return handler.', ({ lane }) => lane.options.returnHandler),
-  group: text('Group whose members share the responses round-robin. Empty if there is no group.', ({ lane }) => lane.options.group),
-  rate: integer('Maximum responses per second and key, for the return handler "latest".', ({ lane }) => lane.options.rate),
+  group: text(
+    'Group whose members share the responses round-robin. Empty if there is no group.',
+    ({ lane }) => lane.options.group,
+  ),
+  rate: integer(
+    'Maximum responses per second and key, for the return handler "latest".',
+    ({ lane }) => lane.options.rate,
+  ),
   overflow: text('Overflow policy, applied when the subscriber is too slow.', ({ overflow }) => overflow),
-  requests: integer('Number of requests of the session that share this subscription.', ({ requestCount }) => requestCount),
+  requests: integer(
+    'Number of requests of the session that share this subscription.',
+    ({ requestCount }) => requestCount,
+  ),
   behind: flag('Whether the subscription has a backlog.', ({ newestEntry }) => newestEntry !== undefined),
   messages: counter(
     'Responses that passed the filter since the subscriber joined. Without a filter, all responses of the stream.',
     ({ counter, lane }) => counter?.total ?? lane.stream.messagesIn,
   ),
   lost: counter('Responses that the subscriber lost.', (member) => member.peer.lostBy(member)),
-};
+} satisfies List<StreamMember>['columns'];
 
 const members = {
-  columns,
+  columns: subscriberColumns,
   inCluster: (self) => ({ owner: text(OWNER, ({ lane }) => ownerOf(lane.stream, self)) }),
   key: (member: StreamMember) => member,
   find,
@@ -68,8 +83,18 @@ export const subscriptionsOfSession: List<StreamMember> = {
 };
 
 export const streamInputs = {
-  line: { description: 'Line ID of the stream, as listed by the "streams" view.', type: 'integer', minimum: 1, maximum: 0xffff_ffff },
-  code: { description: 'Service code of the stream, as an alternative to "line".', type: 'integer', minimum: 1, maximum: 0xffff_ffff },
+  line: {
+    description: 'Line ID of the stream, as listed by the "streams" view.',
+    type: 'integer',
+    minimum: 1,
+    maximum: 0xffff_ffff,
+  },
+  code: {
+    description: 'Service code of the stream, as an alternative to "line".',
+    type: 'integer',
+    minimum: 1,
+    maximum: 0xffff_ffff,
+  },
   params: { description: 'Params of the stream (any JSON value), used with "code".' },
 } as const satisfies Inputs;
 

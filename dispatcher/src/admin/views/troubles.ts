@@ -151,16 +151,27 @@ class Source {
     const command = `trunkline streams --where '${where}'`;
     if (kind === 'unserved') {
       const text = `${what}: no provider`;
-      return { ...common, text, command, advice: `Start a provider for service ${code}. Waiting subscribers are then served automatically.` };
+      return {
+        ...common,
+        text,
+        command,
+        advice: `Start a provider for service ${code}. Waiting subscribers are then served automatically.`,
+      };
     }
     if (kind === 'unanswered') {
       const provider = shortName(first.upstreams[0]?.provider.label ?? '');
       const text = `${what}: no response${provider === '' ? '' : ` from ${provider}`}`;
-      return { ...common, text, command, advice: 'The dispatcher keeps retrying the request. Check whether the provider is overloaded.' };
+      return {
+        ...common,
+        text,
+        command,
+        advice: 'The dispatcher keeps retrying the request. Check whether the provider is overloaded.',
+      };
     }
     const by = service.silent === '' ? '' : `: ${shortName(service.silent)}`;
     const text = `${what} ${one ? 'is' : 'are'} stale, ${first.reason}${by}`;
-    const advice = 'Subscribers see stale data until a provider is available. The dispatcher then resubscribes automatically.';
+    const advice =
+      'Subscribers see stale data until a provider is available. The dispatcher then resubscribes automatically.';
     return { ...common, text, command, advice };
   }
 }
@@ -283,16 +294,16 @@ async function addQueues({ core, queues }: AdminContext, worst: Worst, at: Momen
     }
     for (const { name: group, members, paused, waitingCount } of queue.groups.values()) {
       if ((members.length > 0 && !paused) || waitingCount === 0) continue;
-      const what = paused
-        ? `group ${shortName(group)} is paused`
-        : `group ${shortName(group)} has no consumers`;
+      const what = paused ? `group ${shortName(group)} is paused` : `group ${shortName(group)} has no consumers`;
       const quoted = /^[\w.-]+$/.test(group) ? group : `'${shortName(group).replaceAll("'", `'\\''`)}'`;
       worst.add({
         ...common,
         kind: 'unread',
         text: `${name}: ${what}, ${counted(waitingCount, 'message waiting', 'messages waiting')}`,
         messages: waitingCount,
-        advice: paused ? 'Consumers receive no messages until the group is resumed.' : 'The backlog is retained until a consumer connects.',
+        advice: paused
+          ? 'Consumers receive no messages until the group is resumed.'
+          : 'The backlog is retained until a consumer connects.',
         command: `trunkline ${paused ? 'resume' : 'consume'} ${code} --group ${quoted}`,
         group,
       });

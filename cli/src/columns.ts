@@ -1,0 +1,153 @@
+/* The table columns of the list commands and of `top`. Each command selects its columns by name. */
+import { bytesText, compactText, durationText, factorText } from '@trunkline/dispatcher/words';
+import { toJson } from './json.js';
+
+/** A row of an admin view. */
+export type ViewRow = Readonly<Record<string, unknown>>;
+
+export interface Column {
+  /** Key in the column table. Unless the column is computed, the key is also the name of the row's field. */
+  readonly name: string;
+  /** Header in a list command. */
+  readonly title: string;
+  /** Cell value in a list command, where numbers are exact. */
+  readonly value: (row: ViewRow) => unknown;
+  /** Header in `top`. */
+  readonly shortTitle: string;
+  /** Cell text in `top`, where numbers are abbreviated. */
+  readonly shortValue: (row: ViewRow) => string;
+  /** Field by which `top` sorts when this column is selected. */
+  readonly sortBy: string;
+  /** Width in `top`. Columns without a width share the remaining space. */
+  readonly width?: number;
+  /** Whether `top` right-aligns the column and sorts it in descending order by default. */
+  readonly numeric?: boolean;
+  /** Whether the field is a counter, which `top` can show as a rate or as a total. */
+  readonly rate?: boolean;
+}
+
+interface GroupRow {
+  readonly name: string;
+  readonly position: number;
+  readonly waiting: number;
+  readonly outstanding: number;
+  readonly members: readonly unknown[];
+  readonly paused?: boolean;
+}
+
+const count = (width: number) => ({ width, numeric: true });
+const counter = { ...count(7), rate: true };
+const size = (field: string): Partial<Column> => ({
+  ...count(8),
+  shortValue: ({ [field]: bytes }) => (bytes === 0 ? '0' : bytesText(Number(bytes))),
+});
+
+/** Formats a list of requests as their codes and params. */
+const requestsText = (requests: unknown): string =>
+  ((requests ?? []) as { code: number; params?: string }[])
+    .map(({ code, params = '' }) => `${code} ${params}`.trimEnd())
+    .join(', ');
+
+const groupText = ({ name, position, waiting, outstanding, members, paused }: GroupRow): string =>
+  `${name}(${position}, ${waiting}, ${outstanding}, ${members.length}${paused === true ? ', paused' : ''})`;
+
+const shortGroupText = ({ name, waiting, members }: GroupRow): string =>
+  `${name}(${compactText(waiting)}${members.length === 0 ? ', no consumers' : ''})`;
+
+/** The columns that differ from a plain text column named after its field. */
+const definitions: Readonly<Record<string, Partial<Column>>> = {
+  id: { width: 6 },
+  code: { width: 6 },
+  session: { width: 8 },
+  node: { width: 6 },
+  owner: { width: 6 },
+  kind: { width: 7 },
+  status: { width: 7 },
+  return: { width: 10 },
+  up: { width: 4, shortValue: ({ up }) => (up === true ? 'yes' : 'NO') },
+  since: { value: ({ since }) => new Date(Number(since)).toLocaleTimeString('en-GB') },
+  time: { value: ({ time }) => new Date(Number(time)).toISOString() },
+
+  subscribers: { ...count(6), shortTitle: 'subs' },
+  requests: { ...count(6), shortTitle: 'subs' },
+  upstreams: { ...count(6), shortTitle: 'upstr' },
+  streams: count(7),
+  lanes: count(5),
+  stale: count(5),
+  starts: count(6),
+  unanswered: count(10),
+  waiting: count(7),
+  messages: count(8),
+  withoutProvider: { title: 'streams without provider' },
+
+  messagesIn: { ...counter, title: 'in' },
+  messagesOut: { ...counter, title: 'out' },
+  published: { ...counter, title: 'in' },
+  lost: counter,
+  bytes: size('bytes'),
+  bytesIn: { title: 'bytes in' },
+  bytesOut: { title: 'bytes out' },
+  outboxBytes: { ...size('outboxBytes'), title: 'outbox', shortTitle: 'backlog' },
+
+  slow: { value: ({ slow }) => requestsText(slow) },
+  hanging: { value: ({ hanging, hangingRequests }) => `${hanging ?? 0} ${requestsText(hangingRequests)}`.trimEnd() },
+  groups: {
+    title: 'groups (position, waiting, in flight, members)',
+    value: ({ groups }) => (groups as GroupRow[]).map(groupText).join('  ') || '-',
+    shortTitle: 'groups (backlog)',
+    shortValue: ({ groups }) => (groups as GroupRow[]).map(shortGroupText).join(' ') || '-',
+    sortBy: 'name',
+    width: 26,
+  },
+
+  // Computed columns, which have no field of the same name.
+  codes: {
+    value: ({ from, to }) => (from === to ? from : `${from}-${to}`),
+    shortTitle: 'code',
+    sortBy: 'from',
+    width: 9,
+  },
+  sharing: {
+    ...count(7),
+    shortValue: ({ subscribers, upstreams }) => factorText(Number(subscribers), Number(upstreams)).replaceAll(' ', ''),
+    sortBy: 'subscribers',
+  },
+  upstreamStates: {
+    title: 'upstreams',
+    value: ({ upstreams }) =>
+      (upstreams as { provider: string; state: string }[])
+        .map(({ provider, state }) => `${provider}:${state}`)
+        .join(' '),
+  },
+  oldest: {
+    ...count(7),
+    value: ({ oldestAgeMs }) => `${Math.round(Number(oldestAgeMs) / 1000)}s`,
+    shortValue: ({ messages, oldestAgeMs }) => (messages === 0 ? '' : durationText(Number(oldestAgeMs))),
+    sortBy: 'oldestAgeMs',
+  },
+};
+
+function columnOf(name: string, definition: Partial<Column>): Column {
+  const { title = name, value = (row: ViewRow) => row[name], numeric } = definition;
+  const shortValue = (row: ViewRow): string => {
+    const cell = value(row);
+    return numeric === true ? compactText(Number(cell)) : typeof cell === 'string' ? cell : toJson(cell);
+  };
+  return { name, title, value, shortTitle: title, shortValue, sortBy: name, ...definition };
+}
+
+/** Returns the named columns, with their standard headers and formats. */
+export function columnsNamed(names: readonly string[]): Column[] {
+  return names.map((name) => columnOf(name, definitions[name] ?? {}));
+}
+
+/** Returns a column that shows a field as `--json` does, under the field's name. Only `since` is formatted, as a time. */
+export function fieldColumn(name: string): Column {
+  return columnOf(name, name === 'since' ? definitions.since! : {});
+}
+
+/** Returns the `node` and `owner` columns that the rows have in a cluster, except those already among `shown`. */
+export function clusterColumns(shown: readonly Column[], [row]: readonly ViewRow[]): Column[] {
+  const isMissing = (name: string) => row?.[name] !== undefined && !shown.some((column) => column.name === name);
+  return columnsNamed(['node', 'owner'].filter(isMissing));
+}
