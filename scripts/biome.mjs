@@ -1,4 +1,5 @@
-// Runs biome with the arguments given. It is nearly as large as all that `npm ci` installs, so it comes when it is needed.
+// Runs Biome with the given arguments. Biome is installed on first use, because it would nearly double the size of `npm
+// ci`.
 import { installOnDemand } from './on-demand.mjs';
 
 const tools = new URL('../test/tools/', import.meta.url);

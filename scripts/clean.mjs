@@ -1,4 +1,4 @@
-// Removes all that the build made, also what it made of sources that are gone, which `tsc -b --clean` leaves behind.
+// Removes all build output, including the output of deleted sources, which `tsc -b --clean` leaves behind.
 import { readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';

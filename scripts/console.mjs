@@ -1,5 +1,5 @@
-// Builds the console, the page for operators: static files that the dispatcher serves. It loads `/trunkline.js` as every other
-// page does, and the charts' library with the first chart.
+// Builds the web console into static files that the dispatcher serves. The console loads the SDK from `/trunkline.js`,
+// like any other page, and loads the chart library on demand.
 import { cpSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';

@@ -1,6 +1,7 @@
-// The packages import each other by name. Inside the one package `trunkline` nothing answers to these names, so the build
-// turns them into paths in what it compiled: `node scripts/imports.mjs paths`. A package that is packed alone gets the names
-// back: `node scripts/imports.mjs names FOLDER`. In a clone both forms load the same files.
+// Rewrites imports between the workspace packages in the compiled output. The names `@trunkline/*` do not resolve
+// inside the combined `trunkline` package, so the build converts them to relative paths (`node scripts/imports.mjs
+// paths`). Packing a single workspace converts them back (`node scripts/imports.mjs names FOLDER`). In a clone, both
+// forms load the same files.
 import { readdirSync, readFileSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, resolve, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -9,7 +10,7 @@ const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const manifestOf = (folder) => JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
 const packages = manifestOf(root).workspaces.map((workspace) => join(root, workspace));
 
-/** `@trunkline/proto/errors` and the like, with the file that each stands for. */
+/** Maps import specifiers, such as `@trunkline/proto/errors`, to files. */
 const fileOf = new Map();
 for (const folder of packages) {
   const { name, exports = {} } = manifestOf(folder);
@@ -17,7 +18,7 @@ for (const folder of packages) {
 }
 const nameOf = new Map([...fileOf].map(([name, file]) => [file, name]));
 
-/** What a specifier in a file of the package `folder` becomes. */
+/** The two conversions of an import specifier: to a relative path, and back to a package name. */
 const forms = {
   paths(specifier, file) {
     if (!specifier.startsWith('@trunkline/')) return specifier;
@@ -41,7 +42,7 @@ function rewrite(folder, form) {
       (_, start, quote, specifier) => `${start}${quote}${form(specifier, file, folder)}${quote}`,
     );
     if (after === before) continue;
-    // The compiler takes a newer file for a changed one, and would compile all that depends on it again.
+    // Preserve the modification time, because the compiler would otherwise rebuild everything that depends on the file.
     const { atime, mtime } = statSync(file);
     writeFileSync(file, after);
     utimesSync(file, atime, mtime);

@@ -1,9 +1,12 @@
-// Tools of the tests and clients of the bench are half of all packages. They have lock files of their own and are installed when
-// they are first needed, so that `npm ci` and an installation from the git address do not wait for them.
+// Test tools and benchmark clients make up half of all dependencies. They have separate lock files and are installed on
+// first use, which keeps `npm ci` and installation from a git URL fast.
 import { execSync } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 
-/** Installs the packages of a folder, unless those of its lock file are there. @param {URL} folder */
+/**
+ * Installs the packages of a directory, unless its current lock file is already installed.
+ * @param {URL} folder
+ */
 export function installOnDemand(folder) {
   const lock = readFileSync(new URL('package-lock.json', folder), 'utf8');
   const installed = new URL('node_modules/.installed-lock', folder);

@@ -1,5 +1,6 @@
-// Takes the pictures of the documents: `npm run screenshots`, after a build. With a folder, `npm run screenshots -- FOLDER`, it
-// takes every page at three widths in both themes instead, of an empty, a healthy and a troubled dispatcher.
+// Takes the screenshots for the documentation: run `npm run screenshots` after a build. `npm run screenshots -- FOLDER`
+// instead captures every console page at three widths and in both themes, for an empty, a healthy and a failing
+// dispatcher.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,7 +14,7 @@ import { ConsolePage } from '../test/dist/browser/console-page.js';
 import { Browser } from '../test/dist/support/browser.js';
 
 const images = fileURLToPath(new URL('../docs/images/', import.meta.url));
-/** How long the charts fill before the first picture, s. */
+/** Time to let the charts fill before the first screenshot, in seconds. */
 const FILL = 75;
 
 const silent = { level: 'silent', debug() {}, info() {}, warn() {}, error() {} };
@@ -25,11 +26,11 @@ const services = [
   { code: 2002, name: 'alarms' },
   { code: '3000-3099', name: 'log tails' },
   { code: 4001, name: 'orders', kind: 'queue', storage: 'memory', deadLetter: 4002, maxDeliveries: 1 },
-  { code: 4002, name: 'orders that failed', kind: 'queue', storage: 'memory' },
+  { code: 4002, name: 'failed orders', kind: 'queue', storage: 'memory' },
 ];
 
-const ends = [];
-const cleanUp = { after: (end) => void ends.unshift(end) };
+const cleanups = [];
+const cleanUp = { after: (end) => void cleanups.unshift(end) };
 
 async function startDispatcher() {
   const folder = mkdtempSync(join(tmpdir(), 'trunkline-'));
@@ -77,7 +78,7 @@ async function subscriber(address, name) {
   return client;
 }
 
-/** A morning at work: many desks share few sources. */
+/** Starts a normal workload in which many subscribers share a few streams. */
 async function work(address) {
   const feeds = { quotes: await provider(address, 'market-feed', [1001, 1002, 1010], 20) };
   await provider(address, 'plant-gateway', [2001, 2002, 3001], 8);
@@ -108,7 +109,7 @@ async function work(address) {
   return feeds;
 }
 
-/** A shop whose programs speak AMQP. */
+/** Starts the AMQP workload of an online shop. */
 async function shop(url) {
   const connection = await amqplib.connect(url, { clientProperties: { connection_name: 'shop' } });
   cleanUp.after(() => connection.close());
@@ -132,8 +133,8 @@ async function shop(url) {
   cleanUp.after(() => clearInterval(timer));
 }
 
-/** What is wrong on most days: nobody provides a file, and nobody reads for a group. */
-async function littleTrouble(address) {
+/** Causes two common problems: a stream without a provider, and a consumer group without consumers. */
+async function causeMinorProblems(address) {
   const waiting = await subscriber(address, 'new-dashboard');
   waiting.subscribe(3050, { params: { file: '/var/log/other.log' } }, () => {});
   const group = await subscriber(address, 'mailer');
@@ -142,13 +143,13 @@ async function littleTrouble(address) {
   await consumer.close();
 }
 
-/** The same on a bad day. */
-async function trouble(address, { quotes }) {
+/** Causes more severe problems: a slow subscriber and a lost provider. */
+async function causeMajorProblems(address, { quotes }) {
   const slow = await subscriber(address, 'reporting-job');
-  // it never comes back from its first message
+  // The handler never finishes its first message.
   slow.subscribe(1002, { params: { symbol: 'ACME' }, overflow: 'dropOldest' }, () => new Promise(() => {}));
-  await littleTrouble(address);
-  // until more waits for it than it may
+  await causeMinorProblems(address);
+  // Wait until the slow subscriber's outbox overflows.
   await pause(FILL * 1000);
   await quotes.close();
   await pause(6000);
@@ -209,13 +210,13 @@ try {
   if (folder !== undefined) await shop(amqp);
   await pause(FILL * 1000);
   if (folder === undefined) {
-    await littleTrouble(address);
+    await causeMinorProblems(address);
     await takeForDocuments(page);
   } else {
     await takeAll(page, folder, 'normal');
-    await trouble(address, feeds);
+    await causeMajorProblems(address, feeds);
     await takeAll(page, folder, 'sick');
   }
 } finally {
-  for (const end of ends) await end();
+  for (const end of cleanups) await end();
 }

@@ -1,5 +1,5 @@
-// Makes what the dispatcher serves to pages: `dispatcher/dist/web/trunkline.js`, both SDKs in one ES module, its types in one
-// file beside it, and the example page.
+// Builds the browser files that the dispatcher serves from `dispatcher/dist/web`: both SDKs as one ES module
+// (`trunkline.js`), its type declarations and the example page.
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -7,7 +7,7 @@ import { build } from 'esbuild';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const output = join(root, 'dispatcher', 'dist', 'web');
-/** The names of the publisher's SDK that the subscriber's has, too, are other ones here. */
+/** Both SDKs export `connect`, so the publisher SDK's function is renamed in the bundle. */
 const provider = '{ connect as connectProvider, Provider }';
 const entry = `export * from './subscriber-sdk/dist/browser.js';
 export ${provider} from './publisher-sdk/dist/browser.js';`;
@@ -24,7 +24,7 @@ await build({
   logLevel: 'warning',
 });
 
-/** Each declaration file as a namespace of its own, so that equal names stay apart. */
+/** Loaded declaration files. Each file becomes a separate namespace, so that equal names do not collide. */
 const modules = new Map();
 const globals = new Set();
 
@@ -36,7 +36,10 @@ const listed = (text) =>
     .map((name) => name.split(/ as /))
     .map(([name, alias = name]) => ({ name, alias }));
 
-/** @param text the declarations of `path`, if they are not in the file */
+/**
+ * Converts a declaration file to a namespace.
+ * @param text The declarations, if they should not be read from `path`.
+ */
 function load(path, text = readFileSync(path, 'utf8')) {
   const known = modules.get(path);
   if (known !== undefined) return known;
@@ -64,7 +67,7 @@ function load(path, text = readFileSync(path, 'utf8')) {
       module.exports.add(name);
       return `export import ${name} = ${target(from).name};`;
     })
-    .replace(/^export (?:type )?\* from ['"](.+)['"];$/gm, (_, from) => again(module, target(from)))
+    .replace(/^export (?:type )?\* from ['"](.+)['"];$/gm, (_, from) => reexportAll(module, target(from)))
     .replace(/^export (?:type )?\{([^}]*)\} from ['"](.+)['"];$/gm, (_, names, from) => {
       const { name: space } = target(from);
       return listed(names)
@@ -86,7 +89,7 @@ function load(path, text = readFileSync(path, 'utf8')) {
   return module;
 }
 
-const again = (module, from) =>
+const reexportAll = (module, from) =>
   [...from.exports]
     .map((name) => {
       module.exports.add(name);

@@ -1,5 +1,6 @@
-// `node examples/cluster/main.mjs`: docs/cluster.md as one program. A NATS server, three dispatchers, a provider and subscribers at each
-// dispatcher, all on free ports; then one dispatcher is killed. Exits with 1 if the provider was asked for anything twice.
+// Runs the walkthrough of docs/cluster.md: `node examples/cluster/main.mjs`. Starts a NATS server, three dispatchers, a
+// provider and subscribers on free ports, then kills one dispatcher. Exits with 1 if the provider ever had two
+// subscriptions for the same symbol.
 import { spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -14,7 +15,7 @@ const here = fileURLToPath(new URL('.', import.meta.url));
 const cli = fileURLToPath(new URL('../../cli/bin/trunkline.js', import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), 'trunkline-cluster-'));
 const children = new Set();
-const began = performance.now();
+const startedAt = performance.now();
 
 process.on('exit', () => {
   for (const child of children) child.kill('SIGKILL');
@@ -22,19 +23,19 @@ process.on('exit', () => {
 });
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
 
-function say(text) {
-  console.log(`${((performance.now() - began) / 1000).toFixed(1).padStart(5)} s  ${text}`);
+function log(text) {
+  console.log(`${((performance.now() - startedAt) / 1000).toFixed(1).padStart(5)} s  ${text}`);
 }
 
 async function until(condition, what) {
   for (const deadline = performance.now() + 60_000; !(await condition()); await pause(20)) {
-    if (performance.now() > deadline) throw new Error(`waited in vain until ${what}`);
+    if (performance.now() > deadline) throw new Error(`timed out waiting until ${what}`);
   }
 }
 
-/** Starts a program and keeps what it writes. */
+/** Starts a program and captures its output. */
 function start(program, args) {
-  // Debian has nats-server where only root looks
+  // Debian installs nats-server in /usr/sbin, which is not in a normal user's PATH.
   const env = { ...process.env, PATH: `${process.env.PATH}${delimiter}/usr/sbin` };
   const child = spawn(program, args, { env, stdio: ['ignore', 'pipe', 'pipe'] });
   child.on('error', ({ message }) => {
@@ -60,18 +61,18 @@ async function freePort() {
   return port;
 }
 
-// the files of docs/cluster.md, with ports that are free
+// Use the configuration files of docs/cluster.md, with their ports replaced by free ones.
 const ports = new Map();
 for (const port of ['4223', '7501', '7411', '7412', '7413']) ports.set(port, await freePort());
-const moved = (text) => text.replaceAll(/127\.0\.0\.1:(\d+)/g, (_, port) => `127.0.0.1:${ports.get(port)}`);
+const withFreePorts = (text) => text.replaceAll(/127\.0\.0\.1:(\d+)/g, (_, port) => `127.0.0.1:${ports.get(port)}`);
 
 const store = ['--jetstream', '--store_dir', join(folder, 'nats')];
 start('nats-server', [...store, '--addr', '127.0.0.1', '--port', String(ports.get('4223'))]);
-const provider = start(process.execPath, [join(here, 'provider.mjs'), moved('tcp://127.0.0.1:7501')]);
+const provider = start(process.execPath, [join(here, 'provider.mjs'), withFreePorts('tcp://127.0.0.1:7501')]);
 const nodes = ['a', 'b', 'c'].map((name, index) => {
   const file = join(folder, `${name}.json`);
-  writeFileSync(file, moved(readFileSync(join(here, `${name}.json`), 'utf8')));
-  const address = moved(`tcp://127.0.0.1:${7411 + index}`);
+  writeFileSync(file, withFreePorts(readFileSync(join(here, `${name}.json`), 'utf8')));
+  const address = withFreePorts(`tcp://127.0.0.1:${7411 + index}`);
   return { name, address, child: start(process.execPath, [cli, 'dispatcher', '--config', file]) };
 });
 
@@ -83,11 +84,11 @@ const seeEachOther = async (client, count) => {
 };
 await until(
   async () => (await Promise.all(clients.map((client) => seeEachOther(client, 3)))).every(Boolean),
-  'all see all',
+  'all nodes see each other',
 );
-say('three dispatchers are one cluster');
+log('three dispatchers have formed a cluster');
 
-/** How many messages each subscriber of a node has got. */
+/** Message count of each subscriber, grouped by node. */
 const counts = clients.map((client) =>
   Array.from({ length: SYMBOLS }, (_, index) => {
     const seen = { count: 0 };
@@ -95,25 +96,25 @@ const counts = clients.map((client) =>
     return seen;
   }),
 );
-const flow = async (seen) => {
+const waitForMessages = async (seen) => {
   const before = seen.map(({ count }) => count);
-  await until(() => seen.every(({ count }, index) => count > before[index]), 'all subscribers get messages');
+  await until(() => seen.every(({ count }, index) => count > before[index]), 'all subscribers receive messages');
 };
-await flow(counts.flat());
+await waitForMessages(counts.flat());
 
-/** What the provider said last. */
+/** Returns the statistics in the provider's latest log line. */
 const report = () => provider.text.trimEnd().split('\n').at(-1).replace(/^.*: /, '');
-say(`${SYMBOLS} subscribers at each of them; the provider: ${report()}`);
+log(`${SYMBOLS} subscribers on each node; provider: ${report()}`);
 
 const owned = (await rowsOf(clients[1])).find(({ self }) => self).upstreams;
 nodes[1].child.kill('SIGKILL');
 const killed = performance.now();
-say(`dispatcher b is killed, which had asked for ${owned} of the symbols`);
-await until(() => seeEachOther(clients[0], 2), 'the others notice');
-await until(() => report().startsWith(`${SYMBOLS} run`), 'the others have asked for all of them');
-await flow([...counts[0], ...counts[2]]);
-say(
-  `all subscribers of the others get messages, ${((performance.now() - killed) / 1000).toFixed(1)} s later; the provider: ${report()}`,
+log(`killed dispatcher b, which owned ${owned} of the streams`);
+await until(() => seeEachOther(clients[0], 2), 'the other nodes detect the failure');
+await until(() => report().startsWith(`${SYMBOLS} active`), 'the other nodes have taken over all streams');
+await waitForMessages([...counts[0], ...counts[2]]);
+log(
+  `all remaining subscribers receive messages again after ${((performance.now() - killed) / 1000).toFixed(1)} s; provider: ${report()}`,
 );
 
 const shown = start(process.execPath, [cli, 'nodes', '--dispatcher', nodes[0].address]);

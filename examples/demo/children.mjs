@@ -8,10 +8,10 @@ import { fileURLToPath } from 'node:url';
 const guard = new URL('end-with-parent.mjs', import.meta.url).href;
 const trunkline = fileURLToPath(new URL('../../cli/bin/trunkline.js', import.meta.url));
 
-/** How long a child may take to end before it is killed. */
-const PATIENCE_MS = 5000;
+/** Time between SIGTERM and SIGKILL when stopping a child process, in milliseconds. */
+const KILL_TIMEOUT_MS = 5000;
 
-/** The processes of the demo. None is left after `stop`. */
+/** Starts and stops the child processes of the demo. */
 export class Children {
   #running = new Map();
   #stopping = false;
@@ -30,18 +30,18 @@ export class Children {
     });
     const ended = once(child, 'exit').then(() => {
       this.#running.delete(child);
-      if (!this.#stopping) this.#onLost(`the ${name} has ended`);
+      if (!this.#stopping) this.#onLost(`the ${name} exited unexpectedly`);
     });
     this.#running.set(child, ended);
     return child;
   }
 
-  /** A provider of this folder. */
+  /** Starts a provider script from this directory. */
   start(name, script, args) {
     return this.#spawn(name, [fileURLToPath(new URL(script, import.meta.url)), ...args], 'inherit');
   }
 
-  /** Runs the daemon with its log in a file; resolves with where it listens. */
+  /** Starts the dispatcher, logging to a file. Resolves with its addresses once it has started. */
   async startDispatcher(config, log) {
     const file = openSync(log, 'a');
     const child = this.#spawn('dispatcher', [trunkline, 'dispatcher', '--config', config], file);
@@ -54,28 +54,28 @@ export class Children {
         const http = entries.find(({ msg }) => msg === 'HTTP port open')?.http;
         return { address: entries.find(({ msg }) => msg === 'listening').address, http };
       }
-      if (child.exitCode !== null || child.signalCode !== null) throw new Error(whyNot(text));
+      if (child.exitCode !== null || child.signalCode !== null) throw new Error(startupError(text));
       await pause(20);
     }
   }
 
-  /** SIGTERM for all; what is still there after a while is killed. */
+  /** Sends SIGTERM to all children, and SIGKILL to any that do not exit in time. */
   async stop() {
     this.#stopping = true;
     const all = [...this.#running];
     for (const [child] of all) child.kill('SIGTERM');
     const killer = setTimeout(() => {
       for (const [child] of all) child.kill('SIGKILL');
-    }, PATIENCE_MS);
+    }, KILL_TIMEOUT_MS);
     await Promise.all(all.map(([, ended]) => ended));
     clearTimeout(killer);
   }
 }
 
-function whyNot(log) {
-  const told = log.split('\n').filter((line) => line !== '' && !line.startsWith('{'));
+function startupError(log) {
+  const errors = log.split('\n').filter((line) => line !== '' && !line.startsWith('{'));
   const hint = /ADDRESS_IN_USE|STORE_LOCKED/.test(log)
-    ? '\nAnother demo or dispatcher runs there. End it, or give a configuration with another address: --config FILE'
+    ? '\nAnother demo or dispatcher is already running. Stop it, or use --config FILE with a different address.'
     : '';
-  return `the dispatcher did not start\n${told.join('\n')}${hint}`;
+  return `the dispatcher did not start\n${errors.join('\n')}${hint}`;
 }

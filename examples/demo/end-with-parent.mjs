@@ -1,4 +1,4 @@
-// Loaded into every child before its own code: should the demo be killed, its children end, too.
+// Preloaded into every child process, so that the children exit if the demo is killed.
 process.on('disconnect', () => process.kill(process.pid, 'SIGTERM'));
-// listening alone must not keep a child that is done
+// The IPC channel alone must not keep a finished child alive.
 process.channel?.unref();

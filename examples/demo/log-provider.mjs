@@ -1,5 +1,5 @@
-// Provides the tails of log files as service 2101, params {"path": …}, from inside the folders it is given and nowhere
-// else. Run by main.mjs; by hand:
+// Provides service 2101, which follows a log file. The params are {"path": …}, and only files inside the given
+// directories are served. main.mjs starts this provider. To run it manually:
 //   node examples/demo/log-provider.mjs tcp://127.0.0.1:7400 /var/log
 
 import { connect, TrunklineError } from '@trunkline/publisher';
@@ -12,15 +12,15 @@ provider.provide(2101, async (subscription) => {
   const path = subscription.params?.path;
   if (typeof path !== 'string') throw new TrunklineError('REFUSED', 'params must be {"path": "FILE"}');
   const open = () => openInside(path, folders);
-  // what this throws refuses the request
+  // Throwing from the handler rejects the request.
   const first = await open().catch((error) => {
     throw new TrunklineError('REFUSED', error.message);
   });
-  // accepted with the return of this function; the lines come later
+  // The request is accepted when this handler returns. The lines are sent asynchronously.
   send(subscription, followLines(first, open, subscription.signal));
 });
 
-/** One response for each line, and none left out: where the dispatcher is behind, the file is read later. */
+/** Sends one response per line. Under backpressure, reading pauses, so no line is dropped. */
 async function send(subscription, lines) {
   try {
     for await (const line of lines) {
@@ -28,12 +28,12 @@ async function send(subscription, lines) {
       while (!subscription.respond(body, options)) await subscription.drained();
     }
   } catch (error) {
-    // does nothing when it is over anyway, which is what ends most of them
+    // Usually the error just means that the subscription has ended, and then `end` does nothing.
     subscription.end({ code: 'HANDLER_FAILED', message: error.message });
   }
 }
 
-/** JSON lines, as the dispatcher writes them, can be filtered by their level: `attrs.level >= 40`. */
+/** Converts a line to a response. JSON log lines get a `level` attribute, for filters such as `attrs.level >= 40`. */
 function responseOf(line) {
   try {
     const fields = JSON.parse(line.toString());

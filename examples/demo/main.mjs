@@ -1,15 +1,15 @@
-// Trunkline at work on this machine: a dispatcher, two providers and eleven subscribers.
+// Local demo with a dispatcher, two providers and eleven subscribers.
 //
-//   npm start                        until Ctrl-C
-//   npm start -- --seconds 10        ends by itself
-//   npm start -- --config FILE       with another configuration of the dispatcher
+//   npm start                        run until Ctrl-C
+//   npm start -- --seconds 10        stop after 10 seconds
+//   npm start -- --config FILE       use another dispatcher configuration
 //
-// While it runs, ask the same dispatcher from another terminal:
+// While the demo runs, try these commands in another terminal:
 //
 //   npx trunkline sub 2001 --params '{"intervalMs":1000}' --filter 'key == "all"'
 //   npx trunkline top
 //
-// http://127.0.0.1:7480/ shows it in a browser.
+// The web console is at http://127.0.0.1:7480/.
 
 import { setMaxListeners } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -29,12 +29,12 @@ function readOptions() {
   const { values } = parseArgs({ options: { seconds: { type: 'string' }, config: { type: 'string' } } });
   const { seconds, config = here('../../config/demo.json') } = values;
   if (seconds !== undefined && !/^[1-9]\d{0,5}$/.test(seconds)) {
-    throw new Error('--seconds must be a whole number of seconds, at least 1');
+    throw new Error('--seconds must be a positive integer');
   }
   return { seconds: seconds === undefined ? undefined : Number(seconds), config };
 }
 
-/** Everything until the end; `stop` is aborted by a signal. */
+/** Runs the demo until the time is up or `stop` is aborted. */
 async function run({ seconds, config }, folder, children, stop) {
   const log = join(folder, 'dispatcher.log');
   const { address, http } = await children.startDispatcher(config, log);
@@ -45,7 +45,7 @@ async function run({ seconds, config }, folder, children, stop) {
   const open = async (name) => {
     const client = await connect(address, { name: `demo ${name}`, signal: stop });
     clients.push(client);
-    // The providers start at the same time as the subscribers, whose state the screen shows.
+    // Providers and subscribers start together, so waiting is expected. The screen shows each subscriber's state.
     client.on('waiting', () => {});
     return client;
   };
@@ -61,9 +61,9 @@ async function run({ seconds, config }, folder, children, stop) {
   }
 }
 
-/** Until the time is over, or the signal. */
+/** Refreshes the screen until the time is up or `stop` is aborted. */
 async function show(screen, subscribers, admin, seconds, stop) {
-  /** What the dispatcher says of itself: one stream for each distinct request. */
+  /** Fetches the list of streams from the admin API (service code 0). */
   const streams = async () => (await admin.request(0, { params: { show: 'streams' }, timeoutMs: 5000 })).json().items;
 
   await Promise.all(subscribers.map(({ subscription }) => subscription.accepted(stop)));
@@ -78,11 +78,11 @@ async function show(screen, subscribers, admin, seconds, stop) {
 async function main() {
   const options = readOptions();
   const stop = new AbortController();
-  // everything that waits does so with this signal
+  // Every client and timer listens to this signal, which exceeds the default listener limit.
   setMaxListeners(0, stop.signal);
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => stop.abort());
   const folder = await mkdtemp(join(tmpdir(), 'trunkline-demo-'));
-  // a child that ends before its time ends the demo
+  // Stop the demo if a child process exits unexpectedly.
   const children = new Children((reason) => stop.abort(new Error(reason)));
   try {
     await run(options, folder, children, stop.signal);

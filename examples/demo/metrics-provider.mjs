@@ -1,29 +1,32 @@
-// Provides this host's own metrics as services 2001 to 2005. Run by main.mjs; by hand:
+// Provides this host's system metrics as services 2001 to 2005. main.mjs starts this provider. To run it manually:
 //   node examples/demo/metrics-provider.mjs tcp://127.0.0.1:7400
 
 import { connect, TrunklineError } from '@trunkline/publisher';
 import { samplers } from './metrics.mjs';
 
-const SHORTEST_MS = 100;
-const LONGEST_MS = 60_000;
+const MIN_INTERVAL_MS = 100;
+const MAX_INTERVAL_MS = 60_000;
 
-/** @throws TrunklineError REFUSED: then nobody is subscribed, and everybody who asked is told why */
+/**
+ * Validates the sampling interval.
+ * @throws TrunklineError REFUSED, which rejects the request. All waiting subscribers receive the error message.
+ */
 function intervalOf(params) {
   const interval = params?.intervalMs;
-  if (Number.isInteger(interval) && interval >= SHORTEST_MS && interval <= LONGEST_MS) return interval;
-  throw new TrunklineError('REFUSED', `params must be {"intervalMs": ${SHORTEST_MS}..${LONGEST_MS}}`);
+  if (Number.isInteger(interval) && interval >= MIN_INTERVAL_MS && interval <= MAX_INTERVAL_MS) return interval;
+  throw new TrunklineError('REFUSED', `params must be {"intervalMs": ${MIN_INTERVAL_MS}..${MAX_INTERVAL_MS}}`);
 }
 
 const provider = await connect(process.argv[2] ?? 'tcp://127.0.0.1:7400', { name: 'demo metrics' });
 
 for (const [code, createSampler] of samplers) {
-  // called once for each distinct interval, however many subscribers ask for it
+  // The handler is called once per distinct interval, regardless of the number of subscribers.
   provider.provide(code, (subscription) => {
     const interval = intervalOf(subscription.params);
     const sample = createSampler();
     const send = () => {
       try {
-        // a response that is not taken, as the dispatcher is behind, is left out: a newer one follows
+        // Under backpressure `respond` drops the sample, which is fine because a newer sample follows.
         for (const { key, ...values } of sample()) subscription.respond(values, { key, attrs: values });
       } catch (error) {
         subscription.end({ code: 'HANDLER_FAILED', message: error.message });
@@ -31,7 +34,7 @@ for (const [code, createSampler] of samplers) {
     };
     send();
     const timer = setInterval(send, interval);
-    // called with the last unsubscribe
+    // The returned function runs when the last subscriber leaves.
     return () => clearInterval(timer);
   });
 }

@@ -1,12 +1,13 @@
-// What Linux tells of itself in /proc. A sampler is made for each subscription; each call returns the values since the
-// one before, one entry per item, so the first call of a rate returns nothing.
+// Samplers for Linux system metrics from /proc. Each subscription gets its own sampler. A call returns one entry per
+// item (such as a core or disk), measured since the previous call, so the first call of a rate sampler may return
+// nothing.
 
 import { existsSync, readFileSync } from 'node:fs';
 
 const read = (name) => readFileSync(`/proc/${name}`, 'utf8').trimEnd().split('\n');
 const round = (value) => Math.round(value * 100) / 100;
 
-/** Values per second of counters that only grow, by key. */
+/** Creates a sampler that converts monotonic counters to rates per second, by key. */
 function rates(readCounters) {
   let before = new Map(readCounters());
   let then = performance.now();
@@ -27,14 +28,14 @@ function rates(readCounters) {
   };
 }
 
-/** Busy time in percent: of all cores as "all", and of each by its number. */
+/** Samples CPU utilization in percent, for all cores (key "all") and for each core (keyed by number). */
 function cpu() {
   const readTimes = () =>
     read('stat')
       .filter((line) => line.startsWith('cpu'))
       .map((line) => {
         const [name, ...fields] = line.split(/\s+/);
-        // guest times, the last two, are part of user times already
+        // The last two fields, the guest times, are already included in the user times.
         const times = fields.slice(0, 8).map(Number);
         const idle = times[3] + times[4];
         const total = times.reduce((sum, time) => sum + time, 0);
@@ -54,7 +55,7 @@ function cpu() {
   };
 }
 
-/** In MiB. */
+/** Samples memory usage, in MiB. */
 function memory() {
   return () => {
     const kilobytes = Object.fromEntries(
@@ -80,7 +81,7 @@ function load() {
 
 const SECTOR_BYTES = 512;
 
-/** Bytes a second of each disk, without its partitions. */
+/** Samples the bytes and operations per second of each disk. Partitions are excluded. */
 function disks() {
   return rates(() =>
     read('diskstats')
@@ -97,7 +98,7 @@ function disks() {
   );
 }
 
-/** Bytes and packets a second of each interface. */
+/** Samples the bytes and packets per second of each network interface. */
 function network() {
   return rates(() =>
     read('net/dev')
@@ -113,7 +114,7 @@ function network() {
   );
 }
 
-/** By service code. */
+/** Pairs of service code and sampler factory. */
 export const samplers = [
   [2001, cpu],
   [2002, memory],

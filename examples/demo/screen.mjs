@@ -1,4 +1,5 @@
-// Shows subscribers and streams: redrawn in place on a terminal, as lines and now and then a table anywhere else.
+// Displays the subscribers and streams. A terminal is redrawn in place. Other outputs get log lines and periodic
+// tables.
 
 const CLEAR = '\u001b[H\u001b[J';
 const HIDE_CURSOR = '\u001b[?25l';
@@ -12,7 +13,7 @@ export class Screen {
   constructor(address, http) {
     this.#address = address;
     this.#http = http;
-    // a reader that goes away, such as head, is no error
+    // Exit cleanly if the output pipe closes, for example with `| head`.
     process.stdout.on('error', () => process.emit('SIGTERM'));
     this.#write(
       this.#live
@@ -21,7 +22,7 @@ export class Screen {
     );
   }
 
-  /** From one picture to the next, ms. */
+  /** Refresh interval, in milliseconds. */
   get period() {
     return this.#live ? 500 : 3000;
   }
@@ -37,9 +38,9 @@ export class Screen {
     }
     const width = process.stdout.columns ?? 120;
     const lines = [
-      `Trunkline demo, dispatcher at ${this.#address}, Ctrl-C ends it`,
+      `Trunkline demo, dispatcher at ${this.#address} (Ctrl-C to stop)`,
       `npx trunkline sub 2001 --params '{"intervalMs":1000}' --dispatcher ${this.#address}`,
-      ...(this.#http === undefined ? [] : [`${this.#http} shows all of it in a browser`]),
+      ...(this.#http === undefined ? [] : [`Web console: ${this.#http}`]),
       '',
       ...subscriberTable(subscribers),
       '',
@@ -102,7 +103,7 @@ function table(titles, rows) {
   return [line(titles), ...rows.map(line)];
 }
 
-/** Nothing that a log line brings may steer the terminal. */
+/** Replaces control characters, so that a log line cannot inject terminal escape sequences. */
 function printable(text) {
   return text.replaceAll(/\p{Cc}/gu, ' ');
 }

@@ -1,27 +1,28 @@
-// Follows a file that grows, is truncated, or is moved away and written anew.
+// Follows a log file like `tail -F`, including across truncation and rotation.
 
 import { constants, realpathSync } from 'node:fs';
 import { open, realpath, stat } from 'node:fs/promises';
 import { sep } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 
-const LOOK_MS = 200;
+const POLL_MS = 200;
 const CHUNK_BYTES = 64 * 1024;
-/** A longer line is given out in pieces. */
-const LONGEST_LINE = 64 * 1024;
-/** What is shown of a file that is there already. */
+/** Maximum line length in bytes. Longer lines are split. */
+const MAX_LINE_BYTES = 64 * 1024;
+/** Number of existing lines sent when following starts. */
 const LINES_BEFORE = 10;
 const LINE_FEED = 0x0a;
 
 /**
- * Opens a regular file that lies in one of the folders, whatever links its path goes through.
- * @throws Error for any other file, one that is missing, and a path that changes under its hands
+ * Opens a regular file, provided that its real path (after resolving symbolic links) is inside one of the directories.
+ * @throws Error if the file is missing, is outside the directories, is not a regular file or is replaced during the
+ * check.
  */
 export async function openInside(path, folders) {
   const real = await realpath(path).catch(() => undefined);
-  // one text for both: what lies outside is nobody's business
+  // Missing and forbidden files get the same error, so that clients cannot probe for files outside the directories.
   const inside = real !== undefined && folders.some((folder) => real.startsWith(realpathSync(folder) + sep));
-  if (!inside) throw new Error(`there is no such file in the folders of this provider: ${path}`);
+  if (!inside) throw new Error(`file not found in the directories of this provider: ${path}`);
   const file = await open(real, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
   const [opened, now] = await Promise.all([file.stat(), stat(path).catch(() => undefined), realpath(path)]);
   if (opened.isFile() && now?.ino === opened.ino && now.dev === opened.dev) return { file, path };
@@ -29,7 +30,9 @@ export async function openInside(path, folders) {
   throw new Error(`not a regular file: ${path}`);
 }
 
-/** Lines as Buffers, beginning with the last few that are there; ends with an AbortError of the signal. */
+/**
+ * Yields lines as Buffers, starting with the last few existing lines. Throws an AbortError when the signal is aborted.
+ */
 export async function* followLines(first, reopen, signal) {
   let { file } = first;
   const { path } = first;
@@ -39,7 +42,7 @@ export async function* followLines(first, reopen, signal) {
     for (;;) {
       yield* reader.read(file);
       if (await wasReplaced(file, path)) {
-        // what was written between the last look and the move
+        // Read any lines written between the last read and the rotation.
         yield* reader.read(file);
         const next = await reopen().catch(() => undefined);
         if (next !== undefined) {
@@ -49,7 +52,7 @@ export async function* followLines(first, reopen, signal) {
           continue;
         }
       }
-      await pause(LOOK_MS, undefined, { signal });
+      await pause(POLL_MS, undefined, { signal });
     }
   } finally {
     await file.close();
@@ -70,7 +73,7 @@ class LineReader {
     }
   }
 
-  /** The file begins anew; an unfinished line of before will not be finished. */
+  /** Restarts at the beginning of the file, first yielding any incomplete last line. */
   *restart() {
     this.position = 0;
     if (this.#rest.length > 0) yield this.#rest;
@@ -83,8 +86,8 @@ class LineReader {
       yield bytes.subarray(start, end);
       start = end + 1;
     }
-    for (; bytes.length - start > LONGEST_LINE; start += LONGEST_LINE)
-      yield bytes.subarray(start, start + LONGEST_LINE);
+    for (; bytes.length - start > MAX_LINE_BYTES; start += MAX_LINE_BYTES)
+      yield bytes.subarray(start, start + MAX_LINE_BYTES);
     this.#rest = Buffer.from(bytes.subarray(start));
   }
 }
@@ -94,7 +97,7 @@ async function startOfLastLines(file) {
   const from = Math.max(0, size - CHUNK_BYTES);
   const { buffer, bytesRead } = await file.read(Buffer.alloc(size - from), 0, size - from, from);
   let at = bytesRead;
-  // the last line feed ends a line, it does not begin one
+  // A trailing line feed ends the last line and does not start a new line.
   if (buffer[at - 1] === LINE_FEED) at--;
   for (let line = 0; line < LINES_BEFORE && at > 0; line++) at = buffer.subarray(0, at).lastIndexOf(LINE_FEED);
   return at > 0 ? from + at + 1 : from;

@@ -1,15 +1,15 @@
-// A handler for one of the application's own message types, 128 to 255: sends each message back to where it came from,
-// or with "forward" hands it on to the provider(s) of its service code.
+// A handler for an application-defined message type (128 to 255). The handler echoes each message to its sender. With
+// the option "forward", it passes the message to the providers of its service code instead.
 //
 //   "modules": { "messageTypes": { "128": { "path": "../examples/message-types/echo.mjs" } } }
 //
-// A subscriber sends one with client.send(128, code, body) and hears of the answer by client.on('application', …).
+// A subscriber sends with client.send(128, code, body) and receives the reply with client.on('application', …).
 
 /** @returns {import('@trunkline/dispatcher').ApplicationHandler} */
 export default function echo({ forward = false } = {}) {
   return {
     onMessage(message, context) {
-      // forward tells how many providers it went to
+      // `forward` returns the number of providers that the message was sent to.
       if (forward && context.forward() > 0) return;
       context.reply(message.type, message.body);
     },

@@ -9,14 +9,14 @@ ESCAPES = {"\b": "\\b", "\t": "\\t", "\n": "\\n", "\f": "\\f", "\r": "\\r", '"':
 
 
 def encode(value):
-    """The bytes of params. Raises ValueError for what JSON cannot say (M-81)."""
+    """Encodes params as canonical JSON bytes. Raises ValueError for values that JSON cannot represent (M-81)."""
     return _text(value, 0).encode("utf-8")
 
 
 def decode(text):
-    """Reads JSON text as strictly as params are read: no NaN, no byte order mark; raises ValueError."""
+    """Parses JSON strictly, as required for params. Raises ValueError for NaN or a byte order mark."""
     def refuse(word):
-        raise ValueError(f"{word} is no JSON")
+        raise ValueError(f"{word} is not valid JSON")
 
     return json.loads(text, parse_constant=refuse, parse_float=_double)
 
@@ -24,7 +24,7 @@ def decode(text):
 def _double(literal):
     value = float(literal)
     if math.isinf(value):
-        raise ValueError("a number out of range")
+        raise ValueError("number out of range")
     return value
 
 
@@ -38,26 +38,26 @@ def _text(value, depth):
     if isinstance(value, str):
         return _string(value)
     if depth == MAX_DEPTH:
-        raise ValueError("nested too deep")
+        raise ValueError("params are nested too deeply")
     if isinstance(value, (list, tuple)):
         return "[" + ",".join(_text(element, depth + 1) for element in value) + "]"
     if isinstance(value, dict):
-        # by UTF-16 code units, not by code points
+        # RFC 8785 sorts keys by UTF-16 code units, not by code points.
         names = sorted(value, key=lambda name: name.encode("utf-16-be", "surrogatepass"))
         return "{" + ",".join(f"{_string(name)}:{_text(value[name], depth + 1)}" for name in names) + "}"
-    raise ValueError(f"{type(value).__name__} is no JSON")
+    raise ValueError(f"{type(value).__name__} cannot be encoded as JSON")
 
 
 def _string(value):
-    value.encode("utf-8")  # half a surrogate pair is a UnicodeEncodeError, which is a ValueError
+    value.encode("utf-8")  # An unpaired surrogate raises UnicodeEncodeError, a subclass of ValueError.
     escaped = re.sub(r'["\\\x00-\x1f]', lambda found: ESCAPES.get(found[0], f"\\u{ord(found[0]):04x}"), value)
     return f'"{escaped}"'
 
 
 def _number(value):
-    """As ECMAScript prints a double: repr has the same shortest digits, placed differently."""
+    """Formats a float like ECMAScript. Python's repr yields the same shortest digits in a different notation."""
     if not math.isfinite(value):
-        raise ValueError(f"{value} is no JSON number")
+        raise ValueError(f"{value} is not a valid JSON number")
     if value == 0:
         return "0"
     sign = "-" if value < 0 else ""

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Checks the golden fixtures of proto/fixtures (proto/PROTOCOL.md §15) with nothing but Python."""
+"""Checks the Python implementation against the golden fixtures in proto/fixtures (proto/PROTOCOL.md §15)."""
 
 import json
 import sys
@@ -30,11 +30,11 @@ def same(expected, found, what):
 
 
 def check_form(kind, data, form):
-    """The bytes decode to the fixture's JSON form, and the form encodes to the same bytes."""
+    """Checks that the bytes decode to the fixture's JSON form, and that the form encodes to the same bytes."""
     decoded = kind.FromString(data)
     expected = json_format.ParseDict(form, kind())
     same(expected, decoded, "decoded")
-    # a map has no order on the wire
+    # Protobuf maps have no defined order, so the bytes are only compared for at most one attribute.
     if len(form.get("attrs", {})) <= 1:
         same(data.hex(), expected.SerializeToString(deterministic=True).hex(), "encoded")
 

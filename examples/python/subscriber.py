@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""A Trunkline subscriber in Python, after proto/PROTOCOL.md §16: asks for a service, prints ten responses and leaves.
+"""Subscribes to a Trunkline service, prints ten responses and exits. Follows proto/PROTOCOL.md §16.
 
-Debian packages: python3-zmq python3-protobuf protobuf-compiler.
+Requires the Debian packages python3-zmq python3-protobuf protobuf-compiler.
 """
 
 import argparse
@@ -25,11 +25,11 @@ REQUEST_ID = 1
 
 
 class Lost(Exception):
-    """The session is over; say HELLO anew."""
+    """The session was lost, and the client must reconnect."""
 
 
 class Ended(Exception):
-    """The subscription is over for good: `status` is the exit code."""
+    """The subscription has ended permanently. `status` is the exit code."""
 
     def __init__(self, text, status):
         super().__init__(text)
@@ -45,10 +45,10 @@ class Subscriber:
         self.context = zmq.Context()
         self.socket = None
 
-    # ---- the socket ----
+    # ---- Socket ----
 
     def connect(self):
-        """A fresh socket for every attempt: what waited in an old one belongs to an old session."""
+        """Opens a new socket for each attempt, because messages queued in the old socket belong to the old session."""
         if self.socket is not None:
             self.socket.close()
         self.socket = self.context.socket(zmq.DEALER)
@@ -57,7 +57,7 @@ class Subscriber:
         self.socket.connect(self.options.address)
 
     def receive(self, wait_ms):
-        """The next batch, or None. Anything but one frame is dropped (M-83)."""
+        """Returns the next batch, or None on timeout. Multi-frame messages are dropped (M-83)."""
         if self.socket.poll(max(0, wait_ms)) == 0:
             return None
         frames = self.socket.recv_multipart()
@@ -67,17 +67,17 @@ class Subscriber:
         self.socket.send(wire.message(kind, payload, code))
         self.sent += 1
 
-    # ---- the session ----
+    # ---- Session ----
 
     def hello(self, deadline):
-        """§5.2: the same HELLO until it is answered."""
+        """Resends the same HELLO with exponential backoff until the dispatcher answers (§5.2)."""
         nonce = os.urandom(8)
         hello = pb.Hello(nonce=nonce, instance=INSTANCE, name="python", heartbeat_ms=HEARTBEAT_MS,
                          max_message=MAX_MESSAGE, credit=WINDOW, token=self.options.token)
         wait = 0.25
         while True:
             if time.monotonic() > deadline:
-                raise Ended(f"no answer from {self.options.address}", 1)
+                raise Ended(f"no response from {self.options.address}", 1)
             self.socket.send(wire.message(wire.HELLO, hello))
             until = time.monotonic() + wait
             wait = min(5.0, wait * 2)
@@ -124,17 +124,17 @@ class Subscriber:
                 beat = now + HEARTBEAT_MS / 1000
                 self.send(wire.HEARTBEAT, pb.Heartbeat(batches=self.sent))
             if now - heard >= silence:
-                raise Lost("the dispatcher was not heard")
+                raise Lost("heartbeat timeout")
 
     def request(self):
         start = None
-        if self.sequence > 0:  # M-75: go on where it was
+        if self.sequence > 0:  # Resume after the last received response (M-75).
             start = pb.Start(**{"from": pb.Start.AFTER, "sequence": self.sequence, "epoch": self.epoch})
         self.send(wire.REQUEST, pb.Request(request=REQUEST_ID, params=self.params, filter=self.options.filter,
                                            start=start), self.options.code)
 
     def leave(self):
-        """M-31: BYE is the last batch."""
+        """Cancels the subscription and closes the session. BYE must be the last batch (M-31)."""
         self.send(wire.CANCEL, pb.Cancel(request=REQUEST_ID), self.options.code)
         self.send(wire.BYE, pb.Bye(code="CLOSED"))
 
@@ -143,10 +143,10 @@ class Subscriber:
             self.socket.close()
         self.context.term()
 
-    # ---- what arrives ----
+    # ---- Incoming messages ----
 
     def take(self, batch):
-        """Handles one batch; True if it was a sign of life (M-28)."""
+        """Handles one batch. Returns True if the batch counts as proof that the dispatcher is alive (M-28)."""
         try:
             messages = wire.messages_of(batch, MAX_MESSAGE)
         except wire.BadBatch as error:
@@ -163,7 +163,7 @@ class Subscriber:
         return True
 
     def consume(self, length):
-        """§6: gives the bytes back, in steps."""
+        """Returns flow-control credit for consumed bytes, in steps of CREDIT_STEP (§6)."""
         self.consumed += length
         if self.consumed + WINDOW - self.announced >= CREDIT_STEP:
             self.announced = self.consumed + WINDOW
@@ -215,13 +215,13 @@ class Subscriber:
     def show(message):
         try:
             key = pb.Meta.FromString(message.meta_bytes).key
-        except Exception as error:  # M-8: concerns this message only
+        except Exception as error:  # Invalid metadata affects only this message (M-8).
             print(f"unreadable meta: {error}", file=sys.stderr)
             return
         body = message.body.decode("utf-8", "backslashreplace")
         print(f"{message.sequence}\t{key}\t{body}", flush=True)
 
-    # ---- all of it ----
+    # ---- Main loop ----
 
     def run(self):
         failures = 0
@@ -247,9 +247,9 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--address", default="tcp://127.0.0.1:7400")
     parser.add_argument("--code", type=int, default=2001, help="service code")
-    parser.add_argument("--params", help="JSON; default: none")
-    parser.add_argument("--filter", default="", help="CEL, for example: attrs.price > 100.0")
-    parser.add_argument("--count", type=int, default=10, help="responses to print before leaving")
+    parser.add_argument("--params", help="request params as JSON (default: none)")
+    parser.add_argument("--filter", default="", help="CEL filter, such as attrs.price > 100.0")
+    parser.add_argument("--count", type=int, default=10, help="number of responses to print before exiting")
     parser.add_argument("--token", default="")
     parser.add_argument("--timeout", type=float, default=10, help="seconds to wait for a session")
     sys.exit(Subscriber(parser.parse_args()).run())

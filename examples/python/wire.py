@@ -1,6 +1,6 @@
 """Headers, batches and payloads of Trunkline Protocol 1 (proto/PROTOCOL.md §3 and §4).
 
-Needs Debian's python3-protobuf and protobuf-compiler: the payloads are generated from the schema when this is imported.
+Requires the Debian packages python3-protobuf and protobuf-compiler. The payload classes are generated on import.
 """
 
 import importlib.util
@@ -12,7 +12,7 @@ import tempfile
 
 PROTO = pathlib.Path(__file__).resolve().parents[2] / "proto"
 
-# length, version, type, words, flags, code, line, sequence, generation, meta, reserved
+# Header fields: length, version, type, words, flags, code, line, sequence, generation, meta, reserved
 HEADER = struct.Struct("<IBBBBIIQIHH")
 assert HEADER.size == 32
 
@@ -25,7 +25,7 @@ SNAPSHOT, SNAPSHOT_END, FINAL, REDELIVERED, JSON = 1, 2, 4, 8, 16
 
 
 def load_schema():
-    """The module that protoc makes of schemas/trunkline.proto, from a folder that is gone afterwards."""
+    """Compiles schemas/trunkline.proto with protoc in a temporary directory and imports the result."""
     with tempfile.TemporaryDirectory() as folder:
         schemas = PROTO / "schemas"
         subprocess.run(["protoc", f"-I{schemas}", f"--python_out={folder}", "trunkline.proto"], check=True)
@@ -49,7 +49,7 @@ class BadBatch(Exception):
 
 
 class Message:
-    """One message of a batch; `bytes` is all of it."""
+    """One message of a batch. `bytes` holds the whole message, including the header."""
 
     def __init__(self, data):
         self.bytes = data
@@ -78,7 +78,7 @@ class Message:
 
 
 def fault_of(batch, at, max_message):
-    """The fault of the message at `at`, in the order of §3.4, or None."""
+    """Validates the message at offset `at`. Returns the first fault in the order of §3.4, or None."""
     if len(batch) - at < HEADER.size:
         return "short"
     length, version, kind, words, _, _, _, sequence, _, meta, reserved = HEADER.unpack_from(batch, at)
@@ -100,7 +100,7 @@ def fault_of(batch, at, max_message):
 
 
 def messages_of(batch, max_message):
-    """All messages of a batch, or BadBatch: then none of it counts (M-10)."""
+    """Splits a batch into messages. Raises BadBatch if any message is invalid, which voids the whole batch (M-10)."""
     found, at = [], 0
     while at < len(batch) or at == 0:
         fault = fault_of(batch, at, max_message)
@@ -113,6 +113,6 @@ def messages_of(batch, max_message):
 
 
 def message(kind, payload=None, code=0):
-    """A control message."""
+    """Encodes a control message."""
     body = b"" if payload is None else payload.SerializeToString()
     return HEADER.pack(HEADER.size + len(body), 1, kind, 8, 0, code, 0, 0, 0, 0, 0) + body

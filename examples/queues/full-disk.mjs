@@ -1,7 +1,8 @@
-// `node examples/queues/full-disk.mjs`: what happens on a full disk. In a mount namespace of its own (`unshare -m`: root
-// is needed, or a system that allows `unshare -r`) the data directory is a tmpfs of 32 MiB, filled to the brim. Publishes
-// are refused with a code, deliveries and acknowledgements go on, and publishing resumes by itself when there is room.
-// Prints the sequence; exits with 1 if anything was not so, with 2 where nothing may be mounted.
+// Demonstrates a full disk: `node examples/queues/full-disk.mjs`. Publishing is rejected with STORE_FULL, deliveries
+// and acknowledgements continue, and publishing resumes automatically once space is free.
+//
+// The data directory is a 32 MiB tmpfs in a private mount namespace, which requires root or a system that allows
+// `unshare -r`. Exits with 1 if a check fails, and with 2 if mounting is not permitted.
 import { spawnSync } from 'node:child_process';
 import { closeSync, mkdtempSync, openSync, rmSync, statfsSync, writeFileSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -17,10 +18,10 @@ const CODE = 4001;
 const BODY = Buffer.alloc(10_000, 'x');
 const [folder] = process.argv.slice(2);
 
-if (folder === undefined) process.exit(onSmallDevice());
+if (folder === undefined) process.exit(runOnSmallDisk());
 
-/** Runs this script again where a new folder is a device of 32 MiB. */
-function onSmallDevice() {
+/** Runs this script again in a mount namespace with a 32 MiB tmpfs. */
+function runOnSmallDisk() {
   const directory = mkdtempSync(join(tmpdir(), 'trunkline-full-'));
   const namespaces = process.getuid?.() === 0 ? ['-m'] : ['-r', '-m'];
   const mount = 'mount -t tmpfs -o size=32m none "$2"';
@@ -30,7 +31,7 @@ function onSmallDevice() {
   };
   try {
     if (run(mount, 'ignore').status !== 0) {
-      console.error('a device cannot be mounted here: run this as root, on Linux');
+      console.error('cannot mount a tmpfs: run this example as root on Linux');
       return 2;
     }
     return run(`${mount} && exec "$0" "$1" "$2"`, 'inherit').status ?? 1;
@@ -39,18 +40,18 @@ function onSmallDevice() {
   }
 }
 
-const began = performance.now();
-function say(text) {
-  console.log(`${((performance.now() - began) / 1000).toFixed(2).padStart(6)} s  ${text}`);
+const startedAt = performance.now();
+function log(text) {
+  console.log(`${((performance.now() - startedAt) / 1000).toFixed(2).padStart(6)} s  ${text}`);
 }
 
 async function until(condition, what) {
   for (const deadline = performance.now() + 20_000; !(await condition()); await pause(20)) {
-    if (performance.now() > deadline) throw new Error(`waited in vain until ${what}`);
+    if (performance.now() > deadline) throw new Error(`timed out waiting until ${what}`);
   }
 }
 
-/** Takes all that is left of the device. */
+/** Fills all remaining disk space. */
 function fill(file) {
   const open = openSync(file, 'a');
   for (const size of [65536, 4096, 1]) {
@@ -75,8 +76,8 @@ writeFileSync(
 );
 const daemon = await Daemon.start({ file, log: pino({}, { write: () => {} }) });
 const [address] = daemon.dispatcher.addresses;
-say(`dispatcher at ${address}, data directory on a device of 32 MiB`);
-// one connection for both: refused publishes must not hold up acknowledgements
+log(`dispatcher at ${address}, data directory on a 32 MiB disk`);
+// The publisher and the consumer share a connection, to show that rejected publishes do not block acknowledgements.
 const client = await connect(address);
 const publisher = await connectPublisher(client.connection);
 const confirmed = new Set();
@@ -94,17 +95,17 @@ async function publish() {
   }
 }
 
-// a group that has its messages, and one that will need them later
+// The consumer holds its messages unacknowledged until the disk is full.
 const held = [];
 const consumer = client.consume(CODE, { group: 'g', window: 500, ack: 'manual' }, (message) => held.push(message));
 await consumer.accepted;
 let refusal;
 while (refusal === undefined) refusal = await publish();
-say(`${confirmed.size} messages of 10 kB stored, then refused: ${refusal.code}: ${refusal.message}`);
+log(`${confirmed.size} messages of 10 kB stored, then rejected: ${refusal.code}: ${refusal.message}`);
 fill(filler);
-say(`filled to the brim: ${statfsSync(folder).bavail} blocks are free`);
+log(`disk filled: ${statfsSync(folder).bavail} blocks free`);
 for (let round = 0; round < 20; round++) await publish();
-say(`20 more publishes refused: ${[...refusals].map(([code, count]) => `${count} × ${code}`).join(', ')}`);
+log(`20 more publishes rejected: ${[...refusals].map(([code, count]) => `${count} × ${code}`).join(', ')}`);
 
 await until(() => held.length === 500, 'the window is full');
 let acked = 0;
@@ -113,31 +114,31 @@ const ack = async (count) => {
   acked += count;
 };
 await ack(100);
-say(`100 acknowledgements confirmed as stored, on the full device`);
-await until(() => held.length === 500, 'deliveries go on');
-say(`100 more messages were delivered meanwhile`);
+log('100 acknowledgements stored although the disk is full');
+await until(() => held.length === 500, 'deliveries continue');
+log(`100 more messages were delivered meanwhile`);
 const stillFull = await publish();
-say(stillFull === undefined ? 'a publish was stored' : `publishing is still refused: ${stillFull.code}`);
+log(stillFull === undefined ? 'a publish was stored' : `publishing is still rejected: ${stillFull.code}`);
 
 rmSync(filler);
-say('the filler is gone: there is room');
+log('filler file deleted: disk space is available again');
 let tries = 0;
 await until(async () => {
   tries++;
   return (await publish()) === undefined;
 }, 'publishing resumes');
-say(`publishing resumed by itself, at try ${tries}`);
+log(`publishing resumed automatically on attempt ${tries}`);
 await until(async () => {
   await ack(held.length);
   return acked === confirmed.size;
-}, 'all is acknowledged');
+}, 'all messages are acknowledged');
 const [queue] = await client.queues.list();
-say(`all ${acked} confirmed messages delivered and acknowledged; ${queue.messages} are left`);
+log(`all ${acked} confirmed messages delivered and acknowledged; ${queue.messages} are left`);
 const failed = queue.last !== confirmed.size || refusals.get('STORE_FULL') !== number - confirmed.size;
-say(
+log(
   failed
     ? `FAILED: ${queue.last} are stored, ${confirmed.size} were confirmed`
-    : 'nothing was lost, nothing refused was stored',
+    : 'no confirmed message was lost, and no rejected message was stored',
 );
 await Promise.all([client.close(), publisher.close()]);
 await daemon.stop();

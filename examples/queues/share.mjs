@@ -1,7 +1,9 @@
-// `node examples/queues/share.mjs`: the disk queue 4001 of config/demo.json, in a folder and at a port of its own.
-// `seq 1 10000 | trunkline publish 4001`; two consumers of the group `workers` share the messages, one of the group
-// `audit` gets all. In the middle the dispatcher is killed with kill -9 and started again: every message is acknowledged
-// by someone, and what comes again is marked. Exits with 1 if anything was not so.
+// Demonstrates consumer groups and crash recovery: `node examples/queues/share.mjs`. Publishes 10,000 messages to the
+// disk queue 4001 of config/demo.json, using a temporary directory and a free port. Two consumers in the group
+// `workers` share the messages, and one consumer in the group `audit` receives all of them.
+//
+// The dispatcher is killed with SIGKILL partway through and restarted. Exits with 1 unless each group acknowledges
+// every message and every duplicate is marked as redelivered.
 import { spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -53,7 +55,7 @@ function start(args, input = 'ignore') {
 
 async function until(condition, what) {
   for (const deadline = performance.now() + 60_000; !(await condition()); await pause(20)) {
-    if (performance.now() > deadline) throw new Error(`waited in vain until ${what}`);
+    if (performance.now() > deadline) throw new Error(`timed out waiting until ${what}`);
   }
 }
 
@@ -63,7 +65,7 @@ async function startDispatcher() {
   return child;
 }
 
-/** What `consume --json` has printed: one message a line. */
+/** Parses the messages that a `consume --json` process has printed so far. */
 const messagesOf = (child) => {
   const { out } = child.text;
   return out
@@ -84,23 +86,23 @@ const workers = [consume('workers'), consume('workers')];
 const audit = consume('audit');
 const groups = { workers, audit: [audit] };
 const client = await connect(address);
-/** What the dispatcher says of the queue; undefined while it is away. */
+/** Fetches the state of the queue. Resolves to undefined while the dispatcher is down. */
 const queue = () =>
   client.queues.list().then(
     (queues) => queues.find(({ code }) => code === Number(CODE)),
     () => undefined,
   );
-await until(async () => (await queue())?.groups.length === 2, 'both groups are there');
+await until(async () => (await queue())?.groups.length === 2, 'both groups exist');
 
 const publisher = start(['publish', CODE, '--in-flight', '500', ...where], 'pipe');
 publisher.stdin.end(Array.from({ length: MESSAGES }, (_, index) => `${index + 1}\n`).join(''));
 const count = (children) => children.reduce((sum, child) => sum + messagesOf(child).length, 0);
-await until(() => count(workers) > MESSAGES / 10, 'some were consumed');
+await until(() => count(workers) > MESSAGES / 10, 'some messages are consumed');
 dispatcher.kill('SIGKILL');
 await dispatcher.ended;
-console.log(`kill -9 of the dispatcher: ${count(workers)} consumed by workers, ${count([audit])} by audit`);
+console.log(`killed the dispatcher with SIGKILL: ${count(workers)} consumed by workers, ${count([audit])} by audit`);
 dispatcher = await startDispatcher();
-console.log('started again');
+console.log('restarted the dispatcher');
 const published = await publisher.ended;
 console.log(publisher.text.err.trim());
 const done = ({ last, groups: all }) =>
@@ -108,7 +110,7 @@ const done = ({ last, groups: all }) =>
 await until(async () => {
   const now = await queue();
   return now !== undefined && done(now);
-}, 'everything is acknowledged');
+}, 'all messages are acknowledged');
 
 let failed = published === 0 ? 0 : 1;
 for (const [name, children] of Object.entries(groups)) {
@@ -120,7 +122,7 @@ for (const [name, children] of Object.entries(groups)) {
   const shares = children.map((child) => messagesOf(child).length).join(' + ');
   console.log(
     `${name}: ${shares} deliveries, ${bodies.size} messages of ${MESSAGES}, ` +
-      `${messages.length - firsts.length} of them marked as redelivered, ${doubled} unmarked twice`,
+      `${messages.length - firsts.length} marked as redelivered, ${doubled} unmarked duplicates`,
   );
   if (bodies.size !== MESSAGES || sequences !== MESSAGES || doubled > 0) failed = 1;
 }
@@ -129,5 +131,5 @@ await Promise.all([...workers, audit].map(({ ended }) => ended));
 await client.close();
 dispatcher.kill('SIGTERM');
 await dispatcher.ended;
-console.log(failed === 0 ? 'every message was acknowledged by someone of each group' : 'FAILED');
+console.log(failed === 0 ? 'each group acknowledged every message' : 'FAILED');
 process.exit(failed);

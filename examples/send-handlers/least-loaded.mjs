@@ -1,15 +1,15 @@
-// A send handler: each new request goes to the provider that serves the fewest streams, the first of several such.
+// A send handler that sends each new request to the provider with the fewest streams. The first provider wins a tie.
 //
 //   "modules": { "sendHandlers": { "leastLoaded": { "path": "../examples/send-handlers/least-loaded.mjs" } } },
 //   "services": [{ "code": 1001, "sendHandler": "leastLoaded" }]
 //
-// The module's default export is called once, with the `options` of the configuration, and returns the handler. The
-// dispatcher asks it at the first request of a stream and when the stream has to move because its provider is gone.
+// The default export is called once with the configured `options` and returns the handler. The dispatcher calls
+// `choose` when a stream opens, and again when the stream's provider disconnects.
 
 /** @returns {import('@trunkline/dispatcher').SendHandler} */
 export default function leastLoaded() {
   return {
-    // `up` has at least one provider, in the order of the configuration or of the offers
+    // `up` lists the available providers (at least one), in configuration or registration order.
     choose: (_request, up) => [up.reduce((best, provider) => (provider.load < best.load ? provider : best))],
   };
 }

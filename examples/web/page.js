@@ -1,12 +1,12 @@
-// Watches the services of the demo (`npm start`) from a web page, without a bundler.
+// Subscribes to the services of the demo (`npm start`) from a web page, without a bundler.
 import { connect } from '/trunkline.js';
 
 const byId = (id) => document.getElementById(id);
-// another dispatcher: index.html?ws://127.0.0.1:7401
+// To use another dispatcher, pass its address in the URL: index.html?ws://127.0.0.1:7401
 const address = decodeURIComponent(location.search.slice(1)) || location.origin.replace('http', 'ws');
-/** What it asks for: the same as the subscribers in the terminal, so it costs no upstream subscription more. */
+/** The same requests as those of the demo's subscribers, so the page needs no additional upstream subscriptions. */
 const services = [
-  { code: 2001, name: 'processor', intervalMs: 1000 },
+  { code: 2001, name: 'cpu', intervalMs: 1000 },
   { code: 2002, name: 'memory', intervalMs: 1000 },
   { code: 2003, name: 'load', intervalMs: 500 },
   { code: 2005, name: 'network', intervalMs: 2000 },
@@ -14,13 +14,13 @@ const services = [
 
 byId('address').textContent = address;
 const client = await connect(address, { name: 'example page' });
-const say = () => {
+const showState = () => {
   byId('state').textContent = client.state;
 };
-client.on('state', say);
-say();
+client.on('state', showState);
+showState();
 
-/** One row for each key of each service. What comes over the network is shown as text, never as markup. */
+/** One table row per service and key. Received data is inserted as text, never as HTML. */
 const cells = new Map();
 function cellOf(name) {
   let cell = cells.get(name);

@@ -1,12 +1,12 @@
 import { useEffect, useState } from 'react';
 
 /**
- * For React: the last message of a service as a value; undefined until there is one.
- * `const price = useService(client, 1001, { symbol: 'ACME' })`, with one `client` of `connect` for the whole page.
+ * React hook that returns the latest message of a service, or undefined until the first message arrives. Create one
+ * `client` with `connect` for the whole page, then call `useService(client, 1001, { symbol: 'ACME' })`.
  */
 export function useService(client, code, params, filter = '') {
   const [value, setValue] = useState();
-  // equal params are one request, whichever object has them
+  // Compare params by value, so that a new but equal object does not resubscribe.
   const text = JSON.stringify(params ?? null);
   useEffect(() => {
     setValue(undefined);

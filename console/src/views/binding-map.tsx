@@ -15,14 +15,14 @@ interface BindingMapProps {
 }
 
 /** One routing key of an exchange, with all bindings that use the key. */
-interface Way {
+interface BindingRoute {
   readonly key: string;
   readonly to: BindingRow[];
 }
 
 const exchangeEnd = (name: string) => `exchange ${name}`;
 const queueEnd = (name: string) => `queue ${name}`;
-const wayEnd = (source: string, key: string) => `way ${JSON.stringify([source, key])}`;
+const routeEnd = (source: string, key: string) => `route ${JSON.stringify([source, key])}`;
 
 /** Returns the label of a binding: its routing key, plus its arguments, which a headers exchange matches on. */
 function keyOf({ key, arguments: headers }: BindingRow): string {
@@ -31,15 +31,15 @@ function keyOf({ key, arguments: headers }: BindingRow): string {
 
 /** Lays out exchanges in columns, with source exchanges left of their destinations. Queues follow in binding order. */
 function columnsOf(exchanges: readonly ExchangeRow[], bindings: readonly BindingRow[], found: boolean) {
-  const ways = new Map<string, Map<string, Way>>();
+  const routes = new Map<string, Map<string, BindingRoute>>();
   for (const binding of bindings) {
     const { source } = binding;
-    const ofSource = ways.get(source) ?? new Map<string, Way>();
-    ways.set(source, ofSource);
+    const ofSource = routes.get(source) ?? new Map<string, BindingRoute>();
+    routes.set(source, ofSource);
     const key = keyOf(binding);
-    const way = ofSource.get(key);
-    if (way === undefined) ofSource.set(key, { key, to: [binding] });
-    else way.to.push(binding);
+    const route = ofSource.get(key);
+    if (route === undefined) ofSource.set(key, { key, to: [binding] });
+    else route.to.push(binding);
   }
   const between = bindings.filter(({ to }) => to === 'exchange');
   const depths = new Map<string, number>();
@@ -49,11 +49,11 @@ function columnsOf(exchanges: readonly ExchangeRow[], bindings: readonly Binding
       depths.set(destination, Math.max(depths.get(destination) ?? 0, Math.min(4, (depths.get(source) ?? 0) + 1)));
     }
   }
-  const led = new Set(between.map(({ destination }) => destination));
+  const destinations = new Set(between.map(({ destination }) => destination));
   const columns: ExchangeRow[][] = [];
   for (const exchange of exchanges) {
     const { name } = exchange;
-    const isBound = ways.has(name) || led.has(name);
+    const isBound = routes.has(name) || destinations.has(name);
     // Hide predeclared exchanges unless they have bindings.
     if (!isBound && (found || name === '' || name.startsWith('amq.'))) continue;
     const depth = depths.get(name) ?? 0;
@@ -61,27 +61,27 @@ function columnsOf(exchanges: readonly ExchangeRow[], bindings: readonly Binding
     columns[depth].push(exchange);
   }
   const reached = new Set(bindings.filter(({ to }) => to === 'queue').map(({ destination }) => destination));
-  return { ways, columns: columns.filter(Boolean), bound: [...reached] };
+  return { routes, columns: columns.filter(Boolean), bound: [...reached] };
 }
 
 /** A diagram of exchanges, their routing keys and the bound queues. */
 export function BindingMap({ exchanges, bindings, queues, reached, found }: BindingMapProps) {
   const map = useRef<HTMLDivElement>(null);
-  const { ways, columns, bound } = useMemo(() => columnsOf(exchanges, bindings, found), [exchanges, bindings, found]);
+  const { routes, columns, bound } = useMemo(() => columnsOf(exchanges, bindings, found), [exchanges, bindings, found]);
   const links = useMemo(
     () =>
       bindings.map((binding) => {
         const { source, destination, to } = binding;
         return [
-          wayEnd(source, keyOf(binding)),
+          routeEnd(source, keyOf(binding)),
           to === 'queue' ? queueEnd(destination) : exchangeEnd(destination),
         ] as const;
       }),
     [bindings],
   );
   const known = new Map(queues.map((queue) => [queue.amqpName, queue]));
-  const alone = found ? [] : queues.map(({ amqpName }) => amqpName).filter((name) => !bound.includes(name));
-  if (columns.length === 0 && bound.length + alone.length === 0) {
+  const unbound = found ? [] : queues.map(({ amqpName }) => amqpName).filter((name) => !bound.includes(name));
+  if (columns.length === 0 && bound.length + unbound.length === 0) {
     return <p class="empty">{found ? 'No matches.' : 'No exchanges or queues have been declared yet.'}</p>;
   }
   return (
@@ -94,13 +94,13 @@ export function BindingMap({ exchanges, bindings, queues, reached, found }: Bind
               <ExchangeBox
                 key={exchange.name}
                 exchange={exchange}
-                ways={[...(ways.get(exchange.name)?.values() ?? [])]}
+                routes={[...(routes.get(exchange.name)?.values() ?? [])]}
               />
             ))}
           </ul>
         ))}
         <ul class="column" aria-label="queues">
-          {[...bound, ...alone].map((name) => (
+          {[...bound, ...unbound].map((name) => (
             <QueueBox key={name} name={name} queue={known.get(name)} reached={reached.has(name)} />
           ))}
         </ul>
@@ -109,17 +109,17 @@ export function BindingMap({ exchanges, bindings, queues, reached, found }: Bind
   );
 }
 
-function ExchangeBox({ exchange, ways }: { readonly exchange: ExchangeRow; readonly ways: readonly Way[] }) {
+function ExchangeBox({ exchange, routes }: { readonly exchange: ExchangeRow; readonly routes: readonly BindingRoute[] }) {
   const { name, type } = exchange;
   return (
     <li class="box" data-end={exchangeEnd(name)}>
       <span>
         <b>{name || '(default)'}</b> <span class="quiet">{type}</span>
       </span>
-      {ways.length > 0 && (
-        <ul class="ways">
-          {ways.map(({ key, to }) => (
-            <li key={key} data-end={wayEnd(name, key)}>
+      {routes.length > 0 && (
+        <ul class="routes">
+          {routes.map(({ key, to }) => (
+            <li key={key} data-end={routeEnd(name, key)}>
               {key === '' ? (
                 <span class="quiet">{type === 'fanout' ? 'everything' : 'no key'}</span>
               ) : (

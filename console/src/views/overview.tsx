@@ -115,12 +115,12 @@ function Troubles({ overview, me }: { readonly overview: Overview | undefined; r
   if (overview === undefined) return null;
   const { items, total } = overview;
   return (
-    <section aria-labelledby="troubles">
-      <h2 id="troubles">Problems</h2>
+    <section aria-labelledby="problems">
+      <h2 id="problems">Problems</h2>
       {items.length === 0 ? (
         <p class="quiet">No problems.</p>
       ) : (
-        <ul class="troubles">
+        <ul class="problems">
           {items.map((trouble) => (
             <li
               key={`${trouble.node} ${trouble.kind} ${trouble.code} ${trouble.session} ${trouble.group} ${trouble.code ?? trouble.session ?? trouble.text}`}

@@ -98,20 +98,20 @@ function StreamMap({ answer }: { readonly answer: StreamAnswer }) {
       <Curves within={map} links={links} shape={String(lanes.map(({ members }) => members.length))} />
       <ul class="column" aria-label="providers">
         {upstreams.map(({ provider, state }) => (
-          <li class={state === 'live' ? 'box' : 'box look'} key={provider} data-end={`provider ${provider}`}>
+          <li class={state === 'live' ? 'box' : 'box attention'} key={provider} data-end={`provider ${provider}`}>
             <b>{provider}</b>
             <span class={state === 'live' ? 'quiet' : 'alarm'}>{state}</span>
           </li>
         ))}
         {upstreams.length === 0 && (
-          <li class="box look" data-end="provider none">
+          <li class="box attention" data-end="provider none">
             <b class="alarm">no provider</b>
             <span>waiting for a provider to connect</span>
           </li>
         )}
       </ul>
       <div class="column">
-        <div class={stream.status === 'live' ? 'box request' : 'box request look'} data-end="request">
+        <div class={stream.status === 'live' ? 'box request' : 'box request attention'} data-end="request">
           <Params text={stream.params} />
           <Status row={stream} />
           <span>{compactText(messagesIn)} in/s</span>
@@ -141,7 +141,7 @@ function Lane({ lane, members, messagesIn }: LaneOfMap & { readonly messagesIn: 
   const slow = members.some(({ behind, lost }) => behind || lost > 0);
   const part = messagesIn === 0 ? '' : ` of ${compactText(messagesIn)}`;
   return (
-    <li class={slow ? 'box look' : 'box'} data-end={`lane ${lane}`}>
+    <li class={slow ? 'box attention' : 'box'} data-end={`lane ${lane}`}>
       {filter === '' ? <span>no filter</span> : <code>{filter}</code>}
       <span class="quiet">
         {filter === '' ? compactText(messagesIn) : `${compactText(messages)}${part}`}/s
