@@ -4,7 +4,7 @@ import { Client } from '@trunkline/subscriber/core';
 import type { Input, Options } from './command.js';
 import { curveOf } from './curve.js';
 import { Exit, Failure } from './exit.js';
-import { complain } from './output.js';
+import { printError } from './output.js';
 
 export const DEFAULT_ADDRESS = 'tcp://127.0.0.1:7400';
 
@@ -50,10 +50,10 @@ export function processOptions(input: Input, command: string): { readonly name: 
 /** Creates a client that connects in the background and reconnects automatically. */
 export function openClient(input: Input, command: string): Client {
   const client = new Client(openConnection(addressesOf(input), connectOptions(input, command)));
-  client.on('error', (error: TrunklineError) => complain(`${error.code}: ${error.message}`));
+  client.on('error', (error: TrunklineError) => printError(`${error.code}: ${error.message}`));
   client.on('waiting', ({ code, message }) => {
     // Each command reports a missing dispatcher with its own message.
-    if (code !== 'DISCONNECTED') complain(message);
+    if (code !== 'DISCONNECTED') printError(message);
   });
   return client;
 }

@@ -39,7 +39,7 @@ function exitOf({ code }: TrunklineError): number {
 }
 
 /** Maps the exit code of a provider's command to eight bits, without turning a failure into 0. */
-export function passedOn(exit: number): number {
+export function forwardedExit(exit: number): number {
   return exit === 0 ? Exit.OK : exit & 0xff || Exit.FAILED;
 }
 

@@ -75,7 +75,7 @@ export function jsonLine(text: string): string | undefined {
 }
 
 /** Returns the source text of a top-level field of a JSON object. The input must be valid JSON. */
-export function memberText(object: string, name: string): string | undefined {
+export function fieldText(object: string, name: string): string | undefined {
   let found: string | undefined;
   let member: string | undefined;
   let depth = 0;
@@ -83,7 +83,7 @@ export function memberText(object: string, name: string): string | undefined {
   for (let at = 0; at < object.length; at++) {
     const char = object[at]!;
     if (char === '"') {
-      const end = endOfText(object, at);
+      const end = endOfString(object, at);
       // The first string of each field is its name.
       if (depth === 1 && member === undefined) member = JSON.parse(object.slice(at, end + 1));
       at = end;
@@ -99,7 +99,7 @@ export function memberText(object: string, name: string): string | undefined {
 }
 
 /** Returns the index of the closing quote of the JSON string that starts at `start`. */
-function endOfText(json: string, start: number): number {
+function endOfString(json: string, start: number): number {
   let end = json.indexOf('"', start + 1);
   for (;;) {
     let slashes = 0;

@@ -3,7 +3,7 @@ import { parseInput, unknownCommand } from './command.js';
 import { groups } from './commands/index.js';
 import { Exit, failureOf } from './exit.js';
 import { helpOf, overview } from './help.js';
-import { complain, stdout } from './output.js';
+import { printError, stdout } from './output.js';
 
 const helpWords: readonly string[] = ['help', '--help', '-h'];
 const versionWords: readonly string[] = ['version', '--version', '-v', '-V'];
@@ -49,6 +49,6 @@ try {
   process.exitCode = exit || (process.exitCode ?? Exit.OK);
 } catch (error) {
   const { exit, message } = failureOf(error);
-  if (message !== '') complain(message);
+  if (message !== '') printError(message);
   process.exitCode = exit;
 }

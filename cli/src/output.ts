@@ -40,7 +40,7 @@ export class Output {
   }
 
   /** Resolves when the buffer has space for more data. */
-  room(): Promise<void> {
+  drained(): Promise<void> {
     if (!this.full || this.closed) return Promise.resolve();
     return new Promise((resolve) => {
       this.waiters.push(resolve);
@@ -145,11 +145,11 @@ export function note(lines: string): void {
 }
 
 /** Writes a message to standard error, prefixed with the program name. */
-export function complain(message: string): void {
+export function printError(message: string): void {
   note(`trunkline: ${printableMessage(message)}`);
 }
 
 export const stdout = new Output(1, (error) => {
-  complain(`cannot write the output: ${error.message}`);
+  printError(`cannot write the output: ${error.message}`);
   process.exitCode = 1;
 });

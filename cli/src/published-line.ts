@@ -1,6 +1,6 @@
 import { type Meta, readJson } from '@trunkline/proto';
 import type { PublishMessage } from '@trunkline/publisher/core';
-import { isMarked, memberText } from './json.js';
+import { fieldText, isMarked } from './json.js';
 
 const text = new TextDecoder('utf-8', { fatal: true });
 const known: readonly string[] = ['body', 'tag', 'key', 'attrs', 'contentType', 'ttlMs', 'delayMs', 'json'];
@@ -70,7 +70,7 @@ function bodyOf(fields: LineFields, line: string): { body?: unknown; json?: bool
   if (!json && typeof body === 'string') return { body };
   if (!json && isMarked(body, 'base64')) return { body: bytesOf(body.base64) };
   // Publish the original JSON text, because some consumers distinguish 1.0 from 1.
-  return { body: memberText(line, 'body'), json: true };
+  return { body: fieldText(line, 'body'), json: true };
 }
 
 function textOf(value: unknown): string {

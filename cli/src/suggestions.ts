@@ -1,5 +1,5 @@
 /** Synonyms of commands and options, including their names in other messaging systems. */
-const otherWords: Readonly<Record<string, readonly string[]>> = {
+const synonyms: Readonly<Record<string, readonly string[]>> = {
   sub: ['subscribe', 'listen', 'watch', 'follow', 'tail', 'monitor'],
   request: ['call', 'get', 'ask', 'query', 'rpc', 'invoke', 'fetch'],
   provide: ['serve', 'reply', 'respond', 'answer', 'exec', 'service'],
@@ -38,9 +38,9 @@ const otherWords: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Guesses the intended command or option by synonym, then by prefix, then by edit distance. */
-async function meant(word: string, known: readonly string[], prefix: string): Promise<string | undefined> {
+async function guessWord(word: string, known: readonly string[], prefix: string): Promise<string | undefined> {
   const lower = word.toLowerCase();
-  const other = known.find((each) => otherWords[prefix + each]?.includes(lower));
+  const other = known.find((each) => synonyms[prefix + each]?.includes(lower));
   const begun = lower === '' ? undefined : known.find((each) => each.startsWith(lower));
   if (other !== undefined || begun !== undefined) return other ?? begun;
   const { closest } = await import('@trunkline/dispatcher');
@@ -49,6 +49,6 @@ async function meant(word: string, known: readonly string[], prefix: string): Pr
 
 /** Returns a suggestion such as `; did you mean sub?`, or an empty string. */
 export async function didYouMean(word: string, known: readonly string[], prefix = ''): Promise<string> {
-  const guess = await meant(word, known, prefix);
+  const guess = await guessWord(word, known, prefix);
   return guess === undefined ? '' : `; did you mean ${prefix}${guess}?`;
 }

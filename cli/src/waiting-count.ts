@@ -1,6 +1,6 @@
 import type { Client } from '@trunkline/subscriber/core';
 
-const ASK_AGAIN_MS = 2000;
+const POLL_MS = 2000;
 
 /** Polls the backlog of a consumer group every two seconds, for the progress line. */
 export class WaitingCount {
@@ -17,7 +17,7 @@ export class WaitingCount {
     /** Returns the sequence number of the last message received. */
     private readonly position: () => number,
   ) {
-    void this.ask();
+    void this.poll();
   }
 
   stop(): void {
@@ -25,7 +25,7 @@ export class WaitingCount {
     clearTimeout(this.timer);
   }
 
-  private async ask(): Promise<void> {
+  private async poll(): Promise<void> {
     try {
       const queues = await this.client.queues.list();
       const queue = queues.find(({ code }) => code === this.code);
@@ -35,6 +35,6 @@ export class WaitingCount {
       // Omit the backlog from the progress line. The consumer reports connection errors itself.
       this.count = undefined;
     }
-    if (!this.stopped) this.timer = setTimeout(() => void this.ask(), ASK_AGAIN_MS);
+    if (!this.stopped) this.timer = setTimeout(() => void this.poll(), POLL_MS);
   }
 }

@@ -3,7 +3,7 @@ import { connectionOptions, openClient } from './client.js';
 import type { Input, Options } from './command.js';
 import { Exit } from './exit.js';
 import { MessageOutput, outputOptions } from './message-output.js';
-import { complain, stdout } from './output.js';
+import { printError, stdout } from './output.js';
 import { onSignal } from './signals.js';
 
 /** Time without a response or message after which a hint is printed, in milliseconds. */
@@ -28,7 +28,7 @@ export class Watch {
   /** Whether the command is exiting and must not print anything more. */
   over = false;
   private readonly timeout: number | undefined;
-  private giveUp: NodeJS.Timeout | undefined;
+  private timeoutTimer: NodeJS.Timeout | undefined;
   private readonly finished: Promise<number>;
   private resolve: (exit: number) => void = () => {};
 
@@ -57,14 +57,14 @@ export class Watch {
       if (this.client.state === 'disconnected' && !this.over) quiet();
     }, QUIET_MS);
     stdout.whenClosed(() => this.finish(Exit.OK));
-    this.waitAtMost();
+    this.startTimeout();
     try {
       begin();
       return await this.finished;
     } finally {
       this.over = true;
       clearTimeout(unanswered);
-      clearTimeout(this.giveUp);
+      clearTimeout(this.timeoutTimer);
       await leave?.();
       await this.client.close();
       off();
@@ -77,17 +77,17 @@ export class Watch {
   }
 
   /** Starts or restarts the `--timeout` timer for a response or a reconnection. */
-  waitAtMost(): void {
+  startTimeout(): void {
     if (this.timeout === undefined) return;
-    clearTimeout(this.giveUp);
-    this.giveUp = setTimeout(() => {
-      complain(`TIMEOUT: no response from ${this.where} within ${this.timeout} ms`);
+    clearTimeout(this.timeoutTimer);
+    this.timeoutTimer = setTimeout(() => {
+      printError(`TIMEOUT: no response from ${this.where} within ${this.timeout} ms`);
       this.finish(Exit.TIMEOUT);
     }, this.timeout);
   }
 
   answered(): void {
-    clearTimeout(this.giveUp);
+    clearTimeout(this.timeoutTimer);
   }
 }
 

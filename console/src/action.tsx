@@ -10,7 +10,7 @@ interface ActionProps {
   readonly run: () => Promise<string>;
 }
 
-interface AskedAction extends ActionProps {
+interface PendingAction extends ActionProps {
   readonly button: object;
   /** The button's label at the time it was pressed. */
   readonly label: string;
@@ -22,48 +22,48 @@ interface AskedAction extends ActionProps {
  * The action shown in the page's single dialog. The dialog outlives its button, because an action can remove the
  * button's row.
  */
-let asked: AskedAction | undefined;
-let draw: (action: AskedAction | undefined) => void = () => {};
+let current: PendingAction | undefined;
+let draw: (action: PendingAction | undefined) => void = () => {};
 
-function ask(action: AskedAction | undefined): void {
-  asked = action;
+function showDialog(action: PendingAction | undefined): void {
+  current = action;
   draw(action);
 }
 
-const isAsking = (button: object): boolean => asked?.button === button && asked.result === undefined;
+const isAsking = (button: object): boolean => current?.button === button && current.result === undefined;
 
 /** A button that asks for confirmation, runs an action and shows the result. */
 export function Action(props: ActionProps) {
   const button = useRef<HTMLButtonElement>(null);
   useLayoutEffect(() => {
-    if (isAsking(button)) ask({ ...asked!, ...props });
+    if (isAsking(button)) showDialog({ ...current!, ...props });
   });
   useLayoutEffect(
     () => () => {
-      if (isAsking(button)) ask(undefined);
+      if (isAsking(button)) showDialog(undefined);
     },
     [],
   );
   return (
-    <button type="button" ref={button} onClick={() => ask({ ...props, button, label: props.name })}>
+    <button type="button" ref={button} onClick={() => showDialog({ ...props, button, label: props.name })}>
       {props.name}
     </button>
   );
 }
 
-async function confirm(action: AskedAction): Promise<void> {
+async function confirm(action: PendingAction): Promise<void> {
   const running = { ...action, result: { text: '', failed: false } };
-  ask(running);
+  showDialog(running);
   const result = await action.run().then(
     (text) => ({ text, failed: false }),
     (error: Error) => ({ text: error.message, failed: true }),
   );
-  if (asked === running) ask({ ...action, result });
+  if (current === running) showDialog({ ...action, result });
 }
 
 /** The modal dialog that shows the confirmation text of an action, and then its result. */
 export function ActionDialog() {
-  const [action, setAction] = useState(asked);
+  const [action, setAction] = useState(current);
   const dialog = useRef<HTMLDialogElement>(null);
   const isOpen = action !== undefined;
   draw = setAction;
@@ -71,7 +71,7 @@ export function ActionDialog() {
     if (isOpen) dialog.current?.showModal();
   }, [isOpen]);
   useEffect(() => {
-    const close = () => ask(undefined);
+    const close = () => showDialog(undefined);
     addEventListener('hashchange', close);
     return () => removeEventListener('hashchange', close);
   }, []);
@@ -79,11 +79,11 @@ export function ActionDialog() {
   const leave = () => {
     // Closing the dialog returns the focus to the button.
     dialog.current?.close();
-    ask(undefined);
+    showDialog(undefined);
   };
   // The `close` event fires asynchronously, when the dialog of another action may already be open.
   const closed = (event: Event) => {
-    if (event.currentTarget === dialog.current) ask(undefined);
+    if (event.currentTarget === dialog.current) showDialog(undefined);
   };
   const { name, label, question, result } = action;
   const text = result?.text ?? '';

@@ -199,7 +199,7 @@ export const nodeColumns: readonly GridColumn<NodeRow>[] = [
 ];
 
 /** Shows the name and backlog of a consumer group inline. */
-const GroupWords = ({ group }: { readonly group: GroupRow }) => {
+const GroupSummary = ({ group }: { readonly group: GroupRow }) => {
   const { name, waiting, online, paused } = group;
   return (
     <span class="group">
@@ -226,7 +226,7 @@ export const queueColumns: readonly GridColumn<QueueRow>[] = [
   count('in/s', 'published', { from: 800 }),
   {
     title: 'groups and backlog',
-    value: ({ groups }) => groups.map((group) => <GroupWords key={group.name} group={group} />),
+    value: ({ groups }) => groups.map((group) => <GroupSummary key={group.name} group={group} />),
   },
 ];
 

@@ -37,7 +37,7 @@ function takeToken(): void {
   history.replaceState(undefined, '', location.pathname);
 }
 
-export async function enter(token?: string): Promise<void> {
+export async function logIn(token?: string): Promise<void> {
   takeToken();
   if (token !== undefined) sessionStorage.setItem(TOKEN, token);
   setLink({ kind: 'connecting', reason: '' });
@@ -92,6 +92,6 @@ export async function act<Answer>(params: object): Promise<Answer> {
 }
 
 /** Returns the current client, for subscriptions. Logging in with another token creates a new client. */
-export function theClient(): Client | undefined {
+export function currentClient(): Client | undefined {
   return client;
 }

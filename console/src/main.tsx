@@ -2,7 +2,7 @@ import type { Overview } from '@trunkline/dispatcher';
 import { type ComponentChildren, render } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { ActionDialog } from './action.js';
-import { enter, type LinkState, useLink } from './dispatcher.js';
+import { type LinkState, logIn, useLink } from './dispatcher.js';
 import { moment } from './format.js';
 import { recordHistory } from './history.js';
 import { addressOf, type Route, useRoute } from './route.js';
@@ -132,7 +132,7 @@ function Login({ reason }: { readonly reason: string }) {
   const submit = (event: Event) => {
     event.preventDefault();
     const token = new FormData(event.currentTarget as HTMLFormElement).get('token');
-    void enter(String(token ?? '').trim());
+    void logIn(String(token ?? '').trim());
   };
   return (
     <main class="login">
@@ -156,4 +156,4 @@ const place = document.getElementById('page')!;
 place.replaceChildren();
 render(<App />, place);
 recordHistory();
-void enter();
+void logIn();

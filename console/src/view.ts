@@ -1,17 +1,17 @@
 import type { Client, Subscription } from '@trunkline/subscriber';
 import { useEffect, useState } from 'preact/hooks';
-import { onLink, theClient } from './dispatcher.js';
+import { currentClient, onLink } from './dispatcher.js';
 
 /**
  * Delay before an unused view is unsubscribed, in milliseconds. The delay lets the next query reuse the dispatcher's
  * rate tracker.
  */
-const LEAVE_AFTER = 300;
+const LINGER_MS = 300;
 /** Delay before a failed view is retried, in milliseconds. */
-const ASK_AGAIN = 2000;
+const RETRY_MS = 2000;
 
 /** Error codes that are retried: the view's subject or node may come back, or a limit may clear. */
-const PASSING: readonly string[] = ['PARAMS_INVALID', 'DISCONNECTED', 'SHUTTING_DOWN', 'LIMIT_EXCEEDED'];
+const RETRYABLE: readonly string[] = ['PARAMS_INVALID', 'DISCONNECTED', 'SHUTTING_DOWN', 'LIMIT_EXCEEDED'];
 
 interface ViewAnswer {
   /** The raw JSON, used to detect unchanged responses. */
@@ -45,7 +45,7 @@ class SharedView {
    * client.
    */
   private begin(): void {
-    const client = theClient();
+    const client = currentClient();
     if (client?.state !== 'connected' || client === this.askedOf) return;
     this.askedOf = client;
     const subscription = client.subscribe(0, { params: this.params, overflow: 'latest' }, (message) => {
@@ -58,12 +58,12 @@ class SharedView {
       if (this.subscription !== subscription) return;
       this.last = undefined;
       for (const watcher of this.watchers) watcher.onError?.(message);
-      if (PASSING.includes(code)) setTimeout(() => this.again(), ASK_AGAIN);
+      if (RETRYABLE.includes(code)) setTimeout(() => this.retry(), RETRY_MS);
     });
     this.subscription = subscription;
   }
 
-  private again(): void {
+  private retry(): void {
     if (views.get(this.name) !== this) return;
     this.askedOf = undefined;
     this.begin();
@@ -76,7 +76,7 @@ class SharedView {
 
   leave(watcher: ViewWatcher): void {
     this.watchers.delete(watcher);
-    if (this.watchers.size === 0) setTimeout(() => this.close(), LEAVE_AFTER);
+    if (this.watchers.size === 0) setTimeout(() => this.close(), LINGER_MS);
   }
 
   private close(): void {
@@ -149,9 +149,9 @@ export interface Me {
   readonly rights: readonly string[];
 }
 
-const nobody: Me = { name: '', role: '', session: 0, rights: [] };
+const anonymous: Me = { name: '', role: '', session: 0, rights: [] };
 
 /** Returns the identity and permissions of the current user. */
 export function useMe(): Me {
-  return useView<Me>({ show: 'me' }, '10s').answer ?? nobody;
+  return useView<Me>({ show: 'me' }, '10s').answer ?? anonymous;
 }

@@ -1,5 +1,5 @@
 export type { Overview } from './admin/views/overview.js';
-export type { Trouble } from './admin/views/troubles.js';
+export type { Trouble } from './admin/views/problems.js';
 export {
   type AccessInput,
   type AmqpInput,

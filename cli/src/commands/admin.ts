@@ -5,7 +5,7 @@ import { clusterColumns, columnsNamed, fieldColumn, type ViewRow } from '../colu
 import { type Command, type Input, integerOf } from '../command.js';
 import { Exit, Failure } from '../exit.js';
 import { toJson } from '../json.js';
-import { complain, stdout } from '../output.js';
+import { printError, stdout } from '../output.js';
 import { onSignal } from '../signals.js';
 import { statusLines } from '../status-lines.js';
 import { table } from '../table.js';
@@ -28,17 +28,17 @@ export function nodeOf(input: Input): { readonly node?: string } {
 }
 
 /** Prints a warning if some cluster nodes did not respond. */
-function checked(answer: unknown): ViewRow {
+function warnIfPartial(answer: unknown): ViewRow {
   const { missing = [] } = answer as { missing?: string[] };
-  if (missing.length > 0) complain(`no response from ${missing.join(', ')}: the result is incomplete`);
+  if (missing.length > 0) printError(`no response from ${missing.join(', ')}: the result is incomplete`);
   return answer as ViewRow;
 }
 
 /** Sends a request to the admin API (service code 0). */
-export async function ask(client: Client, input: Input, params: object): Promise<ViewRow> {
+export async function adminRequest(client: Client, input: Input, params: object): Promise<ViewRow> {
   const timeoutMs = input.duration('timeout') ?? DEFAULT_TIMEOUT;
   try {
-    return checked((await client.request(0, { params: { ...params, ...nodeOf(input) }, timeoutMs })).json());
+    return warnIfPartial((await client.request(0, { params: { ...params, ...nodeOf(input) }, timeoutMs })).json());
   } catch (error) {
     if (!(error instanceof TrunklineError)) throw error;
     if (error.code !== 'TIMEOUT') throw new Failure(Exit.REFUSED, `${error.code}: ${error.message}`);
@@ -62,19 +62,19 @@ const listOptions = {
 } as const;
 
 /** Builds the params of a list request from the command-line options. */
-function questionOf(input: Input, params: object): object {
+function listParams(input: Input, params: object): object {
   const given = (['sort', 'where', 'find'] as const).map((name) => [name, input.text(name)] as const);
   return { ...params, ...nodeOf(input), ...Object.fromEntries(given.filter(([, text]) => text !== undefined)) };
 }
 
 /** Fetches all pages, up to `--limit` rows. The other fields of the result come from the last page. */
-async function everyPage(client: Client, input: Input, params: object): Promise<ViewRow & { items: ViewRow[] }> {
+async function fetchAllPages(client: Client, input: Input, params: object): Promise<ViewRow & { items: ViewRow[] }> {
   const wanted = input.integer('limit', 1) ?? Number.POSITIVE_INFINITY;
   const items: ViewRow[] = [];
   let page: ViewRow = {};
   for (let after: unknown = 0; after !== undefined && items.length < wanted; after = page.next) {
     const limit = Math.min(PAGE, wanted - items.length);
-    page = await ask(client, input, { ...questionOf(input, params), after, limit });
+    page = await adminRequest(client, input, { ...listParams(input, params), after, limit });
     for (const item of page.items as ViewRow[]) items.push(item);
   }
   return { ...page, items };
@@ -89,15 +89,15 @@ async function show(
 ): Promise<number> {
   const every = input.text('every');
   if (every === undefined) {
-    print(await everyPage(client, input, params));
+    print(await fetchAllPages(client, input, params));
     return Exit.OK;
   }
   const limit = input.integer('limit', 1, 10_000) ?? PAGE;
-  const answers = client.subscribe(0, { params: { ...questionOf(input, params), limit, every }, overflow: 'latest' });
+  const answers = client.subscribe(0, { params: { ...listParams(input, params), limit, every }, overflow: 'latest' });
   const ended = onSignal(() => void answers.unsubscribe());
   try {
     for await (const message of answers) {
-      print(checked(message.json()) as ViewRow & { items: ViewRow[] });
+      print(warnIfPartial(message.json()) as ViewRow & { items: ViewRow[] });
       if (!input.flag('json')) stdout.line('');
     }
   } catch (error) {
@@ -286,7 +286,7 @@ export const status: Command = {
   details: 'Exit codes: 3 request rejected, 4 timeout.',
   run: (input) =>
     withClient(input, 'status', async (client) => {
-      const shown = await ask(client, input, { show: 'status' });
+      const shown = await adminRequest(client, input, { show: 'status' });
       if (input.flag('json')) stdout.line(toJson(shown));
       else for (const line of statusLines(shown)) stdout.line(line);
       return Exit.OK;
@@ -303,7 +303,7 @@ export const kick: Command = {
   run: (input) =>
     withClient(input, 'kick', async (client) => {
       const session = integerOf('the session ID', input.operands[0]!, 1, Number.MAX_SAFE_INTEGER);
-      const { kicked } = await ask(client, input, { do: 'kick', session });
+      const { kicked } = await adminRequest(client, input, { do: 'kick', session });
       if (input.flag('json')) stdout.line(JSON.stringify({ kicked }));
       else if (kicked !== true) throw new Failure(Exit.FAILED, `session ${session} does not exist`);
       return kicked === true ? Exit.OK : Exit.FAILED;
@@ -319,7 +319,7 @@ export const reload: Command = {
     'Equivalent to SIGHUP. Either all changes are applied or none. Exit codes: 3 invalid configuration, 4 timeout.',
   run: (input) =>
     withClient(input, 'reload', async (client) => {
-      const report = await ask(client, input, { do: 'reload' });
+      const report = await adminRequest(client, input, { do: 'reload' });
       if (input.flag('json')) stdout.line(toJson(report));
       else for (const line of changes(report)) stdout.line(line);
       return Exit.OK;

@@ -4,7 +4,7 @@ import type { Command, Input } from '../command.js';
 import { Exit, Failure } from '../exit.js';
 import { toJson } from '../json.js';
 import { note, stdout } from '../output.js';
-import { adminOptions, ask, list, withClient } from './admin.js';
+import { adminOptions, adminRequest, list, withClient } from './admin.js';
 
 type BrokerAnswer = Readonly<Record<string, unknown>>;
 
@@ -42,7 +42,10 @@ function declaration(
     run: (input) =>
       withClient(input, command.name, async (client) => {
         const deletes = input.flag('delete');
-        const answer = await ask(client, input, { do: deletes ? does.delete : does.declare, ...params(input) });
+        const answer = await adminRequest(client, input, {
+          do: deletes ? does.delete : does.declare,
+          ...params(input),
+        });
         if (input.flag('json')) stdout.line(toJson(answer));
         else if (!deletes || answer.deleted === true) stdout.line(deletes ? 'deleted' : 'declared');
         if (!deletes || answer.deleted === true) return Exit.OK;
@@ -138,11 +141,15 @@ export const definitions: Command = {
     withClient(input, 'definitions', async (client) => {
       const [file] = input.operands;
       if (file === undefined) {
-        stdout.line(toJson(await ask(client, input, { show: 'definitions' })));
+        stdout.line(toJson(await adminRequest(client, input, { show: 'definitions' })));
         return Exit.OK;
       }
       const given = parse(await textOf(file), file);
-      const answer = await ask(client, input, { do: 'takeDefinitions', definitions: given, ...vhostOf(input) });
+      const answer = await adminRequest(client, input, {
+        do: 'takeDefinitions',
+        definitions: given,
+        ...vhostOf(input),
+      });
       return report(answer, input.flag('json'));
     }),
 };

@@ -5,7 +5,7 @@ import { Exit, Failure } from '../exit.js';
 import { groupNameOf } from '../group.js';
 import { toJson } from '../json.js';
 import { outputHelp } from '../message-output.js';
-import { complain, stdout } from '../output.js';
+import { printError, stdout } from '../output.js';
 import { fileSize, grouped, Progress } from '../progress.js';
 import { WaitingCount } from '../waiting-count.js';
 import { definedOnly, gapFields, gapText, QUIET_MS, Watch, watchOptions } from '../watch.js';
@@ -86,14 +86,14 @@ class Reader {
     const { watch } = this;
     watch.client.on('state', (state, reason) => {
       if (state !== 'closed' || reason?.code === 'CLOSED') return;
-      complain(`${reason?.code}: ${reason?.message}`);
+      printError(`${reason?.code}: ${reason?.message}`);
       watch.finish(Exit.FAILED);
     });
     const stopProgress = this.showProgress();
     try {
       return await watch.run(
         () => this.begin(),
-        () => complain(`waiting for a dispatcher at ${watch.where}`),
+        () => printError(`waiting for a dispatcher at ${watch.where}`),
         () => this.leave(),
       );
     } finally {
@@ -136,11 +136,11 @@ class Reader {
         this.startIdle();
       } else if (state === 'disconnected' && !watch.over) {
         if (watch.client.connection.state !== 'open')
-          complain(`disconnected: waiting for a dispatcher at ${watch.where}`);
-        watch.waitAtMost();
+          printError(`disconnected: waiting for a dispatcher at ${watch.where}`);
+        watch.startTimeout();
       }
     });
-    consumer.on('waiting', ({ message }) => complain(`waiting: ${message}`));
+    consumer.on('waiting', ({ message }) => printError(`waiting: ${message}`));
     consumer.on('gap', (gap) => this.event(gapFields(gap), gapText(gap)));
     consumer.on('error', ({ code, message }) => this.event({ event: 'error', code, message }, `${code}: ${message}`));
     consumer.on('end', ({ code, message }) => {
@@ -156,7 +156,7 @@ class Reader {
     if (this.group !== undefined || this.options.start !== undefined) return;
     this.silence = setTimeout(() => {
       if (this.seen > 0 || this.watch.over) return;
-      complain(
+      printError(
         'no messages yet: without --group, only newly published messages are read; ' +
           'use --start earliest to include existing messages',
       );
@@ -185,7 +185,7 @@ class Reader {
 
   private event(fields: object, text: string): void {
     if (this.watch.output.json) stdout.line(toJson(fields));
-    else complain(text);
+    else printError(text);
   }
 
   private print(message: QueueMessage): Promise<void> {
@@ -216,7 +216,7 @@ class Reader {
     await this.whenWritten();
     // Wait one iteration, so that this acknowledgement is sent, and confirmed, after all earlier ones.
     await nextTurn();
-    await message.ack().catch((error: TrunklineError) => complain(`message ${message.sequence}: ${error.message}`));
+    await message.ack().catch((error: TrunklineError) => printError(`message ${message.sequence}: ${error.message}`));
     this.watch.finish(Exit.OK);
   }
 }

@@ -3,12 +3,12 @@ import type { ConfigurationError } from '@trunkline/dispatcher';
 import { TrunklineError } from '@trunkline/proto';
 import type { Command, Input } from '../command.js';
 import { Exit, Failure, failureOf } from '../exit.js';
-import { complain } from '../output.js';
+import { printError } from '../output.js';
 
 /**
  * Configuration files looked up in the current directory if `--config` is omitted. `trunkline init` writes the first.
  */
-const usualFiles: readonly string[] = ['trunkline.json', 'trunkline.jsonc'];
+const defaultFiles: readonly string[] = ['trunkline.json', 'trunkline.jsonc'];
 
 export const dispatcher: Command = {
   name: 'dispatcher',
@@ -18,7 +18,7 @@ export const dispatcher: Command = {
   options: {
     config: {
       value: 'FILE',
-      help: `configuration file (default: ${usualFiles.join(' or ')} in the current directory)`,
+      help: `configuration file (default: ${defaultFiles.join(' or ')} in the current directory)`,
     },
   },
   details: `Logs JSON lines to standard error. SIGHUP reloads the configuration; either all changes are applied or none.
@@ -26,7 +26,7 @@ SIGTERM or SIGINT starts a graceful shutdown, limited by the "drain" setting. A 
 
 Exit codes: 1 address in use, 2 invalid configuration (printed as FILE:LINE:COLUMN: PATH: message).`,
   async run(input: Input): Promise<number> {
-    const file = input.text('config') ?? usualFile();
+    const file = input.text('config') ?? defaultFile();
     const { ConfigurationError, formatChecks, runDaemon } = await import('@trunkline/dispatcher');
     try {
       await runDaemon({ file });
@@ -61,12 +61,12 @@ function withAdvice(error: unknown, file: string): unknown {
 }
 
 /** @throws Failure USAGE */
-function usualFile(): string {
-  const file = usualFiles.find((name) => existsSync(name));
+function defaultFile(): string {
+  const file = defaultFiles.find((name) => existsSync(name));
   if (file === undefined) {
-    const way = `there is no ${usualFiles[0]} in the current directory (run trunkline init to create one)`;
-    throw new Failure(Exit.USAGE, `dispatcher requires --config FILE: ${way}`);
+    const reason = `there is no ${defaultFiles[0]} in the current directory (run trunkline init to create one)`;
+    throw new Failure(Exit.USAGE, `dispatcher requires --config FILE: ${reason}`);
   }
-  complain(`using ${file} from the current directory`);
+  printError(`using ${file} from the current directory`);
   return file;
 }

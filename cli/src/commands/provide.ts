@@ -4,7 +4,7 @@ import { addressesOf, connectionOptions, connectOptions, processOptions } from '
 import { type Command, type Input, integerOf } from '../command.js';
 import { allowedKeysOf, pairOf } from '../curve.js';
 import { Exit, Failure } from '../exit.js';
-import { complain, stdout } from '../output.js';
+import { printError, stdout } from '../output.js';
 import { CommandService } from '../provide/command-service.js';
 import { onSignal } from '../signals.js';
 
@@ -87,7 +87,7 @@ function codesOf(text: string): Codes {
 async function serve(input: Input, codes: Codes, service: CommandService, signal: AbortSignal): Promise<number> {
   const provider = await open(input, signal);
   if (provider === undefined) return Exit.OK;
-  provider.on('error', (error) => complain(`${error.code}: ${error.message}`));
+  provider.on('error', (error) => printError(`${error.code}: ${error.message}`));
   const closed = new Promise<number>((resolve) => {
     signal.addEventListener('abort', () => resolve(Exit.OK));
     provider.on('state', (state) => {
@@ -127,7 +127,7 @@ async function open(input: Input, signal: AbortSignal): Promise<Provider | undef
   try {
     if (address !== undefined) return await bind(address, bindOptions(input));
     const options = connectOptions(input, 'provide');
-    const onWaiting = ({ message }: { readonly message: string }) => complain(message);
+    const onWaiting = ({ message }: { readonly message: string }) => printError(message);
     return await connect(target === undefined ? addressesOf(input) : target.split(','), {
       ...options,
       everywhere: input.flag('everywhere'),

@@ -6,7 +6,7 @@ import type { Command, Input } from '../command.js';
 import { Exit, Failure, interruptedBy } from '../exit.js';
 import { InputText } from '../input-text.js';
 import { LineSplitter } from '../lines.js';
-import { complain } from '../output.js';
+import { printError } from '../output.js';
 import { byteText, fileSize, grouped, Progress } from '../progress.js';
 import { publishedLine } from '../published-line.js';
 import { onSignal } from '../signals.js';
@@ -103,7 +103,7 @@ class LinePublisher {
   async run(): Promise<number> {
     const { provider, input } = this;
     let last: NodeJS.Timeout | undefined;
-    provider.on('error', (error) => complain(`${error.code}: ${error.message}`));
+    provider.on('error', (error) => printError(`${error.code}: ${error.message}`));
     provider.on('state', (state) => {
       if (state !== 'closed' || this.over) return;
       const { code, message } = provider.closedBy!;
@@ -111,7 +111,7 @@ class LinePublisher {
     });
     provider.on('waiting', ({ message }) => {
       if (this.over) return;
-      complain(
+      printError(
         provider.state === 'connected'
           ? `waiting: ${message}`
           : `waiting for a dispatcher at ${provider.connection!.address}`,
@@ -141,7 +141,7 @@ class LinePublisher {
       for (const timer of this.retries) clearTimeout(timer);
       process.stdin.destroy();
       progress?.stop();
-      complain(`${this.stored} of ${this.messages} messages published`);
+      printError(`${this.stored} of ${this.messages} messages published`);
       await provider.close();
     }
     if (this.failure !== undefined) throw this.failure;
@@ -200,7 +200,7 @@ class LinePublisher {
         this.caughtUp = false;
         this.bytes += chunk.length;
         for (const line of this.split(this.text.push(chunk))) {
-          if (!this.hasRoom) await this.room();
+          if (!this.hasCapacity) await this.waitForCapacity();
           if (this.stopped) return;
           // Yield once, so that the rejection of an invalid message is handled before the next line is sent.
           if (!this.take(line)) await undefined;
@@ -218,7 +218,7 @@ class LinePublisher {
     this.ended = true;
     const rest = this.splitter.rest();
     if (rest === undefined) return;
-    await this.room();
+    await this.waitForCapacity();
     if (!this.stopped) this.take(rest);
   }
 
@@ -247,12 +247,12 @@ class LinePublisher {
     return this.provider.unconfirmed > unconfirmed;
   }
 
-  private get hasRoom(): boolean {
+  private get hasCapacity(): boolean {
     return this.inFlight < this.maxInFlight && this.inFlightBytes < MAX_IN_FLIGHT_BYTES;
   }
 
-  private async room(): Promise<void> {
-    while (!this.hasRoom && !this.stopped) await this.change();
+  private async waitForCapacity(): Promise<void> {
+    while (!this.hasCapacity && !this.stopped) await this.change();
   }
 
   // ---- Confirmations ----

@@ -7,7 +7,7 @@ import { groupNameOf } from '../group.js';
 import { jsonLine, toJson, withJsonBody } from '../json.js';
 import { stdout } from '../output.js';
 import { Progress } from '../progress.js';
-import { adminOptions, ask, list, withClient } from './admin.js';
+import { adminOptions, adminRequest, list, withClient } from './admin.js';
 
 export const queues = list('queues', 'list queues and their consumer groups', [
   'code',
@@ -45,7 +45,7 @@ export const peek: Command = {
         ...(after !== undefined && { after }),
         ...(limit && { limit }),
       };
-      const { items } = (await ask(client, input, params)) as unknown as { items: Peeked[] };
+      const { items } = (await adminRequest(client, input, params)) as unknown as { items: Peeked[] };
       for (const item of items) stdout.line(input.flag('json') ? peekedJson(item) : peeked(item));
       return Exit.OK;
     }),
@@ -95,7 +95,7 @@ function action(
     run: (input) =>
       withClient(input, command.name, async (client) => {
         const fields = { code: input.code(), ...params(input) };
-        const answer = await withElapsed(command.name, ask(client, input, fields));
+        const answer = await withElapsed(command.name, adminRequest(client, input, fields));
         const text = result(answer, input);
         const json = input.flag('json');
         if (json) stdout.line(toJson(answer));

@@ -3,9 +3,9 @@ import type { Client, EndEvent, Message } from '@trunkline/subscriber/core';
 import { ByteBuffer } from '../byte-buffer.js';
 import { connectionOptions, openClient, refusalOf } from '../client.js';
 import type { Command, Input } from '../command.js';
-import { Exit, Failure, interruptedBy, passedOn } from '../exit.js';
+import { Exit, Failure, forwardedExit, interruptedBy } from '../exit.js';
 import { messageJson, readableBody } from '../json.js';
-import { complain, stdout } from '../output.js';
+import { printError, stdout } from '../output.js';
 import { byteText } from '../progress.js';
 import { onSignal } from '../signals.js';
 import { gapText, QUIET_MS } from '../watch.js';
@@ -44,11 +44,11 @@ Exit codes: 1 stream ended without a response, 3 request rejected, 4 timeout,
       timers.push(setTimeout(late, timeout));
     });
     const quiet = () => {
-      if (client.state === 'disconnected') complain(`waiting for a dispatcher at ${client.connection.address}`);
+      if (client.state === 'disconnected') printError(`waiting for a dispatcher at ${client.connection.address}`);
     };
     timers.push(setTimeout(quiet, QUIET_MS));
     try {
-      const answer = new Answer(client, code, params, input.flag('json'));
+      const answer = new ResultCollector(client, code, params, input.flag('json'));
       const exit = await Promise.race([answer.exit, refusalOf(client), givenUp]);
       stdout.write(answer.output.bytes);
       return exit;
@@ -61,7 +61,7 @@ Exit codes: 1 stream ended without a response, 3 request rejected, 4 timeout,
 };
 
 /** Collects the result of a request: the final response, or all responses if the stream ends without a final one. */
-class Answer {
+class ResultCollector {
   readonly output = new ByteBuffer();
   /** Resolves with the exit code when the result is complete. Rejects if the request fails. */
   readonly exit: Promise<number>;
@@ -99,7 +99,7 @@ class Answer {
   private add(message: Message): void {
     const { generation, sequence } = message;
     if (this.responses === 0) this.joined(sequence - 1);
-    else if (generation !== this.generation) this.beginAnew();
+    else if (generation !== this.generation) this.reset();
     this.generation = generation;
     this.responses++;
     if (this.output.size + message.length <= MAX_ANSWER_BYTES) this.write(message);
@@ -107,7 +107,7 @@ class Answer {
   }
 
   /** Discards the collected output, because a new upstream subscription sends all responses again. */
-  private beginAnew(): void {
+  private reset(): void {
     this.output.clear();
     this.missing = '';
   }
@@ -126,12 +126,12 @@ class Answer {
 
   /** @throws Failure if the stream ended without a result. */
   private async ended({ code, message, exit }: EndEvent): Promise<number> {
-    const status = passedOn(exit ?? 0);
+    const status = forwardedExit(exit ?? 0);
     const complete = code === 'EXITED' || (code === 'COMPLETED' && this.responses > 0);
     if (!complete) throw new Failure(exitOf(code), `${code}: ${message}`);
-    if (status !== Exit.OK) complain(`${code}: ${message}`);
+    if (status !== Exit.OK) printError(`${code}: ${message}`);
     if (this.missing === '') return status;
-    complain(`the output is incomplete: ${this.missing}`);
+    printError(`the output is incomplete: ${this.missing}`);
     return status || Exit.FAILED;
   }
 }

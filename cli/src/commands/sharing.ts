@@ -3,7 +3,7 @@ import { Exit } from '../exit.js';
 import { toJson } from '../json.js';
 import { stdout } from '../output.js';
 import { table } from '../table.js';
-import { adminOptions, ask, withClient } from './admin.js';
+import { adminOptions, adminRequest, withClient } from './admin.js';
 
 /** Response of the admin view `sharing`. */
 interface SharingView {
@@ -33,7 +33,7 @@ Exit codes: 3 request rejected, 4 timeout.`,
   run: (input) =>
     withClient(input, 'sharing', async (client) => {
       const code = input.code();
-      const view = (await ask(client, input, { show: 'sharing', code })) as unknown as SharingView;
+      const view = (await adminRequest(client, input, { show: 'sharing', code })) as unknown as SharingView;
       if (input.flag('json')) stdout.line(toJson(view));
       else for (const line of linesOf(code, view)) stdout.line(line);
       return Exit.OK;

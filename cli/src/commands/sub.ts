@@ -8,10 +8,10 @@ import type {
   Subscription,
 } from '@trunkline/subscriber/core';
 import { type Command, exitHelp, type Input, integerOf } from '../command.js';
-import { Exit, Failure, passedOn } from '../exit.js';
+import { Exit, Failure, forwardedExit } from '../exit.js';
 import { groupNameOf } from '../group.js';
 import { outputHelp } from '../message-output.js';
-import { complain, note, stdout } from '../output.js';
+import { note, printError, stdout } from '../output.js';
 import { definedOnly, gapFields, gapText, Watch, watchOptions } from '../watch.js';
 
 export const sub: Command = {
@@ -125,7 +125,7 @@ class Printer {
     this.watch.output.message(message);
     if (++this.seen >= this.watch.maxMessages) this.watch.finish(Exit.OK);
     // A slow output pipe withholds flow-control credit, so the overflow policy of the service applies.
-    return stdout.full ? stdout.room() : undefined;
+    return stdout.full ? stdout.drained() : undefined;
   }
 
   /**
@@ -141,7 +141,7 @@ class Printer {
 
   private status({ state, reason, generation }: StatusEvent): void {
     if (state !== 'disconnected') this.watch.answered();
-    else if (this.accepted) this.watch.waitAtMost();
+    else if (this.accepted) this.watch.startTimeout();
     const { sequence = 0, epoch = new Uint8Array(0) } = this.subscription ?? {};
     const place = { sequence, epoch: Buffer.from(epoch).toString('hex') };
     this.event(
@@ -153,7 +153,7 @@ class Printer {
   private error({ code, message, position }: TrunklineError): void {
     if (this.watch.over) return;
     if (this.watch.output.json) this.event({ event: 'error', code, message, position }, '');
-    complain(`${code}: ${message}`);
+    printError(`${code}: ${message}`);
   }
 
   private end({ code, message, exit }: EndEvent): void {
@@ -166,13 +166,13 @@ class Printer {
         `end: ${code}${status}${message === '' ? '' : ` (${message})`}`,
       );
     }
-    if (normal) this.watch.finish(passedOn(exit ?? 0));
+    if (normal) this.watch.finish(forwardedExit(exit ?? 0));
     else this.failed(code, message);
   }
 
   private failed(code: string, message: string): void {
     // A rejected request was already reported by the `error` event.
-    if (this.accepted || this.watch.client.state === 'closed') complain(`the stream ended: ${code}: ${message}`);
+    if (this.accepted || this.watch.client.state === 'closed') printError(`the stream ended: ${code}: ${message}`);
     this.watch.finish(this.accepted ? Exit.FAILED : Exit.REFUSED);
   }
 }

@@ -11,7 +11,7 @@ import { onSignal } from '../signals.js';
 import { table as tableLines } from '../table.js';
 import { columnsOf, type TopTable, tables } from '../top/tables.js';
 import { Top } from '../top/top.js';
-import { adminOptions, ask, nodeOf, withClient } from './admin.js';
+import { adminOptions, adminRequest, nodeOf, withClient } from './admin.js';
 
 const views = tables.map(({ view }) => view);
 const DEFAULT_LIMIT = 20;
@@ -51,10 +51,10 @@ Exit codes: 3 request rejected, 4 timeout.`,
 
 function printOnce(input: Input, table: TopTable): Promise<number> {
   return withClient(input, 'top', async (client) => {
-    const overview = (await ask(client, input, { show: 'overview' })) as unknown as Overview;
+    const overview = (await adminRequest(client, input, { show: 'overview' })) as unknown as Overview;
     const limit = input.integer('limit', 1, 10_000) ?? DEFAULT_LIMIT;
     const [sort, find] = [input.text('sort') ?? table.sort, input.text('find') ?? ''];
-    const { items, total } = await ask(client, input, { show: table.view, sort, find, limit });
+    const { items, total } = await adminRequest(client, input, { show: table.view, sort, find, limit });
     const rows = items as readonly ViewRow[];
     if (input.flag('json')) {
       stdout.line(toJson({ overview, [table.view]: rows, total }));

@@ -2,9 +2,9 @@ import { defaultSessionLimits, TrunklineError } from '@trunkline/proto';
 import type { Subscription } from '@trunkline/publisher';
 import { LineSplitter } from '../lines.js';
 import { fillArguments } from './arguments.js';
-import { Guard } from './guard.js';
 import { ProcessGroup } from './process-group.js';
 import { respondLine } from './response.js';
+import { Watchdog } from './watchdog.js';
 
 export interface CommandTemplate {
   readonly command: string;
@@ -18,13 +18,13 @@ export interface CommandTemplate {
  */
 export class CommandService {
   private readonly running = new Set<ProcessGroup>();
-  private readonly guard: Guard;
+  private readonly watchdog: Watchdog;
 
   constructor(
     private readonly template: CommandTemplate,
     private readonly killAfterMs: number,
   ) {
-    this.guard = new Guard(killAfterMs);
+    this.watchdog = new Watchdog(killAfterMs);
   }
 
   /**
@@ -37,7 +37,7 @@ export class CommandService {
     const json = params === undefined ? '{}' : new TextDecoder().decode(paramsBytes);
     const filled = fillArguments(args, params);
     const env = { ...process.env, TRUNKLINE_PARAMS: json, TRUNKLINE_CODE: String(code) };
-    const group = await ProcessGroup.start(command, filled, env, this.guard, this.killAfterMs);
+    const group = await ProcessGroup.start(command, filled, env, this.watchdog, this.killAfterMs);
     this.running.add(group);
     void group.gone.then(() => this.running.delete(group));
     void forward(group, subscription);
@@ -50,7 +50,7 @@ export class CommandService {
   /** Resolves when all commands have exited. The provider must be closed first. */
   async close(): Promise<void> {
     await Promise.all([...this.running].map((group) => group.gone));
-    this.guard.close();
+    this.watchdog.close();
   }
 
   /** Kills all commands synchronously, for use in a process exit handler. */

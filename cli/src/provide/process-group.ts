@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import type { Readable } from 'node:stream';
 import { TrunklineError } from '@trunkline/proto';
 import { interruptedBy } from '../exit.js';
-import type { Guard } from './guard.js';
+import type { Watchdog } from './watchdog.js';
 
 export interface Exited {
   /** Exit code of the command, or 128 plus the signal number if a signal terminated it. */
@@ -11,7 +11,7 @@ export interface Exited {
 }
 
 /** Interval for polling whether a process group is empty after its command has exited, in milliseconds. */
-const LOOK_MS = 20;
+const POLL_MS = 20;
 
 /** A command running in its own process group, so that its child processes can be stopped with it. */
 export class ProcessGroup {
@@ -21,17 +21,17 @@ export class ProcessGroup {
   readonly gone: Promise<void>;
   private readonly pid: number;
   private killTimer: NodeJS.Timeout | undefined;
-  private lookTimer: NodeJS.Timeout | undefined;
+  private pollTimer: NodeJS.Timeout | undefined;
   private exitedAlready = false;
   private settleGone: () => void = () => {};
 
   private constructor(
     private readonly child: ChildProcess,
-    private readonly guard: Guard,
+    private readonly watchdog: Watchdog,
     private readonly killAfterMs: number,
   ) {
     this.pid = child.pid!;
-    guard.add(this.pid);
+    watchdog.add(this.pid);
     this.gone = new Promise((resolve) => {
       this.settleGone = resolve;
     });
@@ -39,7 +39,7 @@ export class ProcessGroup {
       child.once('exit', (code, signal) => {
         this.exitedAlready = true;
         // Stop any child processes that the command left running.
-        this.lookTimer = setInterval(() => this.look(), LOOK_MS);
+        this.pollTimer = setInterval(() => this.poll(), POLL_MS);
         this.stop();
         resolve(exitOf(code, signal));
       });
@@ -51,7 +51,7 @@ export class ProcessGroup {
     command: string,
     args: readonly string[],
     env: NodeJS.ProcessEnv,
-    guard: Guard,
+    watchdog: Watchdog,
     killAfterMs: number,
   ): Promise<ProcessGroup> {
     let child: ChildProcess;
@@ -60,7 +60,7 @@ export class ProcessGroup {
     } catch (error) {
       throw cannotStart(command, error);
     }
-    if (child.pid !== undefined) return new ProcessGroup(child, guard, killAfterMs);
+    if (child.pid !== undefined) return new ProcessGroup(child, watchdog, killAfterMs);
     throw cannotStart(command, await new Promise((resolve) => child.once('error', resolve)));
   }
 
@@ -74,7 +74,7 @@ export class ProcessGroup {
     else this.killTimer ??= setTimeout(() => this.kill(), this.killAfterMs);
   }
 
-  private look(): void {
+  private poll(): void {
     if (!this.signal(0)) this.left();
   }
 
@@ -97,8 +97,8 @@ export class ProcessGroup {
     // A killed process can disappear before its `exit` event fires. The event handler calls this method again.
     if (!this.exitedAlready) return;
     clearTimeout(this.killTimer);
-    clearInterval(this.lookTimer);
-    this.guard.remove(this.pid);
+    clearInterval(this.pollTimer);
+    this.watchdog.remove(this.pid);
     this.settleGone();
   }
 }

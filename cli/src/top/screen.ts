@@ -5,7 +5,7 @@ const ENTER = '\x1b[?1049h\x1b[?25l\x1b[?7l\x1b[2J';
 const LEAVE = '\x1b[0m\x1b[?7h\x1b[?25h\x1b[?1049l';
 
 /** Signals that terminate the process immediately unless they are handled. */
-const deadly: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGABRT', 'SIGUSR2'];
+const fatalSignals: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGABRT', 'SIGUSR2'];
 
 /**
  * Full-screen terminal output. Only changed lines are redrawn, and frames are skipped while a write is pending, so a
@@ -43,7 +43,7 @@ export class Screen {
     process.on('exit', this.restore);
     process.on('uncaughtExceptionMonitor', this.restore);
     // Run before the other listeners, which unregister themselves on the first signal.
-    for (const signal of deadly) process.prependListener(signal, this.killed);
+    for (const signal of fatalSignals) process.prependListener(signal, this.killed);
     process.stdin.setEncoding('utf8');
     process.stdin.on('data', this.onKeys);
     process.stdout.on('resize', this.resized);
@@ -123,6 +123,6 @@ export class Screen {
     process.stdout.off('resize', this.resized);
     process.off('exit', this.restore);
     process.off('uncaughtExceptionMonitor', this.restore);
-    for (const signal of deadly) process.off(signal, this.killed);
+    for (const signal of fatalSignals) process.off(signal, this.killed);
   }
 }

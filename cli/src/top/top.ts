@@ -4,7 +4,7 @@ import type { Column, ViewRow } from '../columns.js';
 import { toJson } from '../json.js';
 import { fit, wrap } from './cells.js';
 import { keysOf } from './keys.js';
-import { LiveQuestion } from './live-question.js';
+import { LiveQuery } from './live-query.js';
 import { Screen } from './screen.js';
 import { columnsOf, detailColumns, type TopTable, tables } from './tables.js';
 
@@ -16,7 +16,7 @@ interface ListAnswer {
 }
 
 /** Maximum number of problems shown above the table. */
-const MAX_TROUBLES = 3;
+const MAX_PROBLEMS = 3;
 const style = {
   reverse: (text: string) => `\x1b[7m${text}\x1b[0m`,
   bold: (text: string) => `\x1b[1m${text}\x1b[0m`,
@@ -38,8 +38,8 @@ type Prompt = { readonly kind: 'find'; text: string } | { readonly kind: 'kick';
 /** The interactive `top` screen: its state, rendering and key bindings. */
 export class Top {
   private readonly screen: Screen;
-  private readonly overview: LiveQuestion<Overview>;
-  private readonly list: LiveQuestion<ListAnswer>;
+  private readonly overview: LiveQuery<Overview>;
+  private readonly list: LiveQuery<ListAnswer>;
   private table: TopTable;
   private sort: string;
   private find: string;
@@ -70,36 +70,36 @@ export class Top {
     this.screen = new Screen(
       (input) => {
         for (const key of keysOf(input)) this.press(key);
-        this.ask();
+        this.updateQuery();
         this.draw();
       },
       () => {
-        this.ask();
+        this.updateQuery();
         this.draw();
       },
     );
-    this.overview = new LiveQuestion(
+    this.overview = new LiveQuery(
       client,
       every,
       (answer) => {
         this.head = answer;
         this.draw();
       },
-      (message) => this.say(message),
+      (message) => this.showNotice(message),
     );
-    this.list = new LiveQuestion(
+    this.list = new LiveQuery(
       client,
       every,
       (answer) => this.show(answer),
-      (message) => this.say(message),
+      (message) => this.showNotice(message),
     );
     client.on('state', () => this.draw());
   }
 
   open(): void {
     this.screen.open();
-    this.overview.ask({ show: 'overview', node: this.node });
-    this.ask();
+    this.overview.setQuery({ show: 'overview', node: this.node });
+    this.updateQuery();
     this.draw();
   }
 
@@ -109,18 +109,18 @@ export class Top {
     return this.screen.close();
   }
 
-  private say(notice: string): void {
+  private showNotice(notice: string): void {
     this.notice = notice;
     this.draw();
   }
 
   // ---- Queries ----
 
-  private ask(): void {
+  private updateQuery(): void {
     const { table, details, sort, find, rates, first } = this;
     const limit = this.screen.rows;
-    if (details !== undefined && table.more !== undefined) this.list.ask({ ...table.more(details), limit });
-    else this.list.ask({ show: table.view, sort, find, rates, after: first, limit, node: this.node });
+    if (details !== undefined && table.more !== undefined) this.list.setQuery({ ...table.more(details), limit });
+    else this.list.setQuery({ show: table.view, sort, find, rates, after: first, limit, node: this.node });
   }
 
   private show({ items, total, reach = total }: ListAnswer): void {
@@ -245,9 +245,9 @@ export class Top {
     this.client.request(0, { params: { do: 'kick', session: id, node }, timeoutMs: 5000 }).then(
       (answer) => {
         const { kicked } = answer.json() as { kicked: boolean };
-        this.say(kicked ? `closed session ${id} (${name})` : `session ${id} no longer exists`);
+        this.showNotice(kicked ? `closed session ${id} (${name})` : `session ${id} no longer exists`);
       },
-      (error) => this.say((error as Error).message),
+      (error) => this.showNotice((error as Error).message),
     );
     this.leaveDetails();
   }
@@ -268,8 +268,8 @@ export class Top {
     if (this.head === undefined) return [fit('connected, loading …', columns)];
     const { sentence, items, total } = this.head;
     const lines = wrap(sentence, columns, 2).map((line) => style.bold(fit(line, columns)));
-    const room = Math.max(0, Math.min(MAX_TROUBLES, this.screen.rows - 10));
-    const shown = items.slice(0, room);
+    const height = Math.max(0, Math.min(MAX_PROBLEMS, this.screen.rows - 10));
+    const shown = items.slice(0, height);
     shown.forEach(({ text, subscribers }, index) => {
       const hits = subscribers > 1 ? `, affects ${subscribers} subscribers` : '';
       const more = index === shown.length - 1 && total > shown.length ? `  (and ${total - shown.length} more)` : '';
@@ -280,10 +280,10 @@ export class Top {
 
   private draw(): void {
     const head = this.headLines();
-    const room = this.screen.rows - head.length - 1;
+    const height = this.screen.rows - head.length - 1;
     const body = this.details === undefined ? this.tableLines() : this.detailLines(this.details);
-    const lines = [...head, ...body.slice(0, room)];
-    while (lines.length < head.length + room) lines.push('');
+    const lines = [...head, ...body.slice(0, height)];
+    while (lines.length < head.length + height) lines.push('');
     this.screen.draw([...lines, this.footer()]);
   }
 

@@ -109,7 +109,13 @@ export function BindingMap({ exchanges, bindings, queues, reached, found }: Bind
   );
 }
 
-function ExchangeBox({ exchange, routes }: { readonly exchange: ExchangeRow; readonly routes: readonly BindingRoute[] }) {
+function ExchangeBox({
+  exchange,
+  routes,
+}: {
+  readonly exchange: ExchangeRow;
+  readonly routes: readonly BindingRoute[];
+}) {
   const { name, type } = exchange;
   return (
     <li class="box" data-end={exchangeEnd(name)}>

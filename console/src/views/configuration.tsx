@@ -26,14 +26,14 @@ export function ConfigurationPage({ node }: { readonly node: string | undefined 
     '5s',
   );
   const { answer, error } = useView<Readonly<Record<string, unknown>>>({ show: 'configuration', node }, '5s');
-  const [rehearsed, setRehearsed] = useState<ReloadAnswer | undefined>(undefined);
+  const [preview, setPreview] = useState<ReloadAnswer | undefined>(undefined);
   const [refusal, setRefusal] = useState('');
-  const rehearse = async () => {
+  const dryRun = async () => {
     try {
-      setRehearsed(await act<ReloadAnswer>({ do: 'reload', dryRun: true, node }));
+      setPreview(await act<ReloadAnswer>({ do: 'reload', dryRun: true, node }));
       setRefusal('');
     } catch (failure) {
-      setRehearsed(undefined);
+      setPreview(undefined);
       setRefusal((failure as Error).message);
     }
   };
@@ -48,22 +48,22 @@ export function ConfigurationPage({ node }: { readonly node: string | undefined 
               {name}
             </a>
           ))}
-        <button type="button" onClick={() => void rehearse()}>
+        <button type="button" onClick={() => void dryRun()}>
           Preview reload
         </button>
-        {rehearsed !== undefined && (
+        {preview !== undefined && (
           <Action
             name="Reload"
             question={
               <>
                 <p>Reload the configuration file? Either all changes are applied or none.</p>
-                <Changes changes={rehearsed} />
+                <Changes changes={preview} />
               </>
             }
             run={async () => {
               const done = await act<ReloadAnswer>({ do: 'reload', node });
               // The file now matches the active configuration.
-              setRehearsed({ ...done, unchanged: true });
+              setPreview({ ...done, unchanged: true });
               return done.unchanged ? 'No changes to apply.' : 'Configuration reloaded.';
             }}
           />
@@ -74,7 +74,7 @@ export function ConfigurationPage({ node }: { readonly node: string | undefined 
           {refusal || error}
         </p>
       )}
-      {rehearsed !== undefined && <Changes changes={rehearsed} />}
+      {preview !== undefined && <Changes changes={preview} />}
       {answer !== undefined &&
         Object.entries(answer).map(([name, value]) => <Json key={name} name={name} value={value} />)}
     </section>

@@ -27,7 +27,7 @@ export function OverviewPage({ me }: { readonly me: Me }) {
   );
   return (
     <>
-      <Troubles overview={overview} me={me} />
+      <Problems overview={overview} me={me} />
       <section aria-labelledby="services">
         <h2 id="services">Services</h2>
         {answer !== undefined && answer.items.length === 0 && (
@@ -111,7 +111,7 @@ function Service({ row }: { readonly row: ServiceRow }) {
   );
 }
 
-function Troubles({ overview, me }: { readonly overview: Overview | undefined; readonly me: Me }) {
+function Problems({ overview, me }: { readonly overview: Overview | undefined; readonly me: Me }) {
   if (overview === undefined) return null;
   const { items, total } = overview;
   return (
@@ -121,12 +121,12 @@ function Troubles({ overview, me }: { readonly overview: Overview | undefined; r
         <p class="quiet">No problems.</p>
       ) : (
         <ul class="problems">
-          {items.map((trouble) => (
+          {items.map((problem) => (
             <li
-              key={`${trouble.node} ${trouble.kind} ${trouble.code} ${trouble.session} ${trouble.group} ${trouble.code ?? trouble.session ?? trouble.text}`}
+              key={`${problem.node} ${problem.kind} ${problem.code} ${problem.session} ${problem.group} ${problem.code ?? problem.session ?? problem.text}`}
             >
-              <TroubleText trouble={trouble} date={overview.date} />
-              <TroubleActions trouble={trouble} me={me} />
+              <ProblemText problem={problem} date={overview.date} />
+              <ProblemActions problem={problem} me={me} />
             </li>
           ))}
         </ul>
@@ -136,7 +136,7 @@ function Troubles({ overview, me }: { readonly overview: Overview | undefined; r
   );
 }
 
-function TroubleText({ trouble, date }: { readonly trouble: Trouble; readonly date: number }) {
+function ProblemText({ problem: trouble, date }: { readonly problem: Trouble; readonly date: number }) {
   const { text, since, subscribers, advice, kind } = trouble;
   const facts = [
     ...(since === 0 ? [] : [`for ${durationText(date - since)}`]),
@@ -156,7 +156,7 @@ function TroubleText({ trouble, date }: { readonly trouble: Trouble; readonly da
 const lists: Partial<Record<Trouble['kind'], string>> = { store: 'queues', away: 'providers', node: 'nodes' };
 
 /** Buttons for a problem, limited to the actions that the user is permitted to run. */
-function TroubleActions({ trouble, me }: { readonly trouble: Trouble; readonly me: Me }) {
+function ProblemActions({ problem: trouble, me }: { readonly problem: Trouble; readonly me: Me }) {
   const { kind, code, session, node } = trouble;
   if (kind === 'behind') {
     return (

@@ -217,7 +217,7 @@ interface Peeked {
 function Messages({ code }: { readonly code: number }) {
   const [items, setItems] = useState<readonly Peeked[] | undefined>(undefined);
   const [error, setError] = useState('');
-  const look = async (after: number) => {
+  const load = async (after: number) => {
     try {
       setItems((await act<{ items: Peeked[] }>({ do: 'peek', code, after, limit: PEEKED })).items);
       setError('');
@@ -230,11 +230,11 @@ function Messages({ code }: { readonly code: number }) {
     <section aria-labelledby="messages">
       <div class="bar">
         <h2 id="messages">Messages</h2>
-        <button type="button" onClick={() => void look(0)}>
+        <button type="button" onClick={() => void load(0)}>
           {items === undefined ? 'Browse messages' : 'First page'}
         </button>
         {next !== undefined && items!.length === PEEKED && (
-          <button type="button" onClick={() => void look(next)}>
+          <button type="button" onClick={() => void load(next)}>
             Next page
           </button>
         )}

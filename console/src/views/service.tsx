@@ -72,12 +72,12 @@ function Sharing({ from, to }: { readonly from: number; readonly to: number }) {
     <section aria-labelledby="sharing">
       <h2 id="sharing">Sharing analysis</h2>
       {most?.items.length === 0 && <p class="quiet">This service has no subscribers.</p>}
-      {answer !== undefined && <SharingWords sharing={answer} />}
+      {answer !== undefined && <SharingSummary sharing={answer} />}
     </section>
   );
 }
 
-function SharingWords({ sharing }: { readonly sharing: SharingAnswer }) {
+function SharingSummary({ sharing }: { readonly sharing: SharingAnswer }) {
   const { code, streams, examined, members, together, writtenDifferently } = sharing;
   const [best] = members;
   const names = together?.names ?? (best !== undefined && best.saved > 0 && best.name !== '' ? [best.name] : []);

@@ -5,7 +5,7 @@ import { act } from '../dispatcher.js';
 import type { ExchangeRow } from '../rows.js';
 
 /** Debounce delay between the last keystroke and the routing query, in milliseconds. */
-const TYPED = 200;
+const DEBOUNCE_MS = 200;
 
 interface Test {
   readonly exchange: string;
@@ -45,7 +45,7 @@ export function useTestMessage(vhost: string): TestMessageState {
       return undefined;
     }
     let old = false;
-    const look = async () => {
+    const route = async () => {
       try {
         const { exchange, key } = test;
         const params = { show: 'route', vhost, exchange, key, headers: headersOf(test.headers) };
@@ -55,7 +55,7 @@ export function useTestMessage(vhost: string): TestMessageState {
         if (!old) setState({ reached: nowhere, known: false, error: (error as Error).message });
       }
     };
-    const timer = setTimeout(() => void look(), TYPED);
+    const timer = setTimeout(() => void route(), DEBOUNCE_MS);
     return () => {
       old = true;
       clearTimeout(timer);

@@ -1,7 +1,7 @@
 import { exactText } from '@trunkline/dispatcher/words';
 import type { Message } from '@trunkline/subscriber';
 import { useEffect, useState } from 'preact/hooks';
-import { theClient } from '../dispatcher.js';
+import { currentClient } from '../dispatcher.js';
 import { hex, moment } from '../format.js';
 import { Json } from '../parts.js';
 import type { StreamRow } from '../rows.js';
@@ -50,7 +50,7 @@ export function Watch({ stream }: { readonly stream: StreamRow }) {
   const [error, setError] = useState('');
   const { code, params } = stream;
   useEffect(() => {
-    const client = theClient();
+    const client = currentClient();
     if (!on || client === undefined) return undefined;
     setError('');
     setMessages([]);

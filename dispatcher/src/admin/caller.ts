@@ -4,7 +4,7 @@ import type { Right } from '../access/role.js';
 
 /** The client that sent an admin request, as identified by the listener that received the request. */
 export interface Caller {
-  readonly door: 'session' | 'http';
+  readonly via: 'session' | 'http';
   /** Display name for logs: the session name or the remote address. */
   readonly name: string;
   /** Whether the caller presented one of the configured tokens. */
@@ -26,7 +26,7 @@ export interface Caller {
  * @throws TrunklineError UNAUTHENTICATED if a token is required, FORBIDDEN if the caller's role lacks the permission.
  */
 export function authorize(caller: Caller, right: Right, tokens: readonly string[]): void {
-  const { door, authenticated, local, principal } = caller;
+  const { via: door, authenticated, local, principal } = caller;
   if (principal !== undefined && !principal.role.may(right)) {
     throw new TrunklineError('FORBIDDEN', `the role "${principal.role.name}" does not have the permission "${right}"`);
   }

@@ -34,7 +34,7 @@ export function answerAdmin(admin: Admin, peer: Peer, batch: Uint8Array, at: num
     peer.refuse(0, request, { code, message, retryable, position });
   };
   try {
-    checkRoom(peer, request);
+    checkCredit(peer, request);
     const params = decodeParams(fields.params);
     const caller = callerOf(peer);
     if (isLive(params)) {
@@ -45,7 +45,7 @@ export function answerAdmin(admin: Admin, peer: Peer, batch: Uint8Array, at: num
       .ask(caller, params)
       .then((text) => {
         // Earlier responses may have used up the credit. The result of an action is sent regardless.
-        if (isView(params)) checkRoom(peer, request);
+        if (isView(params)) checkCredit(peer, request);
         reply(peer, request, encoder.encode(text));
       })
       .catch(refuse)
@@ -57,7 +57,7 @@ export function answerAdmin(admin: Admin, peer: Peer, batch: Uint8Array, at: num
 
 function callerOf({ id, name, principal, session }: Peer): Caller {
   return {
-    door: 'session',
+    via: 'session',
     name,
     authenticated: true,
     local: false,
@@ -71,7 +71,7 @@ function callerOf({ id, name, principal, session }: Peer): Caller {
  * Rejects an admin request early if the session has no credit, because admin responses are not buffered.
  * @throws TrunklineError LIMIT_EXCEEDED, REQUEST_INVALID
  */
-function checkRoom(peer: Peer, request: number): void {
+function checkCredit(peer: Peer, request: number): void {
   if (request === 0) throw new TrunklineError('REQUEST_INVALID', 'a request id must not be 0');
   if (peer.session.credit > 0) return;
   throw new TrunklineError('LIMIT_EXCEEDED', 'the session has no credit left for the response', { retryable: true });

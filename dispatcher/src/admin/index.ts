@@ -8,7 +8,7 @@ import { LiveViews, type Watcher } from './live-views.js';
 import type { Action, View } from './operation.js';
 import { Lists, subjectOf } from './query/list.js';
 import { type Rates, SharedRates } from './query/rates.js';
-import { KeptSelections } from './query/result-set.js';
+import { ResultSetCache } from './query/result-set.js';
 import { views } from './views/index.js';
 import { shortName } from './words.js';
 
@@ -43,7 +43,7 @@ export const nodeInput = {
  * operations.
  */
 export class Admin {
-  private readonly kept: KeptSelections;
+  private readonly resultSets: ResultSetCache;
   private readonly lists: Lists;
   private readonly live: LiveViews;
   private readonly rates = new SharedRates();
@@ -52,8 +52,8 @@ export class Admin {
   private personal = 0;
 
   constructor(private readonly dispatcher: AdminContext) {
-    this.kept = new KeptSelections(dispatcher.core);
-    this.lists = new Lists(dispatcher, this.kept);
+    this.resultSets = new ResultSetCache(dispatcher.core);
+    this.lists = new Lists(dispatcher, this.resultSets);
     this.live = new LiveViews(dispatcher.core);
   }
 
@@ -71,7 +71,7 @@ export class Admin {
     const given = fieldsOf(params);
     const action = find(actions, given.do);
     if (action !== undefined) {
-      return this.noted(caller, given, async () => {
+      return this.audited(caller, given, async () => {
         authorize(caller, action.right, dispatcher.tokens);
         const [fields, node] = [readInputs(action.inputs, given), this.nodeOf(given)];
         return (
@@ -110,7 +110,7 @@ export class Admin {
     const every = durationOf(readInputs(everyInput, given).every as string);
     const node = this.nodeOf(given);
     const subject = subjectOf(given.show, fields);
-    const rates = this.rates.take(subject);
+    const rates = this.rates.acquire(subject);
     // Inputs are read in schema order, so identical queries serialize to the same key.
     const question = writeJson([given.show, every, fields, node, view.personal === true ? ++this.personal : 0])!;
     const show = () => this.show(caller, view, given, { every, rates });
@@ -118,17 +118,17 @@ export class Admin {
     try {
       end = this.live.watch(question, every, show, watcher);
     } finally {
-      if (end === undefined) this.rates.leave(subject);
+      if (end === undefined) this.rates.release(subject);
     }
     return () => {
-      if (end !== undefined) this.rates.leave(subject);
+      if (end !== undefined) this.rates.release(subject);
       end?.();
       end = undefined;
     };
   }
 
   /** Runs an action and records the caller and the result in the audit log. */
-  private async noted(caller: Caller, fields: Fields, run: () => Promise<string>): Promise<string> {
+  private async audited(caller: Caller, fields: Fields, run: () => Promise<string>): Promise<string> {
     const target = [fields.session, fields.code].find((each) => Number.isSafeInteger(each)) ?? '';
     const name = `${String(fields.do)}${fields.dryRun === true ? ' (dry run)' : ''}`;
     const at = this.cluster !== undefined && typeof fields.node === 'string' ? ` at ${shortName(fields.node)}` : '';
@@ -165,7 +165,7 @@ export class Admin {
 
   close(): void {
     this.live.close();
-    this.kept.close();
+    this.resultSets.close();
     this.cluster?.close();
   }
 }

@@ -35,7 +35,9 @@ export function readInputs(inputs: Inputs, given: Fields): Fields {
     if (value === undefined && schema.required !== true) read[name] = schema.default;
     else if (fits(schema, value)) read[name] = value;
     else
-      invalid(`${name} must be ${wanted(schema)}, ${value === undefined ? 'but is missing' : `not ${shown(value)}`}`);
+      invalid(
+        `${name} must be ${describeSchema(schema)}, ${value === undefined ? 'but is missing' : `not ${shown(value)}`}`,
+      );
   }
   return read;
 }
@@ -54,7 +56,7 @@ function fits(schema: InputSchema, value: unknown): boolean {
 }
 
 /** Describes the valid values of an input, to complete the error message "… must be …". */
-function wanted({ type, minimum = 0, maximum, maxLength, pattern }: InputSchema): string {
+function describeSchema({ type, minimum = 0, maximum, maxLength, pattern }: InputSchema): string {
   if (type === undefined) return 'given';
   if (type === 'boolean') return 'true or false';
   if (pattern !== undefined && type === 'string') return `a string that matches ${pattern}`;

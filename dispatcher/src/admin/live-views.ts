@@ -5,7 +5,7 @@ import type { Core } from '../core/core.js';
 const MAX_LIVE_VIEWS = 1000;
 
 /** Maximum age of a cached result that is still sent to a new watcher, in milliseconds. */
-const FRESH = 1000;
+const MAX_CACHE_AGE_MS = 1000;
 
 /** A client that receives the updates of a live view. */
 export interface Watcher {
@@ -22,7 +22,7 @@ const encoder = new TextEncoder();
 class LiveView implements TimerOwner {
   readonly watchers = new Set<Watcher>();
   private readonly timer = new Timer(this);
-  private asking = false;
+  private refreshing = false;
   private closed = false;
   /** The latest result, cached for watchers that join shortly after a refresh. */
   private answer: Uint8Array | undefined = undefined;
@@ -47,7 +47,7 @@ class LiveView implements TimerOwner {
   private welcome(watcher: Watcher): void {
     const { answer, answeredAt, core } = this;
     if (!this.watchers.has(watcher)) return;
-    if (answer === undefined || core.now() - answeredAt > FRESH) this.onTimer();
+    if (answer === undefined || core.now() - answeredAt > MAX_CACHE_AGE_MS) this.onTimer();
     else if (watcher.ready) watcher.deliver(answer);
   }
 
@@ -55,14 +55,14 @@ class LiveView implements TimerOwner {
     if (this.closed) return;
     this.core.context.timers.start(this.timer, this.untilNext());
     // Skip this refresh if the previous one is still running or no watcher is ready.
-    if (this.asking || ![...this.watchers].some(({ ready }) => ready)) return;
-    this.asking = true;
+    if (this.refreshing || ![...this.watchers].some(({ ready }) => ready)) return;
+    this.refreshing = true;
     this.ask()
       .then((text) => this.answered(encoder.encode(text)))
       // After this view has closed, a new view may exist for the same query and must not be failed.
       .catch((error) => this.closed || this.onFailed(error))
       .finally(() => {
-        this.asking = false;
+        this.refreshing = false;
       });
   }
 

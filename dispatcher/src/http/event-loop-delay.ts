@@ -18,10 +18,10 @@ export class EventLoopDelay {
 
   constructor() {
     this.histogram.enable();
-    this.timer = setInterval(() => this.turn(), WINDOW).unref();
+    this.timer = setInterval(() => this.rotateWindow(), WINDOW).unref();
   }
 
-  private turn(): void {
+  private rotateWindow(): void {
     this.before = this.current();
     this.countBefore = this.count;
     this.sumBefore = this.sum;

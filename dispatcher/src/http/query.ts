@@ -7,7 +7,7 @@ import type { Fields, Inputs } from '../admin/input.js';
  * @throws TrunklineError PARAMS_INVALID for an unknown or repeated parameter, which would otherwise be silently
  * ignored.
  */
-export function questionOf(show: string, query: URLSearchParams): Fields {
+export function paramsOf(show: string, query: URLSearchParams): Fields {
   const inputs: Inputs = { ...views[show]!.inputs, ...everyInput, ...nodeInput };
   const fields: Record<string, unknown> = { show };
   for (const [name, text] of query) {

@@ -10,17 +10,17 @@ const NODE_LABEL = 'dispatcher';
 export class Scrapes {
   private readonly delay = new EventLoopDelay();
   /** The scrape in progress. Concurrent requests share its result. */
-  private making: Promise<string> | undefined = undefined;
+  private pending: Promise<string> | undefined = undefined;
 
   constructor(private readonly dispatcher: AdminContext) {
     dispatcher.nodeServices?.calls.serveText('metrics', () => this.own());
   }
 
   own(): Promise<string> {
-    this.making ??= metricsOf(this.dispatcher, this.delay).finally(() => {
-      this.making = undefined;
+    this.pending ??= metricsOf(this.dispatcher, this.delay).finally(() => {
+      this.pending = undefined;
     });
-    return this.making;
+    return this.pending;
   }
 
   /** Returns the metrics of all responding nodes, with each sample labelled by node name. */

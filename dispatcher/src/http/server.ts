@@ -11,10 +11,10 @@ import { type Admin, authorize, type Caller, views } from '../admin/index.js';
 import type { HttpDefinition } from '../table/configuration.js';
 import { dispatcherVersion } from '../version.js';
 import { checkAction, Guards, isLocal } from './guards.js';
-import { LiveAnswer } from './live-answer.js';
+import { LiveResponse } from './live-response.js';
 import { credentialsOf, type RemoteApi } from './management-api.js';
 import { openApi } from './open-api.js';
-import { jsonOf, questionOf } from './query.js';
+import { jsonOf, paramsOf } from './query.js';
 import { bodyOf, type HttpLimits, HttpResponder, httpLimits, MAX_BODY } from './responses.js';
 import { Scrapes } from './scrapes.js';
 import { CONSOLE, contentOf, PAGE_POLICY, type StaticFile, staticFiles } from './static-files.js';
@@ -44,7 +44,7 @@ type HttpHandler = (request: IncomingMessage, response: ServerResponse, url: URL
 /** The HTTP listener for the admin API, the console, health checks and metrics. */
 export class HttpServer {
   private readonly server: Server;
-  private readonly answers: HttpResponder;
+  private readonly responder: HttpResponder;
   private readonly scrapes: Scrapes;
   /** The management API, which handles requests with HTTP Basic credentials. */
   remoteApi: RemoteApi | undefined = undefined;
@@ -58,7 +58,7 @@ export class HttpServer {
     private readonly limits: HttpLimits,
     maxConnections: number | undefined,
   ) {
-    this.answers = new HttpResponder(limits);
+    this.responder = new HttpResponder(limits);
     this.scrapes = new Scrapes(subject);
     const options = {
       headersTimeout: limits.requestMs,
@@ -152,10 +152,10 @@ export class HttpServer {
 
   private answer(request: IncomingMessage, response: ServerResponse): void {
     this.route(request, response)
-      .catch((error) => this.answers.refuse(response, error))
+      .catch((error) => this.responder.refuse(response, error))
       .catch((error) => {
         this.log.error({ error: String(error), url: request.url }, 'an HTTP request failed');
-        this.answers.fail(response, 500, 'STATE_INVALID', 'internal error: see the dispatcher log for details');
+        this.responder.fail(response, 500, 'STATE_INVALID', 'internal error: see the dispatcher log for details');
       });
   }
 
@@ -167,7 +167,7 @@ export class HttpServer {
     const file = Object.hasOwn(staticFiles, path) ? staticFiles[path] : undefined;
     const refused = this.guards!.check(request, file?.shared === true);
     if (refused !== undefined) {
-      this.answers.fail(response, refused.status, 'FORBIDDEN', refused.message);
+      this.responder.fail(response, refused.status, 'FORBIDDEN', refused.message);
       return;
     }
     const credentials = this.remoteApi && credentialsOf(request.headers.authorization);
@@ -179,14 +179,14 @@ export class HttpServer {
     const isAction = path === '/api/do';
     const handler = isAction ? this.act : Object.hasOwn(views, view) ? this.view : this.handlers[path];
     if (url === undefined || (handler === undefined && file === undefined)) {
-      this.answers.fail(
+      this.responder.fail(
         response,
         404,
         'OPTION_INVALID',
         `${path} not found; see /openapi.json for the available paths`,
       );
     } else if (isAction ? method !== 'POST' : method !== 'GET' && method !== 'HEAD') {
-      this.answers.fail(response, 405, 'OPTION_INVALID', `${path} requires the method ${isAction ? 'POST' : 'GET'}`);
+      this.responder.fail(response, 405, 'OPTION_INVALID', `${path} requires the method ${isAction ? 'POST' : 'GET'}`);
     } else if (file !== undefined) await this.file(request, response, file);
     else await handler!.call(this, request, response, url);
   }
@@ -203,11 +203,11 @@ export class HttpServer {
     '/metrics/cluster': (request: IncomingMessage, response: ServerResponse) =>
       this.scrape(request, response, 'ofCluster'),
     '/openapi.json': (_: IncomingMessage, response: ServerResponse) =>
-      this.answers.json(response, JSON.stringify(openApi(dispatcherVersion), undefined, 1)),
+      this.responder.json(response, JSON.stringify(openApi(dispatcherVersion), undefined, 1)),
   });
 
   private state(response: ServerResponse, status: number, text: string): void {
-    this.answers.send(response, status, 'text/plain; charset=utf-8', `${text}\n`);
+    this.responder.send(response, status, 'text/plain; charset=utf-8', `${text}\n`);
   }
 
   /** Serves the console to browsers, and a list of paths to other clients. */
@@ -224,14 +224,14 @@ export class HttpServer {
   private async file(request: IncomingMessage, response: ServerResponse, file: StaticFile): Promise<void> {
     const content = await contentOf(file);
     if (content === undefined) {
-      this.answers.fail(response, 404, 'OPTION_INVALID', `${file.name} was not built`);
+      this.responder.fail(response, 404, 'OPTION_INVALID', `${file.name} was not built`);
       return;
     }
     const shared = { 'access-control-allow-origin': '*', 'cross-origin-resource-policy': 'cross-origin' };
     const { plain, gzip, tag } = content;
     const known = request.headers['if-none-match'] === tag;
     const compressed = !known && /\bgzip\b/.test(String(request.headers['accept-encoding'] ?? ''));
-    this.answers.send(response, known ? 304 : 200, file.type, known ? '' : compressed ? gzip : plain, {
+    this.responder.send(response, known ? 304 : 200, file.type, known ? '' : compressed ? gzip : plain, {
       'cache-control': 'no-cache',
       etag: tag,
       vary: 'accept, accept-encoding',
@@ -261,7 +261,7 @@ export class HttpServer {
     if (principal.name !== '') this.count('', principal.name, principal.role.name);
     const local = isLocal(request);
     const authenticated = local || principal.by !== 'nothing';
-    return { door: 'http', name: address, address, authenticated, local, principal };
+    return { via: 'http', name: address, address, authenticated, local, principal };
   }
 
   /**
@@ -284,7 +284,7 @@ export class HttpServer {
     [name, password]: readonly [string, string],
   ): Promise<void> {
     const send = (status: number, body: string, headers = {}) =>
-      this.answers.send(response, status, 'application/json', body, headers);
+      this.responder.send(response, status, 'application/json', body, headers);
     const { method = '', headers } = request;
     const hasBody = headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0;
     const refused = hasBody || method === 'POST' ? checkAction(request) : undefined;
@@ -331,26 +331,26 @@ export class HttpServer {
 
   private async scrape(request: IncomingMessage, response: ServerResponse, which: 'own' | 'ofCluster'): Promise<void> {
     authorize(await this.callerOf(request), 'metrics', this.subject.tokens);
-    this.answers.send(response, 200, 'text/plain; version=0.0.4; charset=utf-8', await this.scrapes[which]());
+    this.responder.send(response, 200, 'text/plain; version=0.0.4; charset=utf-8', await this.scrapes[which]());
   }
 
   private async view(request: IncomingMessage, response: ServerResponse, url: URL): Promise<void> {
     const caller = await this.callerOf(request);
     this.checkReady();
-    const question = questionOf(url.pathname.slice('/api/'.length), url.searchParams);
+    const question = paramsOf(url.pathname.slice('/api/'.length), url.searchParams);
     if (question.every === undefined || request.method === 'HEAD') {
-      this.answers.json(response, await this.subject.admin.ask(caller, question));
+      this.responder.json(response, await this.subject.admin.ask(caller, question));
       return;
     }
-    const end = this.subject.admin.watch(caller, question, new LiveAnswer(response, this.limits.takeMs));
+    const end = this.subject.admin.watch(caller, question, new LiveResponse(response, this.limits.takeMs));
     response.on('close', end);
-    this.answers.begin(response, 'application/x-ndjson');
+    this.responder.begin(response, 'application/x-ndjson');
   }
 
   private async act(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const refused = checkAction(request);
     if (refused !== undefined) {
-      this.answers.fail(response, refused.status, 'FORBIDDEN', refused.message);
+      this.responder.fail(response, refused.status, 'FORBIDDEN', refused.message);
       return;
     }
     const caller = await this.callerOf(request);
@@ -359,7 +359,7 @@ export class HttpServer {
     if (typeof action !== 'object' || action === null || !('do' in action)) {
       throw new TrunklineError('PARAMS_INVALID', 'the body must be {"do": ACTION, …}');
     }
-    this.answers.json(response, await this.subject.admin.ask(caller, action));
+    this.responder.json(response, await this.subject.admin.ask(caller, action));
   }
 
   private checkReady(): void {

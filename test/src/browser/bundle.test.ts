@@ -12,13 +12,13 @@ import * as pageSubscriber from '../../../subscriber-sdk/dist/browser.js';
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const KB = 1000;
 
-test('what a bundler takes for browsers has all that programs have', () => {
+test('the browser entry points export the same names as the Node.js entry points', () => {
   assert.deepEqual(Object.keys(pageSubscriber), Object.keys(subscriber));
   assert.deepEqual(Object.keys(pagePublisher), Object.keys(publisher));
 });
 
 for (const name of ['subscriber', 'publisher']) {
-  test(`a bundler finds the ${name} for browsers: no module of Node.js, at most 45 KB compressed`, async () => {
+  test(`the ${name} SDK bundles for browsers without Node.js modules, in at most 45 KB gzipped`, async () => {
     const { outputFiles } = await build({
       stdin: { contents: `export * from '@trunkline/${name}';`, resolveDir: root },
       bundle: true,
@@ -31,12 +31,12 @@ for (const name of ['subscriber', 'publisher']) {
     const { contents, text } = outputFiles[0]!;
     const { length } = gzipSync(contents);
     assert.ok(length > 20 * KB && length <= 45 * KB, `${length} bytes`);
-    // a strict content security policy forbids both
+    // A strict Content Security Policy forbids `eval` and `new Function`.
     assert.doesNotMatch(text, /\beval\(|new Function\b|\bFunction\(/);
   });
 }
 
-test('the served module has both SDKs', async () => {
+test('the served trunkline.js exports both SDKs, with type declarations', async () => {
   const served = new URL('../../../dispatcher/dist/web/', import.meta.url);
   const sdk = (await import(new URL('trunkline.js', served).href)) as Record<string, unknown>;
   for (const name of [...Object.keys(subscriber), 'connectProvider', 'Provider']) assert.ok(name in sdk, name);

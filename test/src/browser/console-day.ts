@@ -6,8 +6,8 @@ import { until } from '../support/wait.js';
 import { ConsolePage } from './console-page.js';
 
 /**
- * The SDK of a page for which time passes as fast as answers come: a live view is asked for again at once, and each round of
- * them is a second.
+ * A replacement SDK that fast-forwards time in the page. Live views are polled without delay, and each polling round
+ * counts as one second.
  */
 const lapse = `
 import { connect as connectAsEver } from '/trunkline.js?whole';
@@ -64,10 +64,13 @@ const views = [
   '#/',
 ];
 
-/** So long each view is looked at, s. */
+/** Time spent on each page, in simulated seconds. */
 const LOOK = 100;
 
-/** An operator has the console open for so long, and goes from view to view: the page holds as much as at the beginning. */
+/**
+ * Cycles through the console's pages for a simulated duration, and asserts that memory, DOM nodes and listeners do not
+ * grow.
+ */
 export async function assertSteadyPage(t: TestContext, seconds: number): Promise<void> {
   const { origin } = await startConsoleDaemon(t);
   const page = await ConsolePage.open(await Browser.start(t), origin, '', { '/trunkline.js': lapse });
@@ -77,20 +80,20 @@ export async function assertSteadyPage(t: TestContext, seconds: number): Promise
     for (const view of views) {
       await page.go(view);
       if (view.startsWith('#/stream?')) await page.press('Watch');
-      // asked often from here, the browser would remember each question
+      // Wait inside the page, because the browser retains every expression evaluated by polling from the test.
       await page.run(`after(${LOOK}).then(() => {})`);
     }
   };
-  // the charts have all of their ten minutes then
+  // Warm up for one round, so that the charts already hold their full ten minutes of history.
   await round();
   const before = await page.held();
   for (const end = (await now()) + seconds; (await now()) < end; ) await round();
   const after = await page.held();
-  const told = JSON.stringify({ seconds, before, after });
-  t.diagnostic(told);
-  assert.ok(after.bytes - before.bytes < 300_000, told);
-  assert.ok(after.nodes - before.nodes < 500, told);
-  assert.ok(after.listeners - before.listeners < 50, told);
-  assert.ok(((await page.run('answers')) as number) > seconds, 'what the page shows was answered all the time');
+  const report = JSON.stringify({ seconds, before, after });
+  t.diagnostic(report);
+  assert.ok(after.bytes - before.bytes < 300_000, report);
+  assert.ok(after.nodes - before.nodes < 500, report);
+  assert.ok(after.listeners - before.listeners < 50, report);
+  assert.ok(((await page.run('answers')) as number) > seconds, 'the live views were updated throughout the test');
   await page.checkFaults();
 }

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import type { Browser, BrowserPage } from '../support/browser.js';
 import { until } from '../support/wait.js';
 
-/** Notes whatever a page must not do: break its content security policy, or throw. */
+/** Page script that records Content Security Policy violations and uncaught errors. */
 const witness = `{
   globalThis.faults = [];
   addEventListener('securitypolicyviolation', ({ violatedDirective, blockedURI }) => faults.push(violatedDirective + ' ' + blockedURI));
@@ -13,11 +13,11 @@ const witness = `{
 
 const axe = new URL('../../tools/node_modules/axe-core/axe.min.js', import.meta.url);
 
-/** The console in a browser, as an operator uses it. */
+/** Page object that drives the console in a browser. */
 export class ConsolePage {
   private constructor(private readonly page: BrowserPage) {}
 
-  /** @param scripts what it gets instead of the files at these paths */
+  /** @param scripts Replacement scripts to serve, keyed by URL path. */
   static async open(
     browser: Browser,
     origin: string,
@@ -35,7 +35,7 @@ export class ConsolePage {
     await this.page.run(`location.hash = ${JSON.stringify(address)}, 0`);
   }
 
-  /** Everything that can be read. */
+  /** Returns the visible text of the page. */
   text(): Promise<string> {
     return this.page.run('document.body.innerText') as Promise<string>;
   }
@@ -51,21 +51,21 @@ export class ConsolePage {
     });
   }
 
-  /** Presses the first button or link with this name that is in sight; in an open dialog there. */
+  /** Clicks the first button or link with this label. If a dialog is open, only the dialog is searched. */
   async press(name: string): Promise<void> {
     const find = `[...(document.querySelector('dialog[open]') ?? document).querySelectorAll('button, a')]
       .find((each) => each.textContent.trim() === ${JSON.stringify(name)})`;
-    // in one step, as the page may be drawn anew between two
+    // Find and click in one step, because the page may re-render between two steps.
     const pressed = `((found) => (found?.click(), found !== undefined))(${find})`;
-    await until(async () => (await this.page.run(pressed)) === true, `there is ${name} to press`);
+    await until(async () => (await this.page.run(pressed)) === true, `${name} can be clicked`);
   }
 
-  /** Presses a button, and the same one in the dialog that asks back. */
+  /** Clicks a button, then the button with the same label in the confirmation dialog. */
   async confirm(name: string): Promise<void> {
     await this.press(name);
     await until(
       async () => (await this.run(`document.querySelector('dialog[open]') !== null`)) === true,
-      'it asks back',
+      'the confirmation dialog is open',
     );
     await this.press(name);
   }
@@ -84,13 +84,13 @@ export class ConsolePage {
     await this.page.call('Emulation.setEmulatedMedia', { features });
   }
 
-  /** A picture of the page, PNG. */
+  /** Takes a PNG screenshot. */
   async picture(): Promise<Buffer> {
     const { data } = await this.page.call('Page.captureScreenshot', { format: 'png' });
     return Buffer.from(data as string, 'base64');
   }
 
-  /** What a screen reader or a keyboard would stumble over, by axe-core. */
+  /** Asserts that axe-core finds no accessibility violations and that the page does not scroll horizontally. */
   async checkAccess(where: string): Promise<void> {
     if ((await this.page.run('typeof axe')) === 'undefined') await this.page.run(`${await readFile(axe, 'utf8')}; 0`);
     const found = (await this.page.run(`axe.run().then(({ violations }) => violations.map(({ id, nodes }) =>
@@ -100,7 +100,7 @@ export class ConsolePage {
     assert.equal(wide, false, `${where} is wider than the window`);
   }
 
-  /** What the page holds after its garbage was collected. */
+  /** Measures the page's heap size, DOM nodes and event listeners after garbage collection. */
   async held(): Promise<{ readonly bytes: number; readonly nodes: number; readonly listeners: number }> {
     await this.page.call('HeapProfiler.collectGarbage');
     const bytes = await this.page.liveBytes();
@@ -108,7 +108,9 @@ export class ConsolePage {
     return { bytes, nodes: nodes as number, listeners: jsEventListeners as number };
   }
 
-  /** Calls of functions of the page while `during` runs: work, whatever the speed of the machine. */
+  /**
+   * Counts the console's function calls while `during` runs. The count measures work independently of machine speed.
+   */
   async callsWhile(during: () => Promise<void>): Promise<number> {
     await this.page.call('Profiler.enable');
     await this.page.call('Profiler.startPreciseCoverage', { callCount: true, detailed: false });

@@ -8,7 +8,9 @@ import { ConsolePage } from './console-page.js';
 
 const STREAMS = 100_000;
 
-/** An SDK whose dispatcher has so many streams, and answers when the test says so. `changed` are the streams with news. */
+/**
+ * A fake SDK that simulates 100,000 streams. The test triggers updates with `tellAll`, which changes a range of rows.
+ */
 const sdk = `
 const open = new Set();
 const rowOf = (line) => ({
@@ -42,45 +44,49 @@ export const connect = async () => ({
   },
 });`;
 
-test('a list of 100,000 rows costs what is in sight, and an update what changed', requires('chromium'), async (t) => {
-  const local = await InProcessDaemon.start(t, [], { http: '127.0.0.1:0' });
-  const browser = await Browser.start(t);
-  const page = await ConsolePage.open(browser, local.dispatcher.httpAddress!, '#/streams', { '/trunkline.js': sdk });
-  await page.size(1280, 800);
-  await page.shows(/Streams 100,000/);
-  const rows = async () => Number(await page.run(`document.querySelectorAll('tbody tr').length`));
-  await until(async () => (await rows()) > 20, 'there are rows');
+test(
+  'a list of 100,000 rows renders only the visible rows and re-renders only changed rows',
+  requires('chromium'),
+  async (t) => {
+    const local = await InProcessDaemon.start(t, [], { http: '127.0.0.1:0' });
+    const browser = await Browser.start(t);
+    const page = await ConsolePage.open(browser, local.dispatcher.httpAddress!, '#/streams', { '/trunkline.js': sdk });
+    await page.size(1280, 800);
+    await page.shows(/Streams 100,000/);
+    const rows = async () => Number(await page.run(`document.querySelectorAll('tbody tr').length`));
+    await until(async () => (await rows()) > 20, 'rows are rendered');
 
-  /** Calls of functions for an answer in which these streams have something else to say. */
-  let value = 0;
-  const costOf = (first: number, last: number) =>
-    page.callsWhile(async () => {
-      value++;
-      await page.run(`tellAll(${first}, ${last}, ${value})`);
-      const shown = `[...document.querySelectorAll('tbody tr')].filter((row) => / ${value}\\b/.test(row.innerText.replace(/\\s/g, ' '))).length`;
-      if (last > 0) await until(async () => Number(await page.run(shown)) > 0, 'it is shown');
-    });
-  await costOf(1, 1);
-  const [none, one, all] = [await costOf(0, 0), await costOf(1, 1), await costOf(1, 1000)];
-  const told = JSON.stringify({ none, one, all, rows: await rows() });
-  t.diagnostic(told);
-  assert.ok((await rows()) <= 50, told);
-  assert.ok(one < all / 4, told);
-  assert.ok(all < 15_000, told);
+    /** Changes with every update. `costOf` counts the function calls for an update of a range of rows. */
+    let value = 0;
+    const costOf = (first: number, last: number) =>
+      page.callsWhile(async () => {
+        value++;
+        await page.run(`tellAll(${first}, ${last}, ${value})`);
+        const shown = `[...document.querySelectorAll('tbody tr')].filter((row) => / ${value}\\b/.test(row.innerText.replace(/\\s/g, ' '))).length`;
+        if (last > 0) await until(async () => Number(await page.run(shown)) > 0, 'the update is shown');
+      });
+    await costOf(1, 1);
+    const [none, one, all] = [await costOf(0, 0), await costOf(1, 1), await costOf(1, 1000)];
+    const report = JSON.stringify({ none, one, all, rows: await rows() });
+    t.diagnostic(report);
+    assert.ok((await rows()) <= 50, report);
+    assert.ok(one < all / 4, report);
+    assert.ok(all < 15_000, report);
 
-  // a few rows further there is nothing to ask for, and far away there are no more rows than here
-  const questions = async () => Number(await page.run('questions.length'));
-  const before = await questions();
-  await page.run(`document.querySelector('.scroller').scrollTo(0, 28 * 10)`);
-  await until(async () => /"line":40\b/.test(await page.text()), 'others are in sight');
-  assert.equal(await questions(), before);
-  for (const place of [1_000_000, 28 * STREAMS]) {
-    await page.run(`document.querySelector('.scroller').scrollTo(0, ${place})`);
-    await until(
-      async () => (await page.text()).includes(`"line":${Math.min(STREAMS, place / 28 + 10) | 0}`),
-      'it is there',
-    );
-    assert.ok((await rows()) <= 50, told);
-  }
-  await page.checkFaults();
-});
+    // Scrolling a few rows needs no request, and scrolling far does not increase the number of rendered rows.
+    const questions = async () => Number(await page.run('questions.length'));
+    const before = await questions();
+    await page.run(`document.querySelector('.scroller').scrollTo(0, 28 * 10)`);
+    await until(async () => /"line":40\b/.test(await page.text()), 'the next rows are visible');
+    assert.equal(await questions(), before);
+    for (const place of [1_000_000, 28 * STREAMS]) {
+      await page.run(`document.querySelector('.scroller').scrollTo(0, ${place})`);
+      await until(
+        async () => (await page.text()).includes(`"line":${Math.min(STREAMS, place / 28 + 10) | 0}`),
+        'the target row is visible',
+      );
+      assert.ok((await rows()) <= 50, report);
+    }
+    await page.checkFaults();
+  },
+);

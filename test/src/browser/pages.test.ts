@@ -10,12 +10,17 @@ import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { startDetour, startSite } from './site.js';
 
-/* Real pages in Chromium. One browser serves all: to start it takes longest. */
+/* Tests of real pages in Chromium. The tests share one browser, because starting the browser is the slowest step. */
 
-/** A page gives up a dispatcher that is silent for three of them: long enough for a busy machine. */
+/**
+ * Heartbeat interval in milliseconds. A page times out after three intervals, which is long enough on a busy machine.
+ */
 const HEARTBEAT = 500;
 
-/** What a page does once it is connected: `got`, `gaps` and `states` are what it hears of service 1001. */
+/**
+ * Page script that subscribes to service 1001 and records messages in `got`, gaps in `gaps` and state changes in
+ * `states`.
+ */
 const watching = (address: string) => `(async () => {
   const { connect } = await import('/trunkline.js');
   globalThis.client = await connect('${address}', { limits: { heartbeat: ${HEARTBEAT} } });
@@ -26,7 +31,10 @@ const watching = (address: string) => `(async () => {
   await subscription.accepted();
 })()`;
 
-/** Timers of a hidden page run once a minute; here they wait until it is shown. */
+/**
+ * Page script that simulates a hidden tab. Browsers throttle its timers to once a minute, and this script suspends them
+ * until `show()`.
+ */
 const hide = `{
   const own = [setTimeout, clearTimeout];
   const waiting = new Map();
@@ -57,11 +65,11 @@ async function world(t: TestContext) {
   const upstream: Subscription[] = [];
   provider.provide(1001, (subscription) => void upstream.push(subscription));
   let sent = 0;
-  /** The next number goes to everybody, and all these pages get it, with all before it. */
+  /** Sends the next number and waits until all given pages have received it. */
   const reaches = async (...pages: BrowserPage[]) => {
     upstream.at(-1)!.respond(++sent);
     for (const page of pages) {
-      await until(async () => (await page.run('got.at(-1)')) === sent, `${sent} is in the page`);
+      await until(async () => (await page.run('got.at(-1)')) === sent, `the page has received ${sent}`);
     }
   };
   const pageSession = () => [...local.dispatcher.host.all()].find(({ peer }) => peer.name === 'browser');
@@ -79,7 +87,7 @@ test('web pages', requires('chromium'), async (t) => {
     await second.run('client.close()');
   });
 
-  await t.test('a page provides', async () => {
+  await t.test('a page can provide a service', async () => {
     await second.run(`(async () => {
       const { connectProvider } = await import('/trunkline.js');
       globalThis.provider = await connectProvider('${ws}', { token: async () => 'fetched' });
@@ -92,19 +100,22 @@ test('web pages', requires('chromium'), async (t) => {
     await second.run('provider.close()');
   });
 
-  await t.test('a hidden page, whose timers stand still, keeps its session', async () => {
+  await t.test('a hidden page with suspended timers keeps its session', async () => {
     await first.run(hide);
     const session = pageSession()!;
     const before = session.messagesIn;
-    // with its timers alone it would be given up after three heartbeats
-    await until(() => session.messagesIn >= before + 10 || session.state === 'closed', 'many heartbeats have come');
+    // If heartbeats depended on the page's timers, the session would time out after three intervals.
+    await until(
+      () => session.messagesIn >= before + 10 || session.state === 'closed',
+      'several heartbeats have arrived',
+    );
     await reaches(first);
     assert.deepEqual([session.state, await first.run('states')], ['open', []]);
   });
 
-  await t.test('one that was given up meanwhile knows it, and goes on without a hole once it is shown', async () => {
+  await t.test('a hidden page detects a lost session and resumes without a gap when shown', async () => {
     pageSession()!.lost('given up');
-    await until(async () => (await first.run('states.at(-1)')) === 'disconnected', 'it knows');
+    await until(async () => (await first.run('states.at(-1)')) === 'disconnected', 'the page is disconnected');
     await reaches();
     await first.run('show()');
     await reaches(first);
@@ -112,20 +123,20 @@ test('web pages', requires('chromium'), async (t) => {
     await first.run('client.close()');
   });
 
-  await t.test('a page that slept finds out that its connection is dead, and goes on without a hole', async () => {
+  await t.test('a page that wakes from sleep detects its dead connection and resumes without a gap', async () => {
     const detour = await startDetour(t, Number(new URL(ws).port));
     await second.run(watching(`ws://127.0.0.1:${detour.port}/trunkline`));
     await reaches(second);
-    // what a page does not do while it sleeps
+    // Simulate a minute of sleep by advancing the page's clock.
     await second.run(`globalThis.now = Date.now; Date.now = () => now() + 60_000; 0`);
     detour.lose();
     await second.run('document.dispatchEvent(new Event("resume")), 0');
-    await until(async () => (await second.run('states.at(-1)')) === 'connected', 'it has found out');
+    await until(async () => (await second.run('states.at(-1)')) === 'connected', 'the page has reconnected');
     await reaches(second);
     assert.deepEqual(await second.run('[got.slice(-2), gaps]'), [[5, 6], []]);
   });
 
-  await t.test('a page of another site is refused', async () => {
+  await t.test('rejects a page from an origin that is not allowed', async () => {
     const foreign = await browser.open(elsewhere);
     const outcome = await foreign.run(`import('/trunkline.js').then(({ connect }) =>
       connect('${ws}', { timeoutMs: 300 }).then(() => 'let in', (error) => error.code))`);
@@ -133,17 +144,20 @@ test('web pages', requires('chromium'), async (t) => {
     assert.ok(local.logged.some(({ reason }) => reason === `pages of ${elsewhere} may not come in`));
   });
 
-  await t.test('a page of the HTTP port watches the demo by the WebSocket of the same port', async () => {
-    // the provider of the demo refuses what it does not know
-    runScript(t, [join(repository, 'examples', 'demo', 'metrics-provider.mjs'), local.address]);
-    const example = await browser.open(`${local.dispatcher.httpAddress}/example/`);
-    const rows = () => example.run(`document.getElementById('rows').textContent`);
-    const all = [/processor all ?busy/, /memory ?total/, /load ?load1/, /network lo/];
-    const shown = async () => {
-      const text = String(await rows());
-      return all.every((row) => row.test(text));
-    };
-    await until(shown, 'each service has its values');
-    assert.equal(await example.run(`document.getElementById('state').textContent`), 'connected');
-  });
+  await t.test(
+    'the example page subscribes to the demo services through the WebSocket of the HTTP listener',
+    async () => {
+      // Use the real demo provider, which rejects invalid params.
+      runScript(t, [join(repository, 'examples', 'demo', 'metrics-provider.mjs'), local.address]);
+      const example = await browser.open(`${local.dispatcher.httpAddress}/example/`);
+      const rows = () => example.run(`document.getElementById('rows').textContent`);
+      const all = [/cpu all ?busy/, /memory ?total/, /load ?load1/, /network lo/];
+      const shown = async () => {
+        const text = String(await rows());
+        return all.every((row) => row.test(text));
+      };
+      await until(shown, 'every service has values');
+      assert.equal(await example.run(`document.getElementById('state').textContent`), 'connected');
+    },
+  );
 });

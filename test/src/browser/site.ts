@@ -6,7 +6,7 @@ import type { TestContext } from 'node:test';
 
 const served = new URL('../../../dispatcher/dist/web/', import.meta.url);
 
-/** A site with an empty page and the SDK; returns its origin. */
+/** Starts a web server with an empty page and the browser SDK. Returns the server's origin. */
 export async function startSite(t: TestContext): Promise<string> {
   const sdk = await readFile(new URL('trunkline.js', served));
   const server = createServer((request, response) => {
@@ -23,7 +23,7 @@ export async function startSite(t: TestContext): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-/** A way to a port that can lose its connections without a word, as a network does while a laptop sleeps. */
+/** Starts a TCP proxy that can drop its connections silently, as a network does while a laptop sleeps. */
 export async function startDetour(t: TestContext, port: number) {
   const pairs = new Set<[Socket, Socket]>();
   const server = createTcpServer((near) => {
@@ -42,7 +42,7 @@ export async function startDetour(t: TestContext, port: number) {
   });
   return {
     port: (server.address() as AddressInfo).port,
-    /** From now on nothing passes on the connections that there are. */
+    /** Stops forwarding on all current connections, without closing their client side. */
     lose() {
       for (const [near, far] of pairs) {
         near.unpipe(far);

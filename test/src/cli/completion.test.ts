@@ -8,7 +8,10 @@ import { startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { RunningCommand, repository, trunkline } from '../support/command.js';
 import { requires } from '../support/requirements.js';
 
-/** A shell in a folder with `trunkline` in its PATH and with the files that it may complete. */
+/**
+ * Returns a function that runs a shell with `trunkline` in its PATH, in a directory with the completion script and a
+ * sample file.
+ */
 async function shellWith(context: TestContext, shell: string) {
   const folder = temporaryFolder(context);
   const daemon = await startDaemon(context, {
@@ -36,7 +39,7 @@ async function shellWith(context: TestContext, shell: string) {
   };
 }
 
-/** What stands on the line, and what its last word becomes. */
+/** Pairs of a command line and the expected completion of its last word. */
 const cases: readonly (readonly [line: string, word: string])[] = [
   ['trunkline disp', 'dispatcher'],
   ['trunkline sub --ov', '--overflow'],
@@ -47,9 +50,7 @@ const cases: readonly (readonly [line: string, word: string])[] = [
   ['trunkline check sh', 'shop.json'],
 ];
 
-/**
- * Asks until the answer is right: on a busy machine the dispatcher may answer a shell too late, which then offers no code.
- */
+/** Retries until the completion is correct, because on a busy machine the lookup of service codes can time out. */
 async function completes<T>(ask: () => Promise<T>, expected: T, line: string): Promise<void> {
   let answer = await ask();
   for (let round = 0; round < 10 && !isDeepStrictEqual(answer, expected); round++) answer = await ask();
@@ -75,17 +76,20 @@ printf '%s\\n' "\${COMPREPLY[@]}"`;
   },
 );
 
-test('fish completes the same', requires('fish'), async (context) => {
+test('fish completes commands, options, fixed values, files and service codes', requires('fish'), async (context) => {
   const run = await shellWith(context, 'fish');
   const program = 'source ./script; complete -C $argv[1]';
   const ask = async (line: string) => (await run(['--no-config', '-c', program, line])).trim().split(/\t.*\n?|\n/)[0];
   for (const [line, word] of cases) await completes(() => ask(line), word, line);
 });
 
-test('zsh completes the same', requires('zsh', 'coreutils'), async (context) => {
-  const run = await shellWith(context, 'zsh');
-  // Completion works in an interactive shell only: this one has a terminal, gets keys, and reports what its line becomes.
-  const program = `zmodload zsh/zpty
+test(
+  'zsh completes commands, options, fixed values, files and service codes',
+  requires('zsh', 'coreutils'),
+  async (context) => {
+    const run = await shellWith(context, 'zsh');
+    // zsh only completes interactively, so the test sends keys to a shell in a pseudo-terminal and reads back the line.
+    const program = `zmodload zsh/zpty
 zpty shell zsh -f -i
 zpty -w shell "autoload -Uz compinit; compinit -D -u; source ./script; zle -N report; bindkey '^X' report
 report() { print -r -- \\"\\$BUFFER\\" > line.new; mv line.new line; BUFFER='' }"
@@ -96,13 +100,14 @@ for line in "$@"; do
   cat line
 done
 zpty -d shell`;
-  const ask = async () => {
-    const lines = await run(['-f', '-c', program, 'zsh', ...cases.map(([line]) => line)]);
-    return lines
-      .trim()
-      .split('\n')
-      .map((line) => line.replace(/[= ]$/, ''));
-  };
-  const whole = cases.map(([line, word]) => `${line.slice(0, line.lastIndexOf(' '))} ${word}`);
-  await completes(ask, whole, 'all lines');
-});
+    const ask = async () => {
+      const lines = await run(['-f', '-c', program, 'zsh', ...cases.map(([line]) => line)]);
+      return lines
+        .trim()
+        .split('\n')
+        .map((line) => line.replace(/[= ]$/, ''));
+    };
+    const whole = cases.map(([line, word]) => `${line.slice(0, line.lastIndexOf(' '))} ${word}`);
+    await completes(ask, whole, 'all lines');
+  },
+);

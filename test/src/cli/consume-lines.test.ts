@@ -30,19 +30,19 @@ async function bench(context: Context) {
 const bodies = (count: number, size: number) =>
   Array.from({ length: count }, (_, index) => ({ body: `${index + 1} `.padEnd(size, 'x') }));
 
-test('a message is acknowledged when it is written, not before: a reader that dies loses nothing', async (context) => {
+test('consume acknowledges a message only after writing it, so a killed consumer loses nothing', async (context) => {
   const { provider, start, group } = await bench(context);
   await provider.publishMany(4001, bodies(100, 20_000));
   const consumer = start('consume', '4001', '--group', 'g');
   consumer.child.stdout!.pause();
-  await until(async () => ((await group(4001))?.outstanding ?? 0) > 0, 'they are out');
+  await until(async () => ((await group(4001))?.outstanding ?? 0) > 0, 'messages are in flight');
   let position = -1;
-  // as far as a pipe goes that nobody reads
+  // Wait until the unread pipe is full.
   await until(async () => {
     const before = position;
     position = (await group(4001))!.position;
     return position === before;
-  }, 'it goes no further');
+  }, 'the position stops advancing');
   assert.ok(position < 90, `${position} of 100 were acknowledged`);
   const killed = consumer.kill('SIGKILL');
   consumer.child.stdout!.resume();
@@ -53,54 +53,57 @@ test('a message is acknowledged when it is written, not before: a reader that di
   assert.equal(next.lines.length, 100 - position);
 });
 
-test('a signal, and a reader that goes away, give back what was not written', async (context) => {
+test('consume returns unwritten messages to the group on a signal or a closed pipe', async (context) => {
   const { provider, start, group } = await bench(context);
   await provider.publishMany(4001, bodies(100, 20_000));
   const left = start('consume', '4001', '--group', 'g');
-  await left.until(() => left.lines.length > 0, 'it prints');
+  await left.until(() => left.lines.length > 0, 'a message is printed');
   left.child.stdout!.destroy();
   await provider.publishMany(4001, bodies(100, 20_000));
   assert.equal(await left.exited, 0, left.err);
   const stopped = start('consume', '4001', '--group', 'h');
-  await stopped.until(() => stopped.lines.length > 0, 'it prints');
+  await stopped.until(() => stopped.lines.length > 0, 'a message is printed');
   assert.equal(await stopped.kill('SIGTERM'), 0, stopped.err);
   assert.equal((await group(4001))!.outstanding, 0);
   const rest = start('consume', '4001', '--group', 'h', '--idle', '500ms');
   assert.equal(await rest.exited, 0, rest.err);
-  assert.equal(stopped.lines.length + rest.lines.length, 200, 'everything once');
+  assert.equal(stopped.lines.length + rest.lines.length, 200, 'every message is printed exactly once');
 });
 
-test('--count ends although its last message was too late to be acknowledged', async (context) => {
+test('consume --count exits even if the last acknowledgement timed out', async (context) => {
   const { provider, start, group } = await bench(context);
   await provider.publishMany(4002, bodies(1, 300_000));
   const slow = start('consume', '4002', '--group', 'g', '--count', '1');
   slow.child.stdout!.pause();
-  await until(async () => (await group(4002))?.outstanding === 1, 'it has the message');
-  // it is printed, but not written, and comes again to the other one
+  await until(async () => (await group(4002))?.outstanding === 1, 'the consumer has the message');
+  // The first consumer cannot write the message, so the message is redelivered to the second consumer.
   const other = start('consume', '4002', '--group', 'g', '--count', '1');
   assert.equal(await other.exited, 0, other.err);
   slow.child.stdout!.resume();
   assert.equal(await slow.exited, 0, slow.err);
 });
 
-test('--count ends although the dispatcher goes away with the last message', async (context) => {
+test('consume --count exits even if the dispatcher dies before the last acknowledgement', async (context) => {
   const { daemon, provider, start, group } = await bench(context);
   await provider.publishMany(4001, bodies(1, 300_000));
   const consumer = start('consume', '4001', '--group', 'g', '--count', '1');
   consumer.child.stdout!.pause();
-  await until(async () => (await group(4001))?.outstanding === 1, 'it has the message');
+  await until(async () => (await group(4001))?.outstanding === 1, 'the consumer has the message');
   await daemon.kill();
-  await consumer.until(() => consumer.err.includes('disconnected'), 'it has noticed');
+  await consumer.until(() => consumer.err.includes('disconnected'), 'the consumer reports the disconnection');
   consumer.child.stdout!.resume();
   assert.equal(await consumer.exited, 0, consumer.err);
   assert.match(consumer.err, /message 1: /);
 });
 
-test('without a dispatcher it says so; --timeout ends it, --idle does not', async (context) => {
+test('without a dispatcher, consume waits and exits on --timeout but not on --idle', async (context) => {
   const where = ['--dispatcher', NOWHERE];
   const patient = trunkline(context, ['consume', '4001', '--idle', '100ms', ...where]);
   const hasty = trunkline(context, ['consume', '4001', '--timeout', '1500ms', ...where]);
   assert.equal(await hasty.exited, 4, hasty.err);
-  await patient.until(() => patient.err.includes(`waiting for a dispatcher at ${NOWHERE}`), 'it says that it waits');
+  await patient.until(
+    () => patient.err.includes(`waiting for a dispatcher at ${NOWHERE}`),
+    'the command reports that it is waiting',
+  );
   assert.equal(await patient.kill('SIGTERM'), 0, patient.err);
 });

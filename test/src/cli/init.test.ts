@@ -5,7 +5,7 @@ import { type TestContext, test } from 'node:test';
 import { logOf, temporaryFolder } from '../support/cli-daemon.js';
 import { repository, runScript, trunkline } from '../support/command.js';
 
-/** A folder in which `trunkline` is installed, and nothing else. */
+/** Creates a directory that contains only an installation of `trunkline`. */
 function projectFolder(context: TestContext): string {
   const folder = temporaryFolder(context);
   mkdirSync(join(folder, 'node_modules'));
@@ -15,7 +15,7 @@ function projectFolder(context: TestContext): string {
 
 const names = ['trunkline.json', 'provide.mjs', 'subscribe.mjs'];
 
-test('what init writes works at once: a dispatcher, a provider, a subscriber', async (context) => {
+test('init creates a working dispatcher configuration, provider and subscriber', async (context) => {
   const cwd = projectFolder(context);
   const init = trunkline(context, ['init'], { cwd });
   assert.equal(await init.exited, 0, init.err);
@@ -27,28 +27,28 @@ test('what init writes works at once: a dispatcher, a provider, a subscriber', a
     }
   };
 
-  // A port that is free takes the place of the usual one.
+  // Replace the default port with a free port.
   use('tcp://127.0.0.1:7400', 'tcp://127.0.0.1:0');
   const dispatcher = trunkline(context, ['dispatcher'], { cwd });
   const listening = () => logOf(dispatcher).find(({ msg }) => msg === 'listening');
-  await dispatcher.until(() => listening() !== undefined, 'it listens');
-  assert.match(dispatcher.err, /^trunkline: the configuration is trunkline\.json of this folder\n/);
+  await dispatcher.until(() => listening() !== undefined, 'the dispatcher listens');
+  assert.match(dispatcher.err, /^trunkline: using trunkline\.json from the current directory\n/);
   use('tcp://127.0.0.1:0', listening()!.address!);
 
   runScript(context, ['provide.mjs'], { cwd });
   const subscriber = runScript(context, ['subscribe.mjs'], { cwd });
-  await subscriber.until(() => subscriber.lines.length >= 3, 'prices came');
+  await subscriber.until(() => subscriber.lines.length >= 3, 'prices arrive');
   assert.match(subscriber.lines[0]!, /^ACME \d+\.\d\d$/);
 });
 
-test('init keeps files that are there, and the configuration leads to its schema', async (context) => {
+test('init keeps existing files and links the configuration to its schema', async (context) => {
   const folder = projectFolder(context);
   mkdirSync(join(folder, 'shop'));
   writeFileSync(join(folder, 'shop', 'provide.mjs'), '// mine\n');
   const init = trunkline(context, ['init', 'shop'], { cwd: folder });
   assert.equal(await init.exited, 0, init.err);
   assert.match(init.out, /kept shop\/provide\.mjs/);
-  assert.match(init.out, /Next, in shop, each in a terminal of its own:/);
+  assert.match(init.out, /Next, in shop, run each command in a separate terminal:/);
   assert.doesNotMatch(init.out, /npm install/);
   assert.equal(readFileSync(join(folder, 'shop', 'provide.mjs'), 'utf8'), '// mine\n');
   const [, schema] = /"\$schema": "([^"]+)"/.exec(readFileSync(join(folder, 'shop', 'trunkline.json'), 'utf8'))!;
@@ -57,7 +57,7 @@ test('init keeps files that are there, and the configuration leads to its schema
   assert.equal(await check.exited, 0, check.out);
 });
 
-test('init tells how to install the package where programs cannot import it', async (context) => {
+test('init prints installation instructions if the package cannot be imported', async (context) => {
   const folder = temporaryFolder(context);
   const init = trunkline(context, ['init', folder]);
   assert.equal(await init.exited, 0, init.err);

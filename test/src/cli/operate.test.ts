@@ -12,7 +12,7 @@ const services = [
   { code: 4001, name: 'jobs', kind: 'queue', storage: 'memory' },
 ];
 
-test('services list the queues too, with all fields of a service, and the log counts them', async (context) => {
+test('services lists queues with the same fields as live services, and the startup log counts them', async (context) => {
   const daemon = await startDaemon(context, { services });
   const started = logOf(daemon.process).find(({ msg }) => msg === 'dispatcher started');
   assert.deepEqual([started?.services, started?.queues], [2, 1]);
@@ -24,7 +24,7 @@ test('services list the queues too, with all fields of a service, and the log co
   assert.deepEqual(Object.keys(queue!), Object.keys(live!));
 });
 
-test('an operator is told what is missing by its name, and status what each number means', async (context) => {
+test('errors name the missing object, and status describes each field', async (context) => {
   const daemon = await startDaemon(context, { services });
   const run = async (...args: string[]) => {
     const command = trunkline(context, [...args, '--dispatcher', daemon.address]);
@@ -34,8 +34,12 @@ test('an operator is told what is missing by its name, and status what each numb
     [['redeliver', '4001', '--group', 'workers'], 3, /: queue 4001 has no groups\n$/],
     [['remove', '4001', '5'], 1, /^trunkline: queue 4001 has no message 5\n$/],
     [['delete', '77'], 1, /^trunkline: no queue 77 was declared at run time\n$/],
-    [['declare', '1001'], 3, /: 1001 is the code of the live service "prices": the queue "1001" needs another one\n$/],
-    [['status'], 0, /^streams +0 +distinct requests that somebody subscribes to$/m],
+    [
+      ['declare', '1001'],
+      3,
+      /: code 1001 is used by the live service "prices": choose a different code for the queue "1001"\n$/,
+    ],
+    [['status'], 0, /^streams +0 +active streams \(distinct requests\)$/m],
   ];
   for (const [args, exit, expected] of cases) {
     const result = await run(...args);
@@ -44,20 +48,17 @@ test('an operator is told what is missing by its name, and status what each numb
   }
 });
 
-test('a wrong value in a request to the dispatcher is shown as it came, a text in quotes', async (context) => {
+test('an error for an invalid admin input quotes the value that was received', async (context) => {
   const daemon = await startDaemon(context, { services });
   const client = await connect(daemon.address);
   context.after(() => client.close());
   const ask = (params: object) => client.request(0, { params });
-  await assert.rejects(
-    ask({ do: 'peek', code: '4001' }),
-    /code must be a whole number from 1 to 4294967295, not "4001"/,
-  );
-  await assert.rejects(ask({ do: 'peek' }), /code must be a whole number .*, it is left out/);
+  await assert.rejects(ask({ do: 'peek', code: '4001' }), /code must be an integer from 1 to 4294967295, not "4001"/);
+  await assert.rejects(ask({ do: 'peek' }), /code must be an integer .*, but is missing/);
   await assert.rejects(ask({ show: 'topics' }), /"show": VIEW}, one of status, .*"do": ACTION}, one of kick, /);
 });
 
-test('a dispatcher that cannot start says what to do', async (context) => {
+test('a dispatcher that cannot start suggests a remedy', async (context) => {
   const folder = temporaryFolder(context);
   const file = join(folder, 'trunkline.json');
   const start = async (configuration: object) => {
@@ -72,14 +73,17 @@ test('a dispatcher that cannot start says what to do', async (context) => {
   const { address } = await startDaemon(context, { services });
   assert.match(
     await start({ listen: [address] }),
-    /ADDRESS_IN_USE: .*\n {2}end what listens there.*, or change "listen" in /,
+    /ADDRESS_IN_USE: .*\n {2}stop the process that uses the address.*, or change "listen" in /,
   );
   writeFileSync(join(folder, 'data'), '');
   const stored = { dataDirectory: 'data', services: [{ code: 1, kind: 'queue' }] };
-  assert.match(await start(stored), /STORE_FAILED: .*\n {2}let this user write there, or change "dataDirectory" in /);
+  assert.match(
+    await start(stored),
+    /STORE_FAILED: .*\n {2}give this user write permission, or change "dataDirectory" in /,
+  );
 });
 
-test('lists are sorted and filtered by the dispatcher; who shares a stream, and why others do not, is told', async (context) => {
+test('list commands sort and filter on the dispatcher, and stream, session and sharing show details', async (context) => {
   const daemon = await startDaemon(context, { services });
   const client = await connect(daemon.address, { name: 'watcher' });
   const provider = await connectProvider(daemon.address);
@@ -105,10 +109,10 @@ test('lists are sorted and filtered by the dispatcher; who shares a stream, and 
     [mine!.id],
   );
   assert.match(await run('session', String(mine!.id)), /1001 +\{"symbol":"B","userId":3\} +live/);
-  assert.match(await run('sharing', '1001'), /^Without "userId" there would be 2: 2 fewer/m);
+  assert.match(await run('sharing', '1001'), /^Omitting "userId" would reduce the upstream subscriptions by 2, to 2/m);
   const columns = await run('streams', '--columns', 'params,since', '--sort', '-subscribers', '--limit', '1');
   assert.match(columns, /^params +since +subscribers\n\{"symbol":"A","userId":1\} +\d\d:\d\d:\d\d +2\n$/);
   const live = trunkline(context, ['services', '--every', '250ms', '--dispatcher', daemon.address]);
-  await live.until(() => (live.out.match(/^ *1001 /gm) ?? []).length >= 3, 'three answers');
+  await live.until(() => (live.out.match(/^ *1001 /gm) ?? []).length >= 3, 'three updates are printed');
   assert.equal(await live.kill('SIGINT'), 0);
 });

@@ -8,11 +8,11 @@ const services = [
   { code: 1001, keep: { ring: 10 } },
   { code: 4001, kind: 'queue', storage: 'memory' },
 ];
-/** On a busy machine a command says that it waits for the dispatcher. */
+/** Removes the "waiting for a dispatcher" lines that a command may print on a busy machine. */
 const withoutWaiting = (err: string) => err.replaceAll(/^.*waiting for a dispatcher.*\n/gm, '');
 const silent = { debug() {}, info() {}, warn() {}, error() {} };
 
-test('--output: standard output has messages alone, as body, json or by placeholders; the rest is in standard error', async (context) => {
+test('--output writes only messages to standard output, as body, json or a template', async (context) => {
   const daemon = await startDaemon(context, { services });
   const where = ['--dispatcher', daemon.address];
   const provider = await connect(daemon.address, { log: silent });
@@ -50,13 +50,16 @@ test('--output: standard output has messages alone, as body, json or by placehol
   assert.deepEqual(consumed, { exit: 0, out: 'one\ntwo\n', err: '' });
 });
 
-test('what --output does not know is refused with what it knows, and so is an empty --group', async (context) => {
+test('rejects an invalid --output format and an empty --group', async (context) => {
   const cases = [
-    [['sub', '1', '--output', '%s %T'], /does not know %T; it knows\n {2}%s {2}body\n/],
-    [['sub', '1', '--output', '%s\\q'], /does not know \\q; it knows/],
-    [['consume', '1', '--output', 'bodies'], /must be body, json or a text with placeholders such as .*, not "bodies"/],
-    [['sub', '1', '--output', 'body', '--json'], /give one of --json and --output/],
-    [['consume', '1', '--group', ''], /--group is empty: is a variable not set\?/],
+    [['sub', '1', '--output', '%s %T'], /unknown sequence %T in --output; the valid sequences are\n {2}%s {2}body\n/],
+    [['sub', '1', '--output', '%s\\q'], /unknown sequence \\q in --output; the valid sequences are/],
+    [
+      ['consume', '1', '--output', 'bodies'],
+      /must be body, json or a template with placeholders such as .*, not "bodies"/,
+    ],
+    [['sub', '1', '--output', 'body', '--json'], /--json and --output cannot be used together/],
+    [['consume', '1', '--group', ''], /--group is empty: check for an unset shell variable/],
   ] as const;
   const commands = cases.map(([args]) => trunkline(context, args));
   for (const [index, command] of commands.entries()) {
@@ -65,7 +68,7 @@ test('what --output does not know is refused with what it knows, and so is an em
   }
 });
 
-test('a queue and a live service are told apart at once, and the right command is named', async (context) => {
+test('using a queue as a live service, or the reverse, fails with the name of the right command', async (context) => {
   const daemon = await startDaemon(context, { services });
   const where = ['--dispatcher', daemon.address];
   const cases = [
@@ -85,10 +88,13 @@ test('a queue and a live service are told apart at once, and the right command i
   }
   for (const name of ['sub', 'request']) {
     const waiting = trunkline(context, [name, '1001', ...where]);
-    await waiting.until(() => waiting.err.includes('waiting: nobody provides 1001\n'), 'it says what is missing');
+    await waiting.until(
+      () => waiting.err.includes('waiting: nobody provides 1001\n'),
+      'the command reports the missing provider',
+    );
     assert.equal(await waiting.kill('SIGINT'), name === 'sub' ? 0 : 130);
   }
   const alone = trunkline(context, ['consume', '4001', ...where]);
-  await alone.until(() => alone.err.includes('--start earliest'), 'it says why nothing comes');
+  await alone.until(() => alone.err.includes('--start earliest'), 'the command suggests --start earliest');
   assert.equal(await alone.kill('SIGINT'), 0);
 });

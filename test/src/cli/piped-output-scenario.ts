@@ -11,7 +11,7 @@ import { until } from '../support/wait.js';
 
 const cli = join(dirname(createRequire(import.meta.url).resolve('@trunkline/cli/package.json')), 'bin', 'trunkline.js');
 
-/** Runs the command with its output in a pipe that a slow reader has. */
+/** Runs the CLI with its output piped to a slow reader. */
 export async function piped(...args: string[]): Promise<{ out: string; status: number }> {
   const quoted = [process.execPath, cli, ...args].map((word) => `'${word}'`).join(' ');
   const script = `{ { ${quoted} 2>&1; echo "status $?" >&3; } | { sleep 0.5; cat; }; } 3>&2`;
@@ -20,14 +20,14 @@ export async function piped(...args: string[]): Promise<{ out: string; status: n
   return { out, status: Number(/status (\d+)/.exec(err)![1]) };
 }
 
-/** Makes so many streams and lists them through a pipe. */
+/** Opens `count` streams and asserts that listing them through a pipe loses none. */
 export async function assertWholeList(t: TestContext, count: number): Promise<void> {
   const local = await InProcessDaemon.start(t, [{ code: 100, requestWindow: 10_000 }]);
   const provider = await connectProvider(local.address, quiet);
   provider.provide(100, () => {});
   const client = await connect(local.address, quiet);
   for (let params = 0; params < count; params++) client.subscribe(100, { params: { number: params } });
-  await until(() => provider.subscriptions === count, 'all are there', 30_000);
+  await until(() => provider.subscriptions === count, 'all streams are open', 30_000);
   const { out, status } = await piped('streams', '--json', '--dispatcher', local.address);
   assert.equal(status, 0, out.slice(0, 200));
   const numbers = (JSON.parse(out) as { params: string }[]).map(({ params }) => JSON.parse(params).number);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { complain } from '../../../cli/dist/output.js';
+import { printError } from '../../../cli/dist/output.js';
 import { byteText, Progress } from '../../../cli/dist/progress.js';
 
 class FakeTerminal {
@@ -22,7 +22,7 @@ class FakeTerminal {
 
 const ERASE = '\r\x1b[K';
 
-test('a progress line is redrawn in place, cut to the terminal, makes room for messages and leaves nothing', (context) => {
+test('the progress line is redrawn in place, truncated to the terminal width and erased for messages and at the end', (context) => {
   context.mock.timers.enable({ apis: ['setInterval'] });
   context.mock.method(process.stderr, 'write', () => true);
   const terminal = new FakeTerminal(true);
@@ -32,11 +32,11 @@ test('a progress line is redrawn in place, cut to the terminal, makes room for m
     () => `${count} messages and more than fits`,
     terminal,
   );
-  assert.equal(terminal.take(), '', 'short work shows nothing');
+  assert.equal(terminal.take(), '', 'nothing is drawn before the first interval');
   count = 5;
   context.mock.timers.tick(250);
   assert.equal(terminal.take(), `${ERASE}5 messages and more`);
-  complain('something else');
+  printError('something else');
   assert.equal(terminal.take(), ERASE);
   context.mock.timers.tick(250);
   assert.equal(terminal.take(), `${ERASE}5 messages and more`);
@@ -58,7 +58,7 @@ test('without a terminal there is no progress line', (context) => {
   assert.equal(terminal.take(), '');
 });
 
-test('bytes for people', () => {
+test('byteText formats sizes with binary units', () => {
   assert.deepEqual([0, 1023, 1024, 5_000_000, 2 ** 50].map(byteText), [
     '0 bytes',
     '1023 bytes',

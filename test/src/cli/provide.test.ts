@@ -23,7 +23,7 @@ async function provide(
   options: readonly string[] = [],
 ): Promise<RunningCommand> {
   const running = trunkline(context, ['provide', code, '--connect', daemon.address, ...options, '--', ...command]);
-  await running.until(() => running.out.includes('-- providing'), 'it provides');
+  await running.until(() => running.out.includes('-- providing'), 'the provider is ready');
   return running;
 }
 
@@ -33,7 +33,7 @@ const subscribe = (context: TestContext, { address }: DaemonProcess, code: numbe
 const bodies = ({ objects }: RunningCommand): unknown[] =>
   objects.filter((each) => each.event === undefined).map(({ body }) => body);
 
-/** Counts up for ever, beginning with a line that tells the process id; each start is noted in a file. */
+/** Returns a script that prints its process ID and then counts forever. Each start is recorded in a file. */
 function counter(folder: string): { script: string[]; starts: () => string[] } {
   const file = join(folder, 'starts');
   writeFileSync(file, '');
@@ -45,18 +45,18 @@ function counter(folder: string): { script: string[]; starts: () => string[] } {
   };
 }
 
-test('one command for three subscribers; it is gone after the last', async (context) => {
+test('three subscribers share one command, which stops when the last one leaves', async (context) => {
   const daemon = await startDaemon(context, configuration);
   const { script, starts } = counter(daemon.folder);
   const provider = await provide(context, daemon, '3001', script);
   const subs = [1, 2, 3].map(() => subscribe(context, daemon, 3001));
-  for (const sub of subs) await sub.until(() => bodies(sub).length > 3, 'responses come');
+  for (const sub of subs) await sub.until(() => bodies(sub).length > 3, 'responses arrive');
   assert.equal(starts().length, 1);
   const pid = Number(starts()[0]);
   await subs[0]!.kill('SIGINT');
   await subs[1]!.kill('SIGKILL');
   const before = bodies(subs[2]!).length;
-  await subs[2]!.until(() => bodies(subs[2]!).length > before + 3, 'it goes on for the last');
+  await subs[2]!.until(() => bodies(subs[2]!).length > before + 3, 'the last subscriber still receives responses');
   assert.ok(isAlive(pid));
   await subs[2]!.kill('SIGTERM');
   await until(() => !isAlive(pid), 'the command has ended');
@@ -64,7 +64,7 @@ test('one command for three subscribers; it is gone after the last', async (cont
   assert.equal(await provider.kill('SIGTERM'), 0);
 });
 
-test('lines become responses, params arguments, the exit an END', async (context) => {
+test('provide maps params to arguments, output lines to responses and the exit code to the END', async (context) => {
   const daemon = await startDaemon(context, configuration);
   const script = `
     console.log('{"key":"k","tag":"t","n":9007199254740993,"nested":{"a":1},"ok":true,"none":null}');
@@ -95,7 +95,7 @@ test('lines become responses, params arguments, the exit an END', async (context
   assert.deepEqual([event, code, exit], ['end', 'EXITED', 7]);
 });
 
-test('a missing param, a missing command and a line beyond the limit are told', async (context) => {
+test('provide reports a missing param, a missing command and an oversized line', async (context) => {
   const daemon = await startDaemon(context, {
     ...configuration,
     defaults: { limits: { maxParams: '1KiB' } },
@@ -112,60 +112,60 @@ test('a missing param, a missing command and a line beyond the limit are told', 
   ]);
   const [missing, absent, tooLong] = [3001, 3002, 3003].map((code) => subscribe(context, daemon, code));
   assert.equal(await missing!.exited, 3);
-  assert.match(missing!.err, /REFUSED: the command needs the param "name"/);
+  assert.match(missing!.err, /REFUSED: the command requires the param "name"/);
   assert.equal(await absent!.exited, 3);
-  assert.match(absent!.err, /REFUSED: cannot start .*nothing-here: there is no such command/);
+  assert.match(absent!.err, /REFUSED: cannot start .*nothing-here: command not found/);
   assert.equal(await tooLong!.exited, 1);
   assert.match(tooLong!.err, /MESSAGE_TOO_LARGE/);
   assert.deepEqual(bodies(tooLong!), ['x']);
-  assert.equal(long.ended, undefined, 'it goes on providing');
+  assert.equal(long.ended, undefined, 'the provider keeps running');
   const right = subscribe(context, daemon, 3001, '--params', '{"name":-1.5}');
   const option = subscribe(context, daemon, 3001, '--params', '{"name":"--help"}');
   assert.equal(await right.exited, 0);
   assert.deepEqual(bodies(right), ['-1.5']);
   assert.equal(await option.exited, 3);
-  assert.match(option.err, /REFUSED: the param for \{name\} may not begin with "-"/);
+  assert.match(option.err, /REFUSED: the param for \{name\} must not start with "-"/);
 });
 
 test(
-  'a command that ignores SIGTERM is killed with all that it started',
+  'a command that ignores SIGTERM is killed together with its child processes',
   requires('sh', 'coreutils'),
   async (context) => {
     const daemon = await startDaemon(context, configuration);
     const script = 'trap "" TERM; sleep 1000 & echo $!; echo $$; while :; do sleep 0.1; done';
     await provide(context, daemon, '3001', ['sh', '-c', script], ['--timeout-kill', '100ms']);
     const sub = subscribe(context, daemon, 3001);
-    await sub.until(() => bodies(sub).length === 2, 'it tells its processes');
+    await sub.until(() => bodies(sub).length === 2, 'the command prints its process IDs');
     const pids = bodies(sub).map(Number);
     assert.ok(pids.every(isAlive));
     await sub.kill('SIGTERM');
-    await until(() => !pids.some(isAlive), 'they are gone');
+    await until(() => !pids.some(isAlive), 'the processes have exited');
   },
 );
 
-test('provide killed with SIGKILL leaves no command behind; its successor brings every subscriber back', async (context) => {
+test('killing provide with SIGKILL stops its commands, and a new provider resumes all subscribers', async (context) => {
   const daemon = await startDaemon(context, configuration);
   const { script, starts } = counter(daemon.folder);
   const first = await provide(context, daemon, '3001', script);
   const subs = [subscribe(context, daemon, 3001), subscribe(context, daemon, 3001, '--params', '{"other":1}')];
-  for (const sub of subs) await sub.until(() => bodies(sub).length > 2, 'responses come');
+  for (const sub of subs) await sub.until(() => bodies(sub).length > 2, 'responses arrive');
   const old = starts().map(Number);
   await first.kill('SIGKILL');
   await until(() => !old.some(isAlive), 'the commands have ended');
   const states = (sub: RunningCommand) =>
     sub.objects.filter(({ event }) => event === 'status').map(({ state }) => state);
-  for (const sub of subs) await sub.until(() => states(sub).at(-1) === 'stale', 'it is stale');
+  for (const sub of subs) await sub.until(() => states(sub).at(-1) === 'stale', 'the stream is stale');
   await provide(context, daemon, '3001', script);
   for (const sub of subs) {
     const before = bodies(sub).length;
-    await sub.until(() => bodies(sub).length > before + 2, 'responses come again');
+    await sub.until(() => bodies(sub).length > before + 2, 'responses arrive again');
     assert.deepEqual(states(sub), ['live', 'stale', 'live']);
     assert.equal(await sub.kill(), 0);
   }
   assert.equal(starts().length, 4);
 });
 
-test('a slow dispatcher holds up the command, and no line is left out', async (context) => {
+test('a slow dispatcher applies backpressure to the command without dropping lines', async (context) => {
   const daemon = await startDaemon(context, {
     services: [{ code: 3001, overflow: ['block'] }],
     session: { receiveWindow: '64KiB', outbox: '64KiB' },
@@ -175,7 +175,7 @@ test('a slow dispatcher holds up the command, and no line is left out', async (c
   await provide(context, daemon, '3001', [node, '-e', script]);
   const sub = subscribe(context, daemon, 3001, '--overflow', 'block');
   sub.child.stdout!.pause();
-  await sub.until(() => sub.child.stdout!.readableLength > 0, 'output waits');
+  await sub.until(() => sub.child.stdout!.readableLength > 0, 'output is buffered');
   sub.child.stdout!.resume();
   assert.equal(await sub.exited, 0, sub.err);
   const numbers = bodies(sub).map((body) => Number.parseInt(String(body), 10));
@@ -184,11 +184,11 @@ test('a slow dispatcher holds up the command, and no line is left out', async (c
 });
 
 test(
-  'a bound provider serves a dispatcher that dials it; several provide one code',
+  'provide --bind serves a connecting dispatcher, and several providers can serve one code',
   requires('sh', 'coreutils'),
   async (context) => {
     const bound = trunkline(context, ['provide', '3001', '--bind', 'tcp://127.0.0.1:0', '--', 'echo', 'bound']);
-    await bound.until(() => bound.out.includes('-- providing'), 'it is bound');
+    await bound.until(() => bound.out.includes('-- providing'), 'the provider is listening');
     const address = /at (tcp:\S+)/.exec(bound.out)![1]!;
     const daemon = await startDaemon(context, {
       services: [
@@ -208,31 +208,38 @@ test(
   },
 );
 
-test('request gets what a command wrote, and its exit code', requires('sh', 'coreutils'), async (context) => {
-  const daemon = await startDaemon(context, configuration);
-  await provide(context, daemon, '3001', ['sh', '-c', 'echo one; echo; printf two; exit 7']);
-  await provide(context, daemon, '3002', ['sh', '-c', 'echo first; read -r line < {file}; echo "$line"']);
-  await provide(context, daemon, '3003', ['true']);
-  const request = (...args: string[]) => trunkline(context, ['request', ...args, '--dispatcher', daemon.address]);
-  const [failed, silent] = [request('3001'), request('3003')];
-  assert.equal(await failed.exited, 7, failed.err);
-  assert.equal(failed.out, 'one\n\ntwo\n');
-  assert.deepEqual([await silent.exited, silent.out], [0, ''], silent.err);
+test(
+  'request prints the output of a command and exits with its exit code',
+  requires('sh', 'coreutils'),
+  async (context) => {
+    const daemon = await startDaemon(context, configuration);
+    await provide(context, daemon, '3001', ['sh', '-c', 'echo one; echo; printf two; exit 7']);
+    await provide(context, daemon, '3002', ['sh', '-c', 'echo first; read -r line < {file}; echo "$line"']);
+    await provide(context, daemon, '3003', ['true']);
+    const request = (...args: string[]) => trunkline(context, ['request', ...args, '--dispatcher', daemon.address]);
+    const [failed, silent] = [request('3001'), request('3003')];
+    assert.equal(await failed.exited, 7, failed.err);
+    assert.equal(failed.out, 'one\n\ntwo\n');
+    assert.deepEqual([await silent.exited, silent.out], [0, ''], silent.err);
 
-  const fifo = join(daemon.folder, 'fifo');
-  execFileSync('mkfifo', [fifo]);
-  const params = ['--params', JSON.stringify({ file: fifo })];
-  const interrupted = request('3002', ...params);
-  const sub = subscribe(context, daemon, 3002, ...params);
-  await sub.until(() => bodies(sub).length === 1 || sub.objects.length > 0, 'the command runs');
-  const late = request('3002', ...params);
-  await until(async () => (await subscribers(context, daemon)) === 3, 'all three wait for it');
-  assert.equal(await interrupted.kill('SIGINT'), 130, interrupted.err);
-  writeFileSync(fifo, 'second\n');
-  assert.equal(await late.exited, 1, late.err);
-  assert.equal(late.out, 'second\n');
-  assert.match(late.err, /the answer is not whole: somebody else had asked before, and got 1 of its responses already/);
-});
+    const fifo = join(daemon.folder, 'fifo');
+    execFileSync('mkfifo', [fifo]);
+    const params = ['--params', JSON.stringify({ file: fifo })];
+    const interrupted = request('3002', ...params);
+    const sub = subscribe(context, daemon, 3002, ...params);
+    await sub.until(() => bodies(sub).length === 1 || sub.objects.length > 0, 'the command runs');
+    const late = request('3002', ...params);
+    await until(async () => (await subscribers(context, daemon)) === 3, 'all three subscribers have joined');
+    assert.equal(await interrupted.kill('SIGINT'), 130, interrupted.err);
+    writeFileSync(fifo, 'second\n');
+    assert.equal(await late.exited, 1, late.err);
+    assert.equal(late.out, 'second\n');
+    assert.match(
+      late.err,
+      /the output is incomplete: the request joined an existing stream and missed 1 of its responses/,
+    );
+  },
+);
 
 async function subscribers(context: TestContext, { address }: DaemonProcess): Promise<unknown> {
   const streams = trunkline(context, ['streams', '--json', '--dispatcher', address]);

@@ -11,7 +11,7 @@ const services = [
   { code: 4002, kind: 'queue', storage: 'memory' },
   { code: 4003, kind: 'queue', storage: 'memory', maxMessages: 2 },
 ];
-/** Each look at a queue is a process, ms. */
+/** Timeout for polling a queue, in milliseconds. The timeout is long because every poll starts a process. */
 const LIMIT = 60_000;
 const NOWHERE = 'tcp://127.0.0.1:1';
 const lines = (...texts: readonly string[]) => texts.map((text) => `${text}\n`).join('');
@@ -29,7 +29,7 @@ function commands(context: Context, daemon: DaemonProcess) {
   return { start, peek };
 }
 
-test('a bad line ends the reading with its number; the lines before it are stored', async (context) => {
+test('publish stops at an invalid line, reports its number and stores the preceding lines', async (context) => {
   const daemon = await startDaemon(context, { services });
   const { start, peek } = commands(context, daemon);
   const good = Array.from({ length: 200 }, (_, index) => `{"body": ${index + 1}}`);
@@ -54,7 +54,7 @@ test('a bad line ends the reading with its number; the lines before it are store
   }
 });
 
-test('lines are published byte by byte, integers are exact, and what consume prints can be published', async (context) => {
+test('publish preserves bytes and large integers, and accepts the output of consume', async (context) => {
   const daemon = await startDaemon(context, { services });
   const { start, peek } = commands(context, daemon);
   const raw = Buffer.concat([Buffer.from('a\u2028b\rc\r\n'), Buffer.from([0xff, 0xfe, 0x0a]), Buffer.from('\nlast')]);
@@ -85,7 +85,7 @@ test('lines are published byte by byte, integers are exact, and what consume pri
   assert.deepEqual(second.lines.map(without), first.lines.map(without));
 });
 
-test('a copy is the same message: type of the content, JSON that looks like text or bytes, numbers that JSON has not', async (context) => {
+test('republishing preserves the content type, ambiguous JSON bodies and non-finite numbers', async (context) => {
   const daemon = await startDaemon(context, { services });
   const { start } = commands(context, daemon);
   const messages = [
@@ -119,7 +119,7 @@ test('a copy is the same message: type of the content, JSON that looks like text
   }
 });
 
-test('a JSON body keeps its text, and what peek prints can be published, too', async (context) => {
+test('publish preserves the text of a JSON body and accepts the output of peek', async (context) => {
   const daemon = await startDaemon(context, { services });
   const { start } = commands(context, daemon);
   const messages = [
@@ -163,9 +163,9 @@ test('a JSON body keeps its text, and what peek prints can be published, too', a
   assert.deepEqual(await consume('4002'), first);
   for (const [wrong, why] of [
     ['{"hex":"0"}', 'hex digits'],
-    ['{"text":1}', 'a text'],
-    ['{"text":"a","body":"b"}', 'more than one body'],
-    ['{"size":3000000,"hex":"07"}', '3000000 bytes are too many for peek'],
+    ['{"text":1}', 'must be a string'],
+    ['{"text":"a","body":"b"}', 'only one of "body", "text" and "hex"'],
+    ['{"size":3000000,"hex":"07"}', 'peek truncated this body of 3000000 bytes'],
   ] as const) {
     const command = start(['publish', '4001', '--json'], { input: lines(wrong) });
     assert.equal(await command.exited, 2);
@@ -173,34 +173,37 @@ test('a JSON body keeps its text, and what peek prints can be published, too', a
   }
 });
 
-test('a refusal names its line, also with --retry; what fits is stored', async (context) => {
+test('publish reports the line rejected by a full queue, and --retry waits for space', async (context) => {
   const daemon = await startDaemon(context, { services });
   const { start, peek } = commands(context, daemon);
   const full = start(['publish', '4003'], { input: lines('1', '2', '3') });
   assert.equal(await full.exited, 3);
   assert.match(full.err, /line 3: QUEUE_FULL/);
   const retry = start(['publish', '4003', '--retry'], { input: lines('4', '5') });
-  await until(async () => (await peek(4003)).length === 2, 'the queue is seen', LIMIT);
+  await until(async () => (await peek(4003)).length === 2, 'the queue is full', LIMIT);
   const purge = start(['purge', '4003']);
   assert.equal(await purge.exited, 0);
   assert.equal(await retry.exited, 0, retry.err);
   assert.deepEqual((await peek(4003)).map(({ text }) => text).sort(), ['4', '5']);
 });
 
-test('a signal waits for the confirmations that are under way, and says whether all that came is stored', async (context) => {
+test('on a signal, publish waits for outstanding confirmations and reports whether all input was stored', async (context) => {
   const daemon = await startDaemon(context, { services });
   const { start, peek } = commands(context, daemon);
   const publish = start(['publish', '4001'], { input: lines('1', '2'), open: true });
-  await until(async () => (await peek(4001)).length === 2, 'both are there', LIMIT);
+  await until(async () => (await peek(4001)).length === 2, 'both messages are stored', LIMIT);
   assert.equal(await publish.kill('SIGTERM'), 0, publish.err);
   assert.match(publish.err, /2 of 2 messages published/);
   const alone = trunkline(context, ['publish', '4001', '--dispatcher', NOWHERE], { input: lines('1'), open: true });
-  await alone.until(() => alone.err.includes('waiting for a dispatcher'), 'it says that it waits');
+  await alone.until(() => alone.err.includes('waiting for a dispatcher'), 'the command reports that it is waiting');
   assert.equal(await alone.kill('SIGINT'), 130, alone.err);
-  assert.match(alone.err, /0 of 1 messages published\ntrunkline: interrupted behind line 1, not all is published/);
+  assert.match(
+    alone.err,
+    /0 of 1 messages published\ntrunkline: interrupted after line 1: not all input was published/,
+  );
 });
 
-test('UTF-16, a byte order mark, CRLF and blank lines of JSON are no error', async (context) => {
+test('publish --json accepts UTF-16, a byte order mark, CRLF and blank lines', async (context) => {
   const daemon = await startDaemon(context, { services });
   const { start } = commands(context, daemon);
   const text = '\ufeff{"body":"é"}\r\n\r\n  \n{"body":12345678901234567890}\r\n';
@@ -218,7 +221,7 @@ test('UTF-16, a byte order mark, CRLF and blank lines of JSON are no error', asy
   );
 });
 
-test('a dispatcher that will not have the publisher ends it, though the input says nothing', async (context) => {
+test('publish exits when its session is refused, even while the input is idle', async (context) => {
   const daemon = await startDaemon(context, { services, tokens: ['secret'] });
   const { start } = commands(context, daemon);
   const publish = start(['publish', '4001'], { open: true });
@@ -229,7 +232,7 @@ test('a dispatcher that will not have the publisher ends it, though the input sa
   assert.equal(await directory.exited, 0, directory.err);
 });
 
-test('input without an end waits for room: memory stays flat', requires('linux'), async (context) => {
+test('publish applies backpressure to endless input, so memory stays bounded', requires('linux'), async (context) => {
   const publish = trunkline(context, ['publish', '4001', '--dispatcher', NOWHERE, '--in-flight', '65536'], {
     open: true,
   });
@@ -246,12 +249,12 @@ test('input without an end waits for room: memory stays flat', requires('linux')
     drained.then(() => {
       over = true;
     });
-    await until(() => over, 'it reads on', 2000).catch(() => {
+    await until(() => over, 'the command reads more input', 2000).catch(() => {
       blocked = true;
     });
   }
   assert.ok(blocked, `${written} bytes were read`);
-  await publish.until(() => publish.err.includes('waiting for a dispatcher'), 'it runs');
+  await publish.until(() => publish.err.includes('waiting for a dispatcher'), 'the command is running');
   assert.equal(publish.ended, undefined, publish.err);
   const rss = Number(/VmRSS:\s+(\d+) kB/.exec(readFileSync(`/proc/${publish.pid}/status`, 'utf8'))![1]) / 1024;
   assert.ok(rss < 250, `${rss} MiB`);

@@ -4,7 +4,7 @@ import { startDaemon } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
 
 const services = [
-  // a group may come when another one is done already
+  // Retain messages, because one group may start after another has acknowledged them all.
   { code: 4001, name: 'orders', kind: 'queue', retain: '1h' },
   { code: 4002, kind: 'queue', storage: 'memory', maxMessages: 2 },
 ];
@@ -12,7 +12,7 @@ const services = [
 const linesOf = (...lines: readonly string[]) => ({ input: lines.map((line) => `${line}\n`).join('') });
 const numbers = (count: number) => Array.from({ length: count }, (_, index) => String(index + 1));
 
-test('lines are published, shared by a group, seen, and acknowledged', async (context) => {
+test('queue commands publish, consume in groups, inspect and manage messages', async (context) => {
   const daemon = await startDaemon(context, { services, dataDirectory: 'data' });
   const where = ['--dispatcher', daemon.address];
   const run = async (...args: string[]) => {
@@ -53,14 +53,14 @@ test('lines are published, shared by a group, seen, and acknowledged', async (co
   assert.equal((await run('remove', '4001', '1002')).exit, 1);
   assert.match((await run('redeliver', '4001', '--group', 'g')).out, /0 messages/);
   assert.equal((await run('pause', '4001', '--group', 'g')).out, 'paused\n');
-  assert.equal((await run('pause', '4001', '--group', 'g')).out, 'paused already\n');
+  assert.equal((await run('pause', '4001', '--group', 'g')).out, 'already paused\n');
   assert.match((await run('queues')).out, /g\(\d+, \d+, 0, 0, paused\)/);
   assert.equal((await run('resume', '4001', '--group', 'g')).out, 'resumed\n');
   assert.equal((await run('purge', '4001')).out, '1002 messages dropped\n');
   assert.equal((await run('delete', '4001', '--group', 'g')).exit, 0);
 });
 
-test('refusals and usage have their exit codes; queues can be declared and deleted', async (context) => {
+test('queue commands exit with the documented codes, and queues can be declared and deleted', async (context) => {
   const daemon = await startDaemon(context, { services, dataDirectory: 'data' });
   const where = ['--dispatcher', daemon.address];
   const exit = (...args: string[]) => trunkline(context, [...args, ...where]).exited;
@@ -79,7 +79,7 @@ test('refusals and usage have their exit codes; queues can be declared and delet
   assert.equal(await exit('delete', '4001'), 3);
 });
 
-test('kill -9 of the dispatcher in the middle: everything is acknowledged by someone', async (context) => {
+test('every message is consumed although the dispatcher is killed with SIGKILL partway through', async (context) => {
   const daemon = await startDaemon(context, { services, dataDirectory: 'data' });
   const where = ['--dispatcher', daemon.address];
   const group = ['consume', '4001', '--group', 'g', '--json', '--window', '50', ...where];
@@ -87,13 +87,17 @@ test('kill -9 of the dispatcher in the middle: everything is acknowledged by som
   const args = ['publish', '4001', '--in-flight', '100', ...where];
   const publish = trunkline(context, args, linesOf(...numbers(5000)));
   const seen = () => consumers.reduce((sum, { objects }) => sum + objects.length, 0);
-  await consumers[0]!.until(() => seen() > 300, 'something was consumed');
+  await consumers[0]!.until(() => seen() > 300, 'some messages are consumed');
   await daemon.kill();
   await daemon.start();
   assert.equal(await publish.exited, 0, publish.err);
   const bodies = () => new Set(consumers.flatMap(({ objects }) => objects.map(({ body }) => Number(body))));
-  await consumers[0]!.until(() => bodies().size === 5000, 'all were consumed');
+  await consumers[0]!.until(() => bodies().size === 5000, 'all messages are consumed');
   const firsts = consumers.flatMap(({ objects }) => objects).filter(({ redelivered }) => !redelivered);
-  assert.equal(new Set(firsts.map(({ body }) => body)).size, firsts.length, 'one came again as if for the first time');
+  assert.equal(
+    new Set(firsts.map(({ body }) => body)).size,
+    firsts.length,
+    'a duplicate was not marked as redelivered',
+  );
   for (const each of consumers) assert.equal(await each.kill('SIGTERM'), 0, each.err);
 });

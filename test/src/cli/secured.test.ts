@@ -8,7 +8,7 @@ import { startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
 import { writeKeys } from '../support/keys.js';
 
-test('keygen prints a pair, or writes one that only its owner reads, over nothing that is there', async (context) => {
+test('keygen prints a key pair or writes it with owner-only permissions, and never overwrites a file', async (context) => {
   const folder = temporaryFolder(context);
   const run = async (...args: string[]) => {
     const command = trunkline(context, ['keygen', ...args], { cwd: folder });
@@ -26,7 +26,7 @@ test('keygen prints a pair, or writes one that only its owner reads, over nothin
   assert.match(again.err, /mine\.secret/);
 });
 
-test('commands come in with keys and a token, from options or the environment, and are told what is wrong', async (context) => {
+test('commands authenticate with keys and a token from options or the environment, and report invalid credentials', async (context) => {
   const folder = temporaryFolder(context);
   const [server, mine, other] = [curveKeyPair(), curveKeyPair(), curveKeyPair()];
   const keyFile = (name: string, key: string) => {
@@ -43,7 +43,7 @@ test('commands come in with keys and a token, from options or the environment, a
     TRUNKLINE_TOKEN: 'right',
   };
   const provider = trunkline(context, ['provide', '3001', '--', process.execPath, '-p', '"hello"'], { env });
-  await provider.until(() => provider.out.includes('-- providing'), 'it provides');
+  await provider.until(() => provider.out.includes('-- providing'), 'the provider is ready');
   const run = async (args: string[], more: Record<string, string> = env) => {
     const command = trunkline(context, args, { env: { TRUNKLINE_DISPATCHER: daemon.address, ...more } });
     return [await command.exited, command.out + command.err] as const;
@@ -56,9 +56,9 @@ test('commands come in with keys and a token, from options or the environment, a
     [run(['request', '3001'], { ...env, TRUNKLINE_CURVE_SERVER_KEY: other.publicKey }), 1, /HANDSHAKE_REFUSED/],
     [run(['services', '--token', 'none']), 3, /UNAUTHENTICATED/],
     [run(['status', '--curve-server-key', 'short']), 2, /--curve-server-key must be a key/],
-    [run(['status', '--curve-public-key', other.publicKey]), 2, /does not belong to the public key/],
+    [run(['status', '--curve-public-key', other.publicKey]), 2, /does not match the public key/],
     [run(['status', '--curve-secret-key-file', join(folder, 'none')]), 2, /no such file/],
-    [run(['status', '--curve-secret-key-file', secret], {}), 2, /need --curve-server-key/],
+    [run(['status', '--curve-secret-key-file', secret], {}), 2, /requires --curve-server-key/],
   ];
   for (const [running, exit, says] of cases) {
     const [ended, text] = await running;

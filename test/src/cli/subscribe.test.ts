@@ -9,7 +9,7 @@ import { requires } from '../support/requirements.js';
 
 const silent = { debug() {}, info() {}, warn() {}, error() {} };
 
-test('sub prints exact JSON, one object a line, and ends after --count', async (context) => {
+test('sub --json prints one object per line with exact numbers, and exits after --count', async (context) => {
   const daemon = await startDaemon(context, { services: [{ code: 1001, keep: { ring: 10 } }] });
   const provider = await connect(daemon.address, { log: silent });
   context.after(() => provider.close());
@@ -53,7 +53,7 @@ test('sub prints exact JSON, one object a line, and ends after --count', async (
   assert.equal(filtered.objects.at(-1)!.tag, 't');
 });
 
-test('refusals, timeouts and a signal have their exit codes', async (context) => {
+test('rejections, timeouts and signals produce the documented exit codes', async (context) => {
   const daemon = await startDaemon(context, { services: [{ code: 1 }, { code: 2 }] });
   const where = ['--dispatcher', daemon.address];
   const provider = await connect(daemon.address, { log: silent });
@@ -89,32 +89,32 @@ test('refusals, timeouts and a signal have their exit codes', async (context) =>
   assert.equal(await answered.exited, 0, answered.err);
   assert.match(answered.out, /^\{"echo":\{"a":9,"b":\[1,2\]\}\}\n$/);
   assert.equal(await admin.exited, 4);
-  assert.match(admin.err, /no dispatcher answers at tcp:\/\/127\.0\.0\.1:9/);
+  assert.match(admin.err, /cannot connect to a dispatcher at tcp:\/\/127\.0\.0\.1:9/);
 
   const open = trunkline(context, ['sub', '1', '--json', ...where]);
-  await open.until(() => open.objects[0]?.state === 'live', 'it is live');
+  await open.until(() => open.objects[0]?.state === 'live', 'the stream is live');
   assert.equal(await open.kill('SIGINT'), 0);
   assert.equal(open.complaints, '');
 });
 
-test('a dispatcher that takes too long is not said to be missing', async (context) => {
+test('a slow dispatcher is reported as a timeout, not as unreachable', async (context) => {
   const local = await InProcessDaemon.start(context, [{ code: 1 }]);
   const ask = context.mock.method(local.dispatcher.admin, 'ask', () => new Promise(() => {}));
-  // again with more time, where it has not come as far as to ask
+  // Retry with a longer timeout if the command timed out before sending its request.
   for (let seconds = 1; ; seconds *= 2) {
     const late = trunkline(context, ['streams', '--timeout', `${seconds}s`, '--dispatcher', local.address]);
     assert.equal(await late.exited, 4);
     if (ask.mock.callCount() === 0) continue;
-    assert.match(late.err, /TIMEOUT: the dispatcher at \S+ has not answered within \d+ ms; --timeout/);
+    assert.match(late.err, /TIMEOUT: the dispatcher at \S+ did not respond within \d+ ms; increase --timeout/);
     return;
   }
 });
 
-test('sub waits for a dispatcher that is not there, and outlives its restart', async (context) => {
+test('sub waits for an unavailable dispatcher and survives its restart', async (context) => {
   const daemon = await startDaemon(context, { services: [{ code: 1, keep: 'last' }] });
   await daemon.kill();
   const sub = trunkline(context, ['sub', '1', '--json', '--dispatcher', daemon.address]);
-  await sub.until(() => sub.objects[0]?.state === 'disconnected', 'it says that there is no dispatcher');
+  await sub.until(() => sub.objects[0]?.state === 'disconnected', 'the command reports that it is disconnected');
   await daemon.start();
   const provider = await connect(daemon.address, { log: silent });
   context.after(() => provider.close());
@@ -122,17 +122,17 @@ test('sub waits for a dispatcher that is not there, and outlives its restart', a
     subscription.respond('here');
   });
   const bodies = () => sub.objects.filter(({ body }) => body === 'here').length;
-  await sub.until(() => bodies() === 1, 'the first response came');
+  await sub.until(() => bodies() === 1, 'the first response arrives');
   await daemon.kill();
   await daemon.start();
-  await sub.until(() => bodies() === 2, 'it was asked again');
+  await sub.until(() => bodies() === 2, 'the command has resubscribed');
   const states = sub.objects.filter(({ event }) => event === 'status').map(({ state }) => state);
   assert.deepEqual([...new Set(states)].sort(), ['disconnected', 'live']);
   assert.equal(await sub.kill('SIGTERM'), 0);
 });
 
 test(
-  '20,000 entries reach a pipe whole, and a reader that goes away is no error',
+  '20,000 rows pass through a pipe completely, and a closed pipe is not an error',
   requires('bash', 'coreutils'),
   async (context) => {
     const services = Array.from({ length: 20_000 }, (_, index) => ({ code: index + 1, name: `service ${index + 1}` }));
@@ -143,7 +143,7 @@ test(
     assert.equal(entries.length, 20_000);
     assert.equal(entries.at(-1)!.name, 'service 20000');
 
-    // a slow reader, and one that leaves: through a shell, as people do it
+    // Use real shell pipelines, with one reader that reads everything and one that exits early.
     const binary = new URL('../../../cli/bin/trunkline.js', import.meta.url).pathname;
     const shell = (script: string): RunningCommand => {
       const child = spawn('bash', ['-o', 'pipefail', '-c', script, 'bash', process.execPath, binary, daemon.address]);
@@ -158,7 +158,7 @@ test(
   },
 );
 
-test('what a dispatcher shows, and kick', async (context) => {
+test('list commands show the dispatcher state, and kick closes a session', async (context) => {
   const daemon = await startDaemon(context, { services: [{ code: 1, name: 'one' }] });
   const where = ['--dispatcher', daemon.address];
   const provider = await connect(daemon.address, { name: 'source', log: silent });
@@ -167,7 +167,7 @@ test('what a dispatcher shows, and kick', async (context) => {
     subscription.respond('x');
   });
   const sub = trunkline(context, ['sub', '1', '--params', '{"a":1}', '--json', ...where]);
-  await sub.until(() => sub.objects.length === 2, 'a response came');
+  await sub.until(() => sub.objects.length === 2, 'a response arrives');
 
   const show = async (name: string): Promise<Record<string, unknown>[]> => {
     const json = trunkline(context, [name, '--json', ...where]);
@@ -195,16 +195,16 @@ test('what a dispatcher shows, and kick', async (context) => {
   assert.match(sub.err, /KICKED/);
   const again = trunkline(context, ['kick', String(session.id), ...where]);
   assert.equal(await again.exited, 1);
-  assert.match(again.err, /there is no session/);
+  assert.match(again.err, /session \d+ does not exist/);
 });
 
-test('reload applies a changed file and tells what changed, or what is wrong with it', async (context) => {
+test('reload applies a changed file and reports the changes or the errors', async (context) => {
   const daemon = await startDaemon(context, { services: [{ code: 1, name: 'one' }] });
   const reload = async (...more: string[]) => {
     const command = trunkline(context, ['reload', '--dispatcher', daemon.address, ...more]);
     return { exit: await command.exited, out: command.out, err: command.err };
   };
-  // the port that it was given instead of 0 stands in the file since
+  // The harness wrote the assigned port into the file, so `listen` differs from the port 0 used at startup.
   const restart = 'needs a restart: listen\n';
   assert.deepEqual(await reload(), { exit: 0, out: restart, err: '' });
   const services = [
@@ -222,6 +222,6 @@ test('reload applies a changed file and tells what changed, or what is wrong wit
   const { exit: done, out: report } = await reload('--json');
   assert.equal(done, 0);
   const changed = [{ name: 'one', fields: ['probeAfter'] }];
-  const told = { unchanged: false, added: [], removed: ['two'], changed, live: [], restart: ['listen'] };
-  assert.deepEqual(JSON.parse(report), { ...told, ended: 0, moved: 0 });
+  const expected = { unchanged: false, added: [], removed: ['two'], changed, live: [], restart: ['listen'] };
+  assert.deepEqual(JSON.parse(report), { ...expected, ended: 0, moved: 0 });
 });

@@ -19,18 +19,18 @@ const services = [
   { code: 1002, name: 'other' },
 ];
 
-test('text of peers has exactly its cells, and moves nothing', () => {
+test('fit pads or truncates text to an exact cell width and escapes control characters', () => {
   assert.deepEqual([fit('abc', 5), fit('abc', 5, true), fit('abcdef', 5)], ['abc  ', '  abc', 'abcd~']);
   assert.deepEqual([fit('価格表', 7), fit('価格表', 5), fit('価格表', 4)], ['価格表 ', '価格~', '価~ ']);
   assert.equal(fit('\x1b[2J\n', 20).includes('\x1b'), false);
   assert.deepEqual(wrap('one two three four', 9, 2), ['one two', 'three four']);
 });
 
-test('keys that come in one piece are told apart', () => {
+test('keysOf splits several keys that arrive in one chunk', () => {
   assert.deepEqual(keysOf('\x1b[Aq\x1b[1;5C \r\x7fé\x1b'), ['up', 'q', ' ', 'enter', 'backspace', 'é', 'escape']);
 });
 
-test('without a terminal top prints one table and ends, with --json all of it', async (context) => {
+test('without a terminal, top prints one table or JSON object and exits', async (context) => {
   const daemon = await startDaemon(context, { services });
   const client = await connect(daemon.address, { name: 'watcher' });
   context.after(() => client.close());
@@ -40,10 +40,10 @@ test('without a terminal top prints one table and ends, with --json all of it', 
     assert.equal(await command.exited, 0, command.err);
     return command.out;
   };
-  await until(async () => /^1 subscriber /.test(await run()), 'it is subscribed');
-  const [sentence, trouble, empty, titles, first] = (await run()).split('\n');
-  assert.match(sentence!, /^1 subscriber without an upstream subscription; 1 request without a provider; no gap for /);
-  assert.deepEqual([trouble, empty], ['! prices (1001): no provider', '']);
+  await until(async () => /^1 subscriber /.test(await run()), 'the client has subscribed');
+  const [sentence, problem, empty, titles, first] = (await run()).split('\n');
+  assert.match(sentence!, /^1 subscriber without an upstream subscription; 1 stream without a provider; no gap for /);
+  assert.deepEqual([problem, empty], ['! prices (1001): no provider', '']);
   assert.match(titles!, /^code +name +subs /);
   assert.match(first!, /^1001 +prices +1 /);
   const all = JSON.parse(await run('sessions', '--json', '--find', 'watcher')) as {
@@ -67,7 +67,7 @@ test('top on a terminal', requires('linux', 'tmux', 'sh', 'coreutils'), async (c
   const before = execFileSync('stty', ['-g', '-F', terminal.tty], { encoding: 'utf8' });
   const restored = async (why: string) => {
     await terminal.shows(/ready: *$/m);
-    await until(() => !terminal.state.alternate && terminal.state.cursor, `the terminal is as it was: ${why}`);
+    await until(() => !terminal.state.alternate && terminal.state.cursor, `the terminal is restored after ${why}`);
     assert.equal(execFileSync('stty', ['-g', '-F', terminal.tty], { encoding: 'utf8' }), before, why);
   };
   const start = async () => {
@@ -76,7 +76,7 @@ test('top on a terminal', requires('linux', 'tmux', 'sh', 'coreutils'), async (c
     assert.ok(terminal.state.alternate);
   };
 
-  await context.test('shows the sentence and the busiest services in 80 × 24, and ends with q', async () => {
+  await context.test('shows the summary and the busiest services in 80 × 24, and quits on q', async () => {
     await start();
     const text = await terminal.shows(/^ *1001 +prices +40 +40 +1:1 /m);
     assert.ok(text.split('\n').every((line) => line.length <= 80));
@@ -84,7 +84,7 @@ test('top on a terminal', requires('linux', 'tmux', 'sh', 'coreutils'), async (c
     await restored('q');
   });
 
-  await context.test('sorts, finds, moves and shows details over all rows', async () => {
+  await context.test('sorts, searches and scrolls over all rows, and shows details', async () => {
     await start();
     terminal.press('2');
     await terminal.shows(/40 streams/);
@@ -94,7 +94,7 @@ test('top on a terminal', requires('linux', 'tmux', 'sh', 'coreutils'), async (c
     terminal.press('/');
     terminal.type('"id":17');
     terminal.press('Enter');
-    await terminal.shows(/1 streams with "id":17/);
+    await terminal.shows(/1 streams matching "id":17/);
     terminal.press('/', 'C-u');
     terminal.type('sise > 1');
     terminal.press('Enter');
@@ -102,11 +102,11 @@ test('top on a terminal', requires('linux', 'tmux', 'sh', 'coreutils'), async (c
     terminal.press('/', 'C-u');
     terminal.type('"id":17');
     terminal.press('Enter');
-    await terminal.shows(/1 streams with "id":17/);
+    await terminal.shows(/1 streams matching "id":17/);
     terminal.press('Enter');
     await terminal.shows(/watcher/);
     terminal.press('Escape');
-    await terminal.shows(/1 streams with/);
+    await terminal.shows(/1 streams matching/);
     terminal.resize(120, 30);
     await terminal.shows(/q quit/);
     terminal.press('C-c');
@@ -114,7 +114,7 @@ test('top on a terminal', requires('linux', 'tmux', 'sh', 'coreutils'), async (c
     terminal.resize(80, 24);
   });
 
-  await context.test('asks before it ends a session', async () => {
+  await context.test('asks for confirmation before closing a session', async () => {
     const victim = await connect(daemon.address, { name: 'victim' });
     context.after(() => victim.close());
     victim.on('error', () => {});
@@ -122,19 +122,19 @@ test('top on a terminal', requires('linux', 'tmux', 'sh', 'coreutils'), async (c
     terminal.press('3', '/');
     terminal.type('victim');
     terminal.press('Enter');
-    await terminal.shows(/1 sessions with victim/);
+    await terminal.shows(/1 sessions matching victim/);
     terminal.press('k');
-    await terminal.shows(/End session \d+ \(victim\) .* for good\? y\/n/);
+    await terminal.shows(/Close session \d+ \(victim\) .* permanently\? y\/n/);
     terminal.press('n');
-    await terminal.shows(/nothing was ended/);
+    await terminal.shows(/cancelled/);
     assert.equal(victim.state, 'connected');
     terminal.press('k', 'y');
-    await until(() => victim.state === 'closed', 'it was ended');
+    await until(() => victim.state === 'closed', 'the session is closed');
     terminal.press('q');
     await restored('q');
   });
 
-  await context.test('writes only the lines that changed', async () => {
+  await context.test('redraws only the lines that changed', async () => {
     const file = join(folder(context), 'written');
     const written = () => (existsSync(file) ? readFileSync(file, 'utf8') : '');
     await start();
@@ -142,36 +142,36 @@ test('top on a terminal', requires('linux', 'tmux', 'sh', 'coreutils'), async (c
     await terminal.shows(/"id":15\}[\s\S]*40 streams/);
     terminal.record(file);
     terminal.press('Down');
-    await until(() => written().includes('{"id":1}'), 'the cursor is on the second one');
+    await until(() => written().includes('{"id":1}'), 'the cursor is on the second row');
     const rows = new Set(written().match(/\{"id":\d+\}/g));
     assert.deepEqual([...rows].sort(), ['{"id":0}', '{"id":1}']);
     terminal.press('q');
     await restored('q');
   });
 
-  await context.test('says that the dispatcher is away, and comes back with it', async () => {
+  await context.test('reports a lost connection to the dispatcher and reconnects', async () => {
     await start();
     await daemon.kill();
-    await terminal.shows(/no dispatcher at tcp.*: trying again/);
+    await terminal.shows(/cannot connect to a dispatcher at tcp.*: retrying/);
     await daemon.start();
     await terminal.shows(/^40 subscribers/);
     terminal.press('q');
     await restored('q');
   });
 
-  /** The process on the terminal that runs `top`. */
+  /** Returns the process ID of `top` in the terminal. */
   const pid = () => {
     const all = execFileSync('ps', ['-o', 'pid=,args=', '-t', terminal.tty.replace('/dev/', '')], { encoding: 'utf8' });
     return Number.parseInt(all.split('\n').find((line) => line.includes('trunkline.js top'))!, 10);
   };
 
-  await context.test('leaves the terminal as it was whatever ends it', async () => {
+  await context.test('restores the terminal after signals and uncaught errors', async () => {
     for (const signal of ['SIGTERM', 'SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGUSR2'] as const) {
       await start();
       process.kill(pid(), signal);
       await restored(signal);
     }
-    // faults that nobody expects, each at a signal
+    // Inject an uncaught exception and an unhandled rejection, each triggered by a signal.
     const faults = `process.on('SIGUSR2',()=>{throw new Error('broken')}).on('SIGWINCH',()=>Promise.reject(new Error('rejected')))`;
     for (const [signal, message] of [
       ['SIGUSR2', /broken/],

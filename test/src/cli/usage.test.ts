@@ -10,14 +10,14 @@ const commands =
   'exchanges exchange bindings bind vhosts vhost definitions ' +
   'top status services streams stream sharing sessions session providers nodes audit kick reload keygen token completion';
 
-/** Runs it to its end. */
+/** Runs the CLI until it exits. */
 async function run(context: TestContext, ...args: string[]): Promise<{ exit: unknown; out: string; err: string }> {
   const command = trunkline(context, args);
   const exit = await command.exited;
   return { exit, out: command.out, err: command.err };
 }
 
-test('every command has a help that names its options', async (context) => {
+test('every command has a help text with an example and its options', async (context) => {
   const all = await run(context, '--help');
   assert.equal(all.exit, 0);
   assert.match(all.out, /Exit codes:\n {2}0 /);
@@ -39,7 +39,7 @@ test('every command has a help that names its options', async (context) => {
   for (const words of ['help', '-h']) assert.deepEqual(await run(context, words), all, words);
 });
 
-test('a wrong command line is told with what was probably meant, exit code 2', async (context) => {
+test('an invalid command line exits with code 2 and suggests a correction', async (context) => {
   const cases: [string[], RegExp][] = [
     [['sbu'], /unknown command sbu; did you mean sub\?/],
     [['stat'], /unknown command stat; did you mean status\?/],
@@ -49,11 +49,11 @@ test('a wrong command line is told with what was probably meant, exit code 2', a
     [['sub', '1', '-n', '5'], /unknown option -n; did you mean --count\?/],
     [['completion', 'bsh'], /the shell must be one of bash, zsh, fish, not "bsh"; did you mean bash\?/],
     [['sub', '1001', '--filtre', 'x'], /unknown option --filtre; did you mean --filter\?/],
-    [['sub'], /sub needs CODE/],
-    [['sub', 'abc'], /service code must be an integer 1\.\.4294967295, not "abc"/],
+    [['sub'], /sub requires CODE/],
+    [['sub', 'abc'], /service code must be an integer from 1 to 4294967295, not "abc"/],
     [['sub', '0'], /service code must be an integer/],
-    [['sub', '1', '2'], /does not know what to do with "2"/],
-    [['sub', '1', '--count'], /--count needs a value/],
+    [['sub', '1', '2'], /unexpected argument "2" for sub/],
+    [['sub', '1', '--count'], /--count requires a value/],
     [['sub', '1', '--json=yes'], /--json takes no value/],
     [['sub', '1', '--rate', '1', '--rate', '2'], /--rate is given twice/],
     [['sub', '1', '--params', '{"a":'], /--params: params are not JSON/],
@@ -61,10 +61,10 @@ test('a wrong command line is told with what was probably meant, exit code 2', a
     [['sub', '1', '--overflow', 'dropoldest'], /--overflow must be one of .*; did you mean dropOldest\?/],
     [['sub', '1', '--timeout', '2'], /--timeout must be a duration such as 500ms/],
     [['sub', '1', '--dispatcher', 'tcp://127.0.0.1:70000'], /ADDRESS_INVALID/],
-    [['provide', '1'], /needs a command after --/],
+    [['provide', '1'], /requires a command after --/],
     [['provide', '1', 'date'], /put -- before the command/],
-    [['provide', '9-1', '--', 'date'], /ends before it begins/],
-    [['dispatcher'], /needs --config FILE/],
+    [['provide', '9-1', '--', 'date'], /ends before it starts/],
+    [['dispatcher'], /requires --config FILE/],
     [['what\ntrunkline: all is well'], /unknown command what\n {2}trunkline: all is well /],
   ];
   const results = await Promise.all(cases.map(([args]) => run(context, ...args)));
@@ -77,7 +77,7 @@ test('a wrong command line is told with what was probably meant, exit code 2', a
   assert.equal((await run(context)).exit, 2);
 });
 
-test('check tells all problems of all files at once, and dispatcher the same', async (context) => {
+test('check reports all problems of all files, and dispatcher reports the same problems', async (context) => {
   const folder = temporaryFolder(context);
   const [good, bad, missing] = ['good.json', 'bad.json', 'missing.json'].map((name) => join(folder, name));
   writeFileSync(good!, '{"listen":["tcp://127.0.0.1:0"],"services":[{"code":1}]}');
@@ -101,7 +101,7 @@ test('check tells all problems of all files at once, and dispatcher the same', a
   assert.equal(lines.length, 6, wrong.out);
   for (const line of lines.slice(0, 5)) assert.match(line, /^.*bad\.json:\d+:\d+: \$\.[^:]+: ./);
   assert.match(wrong.out, /bad\.json:2:14: \$\.listen\[0\]: /);
-  assert.match(lines[5]!, /missing\.json: \$: there is no such file/);
+  assert.match(lines[5]!, /missing\.json: \$: the file does not exist/);
 
   const started = await run(context, 'dispatcher', '--config', bad!);
   assert.equal(started.exit, 2);
@@ -110,7 +110,7 @@ test('check tells all problems of all files at once, and dispatcher the same', a
   assert.equal(JSON.parse(json.out)[0].problems.length, 5);
 });
 
-test('an address in use is told, exit code 1, and the first dispatcher goes on', async (context) => {
+test('a dispatcher exits with code 1 if its address is in use, and the first dispatcher keeps running', async (context) => {
   const daemon = await startDaemon(context, { services: [{ code: 1 }] });
   const second = await run(context, 'dispatcher', '--config', daemon.file);
   assert.equal(second.exit, 1);

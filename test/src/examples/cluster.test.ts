@@ -5,11 +5,11 @@ import { repository, runScript } from '../support/command.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
-/** The example is busy for as long as it takes to start six processes. */
+/** Timeout in milliseconds, long enough for the example to start six processes on a busy machine. */
 const LIMIT = 120_000;
 
 test(
-  'the example of a cluster loses a dispatcher, and its provider is asked for nothing twice',
+  'the cluster example survives the loss of a node without duplicate upstream subscriptions',
   requires('nats-server'),
   async (context) => {
     const script = runScript(context, ['examples/cluster/main.mjs']);
@@ -17,13 +17,13 @@ test(
     assert.equal(script.ended, 0, script.out + script.err);
     assert.match(
       script.out,
-      /one cluster.*30 run, at most 1 of a symbol, 30 since.*b is killed.*all subscribers of the others/s,
+      /formed a cluster.*30 active, at most 1 per symbol, 30 in total.*killed dispatcher b.*all remaining subscribers/s,
     );
     assert.match(script.out, /\na +up .*\nc +up .*\nb +lost /);
   },
 );
 
-test('the configuration in docs/cluster.md is the one of the example', () => {
+test('docs/cluster.md shows the same configuration as the cluster example', () => {
   const page = readFileSync(`${repository}docs/cluster.md`, 'utf8');
   const shown = /```json\n(.*?)```/s.exec(page)![1]!;
   const parse = (text: string) => JSON.parse(text) as object;

@@ -13,10 +13,10 @@ import { until } from '../support/wait.js';
 const silent = { debug() {}, info() {}, warn() {}, error() {} };
 const demo = (script: string) => join(repository, 'examples', 'demo', script);
 
-/** The shipped configuration on a free port. */
+/** Returns the shipped demo configuration, adjusted for use in a temporary directory. */
 function demoConfiguration(): object {
   const configuration = JSON.parse(readFileSync(join(repository, 'config', 'demo.json'), 'utf8')) as object;
-  // relative to the configuration: beside it, so that no two of them meet
+  // The data directory is relative to the configuration file, so concurrent tests do not share it.
   return {
     ...configuration,
     $schema: join(repository, 'config', 'schema', 'trunkline.schema.json'),
@@ -24,7 +24,7 @@ function demoConfiguration(): object {
   };
 }
 
-/** Command lines of all processes that name the text. */
+/** Returns the command lines of all processes whose command line contains `text`. */
 function processesNaming(text: string): string[] {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
@@ -44,46 +44,50 @@ async function writeDemoFile(context: TestContext, more: object = {}): Promise<s
   return file;
 }
 
-test('the demo shows its streams, ends by itself and leaves no process', requires('linux'), async (context) => {
-  const file = await writeDemoFile(context);
-  const running = runScript(context, [demo('main.mjs'), '--seconds', '2', '--config', file]);
-  await running.until(() => /^dispatcher at tcp/.test(running.out), 'it tells its address');
-  const address = /^dispatcher at (\S+)/.exec(running.out)![1]!;
-  const sub = trunkline(context, ['sub', '2003', '--params', '{"intervalMs":500}', '--count', '1', '--json'], {
-    env: { TRUNKLINE_DISPATCHER: address },
-  });
-  assert.equal(await sub.exited, 0, sub.err);
-  assert.equal(typeof (sub.objects.at(-1)!.attrs as { load1: unknown }).load1, 'number');
-  assert.equal(await running.exited, 0, running.err);
-  assert.equal(running.complaints, '');
+test(
+  'the demo shows its streams, exits after --seconds and leaves no processes behind',
+  requires('linux'),
+  async (context) => {
+    const file = await writeDemoFile(context);
+    const running = runScript(context, [demo('main.mjs'), '--seconds', '2', '--config', file]);
+    await running.until(() => /^dispatcher at tcp/.test(running.out), 'the demo prints its address');
+    const address = /^dispatcher at (\S+)/.exec(running.out)![1]!;
+    const sub = trunkline(context, ['sub', '2003', '--params', '{"intervalMs":500}', '--count', '1', '--json'], {
+      env: { TRUNKLINE_DISPATCHER: address },
+    });
+    assert.equal(await sub.exited, 0, sub.err);
+    assert.equal(typeof (sub.objects.at(-1)!.attrs as { load1: unknown }).load1, 'number');
+    assert.equal(await running.exited, 0, running.err);
+    assert.equal(running.complaints, '');
 
-  const last = running.out.slice(running.out.lastIndexOf('\ncode '));
-  const rows = last.trim().split('\n').slice(1);
-  const found = rows.map((row) => /^(\d+) .*\} +(\d+) +(\d+) +(\d+) +(\d+) +(\d+) +(\w+)$/.exec(row)!.slice(1));
-  const shape = found.map(([code, subscribers, lanes, upstreams, , , state]) => [
-    code,
-    subscribers,
-    lanes,
-    upstreams,
-    state,
-  ]);
-  shape.sort();
-  assert.deepEqual(shape, [
-    ['2001', '3', '3', '1', 'live'],
-    ['2002', '2', '1', '1', 'live'],
-    ['2003', '1', '1', '1', 'live'],
-    ['2004', '1', '1', '1', 'live'],
-    ['2005', '1', '1', '1', 'live'],
-    ['2005', '1', '1', '1', 'live'],
-    ['2101', '2', '1', '1', 'live'],
-  ]);
-  for (const [code, , , , messagesIn] of found) {
-    if (code === '2002' || code === '2101') assert.notEqual(messagesIn, '0', last);
-  }
-  assert.deepEqual([...processesNaming(file), ...processesNaming(address)], []);
-});
+    const last = running.out.slice(running.out.lastIndexOf('\ncode '));
+    const rows = last.trim().split('\n').slice(1);
+    const found = rows.map((row) => /^(\d+) .*\} +(\d+) +(\d+) +(\d+) +(\d+) +(\d+) +(\w+)$/.exec(row)!.slice(1));
+    const shape = found.map(([code, subscribers, lanes, upstreams, , , state]) => [
+      code,
+      subscribers,
+      lanes,
+      upstreams,
+      state,
+    ]);
+    shape.sort();
+    assert.deepEqual(shape, [
+      ['2001', '3', '3', '1', 'live'],
+      ['2002', '2', '1', '1', 'live'],
+      ['2003', '1', '1', '1', 'live'],
+      ['2004', '1', '1', '1', 'live'],
+      ['2005', '1', '1', '1', 'live'],
+      ['2005', '1', '1', '1', 'live'],
+      ['2101', '2', '1', '1', 'live'],
+    ]);
+    for (const [code, , , , messagesIn] of found) {
+      if (code === '2002' || code === '2101') assert.notEqual(messagesIn, '0', last);
+    }
+    assert.deepEqual([...processesNaming(file), ...processesNaming(address)], []);
+  },
+);
 
-test('the demo has an HTTP port, another one if something else has that of its configuration', async (context) => {
+test('the demo uses a free HTTP port if the configured port is in use', async (context) => {
   const other = createServer().listen(0, '127.0.0.1');
   await once(other, 'listening');
   context.after(() => other.close());
@@ -92,7 +96,7 @@ test('the demo has an HTTP port, another one if something else has that of its c
   const address = `127.0.0.1:${(other.address() as { port: number }).port}`;
   const file = await writeDemoFile(context, { http: { ...http, address } });
   const running = runScript(context, [demo('main.mjs'), '--config', file]);
-  await running.until(() => running.out.includes('\ncode '), 'it shows a table');
+  await running.until(() => running.out.includes('\ncode '), 'the demo prints a table');
   const port = /^HTTP port at (\S+)$/m.exec(running.out)![1]!;
   assert.notEqual(port, `http://${address}`);
   const answer = await fetch(`${port}/api/streams?sort=-subscribers&limit=1`);
@@ -100,21 +104,21 @@ test('the demo has an HTTP port, another one if something else has that of its c
   assert.equal(await running.kill('SIGINT'), 0);
 });
 
-test('the demo says that the address is taken, and ends at a signal', requires('linux'), async (context) => {
+test('the demo reports an address in use, and exits on a signal', requires('linux'), async (context) => {
   const file = await writeDemoFile(context);
   const first = runScript(context, [demo('main.mjs'), '--config', file]);
-  await first.until(() => first.out.includes('\ncode '), 'it shows a table');
+  await first.until(() => first.out.includes('\ncode '), 'the demo prints a table');
   const address = /^dispatcher at (\S+)/.exec(first.out)![1]!;
   const taken = join(temporaryFolder(context), 'taken.json');
   writeFileSync(taken, JSON.stringify({ ...demoConfiguration(), listen: [address] }));
   const second = runScript(context, [demo('main.mjs'), '--config', taken, '--seconds', '1']);
   assert.equal(await second.exited, 1);
-  assert.match(second.err, /ADDRESS_IN_USE[\s\S]*\nAnother demo or dispatcher runs there/);
+  assert.match(second.err, /ADDRESS_IN_USE[\s\S]*\nAnother demo or dispatcher is already running/);
   assert.equal(await first.kill('SIGINT'), 0);
   assert.deepEqual([...processesNaming(file), ...processesNaming(taken)], []);
 });
 
-test('the providers of the demo refuse what they cannot do', async (context) => {
+test('the demo providers reject invalid params and files outside their directories', async (context) => {
   const { address, folder } = await startDaemon(context, demoConfiguration());
   const [inside, outside] = ['inside', 'outside'].map((name) => join(folder, name));
   mkdirSync(inside!);
@@ -138,7 +142,7 @@ test('the providers of the demo refuse what they cannot do', async (context) => 
     assert.equal(await answer(2001, params), 'params must be {"intervalMs": 100..60000}');
   }
   assert.equal(await answer(2001, { intervalMs: 60_000 }), 'accepted');
-  const refused = /there is no such file in the folders of this provider|params must be/;
+  const refused = /file not found in the directories of this provider|params must be/;
   for (const path of [join(folder, 'secret'), join(inside!, 'link'), `${inside}/../secret`, inside, '/dev/zero', 7]) {
     assert.match(await answer(2101, { path }), refused, String(path));
   }
@@ -146,7 +150,7 @@ test('the providers of the demo refuse what they cannot do', async (context) => 
   assert.equal(await answer(2101, { path: join(outside!, 'fine') }), 'accepted');
 });
 
-test('a log tail goes on through truncation and rotation', async (context) => {
+test('the log provider follows a file across truncation and rotation', async (context) => {
   const { address, folder } = await startDaemon(context, demoConfiguration());
   const file = join(folder, 'a.log');
   writeFileSync(file, Array.from({ length: 20 }, (_, line) => `old ${line}\n`).join(''));
@@ -158,7 +162,7 @@ test('a log tail goes on through truncation and rotation', async (context) => {
     lines.push(message.text());
   });
   const expect = async (...more: string[]) => {
-    await until(() => lines.length >= more.length, `${more} came`);
+    await until(() => lines.length >= more.length, `${more} arrived`);
     assert.deepEqual(lines.splice(0), more);
   };
   await expect(...Array.from({ length: 10 }, (_, line) => `old ${line + 10}`));

@@ -46,13 +46,13 @@ test('least-loaded sends new requests to the provider with the fewest streams', 
   assert.equal(asked.right!.length, 2);
   const emptied = [...asked.left!];
   await Promise.all(emptied.map((params) => subscriptions[params]!.unsubscribe()));
-  await until(() => asked.left!.length === 0, 'one provider has nothing left');
+  await until(() => asked.left!.length === 0, 'one provider has no streams left');
   await subscribe(4);
   await subscribe(5);
   assert.deepEqual(asked.left, [4, 5]);
 });
 
-test('sample hands out one response in N and the final one', async (context) => {
+test('the sample handler delivers every Nth response and the final response', async (context) => {
   const { address } = await startDaemon(context, {
     services: [{ code: 1, returnHandlers: ['broadcast', 'sample'] }],
     modules: { returnHandlers: { sample: { path: example('return-handlers/sample.mjs'), options: { every: 4 } } } },
@@ -84,7 +84,7 @@ test('sample hands out one response in N and the final one', async (context) => 
   assert.deepEqual(some.numbers, [0, 4, 8, 9]);
 });
 
-test('log writes a line for each answered probe', async (context) => {
+test('the log listener writes a line for each answered probe', async (context) => {
   const daemon = await startDaemon(context, {
     services: [{ code: 1, probeAfter: '50ms', onProbe: 'log' }],
     modules: { onProbe: { log: { path: example('on-probe/log.mjs') } } },
@@ -99,7 +99,7 @@ test('log writes a line for each answered probe', async (context) => {
   assert.deepEqual([code, from, params], [1, 'silent source', '{"name":"é"}']);
 });
 
-test('echo answers a message of its type, or forwards it', async (context) => {
+test('the echo handler returns or forwards a message of its type', async (context) => {
   const path = example('message-types/echo.mjs');
   const { address } = await startDaemon(context, {
     services: [{ code: 7 }],
@@ -116,12 +116,12 @@ test('echo answers a message of its type, or forwards it', async (context) => {
   client.on('application', (message) => {
     answers.push([message.type, message.code, message.text()]);
   });
-  // the offer is known once a subscription is answered
+  // An accepted subscription proves that the dispatcher knows the provider.
   await client.subscribe(7).accepted();
   await client.send(128, 7, 'back');
   await client.send(129, 7, 'on');
   await client.send(129, 8, 'nobody provides this');
-  await until(() => answers.length === 2 && forwarded.length === 1, 'all have arrived');
+  await until(() => answers.length === 2 && forwarded.length === 1, 'all messages have arrived');
   assert.deepEqual(answers, [
     [128, 7, 'back'],
     [129, 8, 'nobody provides this'],

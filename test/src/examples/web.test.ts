@@ -11,7 +11,7 @@ import { until } from '../support/wait.js';
 
 const source = fileURLToPath(new URL('../../../examples/web/use-service.js', import.meta.url));
 
-/** As much of React as the hook uses: one component, whose effect runs again when what it depends on has changed. */
+/** A minimal React stub for one component, whose effect runs again when its dependencies change. */
 const react = `
   let value, depends = [], end;
   export const useState = () => [value, (next) => { value = next; }];
@@ -22,7 +22,7 @@ const react = `
     end = run();
   }`;
 
-test('the hook for React gives the last value, asks once for equal params and lets go of old ones', async (t) => {
+test('the React hook returns the latest value, subscribes once for equal params and unsubscribes when they change', async (t) => {
   const local = await InProcessDaemon.start(t, [{ code: 1001 }]);
   const provider = await connectProvider(local.address, quiet);
   const client = await connect(local.address, quiet);
@@ -51,6 +51,6 @@ test('the hook for React gives the last value, asks once for equal params and le
     until(() => useService(client, 1001, { symbol })?.symbol === symbol, `${symbol} is shown`);
   await shows('ACME');
   await shows('INIT');
-  await until(() => asked.length === 3, 'the first has ended');
+  await until(() => asked.length === 3, 'the first subscription has ended');
   assert.deepEqual(asked.toSorted(), ['ACME', 'INIT', 'end of ACME']);
 });

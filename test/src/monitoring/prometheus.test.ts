@@ -14,7 +14,7 @@ import { until } from '../support/wait.js';
 
 const monitoring = join(repository, 'docs', 'monitoring');
 
-/** Runs Debian's promtool. */
+/** Runs promtool, asserts that it succeeds and returns its output. */
 function promtool(args: readonly string[], input = ''): string {
   const { status, stdout, stderr } = spawnSync('promtool', args, { input, encoding: 'utf8' });
   assert.equal(status, 0, stdout + stderr);
@@ -28,7 +28,7 @@ const services = [
   { code: 4001, name: 'jobs', kind: 'queue', storage: 'memory' },
 ];
 
-/** A dispatcher at work: a live stream with two subscribers, one without a provider, and a message that waits. */
+/** Starts a dispatcher with a live stream with two subscribers, a stream without a provider and a queued message. */
 async function busyDaemon(context: TestContext): Promise<string> {
   const daemon = await startDaemon(context, { http: '127.0.0.1:0', services });
   const client = await connect(daemon.address);
@@ -46,7 +46,7 @@ async function busyDaemon(context: TestContext): Promise<string> {
 }
 
 test(
-  'the metrics are what Prometheus takes, each label once, whatever the names',
+  'the metrics pass promtool and have unique series, even with unusual or duplicate service names',
   requires('prometheus'),
   async (context) => {
     const http = await busyDaemon(context);
@@ -67,10 +67,14 @@ test(
   },
 );
 
-test('the alerts fire when they should, and say which metric they are about', requires('prometheus'), () => {
-  promtool(['check', 'config', join(monitoring, 'prometheus.yml')]);
-  promtool(['test', 'rules', join(repository, 'test', 'fixtures', 'monitoring', 'alerts.yml')]);
-});
+test(
+  'the shipped Prometheus configuration is valid and the alert rules pass their tests',
+  requires('prometheus'),
+  () => {
+    promtool(['check', 'config', join(monitoring, 'prometheus.yml')]);
+    promtool(['test', 'rules', join(repository, 'test', 'fixtures', 'monitoring', 'alerts.yml')]);
+  },
+);
 
 async function freePort(): Promise<number> {
   const server = createServer().listen(0, '127.0.0.1');
@@ -81,7 +85,7 @@ async function freePort(): Promise<number> {
   return port;
 }
 
-/** Debian's Prometheus with the shipped configuration, which looks every second at the dispatcher. */
+/** Starts Prometheus with the shipped configuration, changed to scrape the dispatcher every second. */
 async function startPrometheus(context: TestContext, http: string): Promise<string> {
   const folder = temporaryFolder(context);
   const shipped = readFileSync(join(monitoring, 'prometheus.yml'), 'utf8');
@@ -110,36 +114,36 @@ interface Panel {
   readonly targets: readonly { readonly expr: string }[];
 }
 
-test(
-  'every panel of the dashboard asks for what the dispatcher tells Prometheus',
-  requires('prometheus'),
-  async (context) => {
-    const http = await busyDaemon(context);
-    const prometheus = await startPrometheus(context, http);
-    const query = async (expression: string): Promise<object[]> => {
-      const answer = await fetch(`${prometheus}/api/v1/query?query=${encodeURIComponent(expression)}`);
-      const { status, error, data } = (await answer.json()) as {
-        status: string;
-        error?: string;
-        data: { result: object[] };
-      };
-      assert.equal(status, 'success', `${expression}: ${error}`);
-      return data.result;
+test('every Grafana panel queries metrics that the dispatcher exports', requires('prometheus'), async (context) => {
+  const http = await busyDaemon(context);
+  const prometheus = await startPrometheus(context, http);
+  const query = async (expression: string): Promise<object[]> => {
+    const answer = await fetch(`${prometheus}/api/v1/query?query=${encodeURIComponent(expression)}`);
+    const { status, error, data } = (await answer.json()) as {
+      status: string;
+      error?: string;
+      data: { result: object[] };
     };
-    await until(async () => (await query('rate(process_cpu_seconds_total[1m])')).length > 0, 'two looks', 60_000);
-    const { panels } = JSON.parse(readFileSync(join(monitoring, 'grafana.json'), 'utf8')) as { panels: Panel[] };
-    assert.ok(panels.length >= 10);
-    for (const { title, targets } of panels) {
-      for (const { expr } of targets) {
-        const expression = expr
-          .replaceAll('$job', 'trunkline')
-          .replaceAll('$instance', '.*')
-          .replaceAll('$__rate_interval', '1m');
-        const found = await query(expression);
-        // what is only there in trouble, or after a session ended or a group was made, may be missing
-        const optional = /> 0$|_ended_|_group_/.test(expression);
-        assert.ok(optional || found.length > 0, `${title}: nothing for ${expression}`);
-      }
+    assert.equal(status, 'success', `${expression}: ${error}`);
+    return data.result;
+  };
+  await until(
+    async () => (await query('rate(process_cpu_seconds_total[1m])')).length > 0,
+    'two scrapes have completed',
+    60_000,
+  );
+  const { panels } = JSON.parse(readFileSync(join(monitoring, 'grafana.json'), 'utf8')) as { panels: Panel[] };
+  assert.ok(panels.length >= 10);
+  for (const { title, targets } of panels) {
+    for (const { expr } of targets) {
+      const expression = expr
+        .replaceAll('$job', 'trunkline')
+        .replaceAll('$instance', '.*')
+        .replaceAll('$__rate_interval', '1m');
+      const found = await query(expression);
+      // Some series exist only after a problem, an ended session or the creation of a consumer group.
+      const optional = /> 0$|_ended_|_group_/.test(expression);
+      assert.ok(optional || found.length > 0, `${title}: nothing for ${expression}`);
     }
-  },
-);
+  }
+});

@@ -2,7 +2,7 @@ import { Timer, TrunklineError } from '@trunkline/proto';
 import type { AdminContext, OperatedCluster } from '../context.js';
 
 /** Time that a cluster-wide query waits for each other node, in milliseconds. */
-const ANSWER_WITHIN = 3000;
+const NODE_TIMEOUT_MS = 3000;
 
 /** Returns the names of the cluster members, sorted so that every node computes the same order. */
 export function memberNames(cluster: OperatedCluster): string[] {
@@ -27,14 +27,14 @@ export async function askNodes<Answer>(
   let timer: Timer | undefined;
   const late = new Promise<undefined>((resolve) => {
     timer = new Timer({ onTimer: () => resolve(undefined) });
-    core.context.timers.start(timer, ANSWER_WITHIN);
+    core.context.timers.start(timer, NODE_TIMEOUT_MS);
   });
-  const away = (error: unknown): undefined => {
+  const ignoreUnavailable = (error: unknown): undefined => {
     if (!(error instanceof TrunklineError && (error.retryable || error.code === 'UNKNOWN_SERVICE'))) throw error;
   };
   const asked = names.map((node) => {
     if (node === cluster!.self) return ask(node);
-    return members.includes(node) ? Promise.race([ask(node).catch(away), late]) : undefined;
+    return members.includes(node) ? Promise.race([ask(node).catch(ignoreUnavailable), late]) : undefined;
   });
   const answers = await Promise.all(asked).finally(() => core.context.timers.stop(timer!));
   const found = new Map<string, Answer>();

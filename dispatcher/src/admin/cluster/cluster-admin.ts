@@ -10,10 +10,10 @@ import { summedServices } from '../views/services.js';
 import { type SharingPart, sharingOfParts } from '../views/sharing.js';
 import { askNodes, memberNames } from './ask-nodes.js';
 import { mergedPage } from './merged-list.js';
-import { NodeAnswers, type NodeQuestion } from './node-answers.js';
+import { NodeAnswers, type NodeQuery } from './node-answers.js';
 
 /** A cluster-wide admin query, with the set of nodes that have not responded. */
-interface ClusterQuestion extends Omit<NodeQuestion, 'kind'> {
+interface ClusterQuery extends Omit<NodeQuery, 'kind'> {
   readonly missing: Set<string>;
 }
 
@@ -92,17 +92,17 @@ export class ClusterAdmin {
       : invalid(`unknown node ${node}; the nodes are ${names.join(', ')}`);
   }
 
-  private ask(node: string, question: NodeQuestion): Promise<string> {
+  private ask(node: string, question: NodeQuery): Promise<string> {
     if (node === this.cluster.self) return this.own.answer(question);
     return this.calls.callWithText(node, 'admin', writeJson(question)!);
   }
 
-  private async part<Part>(node: string, { name, every }: ClusterQuestion, fields: Fields): Promise<Part> {
+  private async part<Part>(node: string, { name, every }: ClusterQuery, fields: Fields): Promise<Part> {
     return JSON.parse(await this.ask(node, { kind: 'part', name, fields, every })) as Part;
   }
 
   /** Merges the results of all nodes and returns the JSON fields without the enclosing braces. */
-  private async whole(question: ClusterQuestion): Promise<string> {
+  private async whole(question: ClusterQuery): Promise<string> {
     const { dispatcher } = this;
     const { name, fields, missing } = question;
     const nodes = memberNames(this.cluster);
@@ -133,7 +133,7 @@ export class ClusterAdmin {
     return name === 'stream' ? `"stream":${streamOf([...found.values()], fields)},${page}` : page;
   }
 
-  private async allRows(node: string, question: ClusterQuestion): Promise<string[]> {
+  private async allRows(node: string, question: ClusterQuery): Promise<string[]> {
     let rows: string[] = [];
     for (;;) {
       const fields = { rates: question.fields.rates, after: rows.length, limit: 10_000 };

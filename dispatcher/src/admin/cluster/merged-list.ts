@@ -3,7 +3,7 @@ import type { ListPart } from '../query/list.js';
 import { compareValues } from '../query/result-set.js';
 
 /** Maximum row offset in a merged list. Offsets are limited because every node must also send all preceding rows. */
-const REACH = 10_000;
+const MAX_OFFSET = 10_000;
 
 /** Fetches rows from several nodes, with separate request fields per node. Nodes that do not respond are omitted. */
 export type AskParts = (fields: ReadonlyMap<string, Fields>) => Promise<ReadonlyMap<string, ListPart>>;
@@ -24,9 +24,9 @@ interface NodeRows {
 export async function mergedPage(nodes: readonly string[], fields: Fields, ask: AskParts): Promise<string> {
   const { after, limit, sort = '' } = fields as { after: number | string; limit: number; sort?: string };
   const skipped = typeof after === 'number' ? after : 0;
-  if (skipped >= REACH)
-    invalid(`a numeric "after" must be below ${REACH} in a cluster: use the "next" cursor, or specify a node`);
-  const end = Math.min(REACH, skipped + limit);
+  if (skipped >= MAX_OFFSET)
+    invalid(`a numeric "after" must be below ${MAX_OFFSET} in a cluster: use the "next" cursor, or specify a node`);
+  const end = Math.min(MAX_OFFSET, skipped + limit);
   const [counted, ...places] = typeof after === 'string' ? after.split(',') : [];
   if (counted !== undefined && places.length === 0)
     invalid('this "after" cursor belongs to a single node: specify that node');
@@ -41,7 +41,7 @@ export async function mergedPage(nodes: readonly string[], fields: Fields, ask: 
     return isDone || part.id === undefined ? [] : [`${node}=${part.id}:${part.places[taken]}`];
   });
   const next = rest.length === 0 ? '' : `,"next":${JSON.stringify([total, ...rest].join())}`;
-  return `"items":[${items.join(',')}],"total":${total},"reach":${REACH}${next}`;
+  return `"items":[${items.join(',')}],"total":${total},"reach":${MAX_OFFSET}${next}`;
 }
 
 /** Merges sorted rows. Stops when a node that has more rows runs out, because its unsent rows might sort first. */

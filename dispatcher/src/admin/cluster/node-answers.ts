@@ -8,11 +8,11 @@ import type { Rates, SharedRates } from '../query/rates.js';
 import { views } from '../views/index.js';
 
 /** Number of refresh intervals for which rates are retained after a node stops polling a live view. */
-const UNASKED = 3;
-const MAX_KEPT = 3_600_000;
+const IDLE_INTERVALS = 3;
+const MAX_RETENTION_MS = 3_600_000;
 
 /** An admin request forwarded between nodes. The forwarding node has already checked permissions and inputs. */
-export interface NodeQuestion {
+export interface NodeQuery {
   /** `part` requests this node's contribution to a cluster-wide view. */
   readonly kind: 'do' | 'show' | 'part';
   readonly name: string;
@@ -24,7 +24,7 @@ export interface NodeQuestion {
 /** Serves admin requests from all cluster nodes, including the local node. */
 export class NodeAnswers {
   /** Rate trackers in use by forwarded live views, keyed by list subject. */
-  private readonly lent = new Map<string, { readonly rates: Rates; readonly timer: Timer }>();
+  private readonly acquired = new Map<string, { readonly rates: Rates; readonly timer: Timer }>();
 
   constructor(
     private readonly dispatcher: AdminContext,
@@ -33,7 +33,7 @@ export class NodeAnswers {
     calls: NodeCalls,
   ) {
     calls.serve('admin', async (bytes) =>
-      new TextEncoder().encode(await this.answer(decodeParams(bytes) as NodeQuestion)),
+      new TextEncoder().encode(await this.answer(decodeParams(bytes) as NodeQuery)),
     );
   }
 
@@ -41,36 +41,36 @@ export class NodeAnswers {
    * Runs a view or action and returns the result as JSON.
    * @throws TrunklineError if the view or action fails.
    */
-  async answer({ kind, name, fields, every }: NodeQuestion): Promise<string> {
+  async answer({ kind, name, fields, every }: NodeQuery): Promise<string> {
     const { dispatcher, lists } = this;
     if (dispatcher.core.stopping) throw new TrunklineError('SHUTTING_DOWN', undefined, { retryable: true });
     if (!Object.hasOwn(kind === 'do' ? actions : views, name))
       invalid(`this node does not support ${name}: the nodes run different versions`);
     if (kind === 'do') return writeJson(await actions[name]!.run(dispatcher, fields))!;
     const view = views[name]!;
-    const live = every === undefined ? undefined : this.lend(subjectOf(name, fields), every);
+    const live = every === undefined ? undefined : this.acquireRates(subjectOf(name, fields), every);
     if (kind === 'show') return view.show(dispatcher, fields, lists, live);
     return JSON.stringify(await view.part?.(dispatcher, fields, lists, live));
   }
 
-  private lend(subject: string, every: number): Rates {
+  private acquireRates(subject: string, every: number): Rates {
     const { clock, timers } = this.dispatcher.core.context;
-    const lent = this.lent.get(subject) ?? {
-      rates: this.rates.take(subject),
-      timer: new Timer({ onTimer: () => this.giveBack(subject) }),
+    const acquired = this.acquired.get(subject) ?? {
+      rates: this.rates.acquire(subject),
+      timer: new Timer({ onTimer: () => this.releaseRates(subject) }),
     };
-    this.lent.set(subject, lent);
-    const left = lent.timer.active ? lent.timer.deadline - clock.now() : 0;
-    timers.start(lent.timer, Math.max(left, Math.min(MAX_KEPT, every * UNASKED)));
-    return lent.rates;
+    this.acquired.set(subject, acquired);
+    const left = acquired.timer.active ? acquired.timer.deadline - clock.now() : 0;
+    timers.start(acquired.timer, Math.max(left, Math.min(MAX_RETENTION_MS, every * IDLE_INTERVALS)));
+    return acquired.rates;
   }
 
-  private giveBack(subject: string): void {
-    this.lent.delete(subject);
-    this.rates.leave(subject);
+  private releaseRates(subject: string): void {
+    this.acquired.delete(subject);
+    this.rates.release(subject);
   }
 
   close(): void {
-    for (const { timer } of this.lent.values()) this.dispatcher.core.context.timers.stop(timer);
+    for (const { timer } of this.acquired.values()) this.dispatcher.core.context.timers.stop(timer);
   }
 }

@@ -19,14 +19,14 @@ export class ListQuery<Row> implements RowReader<Row> {
   private readonly sortedBy: ReadRow<Row> | undefined = undefined;
 
   /**
-   * @param room Maximum number of rows that will be read from the result. Undefined if further pages may be requested.
+   * @param maxRows Maximum number of rows that will be read from the result. Undefined if further pages may be requested.
    * @throws TrunklineError PARAMS_INVALID, FILTER_INVALID
    */
   constructor(
     columns: Columns<Row>,
     private readonly keyOf: (row: Row) => unknown,
     fields: Fields,
-    room: number | undefined,
+    maxRows: number | undefined,
   ) {
     const { sort = '', find = '' } = fields as { sort?: string; find?: string };
     const words = isFilter(find) ? '' : find.trim();
@@ -42,7 +42,7 @@ export class ListQuery<Row> implements RowReader<Row> {
     this.readers = names.map((each) => columns[each]!.value);
     this.sortedBy = name === '' ? undefined : columns[name]!.value;
     this.names = [name, ...names];
-    this.selection = new ResultSet(name === '' ? 0 : descending ? -1 : 1, room);
+    this.selection = new ResultSet(name === '' ? 0 : descending ? -1 : 1, maxRows);
   }
 
   offer(row: Row, at: Moment, texts: RowTexts<Row>): void {

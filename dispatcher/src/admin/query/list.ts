@@ -4,12 +4,12 @@ import { type Fields, type Inputs, invalid } from '../input.js';
 import { text } from './column.js';
 import { ListQuery } from './list-query.js';
 import { type Rates, ratedColumns } from './rates.js';
-import type { KeptSelections, ResultSet } from './result-set.js';
+import type { ResultSet, ResultSetCache } from './result-set.js';
 import { SharedScan } from './shared-scan.js';
 import { RowTexts } from './text-search.js';
 
 /** Maximum length of a page in JSON characters. A page with long rows may contain fewer rows than its `limit`. */
-const MAX_ANSWER = 4 * 1024 * 1024;
+const MAX_PAGE_LENGTH = 4 * 1024 * 1024;
 
 /** The time at which a list is evaluated, as monotonic time (`now`) and Unix time (`date`), both in milliseconds. */
 export interface Moment {
@@ -116,17 +116,17 @@ export interface ListPart {
  * When to cache a result set: never, if there are `more` pages, or whenever there are `any` rows (a merge may take only
  * some).
  */
-type Keeping = 'never' | 'more' | 'any';
+type CachePolicy = 'never' | 'more' | 'any';
 
 /** Runs list queries. Sorts, filters and counts all rows in time slices, and returns one page per request. */
 export class Lists {
-  private readonly passes: SharedScan;
+  private readonly scans: SharedScan;
 
   constructor(
     private readonly dispatcher: AdminContext,
-    private readonly kept: KeptSelections,
+    private readonly kept: ResultSetCache,
   ) {
-    this.passes = new SharedScan(dispatcher);
+    this.scans = new SharedScan(dispatcher);
   }
 
   /**
@@ -136,7 +136,9 @@ export class Lists {
    * @throws TrunklineError PARAMS_INVALID, FILTER_INVALID
    */
   async page<Row>(name: string, list: List<Row>, fields: Fields, live?: Rates): Promise<PageText> {
-    return pageText(await this.rows(name, this.here(list), fields, live === undefined ? 'more' : 'never', live));
+    return pageText(
+      await this.rows(name, this.withClusterColumns(list), fields, live === undefined ? 'more' : 'never', live),
+    );
   }
 
   /** Like `page`, but for rows aggregated over the cluster, which have no `node` column. */
@@ -146,11 +148,11 @@ export class Lists {
 
   /** Like `page`, but returns the rows in a form that can be merged with the rows of other nodes. */
   part<Row>(name: string, list: List<Row>, fields: Fields, live?: Rates): Promise<ListPart> {
-    return this.rows(name, this.here(list), fields, live === undefined ? 'any' : 'never', live);
+    return this.rows(name, this.withClusterColumns(list), fields, live === undefined ? 'any' : 'never', live);
   }
 
   /** Adds the cluster-only columns, such as `node`, to a list. */
-  private here<Row>(list: List<Row>): List<Row> {
+  private withClusterColumns<Row>(list: List<Row>): List<Row> {
     const { self } = this.dispatcher.cluster ?? {};
     if (self === undefined) return list;
     const node = text<Row>('Node that reported this row.', () => self);
@@ -161,11 +163,11 @@ export class Lists {
     name: string,
     list: List<Row>,
     fields: Fields,
-    keeping: Keeping,
+    caching: CachePolicy,
     live?: Rates,
   ): Promise<ListPart> {
     const { after, limit } = fields as { after: number | string; limit: number };
-    const once = keeping === 'never';
+    const once = caching === 'never';
     if (fields.rates === true && !once) invalid('"rates" requires "every"');
     const rates = fields.rates === true ? live : undefined;
     const columns = rates === undefined ? list.columns : ratedColumns(list, rates);
@@ -174,8 +176,8 @@ export class Lists {
     if (id !== undefined && known === undefined) {
       invalid('the "after" cursor has expired: request the list again without "after"');
     }
-    const room = once ? (after as number) + limit + 1 : undefined;
-    const choose = () => this.select(name, list, fields, new ListQuery(columns, list.key, fields, room), rates);
+    const maxRows = once ? (after as number) + limit + 1 : undefined;
+    const choose = () => this.select(name, list, fields, new ListQuery(columns, list.key, fields, maxRows), rates);
     const selection = known ?? (await choose());
     const skipped = known === undefined ? (after as number) : 0;
     // Fetch one extra row to detect whether another page follows.
@@ -186,7 +188,7 @@ export class Lists {
     // Advance the cursor past rows that no longer exist.
     if (last > 0) written.places[written.items.length] = rows[last - 1]!;
     const more = last < rows.length || found.length > limit;
-    const isKept = rows.length > 0 && (keeping === 'any' || (keeping === 'more' && more));
+    const isKept = rows.length > 0 && (caching === 'any' || (caching === 'more' && more));
     return {
       ...written,
       total: selection.total,
@@ -197,7 +199,7 @@ export class Lists {
 
   /** Serializes one row as JSON. */
   row<Row>(list: List<Row>, row: Row): string {
-    return rowText(Object.entries(this.here(list).columns), row, this.moment());
+    return rowText(Object.entries(this.withClusterColumns(list).columns), row, this.moment());
   }
 
   private moment(): Moment {
@@ -219,7 +221,7 @@ export class Lists {
         choice.offer(row, at, texts);
       }
     } else {
-      await this.passes.join(subjectOf(name, fields), list, fields, choice, rates);
+      await this.scans.join(subjectOf(name, fields), list, fields, choice, rates);
       rates?.check();
     }
     return choice.selection;
@@ -254,7 +256,7 @@ export class Lists {
         if (row === undefined) continue;
         await list.read(row);
         write(row, each);
-        if (length >= MAX_ANSWER) break;
+        if (length >= MAX_PAGE_LENGTH) break;
       }
       return done;
     }
@@ -262,7 +264,7 @@ export class Lists {
       const row = list.find(dispatcher, selection.key(each));
       done++;
       if (row !== undefined) write(row, each);
-      return length >= MAX_ANSWER;
+      return length >= MAX_PAGE_LENGTH;
     });
     return done;
   }

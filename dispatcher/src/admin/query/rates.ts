@@ -10,7 +10,7 @@ const BLOCK_MASK = 2 ** BLOCK_BITS - 1;
 
 /** Offset of the first counter in a row's slot. The owner and the number of the last sample precede the counters. */
 const FIRST_COUNTER = 2;
-const NOBODY = 0;
+const NO_OWNER = 0;
 /**
  * Distinguishes rows that reuse the same slot. Slots of non-numeric keys are cleared before reuse, so a constant
  * suffices.
@@ -18,10 +18,10 @@ const NOBODY = 0;
 const ownerOf = (key: unknown): number => (typeof key === 'number' ? key : 1);
 
 /** Minimum interval over which rates are measured, in milliseconds, regardless of how often watchers refresh. */
-const MEASURED_FOR = 900;
+const MIN_INTERVAL_MS = 900;
 
 /** One pass over all rows that samples their counters. */
-interface Look<Row> {
+interface Sample<Row> {
   note(row: Row): void;
   end(core: Core): Promise<void>;
 }
@@ -38,24 +38,24 @@ export class Rates {
   private readonly blocks: Float64Array[] = [];
   /** Number of values per slot. */
   private width = 0;
-  private looks = 0;
-  private lookedAt: number | undefined = undefined;
+  private samples = 0;
+  private sampledAt: number | undefined = undefined;
   private full = false;
 
   /**
    * Starts a new sample. Returns undefined if the previous sample is too recent, in which case its rates remain valid.
    * @param startedAt Start of the interval for the first sample.
    */
-  begin<Row>(list: List<Row>, at: Moment, startedAt: number): Look<Row> | undefined {
+  begin<Row>(list: List<Row>, at: Moment, startedAt: number): Sample<Row> | undefined {
     const { now } = at;
-    if (now - (this.lookedAt ?? Number.NEGATIVE_INFINITY) < MEASURED_FOR) return undefined;
-    const seconds = Math.max(0.001, (now - (this.lookedAt ?? startedAt)) / 1000);
+    if (now - (this.sampledAt ?? Number.NEGATIVE_INFINITY) < MIN_INTERVAL_MS) return undefined;
+    const seconds = Math.max(0.001, (now - (this.sampledAt ?? startedAt)) / 1000);
     const values = countersOf(list).map(([, { value }]) => value as (row: Row, at: Moment) => number);
     const size = values.length;
     this.width = FIRST_COUNTER + 2 * size;
-    this.lookedAt = now;
+    this.sampledAt = now;
     this.full = false;
-    const look = ++this.looks;
+    const sample = ++this.samples;
     let seen = 0;
     const note = (row: Row) => {
       const place = list.place?.(row) ?? this.placeOf(list.key(row));
@@ -69,7 +69,7 @@ export class Rates {
       const owner = ownerOf(list.key(row));
       if (block[first] !== owner) block.fill(0, first, first + this.width);
       block[first] = owner;
-      block[first + 1] = look;
+      block[first + 1] = sample;
       for (let index = first + FIRST_COUNTER; index < first + FIRST_COUNTER + size; index++) {
         const count = values[index - first - FIRST_COUNTER]!(row, at);
         const before = block[index]!;
@@ -78,7 +78,7 @@ export class Rates {
         block[index] = count;
       }
     };
-    return { note, end: (core) => this.forget(core, look, seen) };
+    return { note, end: (core) => this.forget(core, sample, seen) };
   }
 
   private block(place: number): Float64Array {
@@ -106,14 +106,14 @@ export class Rates {
   }
 
   /** Frees the slots of deleted rows once there are enough of them to justify a scan. */
-  private async forget({ background }: Core, look: number, seen: number): Promise<void> {
+  private async forget({ background }: Core, sample: number, seen: number): Promise<void> {
     const { places, free } = this;
     if (places.size <= seen + (seen >> 3)) return;
     await background.each(places.entries(), ([key, place]) => {
       const block = this.block(place);
       const first = this.start(place);
-      if (block[first + 1] === look) return undefined;
-      block[first] = NOBODY;
+      if (block[first + 1] === sample) return undefined;
+      block[first] = NO_OWNER;
       places.delete(key);
       free.push(place);
       return undefined;
@@ -149,7 +149,7 @@ export class SharedRates {
   private readonly used = new Map<string, { readonly rates: Rates; users: number }>();
 
   /** @param subject Key that identifies the rows of the list (see `subjectOf`). */
-  take(subject: string): Rates {
+  acquire(subject: string): Rates {
     let entry = this.used.get(subject);
     if (entry === undefined) {
       entry = { rates: new Rates(), users: 0 };
@@ -159,7 +159,7 @@ export class SharedRates {
     return entry.rates;
   }
 
-  leave(subject: string): void {
+  release(subject: string): void {
     const entry = this.used.get(subject);
     if (entry !== undefined && --entry.users === 0) this.used.delete(subject);
   }

@@ -1,11 +1,11 @@
 import { Timer, type TimerOwner } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
-import { FirstRows, rowsAt } from './top-rows.js';
+import { rowsAt, TopRows } from './top-rows.js';
 
 /** Time for which a result set stays cached after its last page request, in milliseconds. */
-const KEPT_FOR = 60_000;
+const CACHE_TTL_MS = 60_000;
 /** Maximum total rows in cached result sets. Beyond this limit, the least recently used set is evicted. */
-const MAX_KEPT_ROWS = 1_000_000;
+const MAX_CACHED_ROWS = 1_000_000;
 /** Maximum row limit for which a top-N heap is maintained during the scan. */
 const MAX_ORDERED = 1000;
 
@@ -20,19 +20,19 @@ export class ResultSet {
   /** Number of matching rows, including rows that were not stored. */
   total = 0;
   /** Heap of the top rows, used if only a few rows are needed. `numbers` holds their scan order, to break ties. */
-  private readonly first: FirstRows | undefined = undefined;
+  private readonly first: TopRows | undefined = undefined;
   private readonly numbers: number[] = [];
 
   /**
    * @param direction 1 for ascending order, -1 for descending order, 0 for scan order.
-   * @param room Maximum number of leading rows that will be read.
+   * @param maxRows Maximum number of leading rows that will be read.
    */
   constructor(
     private readonly direction: -1 | 0 | 1,
-    private readonly room = Number.POSITIVE_INFINITY,
+    private readonly maxRows = Number.POSITIVE_INFINITY,
   ) {
-    const ordered = direction !== 0 && room <= MAX_ORDERED;
-    this.first = ordered ? new FirstRows(room, (a, b) => this.compare(a, b)) : undefined;
+    const ordered = direction !== 0 && maxRows <= MAX_ORDERED;
+    this.first = ordered ? new TopRows(maxRows, (a, b) => this.compare(a, b)) : undefined;
   }
 
   /** Number of stored rows. */
@@ -44,12 +44,12 @@ export class ResultSet {
     const { keys, values, first, numbers } = this;
     const number = this.total++;
     if (first === undefined) {
-      if (this.direction === 0 && number >= this.room) return;
+      if (this.direction === 0 && number >= this.maxRows) return;
       keys.push(key);
       if (this.direction !== 0) values.push(value);
       return;
     }
-    if (number < this.room) {
+    if (number < this.maxRows) {
       keys.push(key);
       values.push(value);
       numbers.push(number);
@@ -87,7 +87,7 @@ export class ResultSet {
     }
     const compare = (a: number, b: number) => this.compare(a, b);
     if (after < 0 && skip > 0) return rowsAt(core, size, compare, skip, skip + count);
-    const first = new FirstRows(count, compare);
+    const first = new TopRows(count, compare);
     let row = 0;
     const rows: Iterator<number> = {
       next: () => (row < size ? { done: false, value: row++ } : { done: true, value: undefined }),
@@ -116,16 +116,16 @@ const rank = (value: unknown): number =>
         ? 3
         : 4;
 
-interface KeptSelection {
+interface CachedResultSet {
   readonly view: string;
   readonly selection: ResultSet;
   used: number;
 }
 
 /** Caches result sets for paging, with a limit on total rows and on idle time. */
-export class KeptSelections implements TimerOwner {
+export class ResultSetCache implements TimerOwner {
   /** Ordered from least to most recently used. */
-  private readonly kept = new Map<number, KeptSelection>();
+  private readonly kept = new Map<number, CachedResultSet>();
   private rows = 0;
   private last = 0;
   private readonly timer = new Timer(this);
@@ -138,10 +138,10 @@ export class KeptSelections implements TimerOwner {
     this.kept.set(id, { view, selection, used: this.core.now() });
     this.rows += selection.size;
     for (const [oldest] of this.kept) {
-      if (this.rows <= MAX_KEPT_ROWS || oldest === id) break;
+      if (this.rows <= MAX_CACHED_ROWS || oldest === id) break;
       this.forget(oldest);
     }
-    if (!this.timer.active) this.core.context.timers.start(this.timer, KEPT_FOR);
+    if (!this.timer.active) this.core.context.timers.start(this.timer, CACHE_TTL_MS);
     return id;
   }
 
@@ -160,7 +160,7 @@ export class KeptSelections implements TimerOwner {
   }
 
   onTimer(): void {
-    const until = this.core.now() - KEPT_FOR;
+    const until = this.core.now() - CACHE_TTL_MS;
     for (const [id, { used }] of this.kept) {
       if (used > until) break;
       this.forget(id);

@@ -62,12 +62,12 @@ export class SharedScan {
     const { core, startedAt } = this.dispatcher;
     const at: Moment = { now: core.now(), date: this.dispatcher.date() };
     const texts = new RowTexts(list.columns);
-    const look = rates?.begin(list, at, startedAt);
+    const sample = rates?.begin(list, at, startedAt);
     await core.background.each(list.all(this.dispatcher, fields)[Symbol.iterator](), (row) => {
-      look?.note(row);
+      sample?.note(row);
       for (const reader of readers) reader.offer(row, at, texts);
       return undefined;
     });
-    await look?.end(core);
+    await sample?.end(core);
   }
 }

@@ -5,7 +5,7 @@ import type { Core } from '../../core/core.js';
 export type CompareRows = (a: number, b: number) => number;
 
 /** Selects the first `count` rows in sort order, using a max-heap. */
-export class FirstRows {
+export class TopRows {
   private readonly heap: number[] = [];
 
   constructor(
@@ -20,21 +20,21 @@ export class FirstRows {
 
   /** Restores the heap order after the row at `last` was replaced. */
   lastChanged(): void {
-    this.sink(0);
+    this.siftDown(0);
   }
 
   offer(row: number): void {
     const { heap } = this;
     if (heap.length < this.count) {
       heap.push(row);
-      this.rise(heap.length - 1);
+      this.siftUp(heap.length - 1);
     } else if (this.compare(row, heap[0]!) < 0) {
       heap[0] = row;
-      this.sink(0);
+      this.siftDown(0);
     }
   }
 
-  private rise(from: number): void {
+  private siftUp(from: number): void {
     const { heap } = this;
     for (let at = from; at > 0; ) {
       const parent = (at - 1) >> 1;
@@ -44,7 +44,7 @@ export class FirstRows {
     }
   }
 
-  private sink(from: number): void {
+  private siftDown(from: number): void {
     const { heap } = this;
     for (let at = from; ; ) {
       const child = 2 * at + 1;
@@ -72,7 +72,7 @@ export class FirstRows {
       rows[place] = heap[0]!;
       const last = heap.pop()!;
       if (heap.length > 0) heap[0] = last;
-      this.sink(0);
+      this.siftDown(0);
       return undefined;
     });
     return rows;
@@ -92,10 +92,10 @@ export async function rowsAt(
   for (let row = 0; row < size; row++) rows[row] = row;
   const { random } = core.context;
   const nothing = () => undefined;
-  await core.background.each(divide(rows, compare, random, 0, from), nothing);
-  if (to < size) await core.background.each(divide(rows, compare, random, from, to), nothing);
+  await core.background.each(quickselect(rows, compare, random, 0, from), nothing);
+  if (to < size) await core.background.each(quickselect(rows, compare, random, from, to), nothing);
   const found = rows.subarray(from, to);
-  const first = new FirstRows(found.length, compare);
+  const first = new TopRows(found.length, compare);
   await core.background.each(found.values(), (row) => {
     first.offer(row);
     return undefined;
@@ -110,7 +110,7 @@ const STEP = 32;
  * Quickselect: moves the correct row to index `place`, with smaller rows before and larger rows after. Rows before
  * `low` are not moved.
  */
-function* divide(
+function* quickselect(
   rows: Uint32Array,
   compare: CompareRows,
   random: Random,

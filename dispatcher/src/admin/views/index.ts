@@ -35,10 +35,10 @@ export const views: Readonly<Record<string, View>> = {
     show: async (dispatcher) => writeJson(overviewOf(dispatcher, [await overviewPart(dispatcher)]))!,
     part: overviewPart,
   },
-  services: wholeList('services', 'Services and queues, with their counters since startup.', services),
-  streams: wholeList('streams', 'Streams, one per distinct combination of service code and params.', streams),
-  sessions: wholeList('sessions', 'Sessions, with their backlog and lost messages.', sessions),
-  queues: wholeList('queues', 'Queues and their consumer groups.', queues),
+  services: clusterListView('services', 'Services and queues, with their counters since startup.', services),
+  streams: clusterListView('streams', 'Streams, one per distinct combination of service code and params.', streams),
+  sessions: clusterListView('sessions', 'Sessions, with their backlog and lost messages.', sessions),
+  queues: clusterListView('queues', 'Queues and their consumer groups.', queues),
   ...atBroker({
     vhosts: listView('vhosts', 'AMQP virtual hosts.', vhosts),
     exchanges: listView('exchanges', 'AMQP exchanges.', exchanges),
@@ -54,9 +54,9 @@ export const views: Readonly<Record<string, View>> = {
     definitions,
     route,
   }),
-  providers: wholeList('providers', 'Providers, with their connection state and pending requests.', providers),
+  providers: clusterListView('providers', 'Providers, with their connection state and pending requests.', providers),
   nodes: listView('nodes', 'Nodes of the cluster.', nodes),
-  audit: wholeList('audit', 'Audit log of denied requests and admin actions, newest first.', audit, 'audit'),
+  audit: clusterListView('audit', 'Audit log of denied requests and admin actions, newest first.', audit, 'audit'),
   stream: {
     right: 'view',
     summary: 'One stream and its subscribers.',
@@ -136,7 +136,7 @@ function listView<Row>(name: string, summary: string, list: List<Row>, right: Ri
 }
 
 /** Defines a list view that merges the rows of all nodes in a cluster. */
-function wholeList<Row>(name: string, summary: string, list: List<Row>, right: Right = 'view'): View {
+function clusterListView<Row>(name: string, summary: string, list: List<Row>, right: Right = 'view'): View {
   return {
     ...listView(name, summary, list, right),
     part: (_, fields, lists, live) => lists.part(name, list, fields, live),

@@ -1,8 +1,8 @@
 import type { AdminContext } from '../context.js';
 import type { Moment } from '../query/list.js';
 import { counted, durationText, factorText } from '../words.js';
-import { nodeTroubles } from './node-problems.js';
-import { type Findings, findTroubles, type Trouble, Worst } from './troubles.js';
+import { nodeProblems } from './node-problems.js';
+import { type Findings, findProblems, ProblemList, type Trouble } from './problems.js';
 
 export interface SentencePart {
   readonly text: string;
@@ -42,7 +42,7 @@ export type OverviewPart = Sums & Pick<Overview, 'noLossMs' | 'items' | 'total'>
 
 export async function overviewPart(dispatcher: AdminContext): Promise<OverviewPart> {
   const { core, registry, startedAt, cluster } = dispatcher;
-  const { troubles, ...found } = await findTroubles(dispatcher, { now: core.now(), date: dispatcher.date() });
+  const { problems: troubles, ...found } = await findProblems(dispatcher, { now: core.now(), date: dispatcher.date() });
   let subscribers = 0;
   let upstreams = 0;
   let streams = registry.streamCount;
@@ -59,14 +59,14 @@ export async function overviewPart(dispatcher: AdminContext): Promise<OverviewPa
     sessions: dispatcher.peers.size,
     noLossMs: Math.round(core.now() - (core.lostAt ?? startedAt)),
     lost: core.lostAt !== undefined,
-    items: cluster === undefined ? troubles : troubles.map((trouble) => atNode(trouble, cluster.self)),
+    items: cluster === undefined ? troubles : troubles.map((problem) => atNode(problem, cluster.self)),
   };
 }
 
-function atNode(trouble: Trouble, node: string): Trouble {
-  const { text, command, session } = trouble;
+function atNode(problem: Trouble, node: string): Trouble {
+  const { text, command, session } = problem;
   return {
-    ...trouble,
+    ...problem,
     node,
     text: `on ${node}: ${text}`,
     command: session === undefined ? command : `${command} --node ${node}`,
@@ -88,14 +88,14 @@ export function overviewOf(
   const losses = found.filter(({ lost }) => lost).map(({ noLossMs }) => noLossMs);
   const noLossMs = losses.length > 0 ? Math.min(...losses) : Math.max(0, ...found.map((part) => part.noLossMs));
   const numbers = { ...(Object.fromEntries(summed.map((name) => [name, sum(name)])) as Sums), noLossMs };
-  const ofNodes = nodeTroubles(dispatcher, silent, at);
-  const worst = new Worst();
-  for (const trouble of [...ofNodes, ...found.flatMap(({ items }) => items)]) worst.add(trouble);
+  const ofNodes = nodeProblems(dispatcher, silent, at);
+  const problemList = new ProblemList();
+  for (const problem of [...ofNodes, ...found.flatMap(({ items }) => items)]) problemList.add(problem);
   const parts = partsOf(numbers, losses.length > 0);
   if (dispatcher.cluster !== undefined) parts.push({ text: `on ${counted(found.length, 'node')}`, alarm: false });
   if (ofNodes.length > 0) parts.push({ text: `${counted(ofNodes.length, 'node')} with problems`, alarm: true });
   const sentence = parts.map(({ text }) => text).join('; ');
-  return { sentence, parts, date: at.date, ...numbers, items: worst.items, total: sum('total') + ofNodes.length };
+  return { sentence, parts, date: at.date, ...numbers, items: problemList.items, total: sum('total') + ofNodes.length };
 }
 
 type Numbers = Pick<Overview, 'subscribers' | 'upstreams' | 'stale' | 'noLossMs'> &

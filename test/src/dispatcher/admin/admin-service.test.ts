@@ -20,7 +20,7 @@ async function ask(made: MemoryDispatcher, peer: RawPeer, params: object): Promi
   return { type: 'ok', value: JSON.parse(response!.body) as never };
 }
 
-test('code 0 shows what the dispatcher holds, in pages, and ends a session on demand (F19)', async () => {
+test('service code 0 returns paged views and can close a session (F19)', async () => {
   const made = await MemoryDispatcher.start([service(100)]);
   const provider = await made.provider(100);
   const [peer, other] = [await made.peer(), await made.peer()];
@@ -53,7 +53,7 @@ test('code 0 shows what the dispatcher holds, in pages, and ends a session on de
   assert.deepEqual((await ask(made, peer, { do: 'kick', session: id })).value, { kicked: true });
   assert.equal(other.closed, 'KICKED');
   assert.deepEqual((await ask(made, peer, { do: 'kick', session: id })).value, { kicked: false });
-  // one without a file
+  // This dispatcher was started without a configuration file.
   assert.equal((await ask(made, peer, { do: 'reload' })).type, 'OPTION_INVALID');
   assert.deepEqual(made.leftovers(), nothing);
 });

@@ -4,7 +4,7 @@ import { configure, MemoryDispatcher, noHandlers } from '../../support/memory-di
 
 const CODE = 100;
 
-test('kick takes nothing for the id of a session but a whole number', async () => {
+test('kick accepts only an integer as the session ID', async () => {
   const made = await MemoryDispatcher.start([{ code: CODE }]);
   const victim = await made.peer();
   const operator = await made.peer();
@@ -22,7 +22,7 @@ test('kick takes nothing for the id of a session but a whole number', async () =
   assert.equal(victim.closed, 'KICKED');
 });
 
-test('the longest resendAfter is one that requests can have', async () => {
+test('requests work with the maximum value of resendAfter', async () => {
   const longest = '2147483647ms';
   const made = await MemoryDispatcher.start([{ code: CODE, resendAfter: longest, resendCap: longest }]);
   const provider = await made.provider(CODE);
@@ -33,7 +33,7 @@ test('the longest resendAfter is one that requests can have', async () => {
   assert.equal(provider.take('REQUEST').length, 20);
 });
 
-test('a reload names what needs a restart each time, until it is taken back', async () => {
+test('every reload reports a change that needs a restart, until the change is reverted', async () => {
   const services = [{ code: CODE }];
   const made = await MemoryDispatcher.start(services, { dataDirectory: '/data' });
   const reload = (more: object) =>
@@ -50,7 +50,7 @@ test('a reload names what needs a restart each time, until it is taken back', as
   }
 });
 
-test('latest forgets keys that may be sent at once again, though nothing waits', async () => {
+test('the return handler latest discards idle keys after their rate interval', async () => {
   const made = await MemoryDispatcher.start([{ code: CODE, returnHandlers: ['latest'], latestRate: 10 }]);
   const provider = await made.provider(CODE);
   const peer = await made.peer();
@@ -64,9 +64,9 @@ test('latest forgets keys that may be sent at once again, though nothing waits',
   for (let key = 0; key < 20; key++) provider.respond(request!, 'x', { key: `order ${key}` });
   await made.settle();
   assert.equal(peer.take('RESPONSE').length, 20);
-  assert.equal(timers.size, before + 2, 'somebody looks after the keys, and notifies of positions');
+  assert.equal(timers.size, before + 2, 'timers run for key expiry and for position updates');
   await made.advance(250);
-  assert.equal(timers.size, before, 'there is nothing left to look after');
+  assert.equal(timers.size, before, 'no timers remain once the keys have expired');
   for (const body of ['a', 'b', 'c']) provider.respond(request!, body, { key: 'order 1' });
   await made.settle();
   const first = peer.take('RESPONSE').map(({ body }) => body);

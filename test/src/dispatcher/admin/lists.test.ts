@@ -6,7 +6,7 @@ import { type Answer, ask, type Row } from './operator.js';
 
 const CODE = 100;
 
-/** A dispatcher with so many streams, each with params of its own. */
+/** Starts a dispatcher with `count` streams, each with different params. */
 async function withStreams(count: number): Promise<{ made: MemoryDispatcher; peer: RawPeer }> {
   const made = await MemoryDispatcher.start([{ code: CODE, name: 'things' }]);
   const peer = await made.peer();
@@ -17,7 +17,7 @@ async function withStreams(count: number): Promise<{ made: MemoryDispatcher; pee
 
 const idOf = ({ params }: Row): number => (JSON.parse(params) as { id: number }).id;
 
-/** Reads all pages; `between` runs after each. */
+/** Reads all pages of the streams list, calling `between` after each page. */
 async function readPages(made: MemoryDispatcher, question: object, between: () => Promise<void>): Promise<number[]> {
   const ids: number[] = [];
   for (let after: string | number | undefined = 0; after !== undefined; ) {
@@ -30,18 +30,18 @@ async function readPages(made: MemoryDispatcher, question: object, between: () =
 }
 
 for (const sort of [undefined, 'subscribers', '-subscribers', '-params']) {
-  test(`pages miss no stream and repeat none while streams come, go and change (sort: ${sort})`, async () => {
+  test(`paging neither skips nor repeats streams while the list changes (sort: ${sort})`, async () => {
     const { made, peer } = await withStreams(100);
     const other = await made.peer();
     let turn = 0;
     const ids = await readPages(made, sort === undefined ? {} : { sort }, async () => {
-      // one that was early ends, new ones come, and another one has more subscribers than before
+      // Close an early stream, open a new stream and add a subscriber to another stream.
       peer.cancel(++turn);
       peer.request(CODE, 1000 + turn, { params: { id: 1000 + turn } });
       other.request(CODE, turn, { params: { id: 50 + turn } });
       await made.settle();
     });
-    assert.equal(new Set(ids).size, ids.length, 'none comes twice');
+    assert.equal(new Set(ids).size, ids.length, 'no stream is listed twice');
     const stayed = Array.from({ length: 100 - turn }, (_, index) => turn + 1 + index);
     assert.deepEqual(
       stayed.filter((id) => !ids.includes(id)),
@@ -50,7 +50,7 @@ for (const sort of [undefined, 'subscribers', '-subscribers', '-params']) {
   });
 }
 
-test('a list is sorted, filtered and counted over all rows, whatever its limit', async () => {
+test('sorting, filtering and counting cover all rows, regardless of the limit', async () => {
   const { made } = await withStreams(30);
   const other = await made.peer();
   for (const id of [7, 11, 13]) other.request(CODE, id, { params: { id } });
@@ -65,7 +65,7 @@ test('a list is sorted, filtered and counted over all rows, whatever its limit',
   assert.deepEqual(none, { items: [], total: 0 });
 });
 
-test('a position is taken for "after", as before there were pages that stay', async () => {
+test('"after" also accepts a row offset', async () => {
   const { made } = await withStreams(12);
   const page = await ask(made, { show: 'streams', after: 4, limit: 3 });
   assert.deepEqual(page.items.map(idOf), [5, 6, 7]);
@@ -74,7 +74,7 @@ test('a position is taken for "after", as before there were pages that stay', as
   assert.deepEqual((await ask(made, { show: 'streams', after: 12 })).items, []);
 });
 
-test('a page from the middle of a sorted list has the rows that stand there, whatever its order', async () => {
+test('a page at an offset matches the fully sorted list, for every sort order', async () => {
   const { made, peer } = await withStreams(2500);
   const other = await made.peer();
   for (let id = 1; id <= 2500; id += 3) other.request(CODE, id, { params: { id } });
@@ -87,27 +87,27 @@ test('a page from the middle of a sorted list has the rows that stand there, wha
       assert.deepEqual(items.map(idOf), all.slice(after, after + 20), `${sort} from ${after}`);
       if (next === undefined) continue;
       const following = await ask(made, { show: 'streams', after: next, limit: 20 });
-      assert.deepEqual(following.items.map(idOf), all.slice(after + 20, after + 40), `${sort} behind ${after}`);
+      assert.deepEqual(following.items.map(idOf), all.slice(after + 20, after + 40), `${sort} after ${after}`);
     }
   }
 });
 
-test('what a list cannot be asked is refused with what there is', async () => {
+test('rejects invalid list inputs and names the valid values', async () => {
   const { made } = await withStreams(1);
   const cases: [object, RegExp][] = [
     [{ sort: 'size' }, /^sort must be one of code, service, params, /],
     [{ where: 'size > 1' }, /size is not available in filters; there are code, service, /],
     [{ where: 'subscribers == "1"' }, /there is no int == string/],
-    [{ limit: 0 }, /^limit must be a whole number from 1 to 10000, not 0/],
-    [{ after: 'x' }, /^after must be a whole number from 0, or the text that "next" was, not "x"/],
-    [{ after: '99:1' }, /not kept any more: ask again/],
+    [{ limit: 0 }, /^limit must be an integer from 1 to 10000, not 0/],
+    [{ after: 'x' }, /^after must be an integer of at least 0, or the "next" cursor of the previous page, not "x"/],
+    [{ after: '99:1' }, /cursor has expired: request the list again/],
   ];
   for (const [fields, message] of cases) {
     await assert.rejects(ask(made, { show: 'streams', ...fields }), { message }, JSON.stringify(fields));
   }
 });
 
-test('the pages of a list are forgotten a minute after the last one was read', async () => {
+test('a cursor expires one minute after its last use', async () => {
   const { made } = await withStreams(30);
   const { next } = await ask(made, { show: 'streams', limit: 10 });
   await made.advance(50_000);
@@ -118,7 +118,7 @@ test('the pages of a list are forgotten a minute after the last one was read', a
   await assert.rejects(ask(made, { show: 'streams', after: next }), { code: 'PARAMS_INVALID' });
 });
 
-test('a page with long params ends before its limit, and the next one goes on', async () => {
+test('a page with long params ends before its limit, and the next page continues there', async () => {
   const made = await MemoryDispatcher.start([{ code: CODE }]);
   const peer = await made.peer();
   for (let id = 1; id <= 120; id++) peer.request(CODE, id, { params: { id, text: 'x'.repeat(60_000) } });
@@ -132,14 +132,14 @@ test('a page with long params ends before its limit, and the next one goes on', 
   );
 });
 
-test('while a long list is made, others are answered', async () => {
+test('the dispatcher keeps serving requests while it scans a long list', async () => {
   const { made, peer } = await withStreams(1000);
   const { world, dispatcher } = made;
   let longest = 0;
   let began = world.time;
   const { registry } = dispatcher;
   const all = registry.allStreams.bind(registry);
-  // each stream takes its time; a turn ends when the clock is read again
+  // Each stream advances the simulated clock, so that the scan has to yield.
   registry.allStreams = function* () {
     for (const stream of all()) {
       world.time += 0.1;
@@ -154,16 +154,16 @@ test('while a long list is made, others are answered', async () => {
     onTimer();
   };
   const answer = ask(made, { show: 'streams', sort: '-subscribers', limit: 1 });
-  assert.ok(world.time - began <= BACKGROUND_TURN + 0.21, 'the first turn is short, too');
+  assert.ok(world.time - began <= BACKGROUND_TURN + 0.21, 'the first time slice is also short');
   peer.request(7, 5000);
   await made.settle();
-  assert.equal(peer.take('REFUSED').length, 1, 'the dispatcher answers in between');
+  assert.equal(peer.take('REFUSED').length, 1, 'the dispatcher responds during the scan');
   await made.advance(1000);
   assert.equal((await answer).total, 1000);
   assert.ok(longest <= BACKGROUND_TURN + 0.21, `${longest} ms without a pause`);
 });
 
-test('"find" takes words in any case, a code, or a filter', async () => {
+test('"find" accepts case-insensitive text, a code or a filter', async () => {
   const { made } = await withStreams(30);
   const total = async (find: string) => (await ask(made, { show: 'streams', find })).total;
   assert.deepEqual(

@@ -5,33 +5,33 @@ import { ask } from './operator.js';
 
 const CODE = 100;
 
-/** A dispatcher that counts how often somebody looks at its sessions. */
-async function counted(): Promise<{ made: MemoryDispatcher; looks: () => number }> {
+/** Starts a dispatcher that counts the scans of its session list. */
+async function counted(): Promise<{ made: MemoryDispatcher; scans: () => number }> {
   const made = await MemoryDispatcher.start([{ code: CODE }]);
-  let looks = 0;
+  let scans = 0;
   const { peers } = made.dispatcher;
   const values = peers.values.bind(peers);
   peers.values = () => {
-    looks++;
+    scans++;
     return values();
   };
-  return { made, looks: () => looks };
+  return { made, scans: () => scans };
 }
 
 const answers = (peer: RawPeer): number[] =>
   peer.take('RESPONSE').map(({ body }) => (JSON.parse(body) as { total: number }).total);
 
-test('a live view is answered again and again until it is cancelled, equal ones by one look', async () => {
-  const { made, looks } = await counted();
+test('a live view updates until it is cancelled, and identical views share one scan', async () => {
+  const { made, scans } = await counted();
   const watchers = [await made.peer(), await made.peer(), await made.peer()];
   for (const peer of watchers) peer.request(0, 1, { params: { show: 'sessions', every: '1s' } });
   await made.settle();
   assert.deepEqual(watchers.map(answers), [[3], [3], [3]]);
-  const before = looks();
+  const before = scans();
   await made.peer();
   await made.advance(5000);
   assert.deepEqual(answers(watchers[0]!), [4, 4, 4, 4, 4]);
-  assert.equal(looks() - before, 5, 'one look for all three');
+  assert.equal(scans() - before, 5, 'three watchers share one scan');
   assert.equal(answers(watchers[1]!).length, 5);
   watchers[0]!.cancel(1);
   await made.advance(2000);
@@ -39,14 +39,14 @@ test('a live view is answered again and again until it is cancelled, equal ones 
   watchers[1]!.session.close();
   watchers[2]!.cancel(1);
   await made.settle();
-  const end = looks();
+  const end = scans();
   await made.advance(5000);
-  assert.equal(looks(), end, 'nobody watches, nobody looks');
+  assert.equal(scans(), end, 'there are no scans without watchers');
   assert.deepEqual(made.leftovers(), nothing);
 });
 
-test('different questions about the same list are answered by one look at its rows', async () => {
-  const { made, looks } = await counted();
+test('different queries over the same list share one scan', async () => {
+  const { made, scans } = await counted();
   const questions = [
     { sort: 'id' },
     { sort: '-messagesIn', rates: true, limit: 1 },
@@ -59,21 +59,21 @@ test('different questions about the same list are answered by one look at its ro
     const peer = await made.peer();
     peer.request(0, 1, { params: { show: 'sessions', every: '1s', ...question } });
     watchers.push(peer);
-    // they begin at different moments
+    // Start the watchers at different times.
     await made.advance(130);
   }
   await made.advance(2000);
   for (const peer of watchers) peer.take();
-  const before = looks();
+  const before = scans();
   await made.advance(4000);
-  assert.equal(looks() - before, 8, 'one each half second, for the fastest');
+  assert.equal(scans() - before, 8, 'one scan every 500 ms, the shortest interval');
   assert.deepEqual(
     watchers.map((peer) => answers(peer).length),
     [4, 4, 4, 4, 8],
   );
 });
 
-test('rates are those of the rows that are there, while others come and go', async () => {
+test('rates stay correct while rows are added and removed', async () => {
   const { made } = await counted();
   const provider = await made.provider(CODE);
   const [peer, watcher] = [await made.peer(), await made.peer()];
@@ -100,7 +100,7 @@ test('rates are those of the rows that are there, while others come and go', asy
   }
 });
 
-test('a live list has the same rows as one that is asked for once', async () => {
+test('a live list returns the same rows as a single query', async () => {
   const { made } = await counted();
   const [peer, other] = [await made.peer(), await made.peer()];
   for (let id = 1; id <= 200; id++) peer.request(CODE, id, { params: { id: (id * 37) % 200 } });
@@ -123,23 +123,23 @@ test('a live list has the same rows as one that is asked for once', async () => 
   }
 });
 
-test('whoever takes no answer is not asked for, and gets the next one', async () => {
-  const { made, looks } = await counted();
+test('a watcher without credit causes no scans, and receives updates again when it resumes', async () => {
+  const { made, scans } = await counted();
   const slow = await made.peer({ receiveWindow: 300 });
   slow.consuming = false;
   slow.request(0, 1, { params: { show: 'sessions', every: '500ms' } });
   await made.advance(600);
   const sent = slow.take('RESPONSE').length;
-  const before = looks();
+  const before = scans();
   await made.advance(10_000);
-  assert.deepEqual([slow.take('RESPONSE').length, looks() - before], [0, 0]);
+  assert.deepEqual([slow.take('RESPONSE').length, scans() - before], [0, 0]);
   assert.ok(sent >= 1);
   slow.resume();
   await made.advance(600);
   assert.ok(slow.take('RESPONSE').length >= 1);
 });
 
-test('a live view that is too fast, unknown or about nothing is refused; one whose subject ends, ends', async () => {
+test('rejects an invalid interval or duplicate request ID, and ends a live view when its subject is gone', async () => {
   const { made } = await counted();
   const peer = await made.peer();
   const refusal = async (params: object) => {
@@ -148,7 +148,7 @@ test('a live view that is too fast, unknown or about nothing is refused; one who
     return peer.take('REFUSED')[0]?.fields.message;
   };
   assert.match(String(await refusal({ show: 'sessions', every: '10ms' })), /^every must be at least 250ms, not 10ms/);
-  assert.match(String(await refusal({ show: 'sessions', every: 5 })), /^every must be a text that matches/);
+  assert.match(String(await refusal({ show: 'sessions', every: 5 })), /^every must be a string that matches/);
   const other = await made.peer();
   const id = [...made.dispatcher.peers.keys()].at(-1);
   peer.request(0, 8, { params: { show: 'session', id, every: '1s' } });
@@ -160,19 +160,19 @@ test('a live view that is too fast, unknown or about nothing is refused; one who
   await made.advance(1100);
   assert.deepEqual(
     peer.take('END').map(({ fields }) => fields.message),
-    [`there is no session ${id}`],
+    [`session ${id} does not exist`],
   );
   assert.deepEqual(made.leftovers(), nothing);
 });
 
-test('a live list with rates says what was added a second, and is sorted by it, over all rows', async () => {
+test('a live list reports rates per second and sorts all rows by them', async () => {
   const { made } = await counted();
   const provider = await made.provider(CODE);
   const peer = await made.peer();
   for (let id = 1; id <= 30; id++) peer.request(CODE, id, { params: { id } });
   await made.settle();
   const requests = provider.take('REQUEST');
-  // the first stream has had the most, the last one gets the most at the moment
+  // The first stream has the highest total, but the last stream has the highest current rate.
   for (let n = 0; n < 50; n++) provider.respond(requests[0]!, 'early');
   await made.settle();
   const watcher = await made.peer();
@@ -188,14 +188,14 @@ test('a live list with rates says what was added a second, and is sorted by it, 
   for (let n = 0; n < 20; n++) provider.respond(requests.at(-1)!, 'late');
   await made.advance(1000);
   assert.deepEqual(first(), [[requestParams(30), 20]]);
-  // another one who sorts otherwise sees the same rates, and disturbs nobody
+  // A second watcher with a different sort order does not affect the rates of the first.
   const other = await made.peer();
   for (let n = 0; n < 10; n++) provider.respond(requests.at(-1)!, 'later');
   await made.advance(500);
   other.request(0, 1, { params: { ...question, sort: '-params' } });
   await made.advance(500);
   assert.deepEqual(first(), [[requestParams(30), 10]]);
-  await assert.rejects(ask(made, { show: 'streams', rates: true }), /rates are told by a list with "every"/);
+  await assert.rejects(ask(made, { show: 'streams', rates: true }), /"rates" requires "every"/);
 });
 
 const requestParams = (id: number): string => JSON.stringify({ id });

@@ -1,7 +1,7 @@
 import type { Caller } from '../../../../dispatcher/dist/admin/caller.js';
 import type { MemoryDispatcher, RawPeer } from '../../support/memory-dispatcher.js';
 
-/** A row of any list: what the tests look at. */
+/** A row of any admin list, with types for the fields that the tests read. */
 export interface Row {
   readonly [name: string]: unknown;
   readonly params: string;
@@ -14,14 +14,14 @@ export interface Answer {
   readonly next?: string;
 }
 
-const caller: Caller = { door: 'session', name: 'operator', authenticated: true, local: true };
+const caller: Caller = { via: 'session', name: 'operator', authenticated: true, local: true };
 
-/** What an operator is told, whatever door it uses. */
+/** Sends a request directly to the admin API and parses the response. */
 export async function ask<T = Answer>({ dispatcher }: MemoryDispatcher, params: object): Promise<T> {
   return JSON.parse(await dispatcher.admin.ask(caller, params)) as T;
 }
 
-/** Lets a provider accept everything that it was asked for. */
+/** Makes a provider accept all pending requests. */
 export async function acceptAll(made: MemoryDispatcher, provider: RawPeer): Promise<void> {
   for (;;) {
     await made.settle();

@@ -23,9 +23,9 @@ interface Overview {
 const overview = (made: MemoryDispatcher) => ask<Overview>(made, { show: 'overview' });
 const kinds = ({ items }: Overview) => items.map(({ kind }) => kind);
 
-test('one sentence says who shares what, and the source that is lost is named with everybody whom it hits', async () => {
+test('the overview summarizes sharing and reports a lost provider with the affected subscribers', async () => {
   const made = await MemoryDispatcher.start([{ code: CODE, name: 'quotes', probeAfter: '0s' }]);
-  assert.equal((await overview(made)).sentence, 'Nobody subscribes; no gap for 0 s');
+  assert.equal((await overview(made)).sentence, 'No subscribers; no gap for 0 s');
   const provider = await made.provider(CODE);
   const peers = [await made.peer(), await made.peer(), await made.peer()];
   for (const peer of peers) for (const id of [1, 2]) peer.request(CODE, id, { params: { id } });
@@ -38,16 +38,16 @@ test('one sentence says who shares what, and the source that is lost is named wi
   await made.settle();
   await made.advance(3000);
   const bad = await overview(made);
-  assert.equal(bad.sentence, '6 subscribers without an upstream subscription; 2 sources stale; no gap for 2 min');
+  assert.equal(bad.sentence, '6 subscribers without an upstream subscription; 2 streams stale; no gap for 2 min');
   const [stale] = bad.items;
   assert.match(String(stale!.text), /^2 streams of quotes \(100\) are stale, provider left: /);
   assert.deepEqual([stale!.kind, stale!.subscribers, stale!.code, bad.total], ['stale', 6, CODE, 1]);
   assert.ok(Number(stale!.since) <= made.date);
   await acceptAll(made, await made.provider(CODE));
-  assert.deepEqual((await overview(made)).items, [], 'the problem is gone with its cause');
+  assert.deepEqual((await overview(made)).items, [], 'the problem disappears when a provider connects');
 });
 
-test('what is worst comes first: sources, then subscribers, then queues', async () => {
+test('problems are ordered by severity: streams before slow subscribers', async () => {
   const queue = { code: 200, name: 'jobs', kind: 'queue', storage: 'memory' };
   const made = await MemoryDispatcher.start(
     [{ code: CODE, name: 'x'.repeat(100), probeAfter: '0s' }, { code: 101 }, queue],
@@ -72,27 +72,27 @@ test('what is worst comes first: sources, then subscribers, then queues', async 
   const found = await overview(made);
   assert.deepEqual(kinds(found), ['unserved', 'behind']);
   assert.equal(found.items[0]!.text, '101 (101) "<img src=x onerror=alert(1)>": no provider');
-  assert.match(String(found.items[1]!.text), / is behind: \d.* wait, \d+ responses lost$/);
-  assert.match(found.sentence, /; 1 request without a provider; 1 subscriber behind; last gap 2 s ago$/);
+  assert.match(String(found.items[1]!.text), / is behind: \d.* backlog, \d+ responses lost$/);
+  assert.match(found.sentence, /; 1 stream without a provider; 1 subscriber behind; last gap 2 s ago$/);
   slow.resume();
   await made.advance(70_000);
   assert.deepEqual(kinds(await overview(made)), ['unserved']);
 });
 
-/** One thing that happens to a dispatcher. */
+/** One randomly generated step of the property test. */
 type Step = readonly [
   what: 'subscribe' | 'cancel' | 'leave' | 'provide' | 'quit' | 'answer' | 'wait',
   who: number,
   id: number,
 ];
 
-/** The value of a metric, over all labels that match. */
+/** Sums the samples of a metric whose labels contain `labels`. */
 function metric(text: string, name: string, labels = ''): number {
   const lines = text.split('\n').filter((line) => line.startsWith(`${name}{`) || line.startsWith(`${name} `));
   return lines.filter((line) => line.includes(labels)).reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0);
 }
 
-test('overview, lists, status and metrics say the same after whatever happens', async (context) => {
+test('overview, lists, status and metrics agree after any sequence of events', async (context) => {
   const step = fc.tuple(
     fc.constantFrom<Step[0]>(
       'subscribe',
@@ -139,41 +139,41 @@ test('overview, lists, status and metrics say the same after whatever happens', 
 
 async function agree(port: MemoryHttpDispatcher): Promise<void> {
   const { made } = port;
-  const told = await overview(made);
+  const report = await overview(made);
   const status = await ask<Readonly<Record<string, number>>>(made, { show: 'status' });
   const services = (await ask(made, { show: 'services' })).items;
   const streams = (await ask(made, { show: 'streams' })).items;
   const sessions = await ask<Answer>(made, { show: 'sessions' });
   const metrics = (await port.ask('/metrics')).text;
   const over = (api: Overview) => ({ ...api, noLossMs: 0, date: 0, sentence: '', parts: [] });
-  assert.deepEqual(over((await port.ask('/api/overview')).json<Overview & Record<string, never>>()), over(told));
+  assert.deepEqual(over((await port.ask('/api/overview')).json<Overview & Record<string, never>>()), over(report));
   const sum = (rows: readonly Row[], name: string) => rows.reduce((total, row) => total + Number(row[name]), 0);
   const numbers: Record<string, readonly number[]> = {
     subscribers: [
-      told.subscribers,
+      report.subscribers,
       status.subscribers!,
       sum(services, 'subscribers'),
       sum(streams, 'subscribers'),
       metric(metrics, 'trunkline_subscribers'),
     ],
-    streams: [told.streams, status.streams!, streams.length, metric(metrics, 'trunkline_streams')],
+    streams: [report.streams, status.streams!, streams.length, metric(metrics, 'trunkline_streams')],
     upstreams: [
-      told.upstreams,
+      report.upstreams,
       sum(services, 'upstreams'),
       streams.reduce((total, { upstreams }) => total + (upstreams as object[]).length, 0),
       metric(metrics, 'trunkline_upstreams'),
     ],
     stale: [
-      told.stale,
+      report.stale,
       status.stale!,
       sum(services, 'stale'),
       streams.filter((row) => row.status === 'stale').length,
       metric(metrics, 'trunkline_streams', 'status="stale"'),
     ],
-    unserved: [told.unserved, streams.filter(({ reason }) => reason === 'no provider').length],
-    sessions: [told.sessions, status.sessions!, sessions.total, metric(metrics, 'trunkline_sessions')],
+    unserved: [report.unserved, streams.filter(({ reason }) => reason === 'no provider').length],
+    sessions: [report.sessions, status.sessions!, sessions.total, metric(metrics, 'trunkline_sessions')],
     behind: [
-      told.behind,
+      report.behind,
       sessions.items.filter(({ behind }) => behind === true).length,
       metric(metrics, 'trunkline_sessions_behind'),
     ],
@@ -181,7 +181,7 @@ async function agree(port: MemoryHttpDispatcher): Promise<void> {
   for (const [name, values] of Object.entries(numbers)) {
     assert.equal(new Set(values).size, 1, `${name}: ${values.join(', ')}`);
   }
-  const stale = told.items.filter(({ kind }) => kind === 'stale');
+  const stale = report.items.filter(({ kind }) => kind === 'stale');
   assert.equal(
     sum(stale, 'subscribers'),
     sum(

@@ -4,7 +4,7 @@ import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
 
-test('a dry run of a reload says what it would do, and does nothing; then the reload does it', async (t) => {
+test('a dry run reports the same changes as the reload, without applying them', async (t) => {
   const services = [{ code: 1001 }, { code: 1002 }];
   const local = await InProcessDaemon.start(t, services);
   const provider = await connectProvider(local.address, quiet);
@@ -19,16 +19,16 @@ test('a dry run of a reload says what it would do, and does nothing; then the re
   assert.equal((await reload(true)).unchanged, true);
   const listen = ['tcp://127.0.0.1:0'];
   local.write({ listen, services: [{ code: 1001, linger: '3s' }, { code: 1003 }] });
-  const told = await reload(true);
-  assert.deepEqual([told.added, told.removed, told.ended, told.moved], [['1003'], ['1002'], 1, 0]);
-  assert.deepEqual(told.changed, [{ name: '1001', fields: ['linger'] }]);
+  const report = await reload(true);
+  assert.deepEqual([report.added, report.removed, report.ended, report.moved], [['1003'], ['1002'], 1, 0]);
+  assert.deepEqual(report.changed, [{ name: '1001', fields: ['linger'] }]);
   assert.deepEqual(
     subscriptions.map(({ state }) => state),
     ['live', 'live'],
   );
   const done = await reload(false);
-  assert.deepEqual({ ...done, ended: 1 }, { ...told, ended: 1 });
-  assert.equal(done.ended, told.ended);
+  assert.deepEqual({ ...done, ended: 1 }, { ...report, ended: 1 });
+  assert.equal(done.ended, report.ended);
   local.write('{"services": [');
   await assert.rejects(reload(true), /CONFIG_INVALID|trunkline.json/);
   assert.equal(subscriptions[0]!.state, 'live');
@@ -39,7 +39,7 @@ test('a dry run of a reload says what it would do, and does nothing; then the re
   );
 });
 
-test('the configuration is shown with its defaults and without its secrets', async (t) => {
+test('the configuration view includes defaults and redacts secrets', async (t) => {
   const secret = 'not-to-be-seen';
   const local = await InProcessDaemon.start(t, [{ code: 1001 }], { tokens: [secret], token: secret });
   const client = await connect(local.address, { ...quiet, token: secret });

@@ -6,7 +6,7 @@ import { type Answer, acceptAll, ask, type Row } from './operator.js';
 const CODE = 100;
 const first = async (made: MemoryDispatcher, params: object): Promise<Row> => (await ask(made, params)).items[0]!;
 
-test('a stale stream says since when and why, and its service for how long', async () => {
+test('a stale stream reports its start time and reason, and its service the total stale time', async () => {
   const made = await MemoryDispatcher.start([{ code: CODE, probeAfter: '1s', probeMisses: 2 }]);
   const provider = await made.provider(CODE);
   const peer = await made.peer();
@@ -27,10 +27,14 @@ test('a stale stream says since when and why, and its service for how long', asy
   await made.settle();
   await made.advance(500);
   const after = await first(made, { show: 'services' });
-  assert.deepEqual([after.stale, after.staleMs], [0, service.staleMs], 'the time that is over stays');
+  assert.deepEqual(
+    [after.stale, after.staleMs],
+    [0, service.staleMs],
+    'the total stale time is retained after recovery',
+  );
 });
 
-test('a stream that nobody answers says so', async () => {
+test('a pending stream reports why it has no response', async () => {
   const made = await MemoryDispatcher.start([{ code: CODE }]);
   const peer = await made.peer();
   peer.request(CODE, 1);
@@ -40,7 +44,7 @@ test('a stream that nobody answers says so', async () => {
   assert.equal((await first(made, { show: 'streams' })).reason, 'not answered yet');
 });
 
-test('who shares a stream is told with lanes and filters, and what a session subscribes to', async () => {
+test('the stream view lists lanes and filters, and the session view lists subscriptions', async () => {
   const made = await MemoryDispatcher.start([{ code: CODE }]);
   const [one, two, three] = [await made.peer(), await made.peer(), await made.peer()];
   const params = { symbol: 'ACME' };
@@ -67,12 +71,12 @@ test('who shares a stream is told with lanes and filters, and what a session sub
   assert.deepEqual([session.session.requests, session.total], [3, 2]);
   await assert.rejects(
     ask(made, { show: 'stream', code: CODE, params: { symbol: 'NONE' } }),
-    /nobody subscribes to 100/,
+    /no stream has the code 100/,
   );
-  await assert.rejects(ask(made, { show: 'session', id: 99 }), /there is no session 99/);
+  await assert.rejects(ask(made, { show: 'session', id: 99 }), /session 99 does not exist/);
 });
 
-test('what a slow subscriber loses is counted while it takes nothing, by session, subscription and service', async () => {
+test('losses of a stalled subscriber are counted per session, subscription and service', async () => {
   const made = await MemoryDispatcher.start([{ code: CODE, name: 'fast' }], { session: { outbox: '1KiB' } });
   const provider = await made.provider(CODE);
   const slow = await made.peer({ receiveWindow: 1000 });
@@ -92,7 +96,7 @@ test('what a slow subscriber loses is counted while it takes nothing, by session
   assert.deepEqual([service.messagesIn, service.lost], [20, behind.lost]);
 });
 
-test('the counters of a service stay when its streams and subscribers are gone', async () => {
+test('the counters of a service persist after its streams and subscribers are gone', async () => {
   const made = await MemoryDispatcher.start([{ code: CODE }]);
   const provider = await made.provider(CODE);
   const [one, two] = [await made.peer(), await made.peer()];
@@ -114,7 +118,7 @@ test('the counters of a service stay when its streams and subscribers are gone',
   assert.deepEqual(made.leftovers(), nothing);
 });
 
-test('how many streams and upstream subscriptions are in each state is right after whatever happens', async () => {
+test('the counts of streams and upstream subscriptions per state stay correct through state changes', async () => {
   const made = await MemoryDispatcher.start([{ code: '100-199', probeAfter: '1s', probeMisses: 1 }]);
   const { registry } = made.dispatcher;
   const check = () => {
@@ -150,7 +154,7 @@ test('how many streams and upstream subscriptions are in each state is right aft
   check();
 });
 
-test('sharing names the member that keeps requests apart, and what it costs', async () => {
+test('the sharing view identifies the params field that prevents sharing, and the possible saving', async () => {
   const made = await MemoryDispatcher.start([{ code: CODE, name: 'quotes' }]);
   const peer = await made.peer();
   for (let id = 1; id <= 60; id++) {

@@ -11,7 +11,7 @@ import { ask } from '../admin/operator.js';
 
 const CODE = 100;
 
-test('every view says over HTTP what it says through the other doors', async (context) => {
+test('views return the same data over HTTP as through service code 0', async (context) => {
   const port = await MemoryHttpDispatcher.open(context, [{ code: CODE, name: '<b>"things"</b>' }]);
   const { made } = port;
   const [peer] = [await made.peer(), await made.peer()];
@@ -32,27 +32,31 @@ test('every view says over HTTP what it says through the other doors', async (co
   for (const [path, question] of questions) {
     const reply = await port.ask(path);
     assert.equal(reply.status, 200, reply.text);
-    const [told, known] = [reply.json<{ next?: string }>(), await ask<{ next?: string }>(made, question)];
-    // each list that has more pages is kept under a number of its own
-    assert.deepEqual({ ...told, next: undefined }, { ...known, next: undefined }, path);
+    const [report, known] = [reply.json<{ next?: string }>(), await ask<{ next?: string }>(made, question)];
+    // Each query gets its own cursor, so `next` differs.
+    assert.deepEqual({ ...report, next: undefined }, { ...known, next: undefined }, path);
   }
   const first = (await port.ask('/api/streams?limit=20')).json<{ items: object[]; next: string }>();
   const second = (await port.ask(`/api/streams?after=${first.next}`)).json<{ items: object[] }>();
   assert.deepEqual([first.items.length, second.items.length], [20, 10]);
 });
 
-test('what cannot be answered is refused with what is wrong', async (context) => {
+test('rejects invalid requests with a status code and an explanation', async (context) => {
   const port = await MemoryHttpDispatcher.open(context, [{ code: CODE }]);
   const cases: [string, number, RegExp][] = [
-    ['/api/streams?sotr=code', 400, /streams takes sort, where, find, rates, limit, after, every, node, not sotr/],
+    [
+      '/api/streams?sotr=code',
+      400,
+      /unknown parameter sotr; streams accepts sort, where, find, rates, limit, after, every, node/,
+    ],
     ['/api/streams?limit=5&limit=6', 400, /limit is given twice/],
-    ['/api/streams?limit=many', 400, /limit must be a whole number from 1 to 10000, not \\"many\\"/],
+    ['/api/streams?limit=many', 400, /limit must be an integer from 1 to 10000, not \\"many\\"/],
     ['/api/streams?where=code%20%3D%3D', 400, /FILTER_INVALID/],
-    ['/api/stream?code=1&params={', 400, /params is no JSON/],
-    ['/api/constructor', 404, /nothing at/],
-    ['/api/toString', 404, /nothing at/],
-    ['/constructor', 404, /nothing at/],
-    ['//evil.example.com/%zz', 404, /nothing at/],
+    ['/api/stream?code=1&params={', 400, /params is not valid JSON/],
+    ['/api/constructor', 404, /not found/],
+    ['/api/toString', 404, /not found/],
+    ['/constructor', 404, /not found/],
+    ['//evil.example.com/%zz', 404, /not found/],
   ];
   for (const [path, status, text] of cases) {
     const reply = await port.ask(path);
@@ -68,7 +72,7 @@ test('what cannot be answered is refused with what is wrong', async (context) =>
   assert.equal((await port.ask('/api/status', { method: 'DELETE' })).status, 405);
 });
 
-test('the port is ready while the dispatcher is, and alive until its end', async (context) => {
+test('/readyz fails during shutdown while /healthz still succeeds', async (context) => {
   const port = await MemoryHttpDispatcher.open(context, [{ code: CODE }], { drain: '1s' });
   assert.equal((await port.ask('/readyz')).text, 'ready\n');
   const stopping = port.made.dispatcher.stop();
@@ -78,7 +82,7 @@ test('the port is ready while the dispatcher is, and alive until its end', async
   await stopping;
 });
 
-test('a live view is a line of JSON for each answer, until the client leaves', async (context) => {
+test('a live view streams one JSON line per update until the client disconnects', async (context) => {
   const port = await MemoryHttpDispatcher.open(context, [{ code: CODE }]);
   const socket = connect(port.port, '127.0.0.1');
   context.after(() => socket.destroy());
@@ -89,17 +93,17 @@ test('a live view is a line of JSON for each answer, until the client leaves', a
   socket.write(`GET /api/services?every=1s HTTP/1.1\r\nHost: localhost:${port.port}\r\n\r\n`);
   const lines = () => text.split('\n').filter((line) => line.startsWith('{"items"'));
   for (let count = 1; count <= 3; count++) {
-    await until(() => lines().length >= count, `answer ${count}`);
+    await until(() => lines().length >= count, `update ${count} arrives`);
     await port.made.advance(1000);
   }
   assert.equal((JSON.parse(lines()[0]!) as { total: number }).total, 1);
   const { timers } = port.made.dispatcher.core.context;
   assert.equal(timers.size, 1);
   socket.destroy();
-  await until(() => timers.size === 0, 'nobody watches any more');
+  await until(() => timers.size === 0, 'the live view has stopped');
 });
 
-test('the document for programs has every view and every action, with what they take', async (context) => {
+test('the OpenAPI document lists every view with its inputs, and every action', async (context) => {
   const port = await MemoryHttpDispatcher.open(context, [{ code: CODE }]);
   interface Document {
     openapi: string;
@@ -115,7 +119,7 @@ test('the document for programs has every view and every action, with what they 
   for (const name of Object.keys(actions)) assert.ok(text.includes(`{"const":"${name}"}`), name);
 });
 
-/** A client that sends what it is given, and reads only if it is told to. */
+/** Opens a raw connection that sends `text` and does not read until it is resumed. */
 function slowClient(context: TestContext, port: MemoryHttpDispatcher, text: string): Socket {
   const socket = connect(port.port, '127.0.0.1').on('error', () => {});
   context.after(() => socket.destroy());
@@ -123,21 +127,21 @@ function slowClient(context: TestContext, port: MemoryHttpDispatcher, text: stri
   return socket;
 }
 
-test('clients that take no answer hold a bounded part of the memory, and not for long', async (context) => {
+test('clients that do not read their responses hold limited memory and time out', async (context) => {
   const limits = { unsentBytes: 8 * 1024 * 1024, takeMs: 2000 };
   const port = await MemoryHttpDispatcher.open(context, [{ code: CODE }], {}, {}, limits);
   const peer = await port.made.peer();
   for (let id = 1; id <= 80; id++) peer.request(CODE, id, { params: { id, text: 'x'.repeat(60_000) } });
   await port.made.settle();
-  // the system takes some of it
+  // Several clients are needed, because the kernel buffers part of each response.
   for (let count = 0; count < 8; count++) slowClient(context, port, 'GET /api/streams HTTP/1.1\r\nHost: HOST\r\n\r\n');
   const status = async () => (await port.ask('/api/streams')).status;
-  await until(async () => (await status()) === 503, 'no more is prepared');
-  assert.equal((await port.ask('/healthz')).status, 200, 'what is small still gets through');
-  await until(async () => (await status()) === 200, 'who takes too long is given up, and there is room again');
+  await until(async () => (await status()) === 503, 'large responses are rejected');
+  assert.equal((await port.ask('/healthz')).status, 200, 'small responses still succeed');
+  await until(async () => (await status()) === 200, 'the slow clients have timed out');
 });
 
-test('a request that does not come to its end is given up', async (context) => {
+test('an incomplete request times out', async (context) => {
   const port = await MemoryHttpDispatcher.open(context, [{ code: CODE }], {}, {}, { requestMs: 300 });
   const json = 'Content-Type: application/json\r\nContent-Length: 100\r\n\r\n{';
   for (const text of [
@@ -152,7 +156,7 @@ test('a request that does not come to its end is given up', async (context) => {
   assert.equal((await port.ask('/healthz')).status, 200);
 });
 
-test('connections that only wait for a next request make room for others', async (context) => {
+test('idle keep-alive connections are closed at the connection limit', async (context) => {
   const port = await MemoryHttpDispatcher.open(context, [{ code: CODE }], {}, {}, { connections: 5 });
   for (let count = 0; count < 5; count++) {
     const socket = slowClient(context, port, 'GET /healthz HTTP/1.1\r\nHost: HOST\r\n\r\n');
@@ -163,10 +167,10 @@ test('connections that only wait for a next request make room for others', async
       ({ status }) => status === 200,
       () => false,
     );
-  await until(answered, 'an answer beside them');
+  await until(answered, 'a new connection is served');
 });
 
-test('a port that is taken is named, or another one is used where the configuration says so', async (context) => {
+test('a port in use fails with its address, or falls back to a free port with ifTaken "anyPort"', async (context) => {
   const port = await MemoryHttpDispatcher.open(context, [{ code: CODE }]);
   const other = createServer().listen(0, '127.0.0.1');
   await once(other, 'listening');
@@ -176,7 +180,7 @@ test('a port that is taken is named, or another one is used where the configurat
     HttpServer.listen({ address, hosts: [], origins: [], ifTaken }, port.made.dispatcher, silentLog);
   await assert.rejects(listen('fail'), {
     code: 'ADDRESS_IN_USE',
-    message: `something else listens at http://${address}`,
+    message: `http://${address} is already in use`,
   });
   const second = await listen('anyPort');
   assert.match(second.address, /^http:\/\/127\.0\.0\.1:\d+$/);
@@ -184,7 +188,7 @@ test('a port that is taken is named, or another one is used where the configurat
   await second.close();
 });
 
-test('an address that asks too often is told to wait, and health is answered all the same', async (t) => {
+test('rate-limits requests per address, except health checks', async (t) => {
   const port = await MemoryHttpDispatcher.open(t, [{ code: 1 }], { limits: { requestsPerSecond: 1 } });
   const replies = [];
   for (let count = 0; count < 12; count++) replies.push(await port.ask('/api/status'));

@@ -5,7 +5,7 @@ import { MemoryHttpDispatcher } from '../../support/memory-http-dispatcher.js';
 
 const services = [{ code: 100 }];
 
-test('a name that only leads here is refused, whatever is asked', async (context) => {
+test('rejects an unknown Host header on every path', async (context) => {
   const port = await MemoryHttpDispatcher.open(
     context,
     services,
@@ -26,7 +26,7 @@ test('a name that only leads here is refused, whatever is asked', async (context
   assert.equal(await status('other.example.com'), 421);
 });
 
-test('pages of other origins are refused, own ones and programs are not', async (context) => {
+test('rejects foreign origins, and accepts allowed origins and non-browser clients', async (context) => {
   const origins = ['https://console.example.com'];
   const port = await MemoryHttpDispatcher.open(context, services, {}, { origins });
   const status = async (headers: Record<string, string>, path = '/api/streams') =>
@@ -46,13 +46,17 @@ test('pages of other origins are refused, own ones and programs are not', async 
   }
   const image = { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'no-cors' };
   assert.equal(await status(image), 403);
-  assert.equal(await status({ 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'navigate' }), 200, 'a link');
+  assert.equal(
+    await status({ 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'navigate' }),
+    200,
+    'navigation by a link is allowed',
+  );
   const shared = await port.ask('/trunkline.js', { headers: { origin: 'https://app.example.com' } });
   assert.deepEqual([shared.status, shared.headers['access-control-allow-origin']], [200, '*']);
   assert.match(String(shared.headers['content-type']), /^text\/javascript/);
 });
 
-test('an action needs POST and JSON, and no other site can send one', async (context) => {
+test('an action requires POST with JSON and is rejected from other sites', async (context) => {
   const port = await MemoryHttpDispatcher.open(context, services);
   const peer = await port.made.peer();
   const [session] = port.made.dispatcher.peers.keys();
@@ -71,7 +75,7 @@ test('an action needs POST and JSON, and no other site can send one', async (con
   assert.equal(peer.closed, 'KICKED');
 });
 
-test('what a proxy passes on is not local, and needs a token', async (context) => {
+test('a proxied request is not treated as local and requires a token', async (context) => {
   const open = await MemoryHttpDispatcher.open(context, services);
   const forwarded = [
     { 'x-forwarded-for': '127.0.0.1' },
@@ -94,12 +98,12 @@ test('what a proxy passes on is not local, and needs a token', async (context) =
     await Promise.all([undefined, 'Bearer wrong', 'Basic right', 'Bearer right'].map((each) => status(each))),
     [401, 401, 401, 200],
   );
-  assert.equal((await closed.ask('/api/status')).status, 401, 'a token is asked for on loopback, too');
+  assert.equal((await closed.ask('/api/status')).status, 401, 'a token is also required on loopback');
   assert.equal((await closed.ask('/metrics')).status, 401);
   assert.deepEqual([await status(undefined, '/healthz'), await status(undefined, '/readyz')], [200, 200]);
 });
 
-test('every answer says that it is data, and sets no cookie', async (context) => {
+test('responses have restrictive security headers and set no cookies', async (context) => {
   const port = await MemoryHttpDispatcher.open(context, services);
   for (const path of ['/', '/api/status', '/metrics', '/healthz', '/nowhere']) {
     const { headers } = await port.ask(path);
@@ -110,7 +114,7 @@ test('every answer says that it is data, and sets no cookie', async (context) =>
   }
 });
 
-test('roles hold over HTTP, and say who did what', async (context) => {
+test('enforces roles over HTTP and records the caller in the audit log', async (context) => {
   const sha256 = (text: string) => createHash('sha256').update(text).digest('hex');
   const access = {
     roles: {

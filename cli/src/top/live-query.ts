@@ -2,7 +2,7 @@ import type { Client, Subscription } from '@trunkline/subscriber/core';
 import { toJson } from '../json.js';
 
 /** A subscription to a live admin view. Setting a different query replaces the subscription. */
-export class LiveQuestion<Answer> {
+export class LiveQuery<Answer> {
   private asked = '';
   private subscription: Subscription | undefined = undefined;
 
@@ -13,7 +13,7 @@ export class LiveQuestion<Answer> {
     private readonly onRefused: (message: string) => void,
   ) {}
 
-  ask(question: object): void {
+  setQuery(question: object): void {
     const text = toJson(question);
     if (text === this.asked) return;
     this.close();

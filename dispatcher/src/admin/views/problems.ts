@@ -8,7 +8,7 @@ import type { Moment } from '../query/list.js';
 import { bytesText, counted, shortName } from '../words.js';
 
 /** Maximum number of problems in an overview. The most severe problems are listed. */
-export const MAX_TROUBLES = 100;
+export const MAX_PROBLEMS = 100;
 /** Time without a first response after which a request is reported as unanswered, in milliseconds. */
 const UNANSWERED_AFTER = 5000;
 /** Time for which message loss is still reported after the subscriber has caught up, in milliseconds. */
@@ -46,14 +46,14 @@ export interface Trouble {
 }
 
 /** Collects the most severe problems and counts all problems. */
-export class Worst {
+export class ProblemList {
   total = 0;
   private readonly kept: Trouble[] = [];
 
-  add(trouble: Trouble): void {
+  add(problem: Trouble): void {
     this.total++;
-    this.kept.push(trouble);
-    if (this.kept.length >= 2 * MAX_TROUBLES) this.cut();
+    this.kept.push(problem);
+    if (this.kept.length >= 2 * MAX_PROBLEMS) this.cut();
   }
 
   private cut(): void {
@@ -64,7 +64,7 @@ export class Worst {
         b.messages - a.messages ||
         a.since - b.since,
     );
-    this.kept.splice(MAX_TROUBLES);
+    this.kept.splice(MAX_PROBLEMS);
   }
 
   get items(): readonly Trouble[] {
@@ -75,7 +75,7 @@ export class Worst {
 
 /** The result of scanning a dispatcher for problems. */
 export interface Findings {
-  readonly troubles: readonly Trouble[];
+  readonly problems: readonly Trouble[];
   readonly total: number;
   /** Number of streams whose provider is unresponsive or disconnected. */
   readonly stale: number;
@@ -86,18 +86,18 @@ export interface Findings {
 }
 
 /** Scans the dispatcher for problems, in time slices so that message delivery continues. */
-export async function findTroubles(dispatcher: AdminContext, at: Moment): Promise<Findings> {
-  const worst = new Worst();
+export async function findProblems(dispatcher: AdminContext, at: Moment): Promise<Findings> {
+  const problemList = new ProblemList();
   const { refusal } = dispatcher.queues.committer;
-  if (refusal !== undefined) worst.add(storeTrouble(refusal));
-  const streams = await addStreams(dispatcher, worst, at);
-  addAbsent(dispatcher, worst);
-  const behind = await addSessions(dispatcher, worst, at);
-  await addQueues(dispatcher, worst, at);
-  return { troubles: worst.items, total: worst.total, ...streams, behind };
+  if (refusal !== undefined) problemList.add(storeProblem(refusal));
+  const streams = await addStreams(dispatcher, problemList, at);
+  addAbsent(dispatcher, problemList);
+  const behind = await addSessions(dispatcher, problemList, at);
+  await addQueues(dispatcher, problemList, at);
+  return { problems: problemList.items, total: problemList.total, ...streams, behind };
 }
 
-function storeTrouble({ code, message }: { readonly code: string; readonly message: string }): Trouble {
+function storeProblem({ code, message }: { readonly code: string; readonly message: string }): Trouble {
   return {
     kind: 'store',
     text: `the queue store cannot write: ${code} ${message}`.trimEnd(),
@@ -109,17 +109,17 @@ function storeTrouble({ code, message }: { readonly code: string; readonly messa
   };
 }
 
-type SourceTrouble = 'stale' | 'unserved' | 'unanswered';
+type StreamProblemKind = 'stale' | 'unserved' | 'unanswered';
 
 /** Aggregates the streams of one service that have the same problem. */
-class Source {
+class AffectedStreams {
   streams = 0;
   subscribers = 0;
   /** The stream that has had the problem longest. */
   private first: Stream | undefined = undefined;
 
   constructor(
-    readonly kind: SourceTrouble,
+    readonly kind: StreamProblemKind,
     private readonly service: Service,
   ) {}
 
@@ -129,7 +129,7 @@ class Source {
     if (this.first === undefined || stream.since < this.first.since) this.first = stream;
   }
 
-  trouble(at: Moment): Trouble {
+  problem(at: Moment): Trouble {
     const { kind, streams, subscribers, service } = this;
     const first = this.first!;
     const { code, line } = first;
@@ -182,18 +182,18 @@ class Source {
  */
 async function addStreams(
   { core, registry }: AdminContext,
-  worst: Worst,
+  problemList: ProblemList,
   at: Moment,
 ): Promise<Pick<Findings, 'stale' | 'unserved'>> {
   const counts = { stale: 0, unserved: 0 };
   let left = 0;
   for (const { totals } of registry.allServices()) left += totals.streams.stale + totals.streams.pending;
   if (left === 0) return counts;
-  const sources = new Map<Service, Partial<Record<SourceTrouble, Source>>>();
+  const sources = new Map<Service, Partial<Record<StreamProblemKind, AffectedStreams>>>();
   await core.background.each(registry.allStreams(), (stream) => {
     const { status, service } = stream;
     if (status === 'live') return false;
-    const kind = troubleOf(stream, at.now);
+    const kind = problemKindOf(stream, at.now);
     const isRelayed = service.placement?.isRemote(stream.upstreams[0]?.provider) === true;
     if ((kind === 'stale' || kind === 'unserved') && !isRelayed) counts[kind]++;
     if (kind !== undefined) {
@@ -202,27 +202,27 @@ async function addStreams(
         ofService = {};
         sources.set(service, ofService);
       }
-      ofService[kind] ??= new Source(kind, service);
+      ofService[kind] ??= new AffectedStreams(kind, service);
       ofService[kind].add(stream);
     }
     return --left === 0;
   });
   for (const ofService of sources.values())
-    for (const source of Object.values(ofService)) worst.add(source.trouble(at));
+    for (const source of Object.values(ofService)) problemList.add(source.problem(at));
   return counts;
 }
 
-function troubleOf({ status, served, missing, since }: Stream, now: number): SourceTrouble | undefined {
+function problemKindOf({ status, served, missing, since }: Stream, now: number): StreamProblemKind | undefined {
   if (status === 'stale') return 'stale';
   if (!served || missing === 'NOT_PROVIDED') return 'unserved';
   return now - since >= UNANSWERED_AFTER ? 'unanswered' : undefined;
 }
 
 /** Adds a problem for each disconnected static provider, even if another provider serves its streams. */
-function addAbsent({ statics }: AdminContext, worst: Worst): void {
+function addAbsent({ statics }: AdminContext, problemList: ProblemList): void {
   for (const { up, label } of statics.all()) {
     if (up) continue;
-    worst.add({
+    problemList.add({
       kind: 'away',
       text: `provider ${shortName(label)} is not connected`,
       since: 0,
@@ -235,13 +235,13 @@ function addAbsent({ statics }: AdminContext, worst: Worst): void {
 }
 
 /** Adds a problem for each slow session, and returns the number of sessions with a backlog. */
-async function addSessions({ core, peers }: AdminContext, worst: Worst, at: Moment): Promise<number> {
+async function addSessions({ core, peers }: AdminContext, problemList: ProblemList, at: Moment): Promise<number> {
   let behind = 0;
   await core.background.each(peers.values(), (peer) => {
     const { waitingBytes, lostAt } = peer;
     if (waitingBytes > 0) behind++;
     if (waitingBytes > 0 || (lostAt !== undefined && at.now - lostAt < LOSS_SHOWN)) {
-      worst.add(slowSession(peer, waitingBytes, at));
+      problemList.add(slowSession(peer, waitingBytes, at));
     }
     return undefined;
   });
@@ -265,7 +265,7 @@ function slowSession(peer: Peer, waitingBytes: number, at: Moment): Trouble {
 }
 
 /** Adds problems for dead letters and for consumer groups that have a backlog but no active consumer. */
-async function addQueues({ core, queues }: AdminContext, worst: Worst, at: Moment): Promise<void> {
+async function addQueues({ core, queues }: AdminContext, problemList: ProblemList, at: Moment): Promise<void> {
   const deadLetters = new Set([...queues.all()].map(({ declaration }) => declaration.options.deadLetter));
   const troubled: QueueEntry[] = [];
   await core.background.each(queues.all(), (entry) => {
@@ -276,14 +276,14 @@ async function addQueues({ core, queues }: AdminContext, worst: Worst, at: Momen
     if (left || (queue.depth > 0 && deadLetters.has(declaration.code))) troubled.push(entry);
     return undefined;
   });
-  for (const { queue, declaration } of troubled.slice(0, MAX_TROUBLES)) {
+  for (const { queue, declaration } of troubled.slice(0, MAX_PROBLEMS)) {
     const { code } = declaration;
     const oldest = await queue.chunks.oldest().catch(() => undefined);
     const since = oldest === undefined ? 0 : Math.round(at.date - Math.max(0, queue.time() - oldest));
     const name = `${shortName(declaration.name)} (${code})`;
     const common = { since, subscribers: 0, code };
     if (deadLetters.has(code) && queue.depth > 0) {
-      worst.add({
+      problemList.add({
         ...common,
         kind: 'dead',
         text: `${counted(queue.depth, 'dead letter')} in ${name}`,
@@ -296,7 +296,7 @@ async function addQueues({ core, queues }: AdminContext, worst: Worst, at: Momen
       if ((members.length > 0 && !paused) || waitingCount === 0) continue;
       const what = paused ? `group ${shortName(group)} is paused` : `group ${shortName(group)} has no consumers`;
       const quoted = /^[\w.-]+$/.test(group) ? group : `'${shortName(group).replaceAll("'", `'\\''`)}'`;
-      worst.add({
+      problemList.add({
         ...common,
         kind: 'unread',
         text: `${name}: ${what}, ${counted(waitingCount, 'message waiting', 'messages waiting')}`,

@@ -22,7 +22,7 @@ for group in $groups; do kill -s KILL -- "-$group"; done
  * A watchdog process that stops the running commands if this process is killed with SIGKILL. The watchdog needs a POSIX
  * shell. Without a shell, a command only notices that its parent has died at its next write.
  */
-export class Guard {
+export class Watchdog {
   private child: ChildProcess | undefined;
 
   constructor(private readonly graceMs: number) {}

@@ -3,13 +3,13 @@ import { type TrunklineError, writeJson } from '@trunkline/proto';
 import type { Watcher } from '../admin/index.js';
 
 /** Streams a live view over HTTP as newline-delimited JSON. A slow client skips updates. */
-export class LiveAnswer implements Watcher {
+export class LiveResponse implements Watcher {
   private timer: NodeJS.Timeout | undefined = undefined;
 
-  /** @param patience Time after which a client that reads nothing is disconnected, in milliseconds. */
+  /** @param timeoutMs Time after which a client that reads nothing is disconnected, in milliseconds. */
   constructor(
     private readonly response: ServerResponse,
-    private readonly patience: number,
+    private readonly timeoutMs: number,
   ) {
     response.on('drain', () => this.taken());
     response.on('close', () => this.taken());
@@ -27,7 +27,7 @@ export class LiveAnswer implements Watcher {
   deliver(answer: Uint8Array): void {
     this.response.write(answer);
     if (this.response.write('\n')) return;
-    this.timer ??= setTimeout(() => this.response.destroy(), this.patience).unref();
+    this.timer ??= setTimeout(() => this.response.destroy(), this.timeoutMs).unref();
   }
 
   failed({ code, message }: TrunklineError): void {
