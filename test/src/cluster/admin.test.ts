@@ -71,7 +71,7 @@ test('cluster-wide administration', requires('nats-server', 'prometheus', 'chrom
     }
     assert.equal((await a.ask<Page>({ show: 'streams', where: 'node == owner' })).total, 12);
     await assert.rejects(a.ask({ show: 'streams', where: 'nothing > 0' }), { code: 'FILTER_INVALID' });
-    await assert.rejects(a.ask({ show: 'streams', node: 'd' }), /there is no node d, but a, b, c/);
+    await assert.rejects(a.ask({ show: 'streams', node: 'd' }), /unknown node d; the nodes are a, b, c/);
     assert.match(await command('streams', '--node', 'b'), /node +owner\n(.* b +[abc]\n){12}$/i);
   });
 
@@ -98,11 +98,11 @@ test('cluster-wide administration', requires('nats-server', 'prometheus', 'chrom
   await t.test('the console ends a session on another node, and the command line requires the node name', async () => {
     const victim = await b.client({ name: 'victim' });
     victim.on('error', () => {});
-    assert.match(await command('kick', '1'), /node is left out/);
+    assert.match(await command('kick', '1'), /node is required/);
     await page.shows(/36 subscribers share 12 upstream/);
     await page.go('#/sessions?find=victim');
     await page.press('victim');
-    await page.confirm('End session');
+    await page.confirm('Close session');
     await until(() => victim.state === 'closed', 'the session is closed');
     assert.match(await command('audit'), /kick +\d+ at b +ok/);
   });
@@ -111,12 +111,12 @@ test('cluster-wide administration', requires('nats-server', 'prometheus', 'chrom
     b.write({ ...b.configuration, services: [...b.configuration.services, { code: 7 }] });
     assert.match(await command('reload', '--node', 'b'), /added: 7/);
     await page.go('#/');
-    await page.shows(/the node b has other services/);
+    await page.shows(/node b has different services/);
     c.dispatcher.signal('SIGSTOP');
     const { missing, total } = await a.ask<Page>({ show: 'streams' });
     assert.deepEqual([missing, total], [['c'], 24]);
     await c.dispatcher.kill();
-    await page.shows(/the node c is away, with its queues/);
+    await page.shows(/node c is down, and its queues are unavailable/);
     await page.press('Nodes');
     await page.shows(/c\s+lost/);
     await page.checkAccess('nodes');

@@ -67,7 +67,7 @@ test('the overview reports a paused group with a backlog and the command to resu
   assert.deepEqual((await overview()).items, []);
   await settled(system, system.provider().publish(QUEUE, 'x'));
   const [item] = (await overview()).items;
-  assert.match(item!.text, /the group g is paused, 1 message waits/);
+  assert.match(item!.text, /group g is paused, 1 message waiting/);
   assert.equal(item!.command, `trunkline resume ${QUEUE} --group g`);
 });
 

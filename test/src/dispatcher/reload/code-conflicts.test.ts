@@ -43,7 +43,7 @@ test("rejects a reload that assigns a declared queue's code to a live service, a
 
 test("a queue cannot be declared with a live service's code, but can take a code from a range", async () => {
   const made = await MemoryDispatcher.start([{ code: FREE, name: 'prices' }], onDisk);
-  const message = '5001 is the code of the live service "prices": the queue "orders" needs another one';
+  const message = 'code 5001 is used by the live service "prices": choose a different code for the queue "orders"';
   assert.deepEqual(refusals(await declare(made)), [['OPTION_INVALID', message]]);
 
   const ranged = await MemoryDispatcher.start([{ code: '5000-5999' }], onDisk);
