@@ -12,7 +12,7 @@ export const DEFAULT_ADDRESS = 'tcp://127.0.0.1:7400';
 export const connectionOptions = {
   dispatcher: {
     value: 'ADDRESS',
-    help: `dispatcher addresses, comma-separated (default: $TRUNKLINE_DISPATCHER or ${DEFAULT_ADDRESS})`,
+    help: `comma-separated addresses (default: $TRUNKLINE_DISPATCHER or ${DEFAULT_ADDRESS})`,
   },
   token: { value: 'TOKEN', help: 'access token; prefer $TRUNKLINE_TOKEN, which is not visible in the process list' },
   'curve-server-key': {

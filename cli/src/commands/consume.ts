@@ -28,7 +28,7 @@ export const consume: Command = {
     window: { value: 'N', help: `maximum number of unacknowledged messages (default: ${DEFAULT_WINDOW})` },
     start: {
       value: 'WHERE',
-      help: 'start of a new group: earliest (default), latest (default without --group) or after:SEQUENCE',
+      help: 'earliest (default for a new group), latest (default without --group) or after:SEQUENCE',
     },
     idle: { value: 'DURATION', help: 'exit after this long without a message while connected' },
     ...watchOptions,

@@ -30,7 +30,7 @@ export const provide: Command = {
     ...connectionOptions,
     'curve-allowed-keys-file': {
       value: 'FILE',
-      help: 'with --bind and a secret key: public keys of the allowed dispatchers, one per line (default: any key)',
+      help: 'public keys of allowed dispatchers, one per line, for --bind (default: any key)',
     },
   },
   details: `Runs COMMAND once per distinct request, regardless of the number of subscribers. When the last subscriber leaves,

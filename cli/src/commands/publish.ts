@@ -29,7 +29,7 @@ export const publish: Command = {
   operands: 'CODE',
   count: { min: 1, max: 1 },
   options: {
-    json: { help: 'read JSON lines with optional "body", "tag", "key", "attrs", "contentType", "ttlMs", "delayMs"' },
+    json: { help: 'read each line as a JSON object that describes the message (see below)' },
     key: { value: 'KEY', help: 'default key for the messages' },
     tag: { value: 'TAG', help: 'default tag for the messages' },
     'in-flight': { value: 'N', help: `maximum number of unconfirmed messages (default: ${DEFAULT_IN_FLIGHT})` },
@@ -43,7 +43,8 @@ Unconfirmed messages are resent after a reconnection and are stored only once.
 Each line is published unchanged, without its line ending (LF or CRLF). UTF-16 input with a byte order mark is
 converted to UTF-8.
 
-With --json, a string body is published as text, {"base64": …} as bytes and any other value as JSON. Set
+With --json, the optional fields are "body", "tag", "key", "attrs", "contentType", "ttlMs" and "delayMs".
+A string body is published as text, {"base64": …} as bytes and any other value as JSON. Set
 "json": true to publish the first two as JSON as well. An attribute can be {"base64": …}, or {"double": …} with
 "NaN", "Infinity", "-Infinity" or "-0". Blank lines are skipped. The output of \`consume --json\` and
 \`peek --json\` is valid input.

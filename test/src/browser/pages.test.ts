@@ -141,7 +141,7 @@ test('web pages', requires('chromium'), async (t) => {
     const outcome = await foreign.run(`import('/trunkline.js').then(({ connect }) =>
       connect('${ws}', { timeoutMs: 300 }).then(() => 'let in', (error) => error.code))`);
     assert.equal(outcome, 'TIMEOUT');
-    assert.ok(local.logged.some(({ reason }) => reason === `pages of ${elsewhere} may not come in`));
+    assert.ok(local.logged.some(({ reason }) => reason === `the origin ${elsewhere} is not allowed`));
   });
 
   await t.test(

@@ -34,7 +34,7 @@ test('--output writes only messages to standard output, as body, json or a templ
     run('sub', '1001', '--params', '3', '--output', '%t %o %k %K %g %h %S %R%%|%s\\0\\xff\\101\\\\\\n'),
   ]);
   assert.deepEqual([body.exit, body.out], [0, '{"a":\n1}\n\u001b[2Jred\n']);
-  assert.equal(body.err, '-- status: live\n-- end: EXITED with exit code 0 (the command behind the stream ended)\n');
+  assert.equal(body.err, "-- status: live\n-- end: EXITED with exit code 0 (the provider's command exited)\n");
   const unstable = /"(generation|snapshot)":\w+/g;
   const messages = old.out.split('\n').filter((line) => !line.startsWith('{"event"'));
   assert.equal(json.out.replaceAll(unstable, ''), messages.join('\n').replaceAll(unstable, ''));

@@ -162,7 +162,7 @@ test('publish preserves the text of a JSON body and accepts the output of peek',
   await publish('4002', peeked.lines);
   assert.deepEqual(await consume('4002'), first);
   for (const [wrong, why] of [
-    ['{"hex":"0"}', 'hex digits'],
+    ['{"hex":"0"}', 'hex digit pairs'],
     ['{"text":1}', 'must be a string'],
     ['{"text":"a","body":"b"}', 'only one of "body", "text" and "hex"'],
     ['{"size":3000000,"hex":"07"}', 'peek truncated this body of 3000000 bytes'],

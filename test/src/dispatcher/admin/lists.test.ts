@@ -96,8 +96,8 @@ test('rejects invalid list inputs and names the valid values', async () => {
   const { made } = await withStreams(1);
   const cases: [object, RegExp][] = [
     [{ sort: 'size' }, /^sort must be one of code, service, params, /],
-    [{ where: 'size > 1' }, /size is not available in filters; there are code, service, /],
-    [{ where: 'subscribers == "1"' }, /there is no int == string/],
+    [{ where: 'size > 1' }, /size is not available in filters; available names: code, service, /],
+    [{ where: 'subscribers == "1"' }, /unsupported operation: int == string/],
     [{ limit: 0 }, /^limit must be an integer from 1 to 10000, not 0/],
     [{ after: 'x' }, /^after must be an integer of at least 0, or the "next" cursor of the previous page, not "x"/],
     [{ after: '99:1' }, /cursor has expired: request the list again/],
