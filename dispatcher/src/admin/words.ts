@@ -24,7 +24,10 @@ const thousands: readonly (readonly [size: number, name: string])[] = [
 
 const whole = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 });
 
-/** Formats a number in at most six characters, such as `9,999`, `12.3k` or `1.23M`, to keep column widths stable. */
+/**
+ * Formats a number in at most six characters, such as `9,999`, `12.3k` or `1.23M`, to keep column widths stable.
+ * @internal
+ */
 export function compactText(value: number): string {
   for (const [size, unit] of thousands) {
     if (value < 10_000 || value < size) continue;
@@ -34,15 +37,24 @@ export function compactText(value: number): string {
   return whole.format(value);
 }
 
-/** Formats a number with thousands separators, such as `1,234,567`. */
+/**
+ * Formats a number with thousands separators, such as `1,234,567`.
+ * @internal
+ */
 export const exactText = (value: number): string => whole.format(value);
 
-/** Formats a count with a singular or plural noun, such as `1 stream` or `1,203 streams`. */
+/**
+ * Formats a count with a singular or plural noun, such as `1 stream` or `1,203 streams`.
+ * @internal
+ */
 export function counted(count: number, what: string, many = `${what}s`): string {
   return `${whole.format(count)} ${count === 1 ? what : many}`;
 }
 
-/** Formats a size with a binary unit, such as `3.9 MiB`. */
+/**
+ * Formats a size with a binary unit, such as `3.9 MiB`.
+ * @internal
+ */
 export function bytesText(bytes: number): string {
   const names = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
   let value = bytes;
@@ -64,7 +76,10 @@ export function factorText(subscribers: number, upstreams: number): string {
 /** Maximum length of a name within a message, in characters. */
 const MAX_NAME = 60;
 
-/** Truncates a name to 60 characters for use in a message, without splitting a surrogate pair. */
+/**
+ * Truncates a name to 60 characters for use in a message, without splitting a surrogate pair.
+ * @internal
+ */
 export function shortName(name: string): string {
   if (name.length <= MAX_NAME) return name;
   return `${name.slice(0, MAX_NAME - 1).replace(/[\ud800-\udbff]$/, '')}…`;

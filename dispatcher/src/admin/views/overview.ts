@@ -9,7 +9,10 @@ export interface SentencePart {
   readonly alarm: boolean;
 }
 
-/** Health summary of a dispatcher or cluster: one sentence, key figures and the current problems. */
+/**
+ * Health summary of a dispatcher or cluster: one sentence, key figures and the current problems.
+ * @internal
+ */
 export interface Overview {
   /** One-line summary, shown identically by the console and the CLI. */
   readonly sentence: string;

@@ -18,7 +18,10 @@ const LOSS_SHOWN = 60_000;
 const kinds = ['store', 'node', 'stale', 'unserved', 'unanswered', 'away', 'behind', 'unread', 'dead'] as const;
 export type TroubleKind = (typeof kinds)[number];
 
-/** A problem listed in the overview, with its impact and a suggested remedy. */
+/**
+ * A problem listed in the overview, with its impact and a suggested remedy.
+ * @internal
+ */
 export interface Trouble {
   readonly kind: TroubleKind;
   readonly text: string;
