@@ -9,6 +9,7 @@ const units: readonly (readonly [size: number, name: string])[] = [
 
 /**
  * Formats a duration in whole numbers of the largest unit that fits, such as `14 min`, so that the text rarely changes.
+ * @internal
  */
 export function durationText(ms: number): string {
   for (const [size, name] of units) if (ms >= size) return `${Math.floor(ms / size)} ${name}`;
@@ -66,6 +67,7 @@ export function bytesText(bytes: number): string {
 /**
  * Formats the ratio of subscribers to upstream subscriptions, such as `11 : 1`. Returns `–` if there are no upstream
  * subscriptions.
+ * @internal
  */
 export function factorText(subscribers: number, upstreams: number): string {
   if (upstreams === 0) return '–';
