@@ -140,7 +140,7 @@ export const sessionColumns: readonly GridColumn<SessionRow>[] = [
   count('in/s', 'messagesIn', { from: 800 }),
   count('out/s', 'messagesOut', { from: 500 }),
   bad('backlog', 'outboxBytes', {
-    width: '6.5rem',
+    width: '7.25rem',
     hint: 'bytes waiting to be sent to the session',
     value: ({ outboxBytes }) =>
       outboxBytes === 0 ? <span class="quiet">0</span> : <b class="alarm">{bytesText(outboxBytes)}</b>,
@@ -158,7 +158,7 @@ export const providerColumns: readonly GridColumn<ProviderRow>[] = [
   count('probes', 'probes', { from: 800, hint: 'liveness probes sent while the provider was idle' }),
   bad('missed', 'unansweredProbes', { from: 800, hint: 'liveness probes that timed out' }),
   count('unanswered', 'unanswered', {
-    width: '7rem',
+    width: '9rem',
     from: 500,
     hint: 'requests sent to the provider that have no response yet',
   }),

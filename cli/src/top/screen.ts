@@ -77,7 +77,8 @@ export class Screen {
       let text = '';
       for (let row = 0; row < Math.max(lines.length, this.shown.length); row++) {
         const line = lines[row] ?? '';
-        if (line !== this.shown[row]) text += `\x1b[${row + 1};1H${line}\x1b[0m\x1b[K`;
+        // Erase before writing. Erasing afterwards would remove the last character of a full-width line.
+        if (line !== this.shown[row]) text += `\x1b[${row + 1};1H\x1b[K${line}\x1b[0m`;
       }
       this.shown = [...lines];
       stdout.write(text);

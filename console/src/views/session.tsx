@@ -40,7 +40,7 @@ export function SessionPage({ route, me }: { readonly route: Route; readonly me:
         )}
       </div>
       <p>
-        {who !== '' && `${who}, `}connected from {link} since {moment(since)}. Received {compactText(messagesOut)}{' '}
+        {who !== '' && `${who}. `}Connected from {link} since {moment(since)}. Received {compactText(messagesOut)}{' '}
         messages, {bytesText(bytesOut)}.{' '}
         {outboxBytes > 0 && <b class="alarm">{bytesText(outboxBytes)} in the backlog. </b>}
         {lost > 0 && <b class="alarm">{exactText(lost)} responses were lost. </b>}
