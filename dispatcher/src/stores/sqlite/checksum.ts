@@ -2,7 +2,6 @@ import { crc32 } from 'node:zlib';
 
 const head = new Float64Array(3);
 const headBytes = new Uint8Array(head.buffer);
-const text = new TextEncoder();
 
 /**
  * Checksum of a chunk's bytes, queue and sequence range, which detects misplaced chunks as well as corrupted chunks.
@@ -14,6 +13,7 @@ export function chunkSum(queue: number, first: number, last: number, bytes: Uint
   return crc32(bytes, crc32(headBytes));
 }
 
-export function recordSum(key: string, value: Uint8Array): number {
-  return crc32(value, crc32(text.encode(key)));
+/** Checksum of a record's UTF-8 key followed by its value. */
+export function recordSum(key: Uint8Array, value: Uint8Array): number {
+  return crc32(value, crc32(key));
 }

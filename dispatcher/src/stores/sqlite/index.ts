@@ -2,7 +2,8 @@ import { Worker } from 'node:worker_threads';
 import { TrunklineError } from '@trunkline/proto/errors';
 import type { Chunk, Commit, Store, StoreContents } from '../../queues/storage/store.js';
 import { errorOf } from './faults.js';
-import type { SqliteOptions, StoreReply, StoreRequest } from './messages.js';
+import type { PackedContents, SqliteOptions, StoreReply, StoreRequest } from './messages.js';
+import { unpackRecords } from './record-batches.js';
 
 export type { SqliteOptions } from './messages.js';
 
@@ -67,7 +68,9 @@ export class SqliteStore implements Store {
     worker.on('error', (error) => this.end(`the worker thread failed: ${error.message}`));
     worker.on('exit', () => this.end('the worker thread exited'));
     try {
-      return await this.request<StoreContents>({ kind: 'open' });
+      const packed = await this.request<PackedContents>({ kind: 'open' });
+      const { records, damages } = unpackRecords(packed.records);
+      return { records, queues: packed.queues, damages: [...damages, ...packed.damages] };
     } catch (error) {
       await this.close();
       throw error;

@@ -59,3 +59,10 @@ export function openFile(file: string): Database {
 export function readValue(database: Database, sql: string): unknown {
   return Object.values(database.prepare(sql).get() ?? {})[0];
 }
+
+/** Runs a query and returns all its rows, with integers as bigints. */
+export function readRows<Row>(database: Database, sql: string): Row[] {
+  const statement = database.prepare(sql);
+  statement.setReadBigInts(true);
+  return statement.all() as Row[];
+}

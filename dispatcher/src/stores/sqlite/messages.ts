@@ -1,5 +1,5 @@
 import type { ErrorCode } from '@trunkline/proto/errors';
-import type { Commit, Damage } from '../../queues/storage/store.js';
+import type { Commit, Damage, StoreContents } from '../../queues/storage/store.js';
 
 /**
  * Options of the SQLite store. The defaults depend on the size of the disk.
@@ -33,6 +33,11 @@ export type StoreRequest =
       readonly failures: number;
       readonly commit: Commit;
     };
+
+/** The reply to `open`. The records are in the batches that `unpackRecords` reads. */
+export interface PackedContents extends Omit<StoreContents, 'records'> {
+  readonly records: readonly Uint8Array[];
+}
 
 /** An error in serializable form, as sent by the worker thread. */
 export interface Fault {

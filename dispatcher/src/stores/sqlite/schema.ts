@@ -9,9 +9,13 @@ const APPLICATION = 0x54524b4c;
 /**
  * Storage format version. Increment it when older releases can no longer read the data, so that they reject the store.
  * Format 2 added separate records for a consumer group's message states, and format 3 for a queue's removed messages.
- * Older stores remain readable and are upgraded by their first commit.
+ * Format 4 lets queues share chunk tables. Older stores remain readable and are upgraded by their first
+ * commit.
  */
-export const FORMAT = 3;
+export const FORMAT = 4;
+/** Creates the list of sealed segments. A store upgraded from formats 1 to 3 gets this table on first use. */
+export const CREATE_SEALED = `CREATE TABLE IF NOT EXISTS sealed (id INTEGER PRIMARY KEY, queue INTEGER NOT NULL,
+  base INTEGER NOT NULL, last INTEGER NOT NULL)`;
 /** How long to wait for an exiting process to release the database lock, in milliseconds. */
 const LOCK_WAIT = 500;
 
@@ -71,6 +75,7 @@ export function createTables(database: Database, known: boolean): number {
       CREATE TABLE queues (id INTEGER PRIMARY KEY, queue INTEGER NOT NULL UNIQUE, base INTEGER NOT NULL);
       CREATE TABLE records (id INTEGER PRIMARY KEY, key TEXT NOT NULL UNIQUE, value BLOB NOT NULL,
         sum INTEGER NOT NULL, no INTEGER NOT NULL);
+      ${CREATE_SEALED};
       PRAGMA application_id = ${APPLICATION};
       PRAGMA user_version = ${FORMAT};
       COMMIT`);

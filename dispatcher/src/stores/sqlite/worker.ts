@@ -24,7 +24,7 @@ function sendReply(reply: StoreReply, transfer: ArrayBuffer[] = []): void {
   port.postMessage(reply, transfer);
 }
 
-function buffersOf(chunks: readonly Chunk[]): ArrayBuffer[] {
+function buffersOf(chunks: readonly Pick<Chunk, 'bytes'>[]): ArrayBuffer[] {
   return chunks
     .map(({ bytes }) => bytes)
     .filter(({ buffer, byteLength }) => buffer instanceof ArrayBuffer && buffer.byteLength === byteLength)
@@ -34,7 +34,8 @@ function buffersOf(chunks: readonly Chunk[]): ArrayBuffer[] {
 function open(id: number): void {
   try {
     database = new StoreDatabase(options);
-    sendReply({ id, value: database.load(options.directory) });
+    const contents = database.load(options.directory);
+    sendReply({ id, value: contents }, buffersOf(contents.records.map((bytes) => ({ bytes }))));
     scheduleHousekeeping();
   } catch (error) {
     const fault = openingFault(error, options.directory);

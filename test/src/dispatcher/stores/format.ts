@@ -95,9 +95,12 @@ const waiting: Readonly<Record<string, string>> = {
   'store-1': '9x2 10x2 11x2',
   'store-2': '9x2 10x1 11x1',
   'store-3': '9x2 10x1 11x1',
+  'store-4': '9x2 10x1 11x1',
 };
 /** Number of messages in the queue that rejected every second publish, per fixture. */
-const short: Readonly<Record<string, number>> = { 'store-3': 75 };
+const short: Readonly<Record<string, number>> = { 'store-3': 75, 'store-4': 75 };
+/** Number of queues with one message each, starting at code 5000, per fixture. */
+const many: Readonly<Record<string, number>> = { 'store-4': 200 };
 const DELAYED = '3x2 5x3';
 const lives: [day: number, delaysAreOver: boolean, ofPublishers: string[]][] = [
   [19, false, ['for 365 days']],
@@ -176,6 +179,19 @@ export function testFormat(name: string): void {
     assert.deepEqual([queue?.name, queue?.declaredBy, queue?.messages], ['made at run time', 'admin', 2]);
     assert.deepEqual(texts(await take(client, DECLARED, 'new', 2)), ['a', 'b']);
   });
+
+  if (name in many) {
+    test(`${made.name}: queues that share tables each have their own message`, async (t) => {
+      const { client } = await open(t, made);
+      for (let code = 5000; code < 5000 + many[name]!; code++) {
+        const messages = await client.queues.peek(code);
+        assert.deepEqual(
+          messages.map(({ text }) => text),
+          [`in queue ${code}`],
+        );
+      }
+    });
+  }
 
   for (const [day, delaysAreOver, later] of lives) {
     const billing = delaysAreOver ? `${DELAYED} ${waiting[made.name]}` : waiting[made.name]!;

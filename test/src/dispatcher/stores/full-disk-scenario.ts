@@ -1,10 +1,11 @@
 // Exercises the store on a full disk and prints one line of JSON. A filler file occupies the remaining space until the
 // final step. Usage: `node full-disk-scenario.js DIRECTORY BYTES-TO-OFFER FILLER-FILE`.
 import assert from 'node:assert/strict';
-import { closeSync, openSync, rmSync, statfsSync, writeSync } from 'node:fs';
+import { rmSync, statfsSync, writeSync } from 'node:fs';
 import { SqliteStore } from '@trunkline/dispatcher/stores';
 import { TrunklineError } from '@trunkline/proto';
 import { chunk, commit, put, readAll, record } from './helpers.js';
+import { fill } from './small-disk.js';
 
 const SIZE = 60_000;
 const [directory = '', offer = '', filler = ''] = process.argv.slice(2);
@@ -23,19 +24,6 @@ async function publish(): Promise<boolean> {
     refusals++;
     return false;
   }
-}
-
-/** Fills all remaining disk space. */
-function fill(file: string): void {
-  const open = openSync(file, 'a');
-  for (const size of [65536, 4096, 1]) {
-    try {
-      for (;;) writeSync(open, Buffer.alloc(size));
-    } catch (error) {
-      assert.equal((error as NodeJS.ErrnoException).code, 'ENOSPC');
-    }
-  }
-  closeSync(open);
 }
 
 async function untilPublished(what: string): Promise<void> {

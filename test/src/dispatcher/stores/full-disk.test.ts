@@ -1,21 +1,14 @@
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { requires } from '../../support/requirements.js';
 import { folder, opened } from './damaged-files.js';
 import { chunk, commit, readAll, record } from './helpers.js';
+import { onSmallDisk, run } from './small-disk.js';
 
 const script = fileURLToPath(new URL('./full-disk-scenario.js', import.meta.url));
 const limited = fileURLToPath(new URL('./file-limit-scenario.js', import.meta.url));
 const MIB = 1024 * 1024;
-
-function run(command: string, args: string[]): { status: number | null; stdout: string; stderr: string } {
-  const env = { ...process.env };
-  delete env.NODE_TEST_CONTEXT;
-  delete env.NODE_V8_COVERAGE;
-  return spawnSync(command, args, { encoding: 'utf8', env, timeout: 60_000 });
-}
 
 /** Runs the scenario with a file size limit of `blocks` times 512 bytes. */
 async function withFileLimit(context: TestContext, blocks: number): Promise<void> {
@@ -40,24 +33,17 @@ test(
   (context) => withFileLimit(context, 16384),
 );
 
-/** Runs a command in a private mount namespace in which the directory is a 32 MiB tmpfs. Works with or without root. */
-function onSmallDisk(directory: string, command: string): ReturnType<typeof run> {
-  const shell = `mount -t tmpfs -o size=32m none "$2" && ${command}`;
-  const namespaces = process.getuid?.() === 0 ? ['-m'] : ['-r', '-m'];
-  return run('unshare', [...namespaces, 'sh', '-c', shell, process.execPath, script, directory]);
-}
-
 test(
   'on a completely full 32 MiB disk, keeps storing acknowledgements and later resumes publishing (F85)',
   requires('sh'),
   async (context) => {
     const directory = folder(context);
-    if (onSmallDisk(directory, 'true').status !== 0) {
+    if (onSmallDisk(directory, script, 'true').status !== 0) {
       context.diagnostic('mounting is not permitted here, so a file size limit of 4 MiB is used instead');
       await withFileLimit(context, 8192);
       return;
     }
-    const { status, stdout, stderr } = onSmallDisk(directory, 'exec "$0" "$1" "$2/data" 67108864 "$2/filler"');
+    const { status, stdout, stderr } = onSmallDisk(directory, script, 'exec "$0" "$1" "$2/data" 67108864 "$2/filler"');
     assert.equal(status, 0, `${stdout}${stderr}`);
     const { stored, bytes } = JSON.parse(stdout);
     assert.ok(stored > 100);

@@ -55,7 +55,7 @@ const endings: [string, string][] = [
 for (const [what, code] of endings) {
   test(`a worker thread that ${what} fails all requests with STORE_FAILED without ending the process`, async (context) => {
     const script = join(folder(context), 'worker.mjs');
-    const answer = `parentPort.postMessage({ id: request.id, value: { records: new Map(), queues: [], damages: [] } });`;
+    const answer = `parentPort.postMessage({ id: request.id, value: { records: [], queues: [], damages: [] } });`;
     writeFileSync(
       script,
       `import { parentPort } from 'node:worker_threads';

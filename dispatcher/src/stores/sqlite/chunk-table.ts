@@ -1,0 +1,158 @@
+import type { Chunk } from '../../queues/storage/store.js';
+import type { Database, Statement } from './library.js';
+
+/** A row of a chunk table, without the chunk's bytes. */
+export interface Row {
+  readonly first: number;
+  readonly last: number;
+  readonly sum: number;
+  /** Number of the commit that wrote the row. */
+  readonly no: number;
+  /**
+   * Total bytes appended to the slot up to the end of this chunk. Gives the size of any range without reading its
+   * chunks.
+   */
+  readonly done: number;
+  readonly size: number;
+}
+
+/** Number of slots per table. A row's 63-bit key consists of 10 bits for the slot and 53 for the sequence number. */
+export const SLOTS = 1024;
+export const TABLE_PREFIX = 'chunks_';
+const MAX = Number.MAX_SAFE_INTEGER;
+const SLOT_KEYS = Array.from({ length: SLOTS }, (_, slot) => BigInt(slot) << 53n);
+
+/** Returns a row key. The sequence number is clamped, so that a value from a corrupt row cannot reach another slot. */
+function keyOf(slot: number, sequence: number): bigint {
+  return SLOT_KEYS[slot]! + BigInt(Math.max(0, Math.min(MAX, sequence)));
+}
+
+const VALUES = 'last, sum, no, done, size';
+const ROW = `first & ${MAX} AS sequence, ${VALUES}`;
+const SQL = {
+  insert: (table: string) => `INSERT INTO ${table} (first, ${VALUES}, bytes) VALUES (?, ?, ?, ?, ?, ?, ?)`,
+  floor: (table: string) => `SELECT ${ROW} FROM ${table} WHERE first BETWEEN ? AND ? ORDER BY first DESC LIMIT 1`,
+  ceiling: (table: string) => `SELECT ${ROW} FROM ${table} WHERE first BETWEEN ? AND ? ORDER BY first LIMIT 1`,
+  oldest: (table: string) => `SELECT ${ROW} FROM ${table} WHERE first BETWEEN ? AND ? ORDER BY first LIMIT ?`,
+  slot: (table: string) =>
+    `SELECT first >> 53 AS slot FROM ${table} WHERE first BETWEEN ? AND ? ORDER BY first LIMIT 1`,
+  bytes: (table: string) => `SELECT bytes FROM ${table} WHERE first = ?`,
+  deleteThrough: (table: string) => `DELETE FROM ${table} WHERE first BETWEEN ? AND ?`,
+  deleteWithin: (table: string) => `DELETE FROM ${table} WHERE first BETWEEN ? AND ? AND last <= ?`,
+};
+
+/**
+ * An SQLite table of chunks. The table is divided into slots, each of which is a contiguous key range that holds chunks
+ * of one queue, so no secondary index is needed. A table of formats 1 to 3 is a chunk table that uses only slot 0.
+ */
+export class ChunkTable {
+  /** Whether a corrupt page was found in the table. */
+  damaged = false;
+  private statements: { [name in keyof typeof SQL]?: Statement } = {};
+
+  constructor(
+    private readonly database: Database,
+    readonly id: number,
+  ) {}
+
+  private get name(): string {
+    return `${TABLE_PREFIX}${this.id}`;
+  }
+
+  create(): void {
+    this.database.exec(
+      `CREATE TABLE ${this.name} (first INTEGER PRIMARY KEY, last INTEGER NOT NULL, sum INTEGER NOT NULL,
+        no INTEGER NOT NULL, done INTEGER NOT NULL, size INTEGER NOT NULL, bytes BLOB NOT NULL)`,
+    );
+  }
+
+  drop(): void {
+    this.database.exec(`DROP TABLE ${this.name}`);
+  }
+
+  /** Releases the prepared statements, which take several kilobytes each. */
+  releaseStatements(): void {
+    this.statements = {};
+  }
+
+  insert(slot: number, { first, last, bytes }: Chunk, { sum, no, done }: Pick<Row, 'sum' | 'no' | 'done'>): void {
+    // Bind integers as bigints. Bound as doubles, values above 2^51 would be stored as floating point.
+    this.statement('insert').run(
+      keyOf(slot, first),
+      BigInt(last),
+      BigInt(sum),
+      BigInt(no),
+      BigInt(done),
+      BigInt(bytes.byteLength),
+      bytes,
+    );
+  }
+
+  /** Copies all rows of a slot, with their checksums, to an empty slot of another table. */
+  copy(slot: number, target: ChunkTable, targetSlot: number): void {
+    this.database.exec(
+      `INSERT INTO ${target.name} (first, ${VALUES}, bytes)
+       SELECT (first & ${MAX}) + ${keyOf(targetSlot, 0)}, ${VALUES}, bytes FROM ${this.name}
+       WHERE first BETWEEN ${keyOf(slot, 0)} AND ${keyOf(slot, MAX)}`,
+    );
+  }
+
+  /** Deletes the chunks that start at or before a sequence number. */
+  deleteThrough(slot: number, sequence: number): void {
+    this.statement('deleteThrough').run(keyOf(slot, 0), keyOf(slot, sequence));
+  }
+
+  /** Deletes the chunks that lie entirely within a sequence range. */
+  deleteWithin(slot: number, first: number, last: number): void {
+    if (first <= last) this.statement('deleteWithin').run(keyOf(slot, first), keyOf(slot, last), BigInt(last));
+  }
+
+  /** Returns the last chunk that starts at or before a sequence number. */
+  floor(slot: number, sequence: number): Row | undefined {
+    return rowOf(this.statement('floor').get(keyOf(slot, 0), keyOf(slot, sequence)));
+  }
+
+  /** Returns the first chunk that starts at or after a sequence number. */
+  ceiling(slot: number, sequence: number): Row | undefined {
+    return rowOf(this.statement('ceiling').get(keyOf(slot, sequence), keyOf(slot, MAX)));
+  }
+
+  /** Returns the first `limit` chunks that start at or before a sequence number. */
+  oldest(slot: number, sequence: number, limit: number): Row[] {
+    const rows = this.statement('oldest').all(keyOf(slot, 0), keyOf(slot, sequence), BigInt(limit));
+    return rows.map((row) => rowOf(row)!);
+  }
+
+  /** Returns the first slot in a range of slots that contains a row. */
+  firstUsedSlot(from: number, to: number): number | undefined {
+    const row = this.statement('slot').get(keyOf(from, 0), keyOf(to, MAX)) as { slot: bigint } | undefined;
+    return row && Number(row.slot);
+  }
+
+  bytes(slot: number, first: number): Uint8Array | undefined {
+    return (this.statement('bytes').get(keyOf(slot, first)) as { bytes: Uint8Array } | undefined)?.bytes;
+  }
+
+  private statement(name: keyof typeof SQL): Statement {
+    let statement = this.statements[name];
+    if (statement === undefined) {
+      statement = this.database.prepare(SQL[name](this.name));
+      statement.setReadBigInts(true);
+      this.statements[name] = statement;
+    }
+    return statement;
+  }
+}
+
+function rowOf(result: unknown): Row | undefined {
+  if (result === undefined) return undefined;
+  const row = result as Record<Exclude<keyof Row, 'first'> | 'sequence', bigint>;
+  return {
+    first: Number(row.sequence),
+    last: Number(row.last),
+    sum: Number(row.sum),
+    no: Number(row.no),
+    done: Number(row.done),
+    size: Number(row.size),
+  };
+}

@@ -1,0 +1,244 @@
+import { type Chunk, type Damage, StoreDamage, type StoredQueue } from '../../queues/storage/store.js';
+import { checkChunk } from '../check-chunk.js';
+import type { ChunkTable } from './chunk-table.js';
+import { isCorrupt } from './faults.js';
+import type { Database } from './library.js';
+import { Segment, type StepBudget } from './segment.js';
+import { SegmentList } from './segment-list.js';
+import type { TablePool } from './table-pool.js';
+import type { Transactions } from './transactions.js';
+
+/**
+ * Number of empty segments that housekeeping removes at once. An empty segment is kept for a while because its queue
+ * usually refills, but it slows down startup and exposes its queue to corrupt pages of the table.
+ */
+const EMPTY_BATCH = 256;
+const NONE: readonly Segment[] = [];
+
+/**
+ * The chunks of all queues. A queue normally has one segment. If the table of that segment is corrupt or surplus, the
+ * segment is sealed and the queue continues in a new segment. The methods that change chunks run inside a transaction.
+ */
+export class QueueChunks {
+  /** Surplus tables that the migration has not examined since they last shrank, each with its segment if it has one. */
+  readonly surplus = new Map<ChunkTable, Segment | undefined>();
+  private readonly list: SegmentList;
+  /** The segments of each queue, oldest first. */
+  private readonly queues = new Map<number, readonly Segment[]>();
+  /** Segments with leftover rows to delete, including segments that no longer belong to a queue. */
+  private readonly reclaimable = new Set<Segment>();
+  private readonly empty = new Set<Segment>();
+
+  constructor(
+    database: Database,
+    private readonly transactions: Transactions,
+    private readonly tables: TablePool,
+  ) {
+    this.list = new SegmentList(database);
+  }
+
+  /** Returns the stored queues, the damaged queues, and the number of the latest commit that wrote a chunk. */
+  load(): { queues: StoredQueue[]; damages: Damage[]; no: number } {
+    const stored = new Map<number, StoredQueue>();
+    const damages = new Map<number, Damage>();
+    const owners = new Map<ChunkTable, Segment>();
+    let no = 0;
+    this.tables.load();
+    for (const { id, queue, base, sealed } of this.list.load()) {
+      const segment = new Segment(this.tables.claim(id), queue, base);
+      segment.sealed = sealed;
+      const found = segment.load();
+      no = Math.max(no, found.no);
+      this.queues.set(queue, [...this.segmentsOf(queue), segment]);
+      this.track(segment);
+      owners.set(segment.table, segment);
+      if (found.stored !== undefined) stored.set(queue, joined(stored.get(queue), found.stored));
+      const damage = damages.get(queue) ?? segment.damage;
+      const last = segment.damage?.last ?? segment.end;
+      if (damage !== undefined) damages.set(queue, { ...damage, last: last ?? damage.last });
+      // In formats 1 to 3 each queue has its own table, and the statements of all tables would fill the memory.
+      if (segment.slot === 0) segment.table.releaseStatements();
+    }
+    for (const [queue, damage] of damages) {
+      damages.set(queue, { ...damage, first: Math.min(damage.first, stored.get(queue)?.first ?? damage.first) });
+      stored.delete(queue);
+    }
+    const { surplus, abandoned } = this.tables.finishLoading();
+    for (const place of abandoned) this.reclaimable.add(Segment.abandoned(place));
+    // Dropping the newest table first avoids moving the root pages of other tables.
+    for (const table of surplus.reverse()) this.surplus.set(table, owners.get(table));
+    return { queues: [...stored.values()], damages: [...damages.values()], no };
+  }
+
+  read(queue: number, from: number, maxBytes: number): Chunk[] {
+    for (const segment of this.segmentsOf(queue)) {
+      const chunks = segment.read(from, maxBytes);
+      if (chunks.length > 0) return chunks;
+    }
+    return [];
+  }
+
+  append(chunk: Chunk & { readonly queue: number }, no: number): void {
+    const segment = this.segmentFor(chunk);
+    this.transactions.onRollback(segment.save());
+    try {
+      segment.append(chunk, no);
+    } catch (error) {
+      // An insert also reads neighbouring pages, which may belong to other queues. The retry uses another table.
+      if (isCorrupt(error)) segment.table.damaged = true;
+      throw error;
+    }
+    this.empty.delete(segment);
+  }
+
+  trim(queue: number, upTo: number, later: boolean): void {
+    for (const segment of this.segmentsOf(queue)) {
+      this.transactions.onRollback(segment.save());
+      if (!segment.trim(upTo, later)) continue;
+      if (segment.sealed && segment.empty) this.remove(segment);
+      else {
+        if (segment.leftovers) this.list.writeBase(segment);
+        this.track(segment);
+        this.shrank(segment);
+      }
+    }
+  }
+
+  free(queue: number, first: number, last: number): void {
+    for (const segment of this.segmentsOf(queue)) segment.free(first, last);
+  }
+
+  drop(queue: number): void {
+    for (const segment of this.segmentsOf(queue)) this.remove(segment);
+  }
+
+  /** Moves a segment out of its surplus table, which the caller drops in the same transaction. */
+  move(segment: Segment): void {
+    const target = this.tables.allocate();
+    this.transactions.onRollback(segment.save());
+    this.list.move(segment, target);
+    this.tables.release(segment);
+    segment.moveTo(target);
+  }
+
+  /** Whether a segment still belongs to its queue. */
+  private has(segment: Segment): boolean {
+    return this.segmentsOf(segment.queue).includes(segment);
+  }
+
+  /**
+   * Deletes leftover rows in one transaction, or removes empty segments if the store is idle. Returns false if there
+   * was nothing to do.
+   */
+  reclaim(budget: StepBudget, idle: boolean): boolean {
+    if (this.reclaimable.size > 0) this.deleteLeftovers(budget);
+    else if (idle && this.empty.size >= EMPTY_BATCH) this.removeEmpty();
+    else return false;
+    return true;
+  }
+
+  private deleteLeftovers(budget: StepBudget): void {
+    const visited: Segment[] = [];
+    try {
+      this.transactions.run(() => {
+        for (const segment of this.reclaimable) {
+          visited.push(segment);
+          if (segment.leftovers) this.reclaimSegment(segment, budget);
+          if (budget.pages <= 0 || budget.bytes <= 0) break;
+        }
+      });
+    } catch (error) {
+      const segment = visited.at(-1);
+      if (!isCorrupt(error) || segment === undefined) throw error;
+      // Rows on a corrupt page cannot be deleted, and occupy their slot until the store is recreated.
+      segment.table.damaged = true;
+      this.reclaimable.delete(segment);
+      return;
+    }
+    for (const segment of visited) if (!segment.leftovers) this.reclaimable.delete(segment);
+  }
+
+  private reclaimSegment(segment: Segment, budget: StepBudget): void {
+    this.transactions.onRollback(segment.save());
+    segment.reclaim(budget);
+    if (segment.leftovers) return;
+    if (this.has(segment)) this.list.writeBase(segment);
+    else this.tables.release(segment);
+    this.shrank(segment);
+  }
+
+  private removeEmpty(): void {
+    const batch: Segment[] = [];
+    for (const segment of this.empty) {
+      this.empty.delete(segment);
+      if (batch.push(segment) === EMPTY_BATCH) break;
+    }
+    this.transactions.run(() => {
+      for (const segment of batch) if (segment.empty && this.has(segment)) this.remove(segment);
+    });
+  }
+
+  /** Validates a new chunk, and returns the segment to which it must be appended. */
+  private segmentFor(chunk: Chunk & { readonly queue: number }): Segment {
+    const { queue, first } = chunk;
+    const segments = this.segmentsOf(queue);
+    for (const { damage } of segments) if (damage !== undefined) throw new StoreDamage(damage);
+    const newest = segments.at(-1);
+    checkChunk(chunk, newest?.end);
+    if (newest !== undefined) {
+      // If the queue reuses earlier sequence numbers, a new segment keeps the leftover rows out of reads.
+      if (this.tables.accepts(newest.table) && first > newest.base) return newest;
+      if (newest.end === undefined) this.remove(newest);
+      else this.seal(newest, newest.end);
+    }
+    const segment = new Segment(this.tables.allocate(), queue, 0);
+    this.list.add(segment);
+    this.setSegments(queue, [...this.segmentsOf(queue), segment]);
+    return segment;
+  }
+
+  private seal(segment: Segment, last: number): void {
+    this.list.seal(segment, last);
+    this.transactions.onRollback(segment.save());
+    segment.sealed = true;
+  }
+
+  /** Takes a segment out of its queue. Housekeeping deletes the segment's rows. */
+  private remove(segment: Segment): void {
+    this.list.remove(segment);
+    const others = this.segmentsOf(segment.queue).filter((other) => other !== segment);
+    this.setSegments(segment.queue, others);
+    this.transactions.onRollback(segment.save());
+    segment.clear();
+    this.empty.delete(segment);
+    if (segment.leftovers) this.reclaimable.add(segment);
+    else this.tables.release(segment);
+    this.shrank(segment);
+  }
+
+  /** Queues a segment for housekeeping. A rollback leaves these entries, so housekeeping checks each segment again. */
+  private track(segment: Segment): void {
+    if (segment.leftovers) this.reclaimable.add(segment);
+    if (segment.empty) this.empty.add(segment);
+  }
+
+  private shrank(segment: Segment): void {
+    if (this.tables.isSurplus(segment.table)) this.surplus.set(segment.table, segment);
+  }
+
+  private segmentsOf(queue: number): readonly Segment[] {
+    return this.queues.get(queue) ?? NONE;
+  }
+
+  private setSegments(queue: number, segments: readonly Segment[]): void {
+    const set = (list: readonly Segment[]) =>
+      list.length > 0 ? this.queues.set(queue, list) : this.queues.delete(queue);
+    const before = this.segmentsOf(queue);
+    set(segments);
+    this.transactions.onRollback(() => set(before));
+  }
+}
+
+function joined(older: StoredQueue | undefined, newer: StoredQueue): StoredQueue {
+  return older === undefined ? newer : { ...newer, first: older.first, bytes: older.bytes + newer.bytes };
+}

@@ -1,0 +1,282 @@
+import { type Chunk, type Damage, StoreDamage, type StoredQueue } from '../../queues/storage/store.js';
+import { chunkSum } from './checksum.js';
+import type { ChunkTable, Row } from './chunk-table.js';
+import { isCorrupt } from './faults.js';
+import { PAGE_BYTES } from './space.js';
+import type { Place } from './table-pool.js';
+
+/** Largest trim that deletes its rows immediately. Larger trims are deleted incrementally later. */
+const AT_ONCE_BYTES = 8 * 1024 * 1024;
+const AT_ONCE_SEQUENCES = 4096;
+/** Maximum number of rows deleted per call of `reclaim`. */
+const RECLAIM_ROWS = 128;
+const MAX = Number.MAX_SAFE_INTEGER;
+
+/** The work that one housekeeping step may still do. */
+export interface StepBudget {
+  /** Pages that the step may write to the write-ahead log. */
+  pages: number;
+  /** Chunk bytes that the step may delete. */
+  bytes: number;
+}
+
+/** Consecutive chunks of one queue, stored in one slot of a chunk table. */
+export class Segment implements Place {
+  table: ChunkTable;
+  slot: number;
+  /** Last stored sequence number, or undefined if the segment has no chunks. */
+  end: number | undefined = undefined;
+  /** Whether the slot still has rows of logically deleted chunks. */
+  leftovers: boolean;
+  /** Whether the queue continues in a later segment. */
+  sealed = false;
+  /** Corruption found when the segment was loaded. */
+  damage: Damage | undefined = undefined;
+  /** Cumulative byte offsets of the start of the first remaining chunk and the end of the last chunk. */
+  private start = 0;
+  private done = 0;
+
+  constructor(
+    { table, slot }: Place,
+    readonly queue: number,
+    /** Sequence number up to which chunks are logically deleted, even if their rows still exist. */
+    public base: number,
+  ) {
+    this.table = table;
+    this.slot = slot;
+    this.leftovers = base > 0;
+  }
+
+  /** Creates the segment for a place that only has rows of a dropped queue. */
+  static abandoned(place: Place): Segment {
+    return new Segment(place, 0, MAX);
+  }
+
+  /** Size from the first chunk to the last, including chunks deleted in between. */
+  get bytes(): number {
+    return this.done - this.start;
+  }
+
+  /** Whether the segment is known to have no chunks. */
+  get empty(): boolean {
+    return this.end === undefined && this.damage === undefined;
+  }
+
+  /** Captures the in-memory state, and returns a function that restores it on rollback. */
+  save(): () => void {
+    const { table, slot, base, end, start, done, leftovers, sealed } = this;
+    return () => Object.assign(this, { table, slot, base, end, start, done, leftovers, sealed });
+  }
+
+  /** Reads the first and last chunk. `stored` is undefined if the segment is empty or either chunk is unreadable. */
+  load(): { stored: StoredQueue | undefined; no: number } {
+    let first: Row | undefined;
+    try {
+      // Search forward if possible, because a backward search may read a page of the preceding slot.
+      first = this.base === 0 ? this.table.ceiling(this.slot, 1) : this.seek(this.base + 1);
+      const last = first && this.floor(MAX);
+      if (first === undefined || last === undefined) return { stored: undefined, no: 0 };
+      this.base = Math.max(this.base, first.first - 1);
+      this.start = first.done - first.size;
+      this.done = last.done;
+      this.end = last.last;
+      return { stored: { queue: this.queue, first: first.first, last: last.last, bytes: this.bytes }, no: last.no };
+    } catch (error) {
+      if (!isCorrupt(error)) throw error;
+      const from = first?.first ?? this.base + 1;
+      const last = this.newest();
+      this.table.damaged = true;
+      this.damage = {
+        queue: this.queue,
+        first: from,
+        last: last?.last ?? MAX,
+        message: `queue ${this.queue}: chunks from sequence ${from} onward cannot be read (${(error as Error).message})`,
+      };
+      return { stored: undefined, no: last?.no ?? 0 };
+    }
+  }
+
+  /** Returns the last chunk of a corrupt segment, or undefined if that chunk is also unreadable. */
+  private newest(): Row | undefined {
+    try {
+      return this.floor(MAX);
+    } catch (error) {
+      if (!isCorrupt(error)) throw error;
+      return undefined;
+    }
+  }
+
+  append(chunk: Chunk, no: number): void {
+    const { first, last, bytes } = chunk;
+    const done = this.done + bytes.byteLength;
+    this.table.insert(this.slot, chunk, { sum: chunkSum(this.queue, first, last, bytes), no, done });
+    if (this.end === undefined) this.base = first - 1;
+    this.done = done;
+    this.end = last;
+  }
+
+  /**
+   * Logically deletes the chunks that end at or before `upTo`, and returns whether there were any. If `later` is set,
+   * the rows are left for housekeeping.
+   */
+  trim(upTo: number, later: boolean): boolean {
+    if (this.end === undefined || upTo <= this.base) return false;
+    const before = this.base;
+    const startBefore = this.start;
+    if (upTo >= this.end) {
+      this.base = this.end;
+      this.start = this.done;
+      this.end = undefined;
+    } else {
+      this.moveBase(upTo, later);
+      if (this.base <= before) return false;
+    }
+    const small = this.start - startBefore <= AT_ONCE_BYTES && this.base - before <= AT_ONCE_SEQUENCES;
+    if (later || !small || this.leftovers) this.leftovers = true;
+    else this.table.deleteThrough(this.slot, this.base);
+    return true;
+  }
+
+  /** Logically deletes all chunks. */
+  clear(): void {
+    this.leftovers ||= !this.empty;
+    this.base = MAX;
+    this.start = this.done;
+    this.end = undefined;
+  }
+
+  /** Deletes the chunks that lie entirely within a sequence range, except the newest chunk of the segment. */
+  free(first: number, last: number): void {
+    if (this.end === undefined) return;
+    this.table.deleteWithin(this.slot, Math.max(first, this.base + 1), Math.min(last, this.end - 1));
+  }
+
+  private moveBase(upTo: number, later: boolean): void {
+    try {
+      const row = this.floor(upTo);
+      if (row === undefined) return;
+      this.base = row.last <= upTo ? row.last : row.first - 1;
+      this.start = row.last <= upTo ? row.done : row.done - row.size;
+    } catch (error) {
+      if (!later || !isCorrupt(error)) throw error;
+      this.base = upTo;
+    }
+  }
+
+  /** Deletes leftover rows until the budget is used up, and clears `leftovers` when none remain. */
+  reclaim(budget: StepBudget): void {
+    const rows = this.table.oldest(this.slot, this.base, RECLAIM_ROWS);
+    // After a trim across a corrupt page, the base may lie inside a chunk that is still needed.
+    if (this.base < MAX && (rows.at(-1)?.last ?? 0) > this.base) rows.pop();
+    let count = 0;
+    budget.pages--;
+    for (const { size } of rows) {
+      count++;
+      // Deleting a row rewrites its leaf page, but not its overflow pages.
+      budget.pages -= Math.min(1, size / PAGE_BYTES);
+      budget.bytes -= size;
+      if (budget.pages <= 0 || budget.bytes <= 0) break;
+    }
+    if (count > 0) this.table.deleteThrough(this.slot, rows[count - 1]!.first);
+    if (count === rows.length && count < RECLAIM_ROWS) this.leftovers = false;
+  }
+
+  /** Copies the rows to another place, and continues there. The caller drops the previous table. */
+  moveTo({ table, slot }: Place): void {
+    this.table.copy(this.slot, table, slot);
+    this.table = table;
+    this.slot = slot;
+  }
+
+  /** Implements `Store.read` for this segment. */
+  read(from: number, maxBytes: number): Chunk[] {
+    const chunks: Chunk[] = [];
+    // Never search past the end, where a corrupt page of the next slot would be reported as damage to this queue.
+    const end = this.end ?? this.damage?.last ?? 0;
+    let size = 0;
+    try {
+      for (let next = Math.max(from, this.base + 1); next <= end; ) {
+        const row = this.guard(next, () => this.seek(next));
+        if (row === undefined) break;
+        size += row.size;
+        if (chunks.length > 0 && size > maxBytes) break;
+        chunks.push({ first: row.first, last: row.last, bytes: this.bytesOf(row) });
+        if (size >= maxBytes) break;
+        next = row.last + 1;
+      }
+    } catch (error) {
+      // Return the intact chunks read so far. The next read starts at the corrupt chunk and reports the error.
+      if (chunks.length === 0 || !(error instanceof StoreDamage)) throw error;
+    }
+    return chunks;
+  }
+
+  /** Returns the last chunk that starts at or before a sequence number and has not been logically deleted. */
+  private floor(sequence: number): Row | undefined {
+    const row = this.table.floor(this.slot, sequence);
+    return row !== undefined && row.last > this.base ? row : undefined;
+  }
+
+  /** Returns the chunk that contains a sequence number, or else the next chunk. */
+  private seek(sequence: number): Row | undefined {
+    const row = this.floor(sequence);
+    return row !== undefined && row.last >= sequence ? row : this.table.ceiling(this.slot, sequence);
+  }
+
+  private bytesOf({ first, last, sum, size }: Row): Uint8Array {
+    const range = { queue: this.queue, first, last };
+    let bytes: Uint8Array | undefined;
+    try {
+      bytes = this.table.bytes(this.slot, first);
+    } catch (error) {
+      if (!isCorrupt(error)) throw error;
+      const message = `queue ${this.queue}: messages ${first} to ${last} cannot be read (${(error as Error).message})`;
+      throw new StoreDamage({ ...range, message });
+    }
+    if (bytes?.byteLength === size && chunkSum(this.queue, first, last, bytes) === sum) return bytes;
+    throw new StoreDamage({
+      ...range,
+      message: `queue ${this.queue}: messages ${first} to ${last} are corrupt (checksum mismatch)`,
+    });
+  }
+
+  /** Calls `read`. If a page is corrupt, throws a `StoreDamage` with the affected sequence range. */
+  private guard<T>(from: number, read: () => T): T {
+    try {
+      return read();
+    } catch (error) {
+      if (!isCorrupt(error)) throw error;
+      const last = this.findCorruptEnd(from);
+      const message = `queue ${this.queue}: messages ${from} to ${last} cannot be read (${(error as Error).message})`;
+      throw new StoreDamage({ queue: this.queue, first: from, last, message });
+    }
+  }
+
+  /** Finds the end of the unreadable sequence range that starts at `from`, using an exponential search. */
+  private findCorruptEnd(from: number): number {
+    const max = this.end ?? this.damage?.last ?? MAX;
+    let low = from;
+    let high = from;
+    for (let distance = 1; !this.readable(high); distance *= 2) {
+      if (high >= max) return max;
+      low = high;
+      high = Math.min(max, from + distance);
+    }
+    while (high - low > 1) {
+      const middle = low + Math.floor((high - low) / 2);
+      if (this.readable(middle)) high = middle;
+      else low = middle;
+    }
+    return low;
+  }
+
+  private readable(sequence: number): boolean {
+    try {
+      this.seek(sequence);
+      return true;
+    } catch (error) {
+      if (isCorrupt(error)) return false;
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,41 @@
+import type { Database, Statement } from './library.js';
+
+/** Runs write transactions, and keeps the in-memory state consistent with the database if a transaction fails. */
+export class Transactions {
+  private readonly begin: Statement;
+  private readonly end: Statement;
+  private undo: (() => void)[] = [];
+
+  constructor(private readonly database: Database) {
+    this.begin = database.prepare('BEGIN IMMEDIATE');
+    this.end = database.prepare('COMMIT');
+  }
+
+  run(write: () => void): void {
+    try {
+      this.begin.run();
+      write();
+      this.end.run();
+    } catch (error) {
+      this.rollBack();
+      for (const undo of this.undo.reverse()) undo();
+      throw error;
+    } finally {
+      this.undo = [];
+    }
+  }
+
+  /** Registers a function that reverts an in-memory change if the current transaction fails. */
+  onRollback(undo: () => void): void {
+    this.undo.push(undo);
+  }
+
+  private rollBack(): void {
+    try {
+      this.database.exec('ROLLBACK');
+    } catch {
+      // SQLite rolls back automatically after some errors, so there may be no transaction. If one is still open, the
+      // next BEGIN fails.
+    }
+  }
+}

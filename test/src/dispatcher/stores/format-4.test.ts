@@ -1,0 +1,3 @@
+import { testFormat } from './format.js';
+
+testFormat('store-4');
