@@ -256,8 +256,8 @@ async function openScrapes(dispatcher: Dispatcher): Promise<Scrapes | undefined>
  */
 async function openAmqp(dispatcher: Dispatcher): Promise<AmqpEndpoint | undefined> {
   if (dispatcher.configuration.amqp === undefined) return undefined;
-  const { openAmqpDoor } = await import('./amqp/index.js');
-  const endpoint = await openAmqpDoor(dispatcher);
+  const { openAmqpEndpoint } = await import('./amqp/index.js');
+  const endpoint = await openAmqpEndpoint(dispatcher);
   dispatcher.amqpAddresses = endpoint.addresses;
   return endpoint;
 }

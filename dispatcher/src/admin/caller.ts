@@ -26,11 +26,11 @@ export interface Caller {
  * @throws TrunklineError UNAUTHENTICATED if a token is required, FORBIDDEN if the caller's role lacks the permission.
  */
 export function authorize(caller: Caller, right: Right, tokens: readonly string[]): void {
-  const { via: door, authenticated, local, principal } = caller;
+  const { via, authenticated, local, principal } = caller;
   if (principal !== undefined && !principal.role.may(right)) {
     throw new TrunklineError('FORBIDDEN', `the role "${principal.role.name}" does not have the permission "${right}"`);
   }
-  if (door === 'session' || authenticated || (local && tokens.length === 0)) return;
+  if (via === 'session' || authenticated || (local && tokens.length === 0)) return;
   throw new TrunklineError(
     'UNAUTHENTICATED',
     tokens.length === 0

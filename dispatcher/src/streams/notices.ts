@@ -114,6 +114,6 @@ function sendAll(sessions: Map<Session, WaitingRequests>, reason: 'NOT_PROVIDED'
 
 function send(session: Session, code: number, reason: ErrorCode, ranges: number[]): void {
   const message =
-    reason === 'NOT_PROVIDED' ? `nobody provides ${code}` : `the provider of ${code} was asked and has not answered`;
+    reason === 'NOT_PROVIDED' ? `no provider for service ${code}` : `the provider of service ${code} has not responded`;
   session.send({ type: Type.NOTICE, code }, payload.notice.encode({ ranges, code: reason, message }));
 }

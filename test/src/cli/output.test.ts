@@ -89,7 +89,7 @@ test('using a queue as a live service, or the reverse, fails with the name of th
   for (const name of ['sub', 'request']) {
     const waiting = trunkline(context, [name, '1001', ...where]);
     await waiting.until(
-      () => waiting.err.includes('waiting: nobody provides 1001\n'),
+      () => waiting.err.includes('waiting: no provider for service 1001\n'),
       'the command reports the missing provider',
     );
     assert.equal(await waiting.kill('SIGINT'), name === 'sub' ? 0 : 130);

@@ -34,7 +34,7 @@ test('cluster-wide administration', requires('nats-server', 'prometheus', 'chrom
 
   await t.test('nodes are not counted as subscribers or providers', async () => {
     for (const node of [a, b, c]) {
-      const { sentence, streams } = await node.ask<Overview>({ show: 'overview' });
+      const { sentence, streams } = await node.query<Overview>({ show: 'overview' });
       assert.match(sentence, /^36 subscribers share 12 upstream subscriptions, 3 : 1; .*on 3 nodes$/);
       const [service] = await node.list<Row>('services');
       const { subscribers, upstreams, requestsOpened, requestsShared } = service!;
@@ -55,7 +55,7 @@ test('cluster-wide administration', requires('nats-server', 'prometheus', 'chrom
     for (const sort of ['', 'params', '-params', '-messagesIn']) {
       const rows: Row[] = [];
       for (let after: unknown = 0; after !== undefined; ) {
-        const page = await [a, b, c][rows.length % 3]!.ask<Page>({ show: 'streams', sort, after, limit: 5 });
+        const page = await [a, b, c][rows.length % 3]!.query<Page>({ show: 'streams', sort, after, limit: 5 });
         assert.equal(page.total, 36);
         rows.push(...page.items);
         after = page.next;
@@ -65,18 +65,18 @@ test('cluster-wide administration', requires('nats-server', 'prometheus', 'chrom
       if (sort !== 'params') continue;
       assert.deepEqual(keys, [...keys].sort());
       assert.deepEqual(
-        (await b.ask<Page>({ show: 'streams', sort, after: 20, limit: 7 })).items.map(keyOf),
+        (await b.query<Page>({ show: 'streams', sort, after: 20, limit: 7 })).items.map(keyOf),
         keys.slice(20, 27),
       );
     }
-    assert.equal((await a.ask<Page>({ show: 'streams', where: 'node == owner' })).total, 12);
-    await assert.rejects(a.ask({ show: 'streams', where: 'nothing > 0' }), { code: 'FILTER_INVALID' });
-    await assert.rejects(a.ask({ show: 'streams', node: 'd' }), /unknown node d; the nodes are a, b, c/);
+    assert.equal((await a.query<Page>({ show: 'streams', where: 'node == owner' })).total, 12);
+    await assert.rejects(a.query({ show: 'streams', where: 'nothing > 0' }), { code: 'FILTER_INVALID' });
+    await assert.rejects(a.query({ show: 'streams', node: 'd' }), /unknown node d; the nodes are a, b, c/);
     assert.match(await command('streams', '--node', 'b'), /node +owner\n(.* b +[abc]\n){12}$/i);
   });
 
   await t.test("the stream view lists the subscribers of all nodes and the owner's provider", async () => {
-    const { stream, items } = await a.ask<Page>({ show: 'stream', code: 1, params: { id: 3 } });
+    const { stream, items } = await a.query<Page>({ show: 'stream', code: 1, params: { id: 3 } });
     assert.deepEqual(
       [stream.subscribers, stream.node, items.map(({ node }) => node)],
       [3, stream.owner, ['a', 'b', 'c']],
@@ -113,7 +113,7 @@ test('cluster-wide administration', requires('nats-server', 'prometheus', 'chrom
     await page.go('#/');
     await page.shows(/node b has different services/);
     c.dispatcher.signal('SIGSTOP');
-    const { missing, total } = await a.ask<Page>({ show: 'streams' });
+    const { missing, total } = await a.query<Page>({ show: 'streams' });
     assert.deepEqual([missing, total], [['c'], 24]);
     await c.dispatcher.kill();
     await page.shows(/node c is down, and its queues are unavailable/);

@@ -25,7 +25,7 @@ test('subscriptions survive three rolling restarts of all nodes', requires('nats
       await node.startDispatcher();
       await system.settled();
       await flowing(seen, `all streams deliver after the restart of ${name}`);
-      await system.asked(REQUESTS);
+      await system.upstreamCount(REQUESTS);
     }
   }
   for (const { ends, errors, disorder } of seen) assert.deepEqual([ends, errors, disorder], [[], [], 0]);
@@ -45,14 +45,14 @@ test('nodes fail over to another NATS server without resubscribing upstream', re
     const nats = servers.map(({ url }) => url);
     await using system = await ProcessCluster.start({ cluster: { nats }, nats: servers[2]! });
     const seen = await system.subscribe('a', REQUESTS);
-    const before = await system.asked(REQUESTS);
+    const before = await system.upstreamCount(REQUESTS);
     for (const index of [0, 1]) {
       await servers[index]!.kill();
       await flowing(seen, 'all streams deliver without the killed server');
       await servers[index]!.start();
       await system.settled();
     }
-    assert.equal(await system.asked(REQUESTS), before);
+    assert.equal(await system.upstreamCount(REQUESTS), before);
   } finally {
     await Promise.all(servers.map((server) => server[Symbol.asyncDispose]()));
   }

@@ -19,7 +19,7 @@ test(
       await system.subscribe('b', REQUESTS),
       await system.subscribe('c', REQUESTS),
     ];
-    assert.equal(await system.asked(REQUESTS), REQUESTS);
+    assert.equal(await system.upstreamCount(REQUESTS), REQUESTS);
     const shares = (await system.view('a')).map(({ upstreams }) => upstreams);
     assert.ok(
       shares.every((share) => share > 0),
@@ -32,7 +32,7 @@ test(
     await system.node('b').dispatcher.kill();
     await system.settled(['a', 'c']);
     await flowing([...a, ...c], 'all streams deliver again');
-    assert.equal(await system.asked(REQUESTS), REQUESTS + shares[1]!);
+    assert.equal(await system.upstreamCount(REQUESTS), REQUESTS + shares[1]!);
     const owned = async () => (await system.view('a')).reduce((sum, { upstreams }) => sum + upstreams, 0);
     await until(async () => (await owned()) === REQUESTS, 'the remaining nodes own all streams', LIMIT);
     for (const { disorder, ends, errors } of [...a, ...c]) assert.deepEqual([disorder, ends, errors], [0, [], []]);
@@ -53,7 +53,7 @@ test(
     await system.node('b').startDispatcher();
     await system.settled();
     await flowing(seen, 'all streams deliver with node b');
-    await system.asked(REQUESTS);
+    await system.upstreamCount(REQUESTS);
     assert.equal(staleOf(seen), 0);
     assert.ok((await system.view('a')).every(({ upstreams }) => upstreams > 0));
   },
@@ -65,44 +65,44 @@ test(
   async () => {
     await using system = await ProcessCluster.start({ nodes: ['a', 'b'] });
     const seen = await system.subscribe('a', REQUESTS);
-    await system.asked(REQUESTS);
+    await system.upstreamCount(REQUESTS);
     system.node('b').dispatcher.signal('SIGSTOP');
     await system.settled(['a']);
     await flowing(seen, 'all streams deliver without node b');
-    await system.asked(REQUESTS);
+    await system.upstreamCount(REQUESTS);
     system.node('b').dispatcher.signal('SIGCONT');
     await system.settled(['a', 'b']);
     await flowing(seen, 'all streams deliver with node b');
-    await system.asked(REQUESTS);
+    await system.upstreamCount(REQUESTS);
   },
 );
 
 test('a brief NATS outage causes no new upstream subscriptions', requires('nats-server'), async () => {
   await using system = await ProcessCluster.start({ nodes: ['a', 'b'] });
   const seen = await system.subscribe('a', REQUESTS);
-  const before = await system.asked(REQUESTS);
+  const before = await system.upstreamCount(REQUESTS);
   await system.nats.kill();
   await system.nats.start();
   await system.settled();
   await flowing(seen, 'all streams deliver again');
-  assert.equal(await system.asked(REQUESTS), before);
+  assert.equal(await system.upstreamCount(REQUESTS), before);
 });
 
 test('owners keep their streams during a NATS outage that outlasts the lease', requires('nats-server'), async () => {
   await using system = await ProcessCluster.start({ nodes: ['a', 'b'] });
   const seen = [await system.subscribe('a', REQUESTS), await system.subscribe('b', REQUESTS)];
-  const before = await system.asked(REQUESTS);
+  const before = await system.upstreamCount(REQUESTS);
   await system.nats.kill();
   const isAlone = async (name: string) => (await system.view(name)).some(({ state }) => state === 'alone');
   await until(async () => (await isAlone('a')) && (await isAlone('b')), 'both nodes report the state "alone"', LIMIT);
   const own = seen[0]!.filter(({ state }) => state === 'live');
   assert.ok(own.length > 0);
   await flowing(own, 'the streams that the node owns keep delivering');
-  assert.equal(await system.asked(REQUESTS), before);
+  assert.equal(await system.upstreamCount(REQUESTS), before);
   await system.nats.start();
   await system.settled();
   await flowing(seen.flat(), 'all streams deliver again');
-  assert.equal(await system.asked(REQUESTS), before);
+  assert.equal(await system.upstreamCount(REQUESTS), before);
 });
 
 test(
@@ -114,7 +114,7 @@ test(
     await system.add('b', { nats: [proxy.address.replace('tcp:', 'nats:')] });
     await system.settled();
     const seen = [await system.subscribe('a', REQUESTS), await system.subscribe('b', REQUESTS)];
-    await system.asked(REQUESTS);
+    await system.upstreamCount(REQUESTS);
     proxy.sever(true);
     await system.settled(['a']);
     await flowing(seen[0]!, 'all streams deliver on node a');
@@ -123,24 +123,24 @@ test(
       'the subscriptions on the isolated node are stale',
       LIMIT,
     );
-    await system.asked(REQUESTS);
+    await system.upstreamCount(REQUESTS);
     proxy.sever(false);
     await system.settled();
     await flowing(seen.flat(), 'all streams deliver again');
-    await system.asked(REQUESTS);
+    await system.upstreamCount(REQUESTS);
   },
 );
 
 test('directly connected nodes keep delivering without NATS', requires('nats-server'), async () => {
   await using system = await ProcessCluster.start({ nodes: ['a', 'b'], direct: true });
   const seen = [await system.subscribe('a', REQUESTS), await system.subscribe('b', REQUESTS)].flat();
-  const before = await system.asked(REQUESTS);
+  const before = await system.upstreamCount(REQUESTS);
   const [, b] = await system.view('a');
   assert.match(b!.address, /^tcp:/);
   await system.nats.kill();
   const isAlone = async () => (await system.view('a')).some(({ state }) => state === 'alone');
   await until(isAlone, 'the lease has expired', LIMIT);
   await flowing(seen, 'all streams deliver without NATS');
-  assert.equal(await system.asked(REQUESTS), before);
+  assert.equal(await system.upstreamCount(REQUESTS), before);
   assert.equal(staleOf(seen), 0);
 });

@@ -46,7 +46,7 @@ test(
       await system.node(killed).startDispatcher();
       await system.settled();
       for (const witness of witnesses) await witness.flows(`minute ${minute}: all streams deliver`);
-      await system.asked(REQUESTS);
+      await system.upstreamCount(REQUESTS);
       assert.deepEqual([book, ...witnesses].flatMap(({ faults }) => faults).slice(0, 5), [], `minute ${minute}`);
       await pause(Math.max(0, began + minute * 60_000 - performance.now()));
       const { timers, sessions, lines } = await survivor.status();

@@ -108,7 +108,7 @@ export async function fuzzAmqp(random: () => number, rounds: number): Promise<vo
   const guest = { name: 'guest', expires: undefined, rightsIn: () => () => true, review: () => true };
   const settings: AmqpSettings = {
     broker: harness.broker,
-    context: { ...harness.queues.world.context(), onFault: (error: unknown) => void faults.push(error) },
+    context: { ...harness.queues.runtime.context(), onFault: (error: unknown) => void faults.push(error) },
     log: silentLog,
     version: '0',
     maxMessage: 100_000,
@@ -128,7 +128,7 @@ export async function fuzzAmqp(random: () => number, rounds: number): Promise<vo
     const changed = random() < 0.1 ? below(random, greetings.length) : -1;
     for (const [index, greeting] of greetings.entries()) {
       socket.send(index === changed ? mutate(random, greeting) : greeting);
-      await harness.queues.world.settle();
+      await harness.queues.runtime.settle();
     }
     const sent = Buffer.concat([
       method(1, 'channel.open', {}),
@@ -139,7 +139,7 @@ export async function fuzzAmqp(random: () => number, rounds: number): Promise<vo
     const bytes = random() < 0.5 ? sent : mutate(random, sent);
     const cut = below(random, bytes.length);
     socket.send(bytes.slice(0, cut));
-    await harness.queues.world.settle();
+    await harness.queues.runtime.settle();
     socket.send(bytes.slice(cut));
     await harness.settle();
     socket.destroy();

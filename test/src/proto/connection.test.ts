@@ -92,7 +92,7 @@ test('replaces a half-open link to a single address, and leaves reconnecting a c
   await made.world.settle();
   assert.equal(connection.state, 'open');
   const [dead] = made.network.links(A);
-  dead!.deaf = true;
+  dead!.dropping = true;
   await made.world.advance(60_000);
   assert.equal(connection.state, 'open');
   const links = made.network.links(A);

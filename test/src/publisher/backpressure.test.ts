@@ -15,7 +15,7 @@ function flood(source: Subscription, count: number): number {
 
 async function flooded(consume: boolean) {
   const system = await MemorySystem.start([{ code: 100, overflow: ['block'] }], { session: { outbox: '64KiB' } });
-  system.made.world.tap = () => {};
+  system.server.runtime.tap = () => {};
   const provider = system.provider();
   let source: Subscription | undefined;
   provider.provide(100, (subscription) => {
@@ -37,11 +37,11 @@ async function flooded(consume: boolean) {
 
 test('respond signals backpressure in a tight loop, limits memory and loses no accepted response (F38)', async () => {
   const { system, source, got } = await flooded(true);
-  const [link] = system.made.network.links(FRONT) as [MemoryLink];
+  const [link] = system.server.network.links(FRONT) as [MemoryLink];
   const accepted = link.peer!;
   const before = process.memoryUsage().arrayBuffers;
   const taken = flood(source, 100_000);
-  const { receiveWindow } = system.made.configuration.session;
+  const { receiveWindow } = system.server.configuration.session;
   assert.ok(taken >= 1 && taken * 1000 < receiveWindow + 2000, `${taken} responses were accepted`);
   assert.ok(process.memoryUsage().arrayBuffers - before < 2 * receiveWindow + 1e6);
   // Further responses are rejected until `drained` resolves.
@@ -67,7 +67,7 @@ test("a slow subscriber applies backpressure to the provider, which limits the d
     for (let index = 0; index < 1000; index++) if (source.respond(item, { key: `${taken}` })) taken++;
     await system.settle();
   }
-  const { receiveWindow } = system.made.configuration.session;
+  const { receiveWindow } = system.server.configuration.session;
   assert.ok(taken * 1000 < 3 * receiveWindow, `${taken} responses were accepted`);
   assert.deepEqual(got, ['0']);
   release();

@@ -144,10 +144,10 @@ test('ends the session when the dispatcher times out, and reconnects automatical
   provider.provide(1, nothing);
   dispatcher.request(1, 1);
   await world.settle();
-  for (const link of network.links(ADDRESS)) link.peer!.deaf = true;
+  for (const link of network.links(ADDRESS)) link.peer!.dropping = true;
   await world.advance(7000);
   assert.deepEqual([states[0], provider.subscriptions], ['disconnected', 0]);
-  for (const link of network.links(ADDRESS)) link.peer!.deaf = false;
+  for (const link of network.links(ADDRESS)) link.peer!.dropping = false;
   await world.advance(10_000);
   assert.equal(provider.state, 'connected');
 });

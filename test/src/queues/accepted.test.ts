@@ -7,7 +7,7 @@ test('accepts a consumer only once its group is stored, so that a restart loses 
   const system = await startQueueSystem();
   const provider = system.provider();
   await settled(system, provider.publish(QUEUE, 'before'));
-  const { disk } = system.made;
+  const { disk } = system.server;
   disk.behaviour.flush = [500, 500];
   const got: QueueMessage[] = [];
   const client = system.client();
@@ -20,7 +20,7 @@ test('accepts a consumer only once its group is stored, so that a restart loses 
   assert.equal(consumer.state, 'active');
   system.kill(client.connection);
   disk.behaviour.flush = [0, 2];
-  await system.made.restart();
+  await system.server.restart();
   await system.advance(3000);
   await settled(system, provider.publish(QUEUE, 'while away'));
   system.client().consume(QUEUE, { group: 'g', start: 'latest', ack: 'manual' }, (message) => void got.push(message));
@@ -35,7 +35,7 @@ test('reports messages dropped before a consumer was accepted as a gap', async (
   const system = await startQueueSystem({ maxMessages: 2, full: 'dropOldest' });
   const provider = system.provider();
   await settled(system, provider.publishMany(QUEUE, [{ body: 'a' }, { body: 'b' }]));
-  system.made.disk.behaviour.flush = [500, 500];
+  system.server.disk.behaviour.flush = [500, 500];
   const more = provider.publishMany(QUEUE, [{ body: 'c' }, { body: 'd' }, { body: 'e' }]);
   await system.settle();
   const got: QueueMessage[] = [];

@@ -14,7 +14,7 @@ test('a publisher under backpressure does not block acknowledgements or deliveri
   provider.attach(connection);
   await settled(system, provider.publishMany(4003, [{ body: 'a' }, { body: 'b' }]));
   // Stall the disk for a minute, so that pending publishes use up the credit.
-  const { disk, configuration } = system.made;
+  const { disk, configuration } = system.server;
   disk.behaviour.flush = [60_000, 60_000];
   const { receiveWindow } = configuration.session;
   const body = new Uint8Array(256 * 1024);
@@ -27,7 +27,7 @@ test('a publisher under backpressure does not block acknowledgements or deliveri
   await stored(system);
   assert.equal(got.length, 2);
   await settled(system, Promise.all(got.map((message) => message.ack())));
-  assert.equal(system.made.dispatcher.queues.find(4003)!.depth, 0);
+  assert.equal(system.server.dispatcher.queues.find(4003)!.depth, 0);
   assert.equal(provider.unconfirmed, count);
   disk.behaviour.flush = [0, 2];
   await system.advance(62_000);
@@ -45,15 +45,15 @@ test('refused publishes do not block automatic acknowledgements on the same conn
   const provider = new Provider();
   provider.attach(connection);
   await items(system, provider, 50);
-  system.made.disk.behaviour.capacity = 0;
+  system.server.disk.behaviour.capacity = 0;
   await assert.rejects(settled(system, provider.publish(QUEUE, 'x')), { code: 'STORE_FULL', retryable: true });
   const consumer = client.consume(QUEUE, { group: 'g' }, () => {});
   for (let round = 0; round < 5; round++) {
     await settled(system, provider.publish(QUEUE, 'x')).catch(() => {});
   }
   assert.equal(consumer.state, 'active');
-  assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 0);
-  system.made.disk.behaviour.capacity = Number.POSITIVE_INFINITY;
+  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.depth, 0);
+  system.server.disk.behaviour.capacity = Number.POSITIVE_INFINITY;
   await system.advance(1000);
   assert.equal(await settled(system, provider.publish(QUEUE, 'y')), 51);
 });
@@ -69,7 +69,7 @@ test('refused publishes do not block manual acknowledgements on the same connect
   const bodies = (count: number) => Array.from({ length: count }, () => ({ body: 'x'.repeat(1000) }));
   await settled(system, provider.publishMany(QUEUE, bodies(20)));
   await stored(system);
-  const { disk } = system.made;
+  const { disk } = system.server;
   disk.behaviour.capacity = disk.usage().bytes;
   const refused = await settled(
     system,
@@ -81,7 +81,7 @@ test('refused publishes do not block manual acknowledgements on the same connect
   }
   assert.equal(held.length, 20, 'the refused messages were not stored');
   await settled(system, Promise.all(held.splice(0).map((message) => message.ack())));
-  assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 0);
+  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.depth, 0);
   disk.behaviour.capacity = Number.POSITIVE_INFINITY;
   await system.advance(1000);
   assert.equal(await settled(system, provider.publish(QUEUE, 'again')), 21);

@@ -41,7 +41,7 @@ test('acknowledges when the handler returns or the loop continues, and rejects o
   await stored(system);
   assert.deepEqual(texts(seen), ['m1', 'm2', 'm3', 'm2:2']);
   assert.deepEqual(eventLog, ['active', 'error HANDLER_FAILED']);
-  assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 0);
+  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.depth, 0);
   await consumer.close();
 
   const loop = client.consume(QUEUE, { group: 'g' });
@@ -53,7 +53,7 @@ test('acknowledges when the handler returns or the loop continues, and rejects o
   }
   await stored(system);
   assert.deepEqual(taken, ['m1', 'm2']);
-  assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 2);
+  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.depth, 2);
 });
 
 test('supports ack, nack and extend, and fails only the call that is late or repeated (F77)', async () => {
@@ -127,7 +127,7 @@ test('a consumer resumes after dispatcher restarts, and acknowledged messages ar
   await settled(system, provider.publishMany(QUEUE, bodies(30)));
   for (let round = 0; round < 4; round++) {
     await system.advance(round);
-    await system.made.restart();
+    await system.server.restart();
     await system.advance(3000);
   }
   await stored(system);
@@ -144,7 +144,7 @@ test('a consumer without a group resumes after its last acknowledged message', a
   system.client().consume(QUEUE, { start: 'earliest' }, (message) => void got.push(message));
   await settled(system, provider.publishMany(QUEUE, bodies(3)));
   await stored(system);
-  await system.made.restart();
+  await system.server.restart();
   await system.advance(3000);
   await settled(system, provider.publishMany(QUEUE, bodies(2)));
   await stored(system);
@@ -211,7 +211,7 @@ test('declares, inspects, changes and deletes queues through the admin service',
   const options = { storage: 'disk', maxMessages: 100, ackTimeout: '1m' };
   await ask({ do: 'declareQueue', code: 77, name: 'seven', options });
   await settled(system, provider.publishMany(77, [{ body: { n: 1 }, key: 'k' }, { body: 'b' }, { body: 'c' }]));
-  await system.made.restart();
+  await system.server.restart();
   await system.advance(3000);
   const { items } = (await ask({ show: 'queues' })) as { items: Record<string, unknown>[] };
   const seven = items.find(({ code }) => code === 77)!;
@@ -259,7 +259,7 @@ test('a loop with concurrent next() calls acknowledges those messages on the fol
   await stored(system);
   const taken = (await both).map(({ value }) => value!.text());
   assert.deepEqual(taken, ['m1', 'm2']);
-  const queue = system.made.dispatcher.queues.find(QUEUE)!;
+  const queue = system.server.dispatcher.queues.find(QUEUE)!;
   assert.equal(queue.depth, 3);
   assert.equal((await loop.next()).value!.text(), 'm3');
   await stored(system);
@@ -339,14 +339,14 @@ test('an unawaited acknowledgement causes no unhandled rejection when it is late
     message.ack();
   });
   await stored(system);
-  system.made.disk.behaviour.flush = [50, 50];
+  system.server.disk.behaviour.flush = [50, 50];
   provider.publishMany(QUEUE, bodies(3)).catch(() => {});
   await system.advance(60);
   assert.ok(got.length >= 3);
-  system.made.network.cut(system.made.configuration.listen[0]!.address);
+  system.server.network.cut(system.server.configuration.listen[0]!.address);
   await system.settle();
   got[0]!.ack();
-  system.made.network.restore(system.made.configuration.listen[0]!.address);
+  system.server.network.restore(system.server.configuration.listen[0]!.address);
   await system.advance(5000);
   await stored(system);
   assert.ok(texts(got).includes('m3:2'));

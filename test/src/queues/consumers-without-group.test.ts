@@ -24,7 +24,7 @@ test('a consumer without a group receives all messages of a memory queue whose s
   await settled(system, provider.publishMany(RING, bodies('a', 'b', 'c')));
   await stored(system);
   // The restart discards the memory queue's messages.
-  await system.made.restart();
+  await system.server.restart();
   // Publish before the consumer has reconnected.
   const early = system.provider();
   await settled(system, early.publish(RING, 'd'));
@@ -43,8 +43,8 @@ test('a consumer without a group receives new messages after the store was wiped
   await stored(system);
   await settled(system, provider.publishMany(QUEUE, bodies('a', 'b', 'c')));
   await stored(system);
-  system.made.disk.wipe();
-  await system.made.restart();
+  system.server.disk.wipe();
+  await system.server.restart();
   await system.advance(3000);
   await settled(system, system.provider().publishMany(QUEUE, bodies('d', 'e')));
   await stored(system);
@@ -64,7 +64,7 @@ test('a consumer without a group that has received nothing misses no message whi
   await system.settle();
   assert.equal(consumer.state, 'disconnected');
   await settled(system, provider.publishMany(QUEUE, bodies('a', 'b')));
-  system.made.network.restore(system.made.configuration.listen[0]!.address);
+  system.server.network.restore(system.server.configuration.listen[0]!.address);
   await system.advance(3000);
   await settled(system, provider.publish(QUEUE, 'c'));
   await stored(system);
@@ -93,10 +93,10 @@ test('a consumer without a group gets neither a dead-lettered message nor its su
     await settled(system, system.provider().publishMany(QUEUE, bodies('poison', 'a', 'b')));
     await system.advance(200);
     for (let round = 0; round < 3; round++) {
-      if (restart) await system.made.restart();
+      if (restart) await system.server.restart();
       else (client.connection.session!.link as MemoryLink).cut();
       await system.settle();
-      system.made.network.restore(system.made.configuration.listen[0]!.address);
+      system.server.network.restore(system.server.configuration.listen[0]!.address);
       await system.advance(3000);
     }
     assert.equal(consumer.state, 'active');

@@ -16,7 +16,7 @@ test('sends each acknowledgement of a CPU-bound handler before starting the next
   client.consume(QUEUE, { group: 'g' }, ({ sequence, redelivered }) => {
     got.push([sequence, redelivered]);
     acknowledged.push(system.wire.filter(({ type }) => type === 'ACK').length);
-    system.made.world.time += COMPUTES;
+    system.server.runtime.time += COMPUTES;
   });
   await system.advance(2 * COUNT * COMPUTES);
   assert.deepEqual(

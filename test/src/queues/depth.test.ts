@@ -6,11 +6,11 @@ test('recomputes the queue depth from the store after a restart, and drains to 0
   const system = await startQueueSystem();
   await items(system, system.provider(), 30);
   for (let round = 0; round < 2; round++) {
-    system.made.disk.damage(1, 5, 5);
-    await system.made.restart();
+    system.server.disk.damage(1, 5, 5);
+    await system.server.restart();
     await system.advance(3000);
   }
-  const queue = () => system.made.dispatcher.queues.find(QUEUE)!;
+  const queue = () => system.server.dispatcher.queues.find(QUEUE)!;
   assert.equal(queue().depth, 30);
   const gaps: number[] = [];
   const consumer = system.client().consume(QUEUE, { group: 'g' }, () => {});

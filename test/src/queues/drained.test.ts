@@ -30,7 +30,7 @@ test('pending publishMany messages can time out, be aborted, or fail when the pr
   const system = await startQueueSystem();
   const provider = system.provider();
   await system.settle();
-  system.made.disk.behaviour.flush = [60_000, 60_000];
+  system.server.disk.behaviour.flush = [60_000, 60_000];
   const first = provider.publishMany(QUEUE, bodies(MAX_UNCONFIRMED - 1)).catch((error) => error);
   const late = provider.publishMany(QUEUE, bodies(3), { timeoutMs: 100 }).catch((error) => error);
   const abort = new AbortController();

@@ -8,7 +8,7 @@ test('preserves 64-bit integers and empty bodies across a restart (F86, F51)', a
   const attrs = { big: 9007199254740993n, most: 2n ** 64n - 1n, least: -(2n ** 63n) };
   await settled(system, provider.publish(QUEUE, '{"n": 9007199254740993}', { attrs }));
   await settled(system, provider.publish(QUEUE, new Uint8Array(0)));
-  await system.made.restart();
+  await system.server.restart();
   await system.advance(3000);
   const one = await member(system);
   assert.deepEqual({ ...one.got[0]!.attrs }, attrs);

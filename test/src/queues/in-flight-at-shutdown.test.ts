@@ -11,7 +11,7 @@ test('redelivers unacknowledged messages after a dispatcher crash (F80)', async 
   const before = one.got.splice(0);
   for (const message of before.slice(0, 10)) void message.ack();
   await stored(system);
-  await system.made.restart();
+  await system.server.restart();
   await system.advance(5000);
   assert.deepEqual(numbers(one.got), numbers(before.slice(10)));
   assert.ok(one.got.every(({ redelivered }) => redelivered));
@@ -24,7 +24,7 @@ test('a graceful shutdown delivers nothing new and accepts acknowledgements duri
   await items(system, provider, 100);
   await stored(system);
   assert.equal(one.got.length, 50);
-  const stopping = system.made.dispatcher.stop();
+  const stopping = system.server.dispatcher.stop();
   await system.advance(100);
   const acked = one.got.slice(0, 40).map((message) => message.ack());
   await stored(system);
@@ -32,7 +32,7 @@ test('a graceful shutdown delivers nothing new and accepts acknowledgements duri
   assert.equal(one.got.length, 50);
   await system.advance(6000);
   assert.equal((await stopping).unacknowledged, 10);
-  await system.made.restart();
+  await system.server.restart();
   await system.advance(5000);
   assert.deepEqual(numbers(one.got.slice(50)).slice(0, 12), [41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52]);
 });
@@ -56,7 +56,7 @@ test('crashes during publishes and acknowledgements lose no confirmed message (F
   for (let round = 0; round < 10; round++) {
     for (let index = 0; index < 40; index++) confirmed.push(provider.publish(QUEUE, `n${++number}`));
     await system.advance(1 + (round % 4));
-    await system.made.restart();
+    await system.server.restart();
     await system.advance(3000);
   }
   const sequences = await settled(system, Promise.all(confirmed));
@@ -64,5 +64,5 @@ test('crashes during publishes and acknowledgements lose no confirmed message (F
   assert.equal(new Set(sequences).size, number);
   assert.deepEqual(wrong, []);
   assert.equal(new Set([...acked, ...perhaps]).size, number);
-  assert.equal(system.made.dispatcher.queues.find(QUEUE)!.last, number);
+  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.last, number);
 });

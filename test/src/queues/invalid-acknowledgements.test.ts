@@ -19,13 +19,13 @@ test('an invalid acknowledgement fails only its own call (F77)', async () => {
   const { session } = one.client.connection;
   assert.ok(session !== undefined);
   // Reconnect, so that the third message belongs to an earlier session.
-  system.made.network.cut(system.made.configuration.listen[0]!.address);
+  system.server.network.cut(system.server.configuration.listen[0]!.address);
   await system.settle();
-  system.made.network.restore(system.made.configuration.listen[0]!.address);
+  system.server.network.restore(system.server.configuration.listen[0]!.address);
   await system.advance(5000);
   await assert.rejects(settled(system, third!.ack()), { code: 'NOT_HELD' });
   // Both consumers are still active and hold all of the remaining messages.
-  const { queues } = system.made.dispatcher;
+  const { queues } = system.server.dispatcher;
   assert.equal(queues.find(4001)!.groups.get('g')!.inFlightCount, 8);
   assert.equal(one.consumption.state, 'active');
   assert.equal(other.consumption.state, 'active');
@@ -42,7 +42,7 @@ test('an out-of-range delay fails only its own call, and the messages stay in fl
   for (const timeMs of [0, 1e12, 1.5]) {
     await assert.rejects(settled(system, one.got[0]!.extend({ timeMs })), { code: 'OPTION_INVALID' });
   }
-  assert.equal(system.made.dispatcher.queues.find(4001)!.groups.get('g')!.inFlightCount, 3);
+  assert.equal(system.server.dispatcher.queues.find(4001)!.groups.get('g')!.inFlightCount, 3);
   for (const message of one.got) await settled(system, message.ack());
 });
 
@@ -98,11 +98,11 @@ test('rejects the ack of a message delivered in an earlier session (F77)', async
   await stored(system);
   // Wait for the next commit, which stores the delivery count.
   await system.advance(100);
-  await system.made.restart();
+  await system.server.restart();
   await system.advance(3000);
   const [before, after] = held;
   await assert.rejects(settled(system, before!.ack()), { code: 'NOT_HELD' });
   assert.deepEqual(texts(held), ['a', 'a:2']);
   await settled(system, after!.ack());
-  assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 0);
+  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.depth, 0);
 });

@@ -43,7 +43,7 @@ test('a paused group gets no deliveries but can acknowledge, other groups contin
   assert.deepEqual([(await shown()).paused, (await shown()).waiting], [true, 2]);
 
   held.splice(0);
-  await system.made.restart();
+  await system.server.restart();
   await system.advance(3000);
   await publish('5');
   assert.equal((await shown()).paused, true);

@@ -66,16 +66,16 @@ for (const [moment, begin] of Object.entries(moments)) {
       await stored(system);
       begin({ client, provider, held, follow });
       if (round % 2 === 0) await system.settle();
-      system.made.network.cut(FRONT);
+      system.server.network.cut(FRONT);
       if (round % 3 === 0) await system.advance(100);
-      system.made.network.restore(FRONT);
+      system.server.network.restore(FRONT);
       await system.advance(10_000);
       await Promise.all([client.close(), provider.close()]);
       await stored(system);
       assert.equal(ended, begun, `round ${round}`);
     }
     assert.ok(begun >= 20);
-    assert.equal(system.made.dispatcher.peers.size, 0);
+    assert.equal(system.server.dispatcher.peers.size, 0);
   });
 }
 

@@ -22,7 +22,7 @@ test('publish resolves with the sequence, and consumers receive the message', as
   assert.deepEqual([first!.tag, first!.key, { ...first!.attrs }], ['t', 'k', { n: 7 }]);
   assert.deepEqual([first!.sequence, first!.deliveries, first!.redelivered], [1, 1, false]);
   assert.equal(second!.text(), 'text');
-  assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 0);
+  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.depth, 0);
 });
 
 test('publishMany resolves with all sequences, and reports which messages were refused', async () => {
@@ -48,9 +48,9 @@ test('rejects a publish with a code for an unknown queue, an oversized message o
   await assert.rejects(provider.publish(0, 'x'), { code: 'OPTION_INVALID' });
   await assert.rejects(provider.publish(QUEUE, 'x', { timeoutMs: 0 }), { code: 'OPTION_INVALID' });
   await assert.rejects(provider.publish(QUEUE, 'x', { ttlMs: -1 }), { code: 'META_INVALID' });
-  system.made.disk.behaviour.capacity = 0;
+  system.server.disk.behaviour.capacity = 0;
   await assert.rejects(settled(system, provider.publish(QUEUE, 'x')), { code: 'STORE_FULL', retryable: true });
-  system.made.disk.behaviour.capacity = Number.POSITIVE_INFINITY;
+  system.server.disk.behaviour.capacity = Number.POSITIVE_INFINITY;
   await system.advance(1000);
   assert.equal(await settled(system, provider.publish(QUEUE, 'x')), 1);
   assert.equal(provider.unconfirmed, 0);
@@ -62,16 +62,16 @@ test('sends publishes made before connecting, and stores publishes resent after 
   const early = provider.publish(QUEUE, 'early');
   assert.equal(await settled(system, early), 1);
   // Lose the confirmations with the session, after the queue has already received the messages.
-  system.made.disk.behaviour.flush = [50, 50];
+  system.server.disk.behaviour.flush = [50, 50];
   const pending = Promise.all(['a', 'b', 'c'].map((body) => provider.publish(QUEUE, body)));
   await system.advance(1);
-  system.made.network.cut(system.made.configuration.listen[0]!.address);
+  system.server.network.cut(system.server.configuration.listen[0]!.address);
   await system.settle();
   await system.advance(60);
-  system.made.network.restore(system.made.configuration.listen[0]!.address);
+  system.server.network.restore(system.server.configuration.listen[0]!.address);
   await system.advance(5000);
   assert.deepEqual(await pending, [2, 3, 4]);
-  assert.equal(system.made.dispatcher.queues.find(QUEUE)!.last, 4);
+  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.last, 4);
 });
 
 test('stores a publish once when it is resent after a dispatcher restart', async () => {
@@ -81,7 +81,7 @@ test('stores a publish once when it is resent after a dispatcher restart', async
   for (let round = 0; round < 10; round++) {
     const pending = Promise.all(['a', 'b'].map((body) => provider.publish(QUEUE, `${body}${round}`)));
     await system.advance(round % 3);
-    await system.made.restart();
+    await system.server.restart();
     await system.advance(5000);
     await settled(system, pending);
   }
@@ -100,7 +100,7 @@ test('a publish ended by a timeout, abort or close reports whether it may have b
   const system = await startQueueSystem();
   const provider = system.provider();
   await system.settle();
-  system.made.disk.behaviour.flush = [10_000, 10_000];
+  system.server.disk.behaviour.flush = [10_000, 10_000];
   const late = assert.rejects(provider.publish(QUEUE, 'x', { timeoutMs: 500 }), {
     code: 'TIMEOUT',
     message: /may have/,
@@ -129,6 +129,6 @@ test('limits the total size of unconfirmed publishes', async () => {
   assert.ok(codes.includes('LIMIT_EXCEEDED'));
   assert.equal(
     codes.filter((code) => code !== 'LIMIT_EXCEEDED').length,
-    system.made.dispatcher.queues.find(QUEUE)!.last,
+    system.server.dispatcher.queues.find(QUEUE)!.last,
   );
 });

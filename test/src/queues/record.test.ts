@@ -60,8 +60,8 @@ test('a full recording queue does not affect live subscribers', async () => {
   system.client().subscribe(1, {}, (message) => void live.push(message.text()));
   await stored(system);
   assert.deepEqual(live, ['a', 'b', 'c']);
-  assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 1);
-  assert.equal(system.made.dispatcher.core.counters.unrecorded, 2);
+  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.depth, 1);
+  assert.equal(system.server.dispatcher.core.counters.unrecorded, 2);
 });
 
 test('a slow store applies backpressure to the recorded provider, without loss and with limited memory', async () => {
@@ -77,14 +77,14 @@ test('a slow store applies backpressure to the recorded provider, without loss a
   const respond = () => {
     while (taken < 1000 && request!.respond(body)) taken++;
   };
-  system.made.disk.behaviour.flush = [10_000, 10_000];
+  system.server.disk.behaviour.flush = [10_000, 10_000];
   for (let round = 0; round < 20; round++) {
     respond();
     await system.advance(10);
   }
   const minBytes = 4 * 1024 * 1024;
   assert.ok(taken * body.length >= minBytes && taken * body.length < 3 * minBytes, `${taken} responses were accepted`);
-  system.made.disk.behaviour.flush = [0, 2];
+  system.server.disk.behaviour.flush = [0, 2];
   await system.advance(20_000);
   for (let round = 0; round < 200 && taken < 1000; round++) {
     respond();
@@ -92,5 +92,5 @@ test('a slow store applies backpressure to the recorded provider, without loss a
   }
   await stored(system);
   assert.equal(taken, 1000);
-  assert.equal(system.made.dispatcher.queues.find(QUEUE)!.depth, 1000);
+  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.depth, 1000);
 });

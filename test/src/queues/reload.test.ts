@@ -5,7 +5,7 @@ import { events, QUEUE, settled, startQueueSystem, stored } from '../support/mem
 
 test('a reload adds, changes and removes queues, and a failed reload changes nothing', async () => {
   const system = await startQueueSystem();
-  const { dispatcher } = system.made;
+  const { dispatcher } = system.server;
   const provider = system.provider();
   const consumer = system.client().consume(QUEUE, { group: 'g', ack: 'manual' }, () => {});
   const seen = events(consumer);

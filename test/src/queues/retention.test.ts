@@ -7,10 +7,10 @@ test('a dropOldest queue keeps its byte limit after a restart, when chunk bounda
   const system = await startQueueSystem({ full: 'dropOldest', maxBytes: '300KiB' });
   const provider = system.provider();
   const bodies = (count: number) => Array.from({ length: count }, () => ({ body: 'x'.repeat(60) }));
-  const queue = () => system.made.dispatcher.queues.find(QUEUE)!;
+  const queue = () => system.server.dispatcher.queues.find(QUEUE)!;
   await settled(system, provider.publishMany(QUEUE, bodies(2500)));
   await stored(system);
-  await system.made.restart();
+  await system.server.restart();
   await system.advance(3000);
   assert.ok(queue().depth > 2000);
   for (let round = 0; round < 10; round++) {

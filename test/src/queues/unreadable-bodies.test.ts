@@ -10,7 +10,7 @@ const broken = [Uint8Array.of(0xff, 0xfe), utf8.encode('{"n": '), utf8.encode('{
 
 /** Publishes invalid bodies with the JSON flag, bypassing the SDK. */
 async function publishBroken(system: Awaited<ReturnType<typeof startQueueSystem>>): Promise<void> {
-  const peer = await system.made.peer();
+  const peer = await system.server.peer();
   for (const [index, body] of broken.entries()) {
     const meta = encodeMeta({ key: `broken ${index}` });
     const length = HEADER_BYTES + meta.length + body.length;
@@ -58,7 +58,7 @@ for (const how of ['handler', 'loop'] as const) {
       errors,
       Array.from({ length: 9 }, () => 'BODY_INVALID'),
     );
-    const queue = system.made.dispatcher.queues.find(QUEUE)!;
+    const queue = system.server.dispatcher.queues.find(QUEUE)!;
     assert.deepEqual([queue.depth, queue.groups.get('g')!.inFlightCount], [0, 0]);
     const dead: QueueMessage[] = [];
     client.consume(DEAD, { group: 'd' }, (message) => void dead.push(message));

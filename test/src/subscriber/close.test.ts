@@ -13,18 +13,18 @@ test('close resolves in every state without waiting for a timer, even when calle
     connected: (system) => system.advance(1000),
     'the dispatcher is gone': async (system) => {
       await system.advance(1000);
-      system.made.network.cut(FRONT);
-      system.made.network.forget(FRONT);
+      system.server.network.cut(FRONT);
+      system.server.network.forget(FRONT);
       await system.advance(10_000);
     },
     'the dispatcher is unresponsive': async (system) => {
       await system.advance(1000);
-      for (const link of system.made.network.links(FRONT)) link.deaf = true;
+      for (const link of system.server.network.links(FRONT)) link.dropping = true;
     },
   };
   for (const [state, reach] of Object.entries(states)) {
     const system = await MemorySystem.start([{ code: 100 }]);
-    if (state === 'never connected') system.made.network.forget(FRONT);
+    if (state === 'never connected') system.server.network.forget(FRONT);
     const client = system.client();
     const provider = system.provider();
     client.subscribe(100);

@@ -16,14 +16,14 @@ test('reports the disconnect and resubscribes after a dispatcher restart (F5)', 
   const subscriptions = [1, 2, 3].map((params) => client.subscribe(100, { params }));
   await system.settle();
   for (let round = 0; round < 3; round++) {
-    system.made.network.cut('tcp://127.0.0.1:7400');
+    system.server.network.cut('tcp://127.0.0.1:7400');
     await system.settle();
     assert.equal(client.state, 'disconnected');
     for (const { state } of subscriptions) assert.equal(state, 'disconnected');
     await system.advance(round * 60_000);
-    await system.made.restart();
+    await system.server.restart();
     await system.advance(6000);
-    assert.equal(system.made.dispatcher.registry.streamCount, 3);
+    assert.equal(system.server.dispatcher.registry.streamCount, 3);
     assert.equal(running.size, 3);
     for (const { state } of subscriptions) assert.equal(state, 'live');
   }

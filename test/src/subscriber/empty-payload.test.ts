@@ -34,7 +34,7 @@ for (const [what, options] of Object.entries(ways)) {
       await system.advance(1000);
       assert.deepEqual(late, [0]);
       await Promise.all([provider.close(), client.close()]);
-      await system.made.restart();
+      await system.server.restart();
     }
   });
 }

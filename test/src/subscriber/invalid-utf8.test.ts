@@ -29,8 +29,8 @@ for (const where of ['key', 'tag', 'json'] as const) {
   test(`invalid UTF-8 in the ${where} causes one error event, and delivery continues without a reconnect (F50)`, async () => {
     const system = await MemorySystem.start([{ code: 100, keep: { lastPerKey: 10 } }]);
     let line = 0;
-    const { tap } = system.made.world;
-    system.made.world.tap = (from, batch) => {
+    const { tap } = system.server.runtime;
+    system.server.runtime.tap = (from, batch) => {
       tap(from, batch);
       if (batch[OFFSET.type] === Type.REQUEST && from.startsWith('from')) {
         line = new DataView(batch.buffer).getUint32(OFFSET.line, true);

@@ -11,7 +11,7 @@ test('a kicked client rejects calls with CLOSED, and a new client in the same pr
     const output = record(client.subscribe(100));
     const pending = assert.rejects(client.request(100, { timeoutMs: 60_000 }), { code: 'KICKED' });
     await system.settle();
-    const { dispatcher } = system.made;
+    const { dispatcher } = system.server;
     for (const peer of [...dispatcher.peers.values()]) if (peer.requests.size > 0) dispatcher.kick(peer.id);
     await system.advance(60_000);
     await pending;
@@ -24,5 +24,5 @@ test('a kicked client rejects calls with CLOSED, and a new client in the same pr
     await assert.rejects(client.send(130, 100), closed);
     await client.close();
   }
-  assert.equal(system.made.dispatcher.peers.size, 1);
+  assert.equal(system.server.dispatcher.peers.size, 1);
 });

@@ -35,14 +35,14 @@ for (const moment of moments) {
         void client.request(100, { params: round, timeoutMs: 5000 }).catch(() => {});
       }
       if (moment === 'close') follow(client.close());
-      system.made.network.cut(FRONT);
+      system.server.network.cut(FRONT);
       if (round % 3 === 0) await system.advance(100);
-      system.made.network.restore(FRONT);
+      system.server.network.restore(FRONT);
       await system.advance(10_000);
       await client.close();
       await system.settle();
       assert.equal(ended, begun, `round ${round}`);
     }
-    assert.equal(system.made.dispatcher.peers.size, 1);
+    assert.equal(system.server.dispatcher.peers.size, 1);
   });
 }

@@ -14,7 +14,7 @@ test('resets the sequence of a subscription when its epoch changes', async () =>
   subscription.on('accepted', ({ snapshot }) => seen.push([snapshot, subscription.sequence]));
   await system.advance(1000);
   assert.equal(subscription.sequence, 5);
-  await system.made.restart();
+  await system.server.restart();
   await system.advance(10_000);
   assert.deepEqual(seen.at(-1), [true, 0]);
   assert.equal(subscription.sequence, 5);

@@ -18,7 +18,7 @@ test('handles subscribe, unsubscribe and subscribe within 10 ms while the reply 
   });
   const client = system.client();
   await system.settle();
-  system.made.world.latency = 150;
+  system.server.runtime.latency = 150;
   const got: string[] = [];
   const first = client.subscribe(100, {}, () => void got.push('ghost'));
   await system.advance(5);
@@ -37,7 +37,7 @@ test('handles subscribe, unsubscribe and subscribe within 10 ms while the reply 
   await system.advance(5000);
   assert.deepEqual(got, ['item'], 'no message is delivered after unsubscribe');
   assert.deepEqual([stopped, running.size], [1, 0]);
-  assert.deepEqual(system.made.leftovers(), nothing);
+  assert.deepEqual(system.server.leftovers(), nothing);
   assert.deepEqual(client.counts, { subscriptions: 0, lines: 0, calls: 0, sends: 0 });
 });
 
@@ -51,7 +51,7 @@ test('the last call decides the outcome of any rapid series of subscribes and un
   const client = system.client();
   const other = system.client();
   await system.settle();
-  system.made.world.latency = 20;
+  system.server.runtime.latency = 20;
   for (let length = 1; length <= 8; length++) {
     const handles = [];
     for (let step = 0; step < length; step++) {
@@ -64,6 +64,6 @@ test('the last call decides the outcome of any rapid series of subscribes and un
     if (length % 2 === 1) await handles.at(-1)!.unsubscribe();
     await system.advance(1000);
     assert.equal(running.size, 0);
-    assert.deepEqual(system.made.leftovers(), nothing);
+    assert.deepEqual(system.server.leftovers(), nothing);
   }
 });

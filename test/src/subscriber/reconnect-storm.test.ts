@@ -4,7 +4,7 @@ import { FRONT, MemorySystem } from '../support/memory-system.js';
 
 test('500 clients with 5 subscriptions each reconnect spread over time, and the provider gets each stream once (F30)', async () => {
   const system = await MemorySystem.start([{ code: 100 }]);
-  const { world } = system.made;
+  const { runtime: world } = system.server;
   let started = 0;
   const provider = system.provider();
   provider.provide(100, () => void started++);
@@ -15,8 +15,8 @@ test('500 clients with 5 subscriptions each reconnect spread over time, and the 
   }
   await system.advance(1000);
   assert.equal(started, 1003);
-  system.made.network.cut(FRONT);
-  system.made.network.forget(FRONT);
+  system.server.network.cut(FRONT);
+  system.server.network.forget(FRONT);
   await system.advance(60_000);
   started = 0;
   const arrivals = new Map<number, number>();
@@ -28,11 +28,11 @@ test('500 clients with 5 subscriptions each reconnect spread over time, and the 
       arrivals.set(world.time, (arrivals.get(world.time) ?? 0) + 1);
     }
   };
-  await system.made.restart();
+  await system.server.restart();
   await system.advance(30_000);
   assert.ok(clients.every(({ state }) => state === 'connected'));
   assert.equal(started, 1003);
-  assert.equal(system.made.dispatcher.registry.streamCount, 1003);
+  assert.equal(system.server.dispatcher.registry.streamCount, 1003);
   assert.ok(arrivals.size > 20, `${arrivals.size} distinct reconnect times`);
   assert.ok(Math.max(...arrivals.values()) < 100, 'fewer than 100 clients reconnect at the same time');
 });

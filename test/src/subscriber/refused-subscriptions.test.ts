@@ -21,7 +21,7 @@ for (const [what, [code, options, expected]] of Object.entries(requests)) {
     const output = record(subscription);
     await system.settle();
     assert.deepEqual(output, [`error ${expected}`, `end ${expected}`]);
-    await system.made.restart();
+    await system.server.restart();
     system.wire.length = 0;
     await system.advance(120_000);
     assert.equal(client.state, 'connected');

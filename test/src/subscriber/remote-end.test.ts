@@ -22,7 +22,7 @@ async function running() {
 
 test('removing a service ends its subscription once with a reason, without resubscribing (F18)', async () => {
   const { system, client, subscription, given, said, beside } = await running();
-  const { dispatcher } = system.made;
+  const { dispatcher } = system.server;
   dispatcher.reload(configure([{ code: 200 }]), noHandlers);
   await system.advance(1000);
   dispatcher.reload(configure([{ code: 100 }, { code: 200 }]), noHandlers);

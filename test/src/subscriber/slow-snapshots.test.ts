@@ -71,7 +71,7 @@ class Stage {
 
   /** Asserts that the dispatcher holds no snapshot data and throttles no subscriber. */
   checkDone(): void {
-    const { dispatcher } = this.system.made;
+    const { dispatcher } = this.system.server;
     for (const stream of dispatcher.registry.allStreams()) assert.equal(stream.history?.heldBytes ?? 0, 0);
     for (const { waiting, slow } of dispatcher.peers.values()) {
       assert.deepEqual([waiting, [...(slow?.entries() ?? [])].length], [false, 0]);
@@ -86,7 +86,7 @@ for (const overflow of ['dropOldest', 'latest', 'disconnect', 'block'] as const)
     const slow = stage.read(100, true, { overflow });
     const other = stage.read(101, false);
     await system.advance(1000);
-    assert.equal([...system.made.dispatcher.peers.values()].filter((peer) => peer.slow?.waiting).length, 1);
+    assert.equal([...system.server.dispatcher.peers.values()].filter((peer) => peer.slow?.waiting).length, 1);
     await stage.set(101, 'live');
     assert.deepEqual(other.got, ['0 kept', ...values('live')]);
     // Replace values that the stalled subscriber has not received yet.
@@ -128,7 +128,7 @@ test('releases the snapshot of a slow subscription when it closes', async () => 
   await stage.set(100, 'new');
   await one.subscription.close();
   await system.advance(1000);
-  const [stream] = system.made.dispatcher.registry.allStreams();
+  const [stream] = system.server.dispatcher.registry.allStreams();
   assert.ok(stream!.history!.heldBytes > 0, 'the snapshot is still held for the other subscription');
   await equal.subscription.close();
   await system.advance(1000);

@@ -32,7 +32,7 @@ class Feed {
     const system = await MemorySystem.start(SERVICES, { session: { outbox: '64KiB', receiveWindow: '1MiB' } });
     const client = system.client({ receiveWindow: 64 * KIB });
     const feed = new Feed(system, client);
-    system.made.world.latency = latency;
+    system.server.runtime.latency = latency;
     client.on('slow', (slow) => feed.slow.push(slow));
     for (const code of CODES) {
       system.provider().provide(code, (subscription) => {
@@ -126,14 +126,14 @@ test('several stuck subscriptions block no other and share one buffer limit in t
   await feed.run(400);
   assert.deepEqual(seen, range(1, 400));
   assert.equal(new Set(feed.slow.map(({ subscription }) => subscription)).size, subscriptions.length);
-  const waiting = [...feed.system.made.dispatcher.peers.values()].reduce((sum, peer) => sum + peer.waitingBytes, 0);
+  const waiting = [...feed.system.server.dispatcher.peers.values()].reduce((sum, peer) => sum + peer.waitingBytes, 0);
   assert.ok(waiting <= 64 * KIB, `${waiting} bytes are buffered`);
   for (const subscription of subscriptions) await subscription.close();
   await feed.run(100);
   assert.deepEqual(seen, range(1, 500));
   await feed.client.close();
   await feed.system.advance(60_000);
-  assert.deepEqual(feed.system.made.leftovers(), nothing);
+  assert.deepEqual(feed.system.server.leftovers(), nothing);
 });
 
 test('a recovered subscription gets its backlog in order, with exact gaps for dropped responses', async () => {

@@ -25,9 +25,9 @@ test('subscribing on every connected event delivers each message once per subscr
   });
   await system.settle();
   for (let round = 0; round < 5; round++) {
-    system.made.network.cut(FRONT);
+    system.server.network.cut(FRONT);
     await system.advance(1000);
-    system.made.network.restore(FRONT);
+    system.server.network.restore(FRONT);
     await system.advance(10_000);
   }
   assert.deepEqual([handles.length, running], [6, 1]);

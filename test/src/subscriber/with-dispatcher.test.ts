@@ -9,7 +9,7 @@ import { ADDRESS, MemoryDispatcher, nothing } from '../support/memory-dispatcher
 async function bench(service: object, more: object = {}) {
   const dispatcher = await MemoryDispatcher.start([{ code: 1, providers: 'dynamic', ...service }], more);
   const dial = (limits: Partial<SessionLimits> = {}) => {
-    const context = dispatcher.world.context(limits);
+    const context = dispatcher.runtime.context(limits);
     return new Connection({ context, transport: dispatcher.network, addresses: [ADDRESS], log: silentLog });
   };
   const provider = new Provider();
@@ -76,14 +76,14 @@ test('a reconnect replays the retained responses and reports a gap for the rest 
   await dispatcher.settle();
   const [, , link] = dispatcher.network.links(ADDRESS);
   const miss = async (values: number[]) => {
-    link!.deaf = true;
-    link!.peer!.deaf = true;
+    link!.dropping = true;
+    link!.peer!.dropping = true;
     // Wait until both sides have timed out the session, but before the client replaces the link.
     await dispatcher.advance(10_000);
     for (const value of values) respond(value);
     await dispatcher.settle();
-    link!.deaf = false;
-    link!.peer!.deaf = false;
+    link!.dropping = false;
+    link!.peer!.dropping = false;
     await dispatcher.advance(10_000);
   };
   await miss([2, 3]);

@@ -14,7 +14,7 @@ export const other = curveKeyPair();
  * Starts a CURVE-encrypted dispatcher that allows one client key. The returned `options` builds the connection options
  * for any client key.
  */
-export async function secured(t: TestContext, address = 'tcp://127.0.0.1:0', allowed = known) {
+export async function startEncryptedDispatcher(t: TestContext, address = 'tcp://127.0.0.1:0', allowed = known) {
   const transport = new ZmqTransport({ curve: { ...server, allowedKeys: [allowed.publicKey] } });
   const dispatcher = new Dispatcher({
     context: nodeContext(),

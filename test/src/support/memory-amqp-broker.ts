@@ -211,7 +211,7 @@ export class MemoryAmqpBroker {
   }
 
   private open(): void {
-    const { queues, world } = this.queues;
+    const { queues, runtime: world } = this.queues;
     this.broker = new Broker({
       queues,
       random: world.random,

@@ -104,7 +104,7 @@ export class RawPeer {
   }
 
   /** Starts a new session on the same link, as a client does after a retryable BYE. */
-  again(): void {
+  reconnect(): void {
     this.session = this.begin();
     this.session.hello();
   }
@@ -212,11 +212,11 @@ export function configure(services: object[], more: object = {}): Configuration 
 
 /** The dispatcher core on an in-memory network with a virtual clock. */
 export class MemoryDispatcher {
-  readonly world = new MemoryRuntime();
-  readonly network = new MemoryNetwork(this.world);
+  readonly runtime = new MemoryRuntime();
+  readonly network = new MemoryNetwork(this.runtime);
   /** Simulated disk that survives restarts. Used only if the configuration has a `dataDirectory`. */
-  readonly disk = new SimulatedDisk(this.world.random, (ms, run) =>
-    this.world.timers.start(new Timer({ onTimer: run }), Math.ceil(ms)),
+  readonly disk = new SimulatedDisk(this.runtime.random, (ms, run) =>
+    this.runtime.timers.start(new Timer({ onTimer: run }), Math.ceil(ms)),
   );
   date = 1_700_000_000_000;
   dispatcher: Dispatcher;
@@ -231,7 +231,7 @@ export class MemoryDispatcher {
   private create(): Dispatcher {
     const { session } = this.configuration;
     const { heartbeat, livenessFactor, patience = 0, maxMessageBytes, receiveWindow } = session;
-    const context = this.world.context(
+    const context = this.runtime.context(
       { heartbeat, livenessFactor, patience, maxMessage: maxMessageBytes, receiveWindow },
       'dispatcher',
     );
@@ -256,18 +256,18 @@ export class MemoryDispatcher {
   async restart(): Promise<void> {
     this.network.cut(ADDRESS);
     this.network.forget(ADDRESS);
-    await this.world.settle();
+    await this.runtime.settle();
     this.disk.crash();
     this.dispatcher.queues.committer.close();
     for (const { queue } of this.dispatcher.queues.all()) queue.stopTimers();
     this.dispatcher = this.create();
     await this.dispatcher.start();
-    await this.world.settle();
+    await this.runtime.settle();
   }
 
   async peer(limits: Partial<SessionLimits> = {}, token = ''): Promise<RawPeer> {
-    const peer = new RawPeer(this.world, this.network, ADDRESS, limits, token);
-    await this.world.settle();
+    const peer = new RawPeer(this.runtime, this.network, ADDRESS, limits, token);
+    await this.runtime.settle();
     return peer;
   }
 
@@ -275,16 +275,16 @@ export class MemoryDispatcher {
   async provider(...codes: number[]): Promise<RawPeer> {
     const provider = await this.peer();
     provider.offer(...codes);
-    await this.world.settle();
+    await this.runtime.settle();
     return provider;
   }
 
   settle(): Promise<void> {
-    return this.world.settle();
+    return this.runtime.settle();
   }
 
   advance(ms: number): Promise<void> {
-    return this.world.advance(ms);
+    return this.runtime.advance(ms);
   }
 
   /** Returns the counts that must all be zero when there are no subscriptions (rule 12). */

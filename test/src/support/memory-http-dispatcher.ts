@@ -12,7 +12,7 @@ export interface HttpReply {
   readonly json: <T = Record<string, never>>() => T;
 }
 
-export interface Ask {
+export interface RequestOptions {
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
@@ -21,7 +21,7 @@ export interface Ask {
 /** An in-memory dispatcher with an HTTP listener on a real socket. */
 export class MemoryHttpDispatcher {
   private constructor(
-    readonly made: MemoryDispatcher,
+    readonly core: MemoryDispatcher,
     readonly server: HttpServer,
   ) {}
 
@@ -44,7 +44,7 @@ export class MemoryHttpDispatcher {
   }
 
   /** Sends an HTTP request. Unlike `fetch`, this method can set any header, including `host`. */
-  ask(path: string, { method = 'GET', headers = {}, body }: Ask = {}): Promise<HttpReply> {
+  request(path: string, { method = 'GET', headers = {}, body }: RequestOptions = {}): Promise<HttpReply> {
     return new Promise((resolve, reject) => {
       const asked = request({ host: '127.0.0.1', port: this.port, path, method, headers, agent: false }, (response) => {
         let text = '';
@@ -63,6 +63,6 @@ export class MemoryHttpDispatcher {
 
   do(action: object, headers: Readonly<Record<string, string>> = {}): Promise<HttpReply> {
     const all = { 'content-type': 'application/json', ...headers };
-    return this.ask('/api/do', { method: 'POST', headers: all, body: JSON.stringify(action) });
+    return this.request('/api/do', { method: 'POST', headers: all, body: JSON.stringify(action) });
   }
 }

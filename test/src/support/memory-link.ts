@@ -108,7 +108,7 @@ export class MemoryLink implements Link {
   peer: MemoryLink | undefined;
   closed = false;
   /** While true, sent batches are silently dropped. */
-  deaf = false;
+  dropping = false;
   private delayed: Uint8Array[] | undefined = undefined;
   /** Number of batches sent while the link was up. */
   sent = 0;
@@ -126,7 +126,7 @@ export class MemoryLink implements Link {
 
   send(batch: Uint8Array): void {
     const { peer } = this;
-    if (peer === undefined || this.deaf) return;
+    if (peer === undefined || this.dropping) return;
     this.sent++;
     if (this.delayed !== undefined) {
       this.delayed.push(batch.slice());

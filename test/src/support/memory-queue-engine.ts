@@ -112,10 +112,10 @@ export class Confirms implements Confirm {
 
 /** The queue engine without a dispatcher, on a virtual clock and a simulated disk that survives crashes. */
 export class MemoryQueueEngine {
-  readonly world = new MemoryRuntime();
-  readonly disk = new SimulatedDisk(this.world.random, (ms, run) => {
+  readonly runtime = new MemoryRuntime();
+  readonly disk = new SimulatedDisk(this.runtime.random, (ms, run) => {
     const life = this.life;
-    this.world.timers.start(new Timer({ onTimer: () => (life === this.life ? run() : undefined) }), Math.ceil(ms));
+    this.runtime.timers.start(new Timer({ onTimer: () => (life === this.life ? run() : undefined) }), Math.ceil(ms));
   });
   date = 1_700_000_000_000;
   /** Simulated system uptime. If undefined, the engine uses the wall clock to measure downtime. */
@@ -125,7 +125,7 @@ export class MemoryQueueEngine {
   /** Converts AMQP messages to the native message format. */
   readNative: NativeReader | undefined = undefined;
   /** Callback for every log message at level info or higher. */
-  say: (text: string) => void = () => {};
+  onLog: (text: string) => void = () => {};
   private life = 0;
   private number = 1;
 
@@ -143,13 +143,13 @@ export class MemoryQueueEngine {
   }
 
   async open(store: Store = this.disk.attach()): Promise<void> {
-    const { clock, timers } = this.world;
+    const { clock, timers } = this.runtime;
     const { life } = this;
-    const say = (_fields: object, text: string) => this.say(text);
+    const say = (_fields: object, text: string) => this.onLog(text);
     this.queues = new Queues({
       clock,
       timers,
-      flusher: new Flusher((run) => this.world.later(() => (life === this.life ? run() : undefined))),
+      flusher: new Flusher((run) => this.runtime.later(() => (life === this.life ? run() : undefined))),
       log: { ...silentLog, error: say, warn: say, info: say },
       store,
       date: () => this.date,
@@ -251,13 +251,13 @@ export class MemoryQueueEngine {
   /** Advances the virtual clock until pending disk operations have completed. */
   async settle(): Promise<void> {
     for (let round = 0; round < 6; round++) {
-      await this.world.settle();
-      await this.world.advance(3);
+      await this.runtime.settle();
+      await this.runtime.advance(3);
     }
   }
 
   async advance(ms: number): Promise<void> {
-    await this.world.advance(ms);
+    await this.runtime.advance(ms);
     await this.settle();
   }
 }

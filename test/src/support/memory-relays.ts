@@ -8,8 +8,8 @@ export const relayTo = (address: string, more: object = {}) => ({ address, kind:
 
 /** Dispatchers that relay to each other on an in-memory network with a virtual clock. */
 export class MemoryRelays {
-  readonly world = new MemoryRuntime();
-  readonly network = new MemoryNetwork(this.world);
+  readonly runtime = new MemoryRuntime();
+  readonly network = new MemoryNetwork(this.runtime);
   readonly dispatchers = new Map<string, Dispatcher>();
   /** Logged errors, by dispatcher address. */
   readonly errors = new Map<string, string[]>();
@@ -17,7 +17,7 @@ export class MemoryRelays {
   async start(address: string, services: object[], more: object = {}): Promise<Dispatcher> {
     const configuration = configure(services, { listen: [address], ...more });
     const { receiveWindow, maxMessageBytes: maxMessage } = configuration.session;
-    const context = this.world.context({ receiveWindow, maxMessage }, address);
+    const context = this.runtime.context({ receiveWindow, maxMessage }, address);
     const options = { context, transport: this.network, configuration, handlers: noHandlers };
     const dispatcher = new Dispatcher({ ...options, log: this.logOf(address) });
     this.dispatchers.set(address, dispatcher);
@@ -48,7 +48,7 @@ export class MemoryRelays {
   }
 
   async peer(address: string, limits: Partial<SessionLimits> = {}, token = ''): Promise<RawPeer> {
-    const peer = new RawPeer(this.world, this.network, address, limits, token);
+    const peer = new RawPeer(this.runtime, this.network, address, limits, token);
     await this.settle();
     return peer;
   }
@@ -61,10 +61,10 @@ export class MemoryRelays {
   }
 
   settle(): Promise<void> {
-    return this.world.settle();
+    return this.runtime.settle();
   }
 
   advance(ms: number): Promise<void> {
-    return this.world.advance(ms);
+    return this.runtime.advance(ms);
   }
 }

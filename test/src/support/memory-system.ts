@@ -33,8 +33,8 @@ export class MemorySystem {
   /** Every message sent on any link. */
   readonly wire: Sent[] = [];
 
-  private constructor(readonly made: MemoryDispatcher) {
-    made.world.tap = (from, batch) => {
+  private constructor(readonly server: MemoryDispatcher) {
+    server.runtime.tap = (from, batch) => {
       // Stop at the first invalid header, because some tests send malformed batches.
       for (let at = 0; headerFault(batch, at, batch.length, 2 ** 31) === undefined; at += readU32(batch, at)) {
         this.wire.push({ from, type: typeName(batch[at + OFFSET.type]!), code: readU32(batch, at + OFFSET.code) });
@@ -54,7 +54,7 @@ export class MemorySystem {
   }
 
   dial(limits: Partial<SessionLimits> = {}): Connection {
-    const { world, network } = this.made;
+    const { runtime: world, network } = this.server;
     return new Connection({
       context: world.context(limits),
       transport: network,
@@ -77,7 +77,7 @@ export class MemorySystem {
   /** Creates a provider that listens at a static address. */
   async bind(address: string): Promise<Provider> {
     const provider = new Provider();
-    await this.made.network.listen(address, provider.host(this.made.world.context()));
+    await this.server.network.listen(address, provider.host(this.server.runtime.context()));
     return provider;
   }
 
@@ -89,31 +89,31 @@ export class MemorySystem {
     const link = connection.session?.link as MemoryLink | undefined;
     if (link !== undefined) {
       if (told) link.cut();
-      else link.deaf = true;
+      else link.dropping = true;
     }
     void connection.close();
   }
 
   /** Simulates the crash of a static provider. */
   async killAt(address: string, provider: Provider): Promise<void> {
-    this.made.network.cut(address);
-    this.made.network.forget(address);
+    this.server.network.cut(address);
+    this.server.network.forget(address);
     await this.settle();
     await provider.close();
   }
 
   settle(): Promise<void> {
-    return this.made.settle();
+    return this.server.settle();
   }
 
   advance(ms: number): Promise<void> {
-    return this.made.advance(ms);
+    return this.server.advance(ms);
   }
 
   /** Waits for `ms` on the virtual clock. */
   sleep(ms: number): Promise<void> {
     return new Promise((resolve) => {
-      this.made.world.timers.start(new Timer({ onTimer: () => resolve() }), ms);
+      this.server.runtime.timers.start(new Timer({ onTimer: () => resolve() }), ms);
     });
   }
 }

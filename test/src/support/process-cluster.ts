@@ -142,7 +142,7 @@ export class ProcessCluster implements AsyncDisposable {
    * Waits until the provider has `count` active subscriptions, and checks that no stream ever had two at once. Returns
    * the total number of subscriptions started.
    */
-  async asked(count: number): Promise<number> {
+  async upstreamCount(count: number): Promise<number> {
     await until(
       async () => (await this.provider.counts()).active === count,
       `the provider has ${count} subscriptions`,

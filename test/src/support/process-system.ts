@@ -212,10 +212,10 @@ export class ProcessSystem implements AsyncDisposable {
   }
 
   private show<T>(view: string): Promise<T> {
-    return this.ask<T>({ show: view, limit: 10_000 });
+    return this.query<T>({ show: view, limit: 10_000 });
   }
 
-  async ask<T>(params: object): Promise<T> {
+  async query<T>(params: object): Promise<T> {
     this.adminClient ??= await this.client({ name: 'admin' });
     const answer = await this.adminClient.request(0, { params });
     return answer.json() as T;

@@ -5,13 +5,13 @@ import type { TrunklineError } from '@trunkline/proto';
 import { curveKeyPair } from '@trunkline/proto/zmq';
 import { bind, connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
-import { known, other, secured, server } from '../../support/encrypted-dispatcher.js';
+import { known, other, server, startEncryptedDispatcher } from '../../support/encrypted-dispatcher.js';
 import { folder, InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
 import { writeKeys } from '../../support/keys.js';
 import { until } from '../../support/wait.js';
 
 test('revoking a key keeps existing sessions and rejects new ones, while a newly allowed key connects (F105)', async (t) => {
-  const { transport, address, options } = await secured(t);
+  const { transport, address, options } = await startEncryptedDispatcher(t);
   const provider = await connectProvider(address, options(known));
   provider.provide(100, (subscription) => subscription.respond('item'));
   const mine = options(known);
@@ -29,14 +29,14 @@ test('revoking a key keeps existing sessions and rejects new ones, while a newly
 });
 
 test('a client with a revoked key gets one error, keeps retrying and reconnects with a new key (F105)', async (t) => {
-  const first = await secured(t);
+  const first = await startEncryptedDispatcher(t);
   const mine = first.options(known);
   const client = await connect(first.address, mine);
   const errors: string[] = [];
   client.on('error', ({ code }) => errors.push(code));
   // Restart the dispatcher on the same address with a different allowlist.
   await first.transport.close();
-  await secured(t, first.address, other);
+  await startEncryptedDispatcher(t, first.address, other);
   await until(() => errors.length > 0, 'the rejection is reported');
   await until(() => mine.transport.counters.refusedHandshakes >= 2, 'the client retries');
   assert.deepEqual([errors, client.state], [['HANDSHAKE_REFUSED'], 'disconnected']);

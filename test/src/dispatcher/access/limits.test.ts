@@ -10,7 +10,7 @@ const services = [{ code: 100 }];
 async function enter(made: MemoryDispatcher, from: string, count: number, token = ''): Promise<RawPeer[]> {
   const peers: RawPeer[] = [];
   for (let index = 0; index < count; index++) {
-    made.world.remoteAddress = from;
+    made.runtime.remoteAddress = from;
     peers.push(await made.peer({}, token));
   }
   return peers.filter(({ session, closed }) => session.state === 'open' && closed === undefined);

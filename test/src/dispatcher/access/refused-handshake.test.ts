@@ -3,13 +3,13 @@ import { test } from 'node:test';
 import { ZmqTransport } from '@trunkline/proto/zmq';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { type ConnectOptions, connect } from '@trunkline/subscriber';
-import { known, other, secured, server } from '../../support/encrypted-dispatcher.js';
+import { known, other, server, startEncryptedDispatcher } from '../../support/encrypted-dispatcher.js';
 import { folder, InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
 import { writeKeys } from '../../support/keys.js';
 import { until } from '../../support/wait.js';
 
 test('reports a wrong server key, an unlisted key and a missing key as HANDSHAKE_REFUSED instead of a timeout (F43)', async (t) => {
-  const { transport, address, options } = await secured(t);
+  const { transport, address, options } = await startEncryptedDispatcher(t);
   const wrong = {
     'wrong server key': options(known, other.publicKey),
     'not on the list': options(other),
@@ -26,7 +26,7 @@ test('reports a wrong server key, an unlisted key and a missing key as HANDSHAKE
 });
 
 test("connects to the address that accepts the client's key when given several (F43)", async (t) => {
-  const [one, two] = [await secured(t), await secured(t)];
+  const [one, two] = [await startEncryptedDispatcher(t), await startEncryptedDispatcher(t)];
   one.transport.setCurve({ ...server, allowedKeys: [other.publicKey] });
   const client = await connect([one.address, two.address], { ...one.options(known), attemptMs: 60_000 });
   assert.equal(client.connection.address, two.address);

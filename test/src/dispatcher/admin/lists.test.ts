@@ -134,7 +134,7 @@ test('a page with long params ends before its limit, and the next page continues
 
 test('the dispatcher keeps serving requests while it scans a long list', async () => {
   const { made, peer } = await withStreams(1000);
-  const { world, dispatcher } = made;
+  const { runtime: world, dispatcher } = made;
   let longest = 0;
   let began = world.time;
   const { registry } = dispatcher;

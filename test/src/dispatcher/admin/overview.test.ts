@@ -114,7 +114,7 @@ test('overview, lists, status and metrics agree after any sequence of events', a
       { code: 103, name: 'one' },
     ];
     const port = await MemoryHttpDispatcher.open(context, services);
-    const { made } = port;
+    const { core: made } = port;
     const peers: (RawPeer | undefined)[] = [];
     const providers: (RawPeer | undefined)[] = [];
     for (const [what, who, id] of steps) {
@@ -138,15 +138,15 @@ test('overview, lists, status and metrics agree after any sequence of events', a
 });
 
 async function agree(port: MemoryHttpDispatcher): Promise<void> {
-  const { made } = port;
+  const { core: made } = port;
   const report = await overview(made);
   const status = await ask<Readonly<Record<string, number>>>(made, { show: 'status' });
   const services = (await ask(made, { show: 'services' })).items;
   const streams = (await ask(made, { show: 'streams' })).items;
   const sessions = await ask<Answer>(made, { show: 'sessions' });
-  const metrics = (await port.ask('/metrics')).text;
+  const metrics = (await port.request('/metrics')).text;
   const over = (api: Overview) => ({ ...api, noLossMs: 0, date: 0, sentence: '', parts: [] });
-  assert.deepEqual(over((await port.ask('/api/overview')).json<Overview & Record<string, never>>()), over(report));
+  assert.deepEqual(over((await port.request('/api/overview')).json<Overview & Record<string, never>>()), over(report));
   const sum = (rows: readonly Row[], name: string) => rows.reduce((total, row) => total + Number(row[name]), 0);
   const numbers: Record<string, readonly number[]> = {
     subscribers: [

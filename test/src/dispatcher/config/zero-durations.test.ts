@@ -70,12 +70,12 @@ test('the SDKs reject 0 and durations that no timer supports (F54)', async () =>
 
 test('rejects a peer that announces a heartbeat of 0 without creating a session (F54)', async () => {
   const system = await MemorySystem.start([{ code: 100 }]);
-  const { world, network } = system.made;
+  const { runtime: world, network } = system.server;
   const got: number[] = [];
   const link = network.dial('tcp://127.0.0.1:7400', { onBatch: (_link, batch) => void got.push(batch[5]!) });
   const hello = { nonce: new Uint8Array(8), instance: new Uint8Array(16), name: '', maxMessage: 65536, credit: 65536 };
   link.send(singleMessage({ type: Type.HELLO }, payload.hello.encode({ ...hello, heartbeatMs: 0, token: '' })));
   await world.advance(1000);
   assert.deepEqual(got, [Type.BYE]);
-  assert.equal(system.made.dispatcher.peers.size, 0);
+  assert.equal(system.server.dispatcher.peers.size, 0);
 });

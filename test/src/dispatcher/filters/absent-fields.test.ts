@@ -31,7 +31,7 @@ test('a missing field is neither a match nor an error, and has() and exists() te
   }
   await system.settle();
   assert.deepEqual(got, matching);
-  assert.equal(system.made.dispatcher.core.counters.handlerErrors, 0);
+  assert.equal(system.server.dispatcher.core.counters.handlerErrors, 0);
 });
 
 test('subscribers with no filter, an empty filter and a blank filter share one lane (F67)', async () => {
@@ -39,10 +39,10 @@ test('subscribers with no filter, an empty filter and a blank filter share one l
   system.provider().provide(100, () => {});
   const filters = [undefined, '', ' ', '\t\n '];
   for (const filter of filters) system.client().subscribe(100, filter === undefined ? {} : { filter });
-  const raw = await system.made.peer();
+  const raw = await system.server.peer();
   for (const [index, filter] of ['', '  '].entries()) raw.request(100, index + 1, { filter });
   await system.settle();
-  const [stream, ...others] = [...system.made.dispatcher.registry.allStreams()];
+  const [stream, ...others] = [...system.server.dispatcher.registry.allStreams()];
   assert.deepEqual([others.length, stream!.laneCount, stream!.members], [0, 1, 5]);
-  assert.equal(system.made.dispatcher.core.filters.size, 0);
+  assert.equal(system.server.dispatcher.core.filters.size, 0);
 });

@@ -43,7 +43,7 @@ test('filters treat 0, false and "" as present values in attributes and JSON bod
   await system.settle();
   for (const filter of ['', ...matching]) assert.deepEqual(got.get(filter), [item, item], filter);
   for (const filter of others) assert.deepEqual(got.get(filter), [], filter);
-  assert.equal(system.made.dispatcher.core.counters.filterErrors, 0);
+  assert.equal(system.server.dispatcher.core.counters.filterErrors, 0);
 });
 
 test('params with 0, false or "" are distinct from params without the value (F49)', async () => {

@@ -30,7 +30,7 @@ const operators = ['==', '!=', '<', '<=', '>', '>=', '+', '-', '*', '/', '%', '&
 
 test('no combination of types throws during delivery, and a failing filter does not affect other subscribers (F66)', async () => {
   const system = await MemorySystem.start([{ code: 100 }]);
-  system.made.world.tap = () => {};
+  system.server.runtime.tap = () => {};
   let respondAll = () => {};
   system.provider().provide(100, (subscription) => {
     respondAll = () => {
@@ -75,7 +75,7 @@ test('no combination of types throws during delivery, and a failing filter does 
   await system.settle();
   assert.equal(got.length, 2 * (Object.keys(values).length + 1 + 5));
   assert.ok(refused < count, 'some of the filters compile');
-  assert.ok(system.made.dispatcher.core.counters.filterErrors > 0);
-  assert.equal(system.made.dispatcher.core.counters.handlerErrors, 0);
+  assert.ok(system.server.dispatcher.core.counters.filterErrors > 0);
+  assert.equal(system.server.dispatcher.core.counters.handlerErrors, 0);
   assert.equal(client.state, 'connected');
 });

@@ -62,13 +62,13 @@ test('a return handler cannot send or start a timer through a closed lane', asyn
   subscriber.cancel(1);
   await made.settle();
   subscriber.take();
-  const timers = made.world.timers.size;
+  const timers = made.runtime.timers.size;
   const message = encodeMessage({ type: 2, code: 100 }, 'late');
   member!.send(message, 0, message.length, 1);
   lane!.wake(10);
   await made.settle();
   assert.deepEqual(subscriber.take(), []);
-  assert.equal(made.world.timers.size, timers);
+  assert.equal(made.runtime.timers.size, timers);
 });
 
 test('counts exceptions from a return handler and keeps serving the other subscribers', async () => {

@@ -13,7 +13,7 @@ const CODE = 100;
 
 test('views return the same data over HTTP as through service code 0', async (context) => {
   const port = await MemoryHttpDispatcher.open(context, [{ code: CODE, name: '<b>"things"</b>' }]);
-  const { made } = port;
+  const { core: made } = port;
   const [peer] = [await made.peer(), await made.peer()];
   for (let id = 1; id <= 30; id++) peer.request(CODE, id, { params: { id, text: 'é\n"<script>' } });
   await made.settle();
@@ -30,14 +30,14 @@ test('views return the same data over HTTP as through service code 0', async (co
     [`/api/sharing?code=${CODE}`, { show: 'sharing', code: CODE }],
   ];
   for (const [path, question] of questions) {
-    const reply = await port.ask(path);
+    const reply = await port.request(path);
     assert.equal(reply.status, 200, reply.text);
     const [report, known] = [reply.json<{ next?: string }>(), await ask<{ next?: string }>(made, question)];
     // Each query gets its own cursor, so `next` differs.
     assert.deepEqual({ ...report, next: undefined }, { ...known, next: undefined }, path);
   }
-  const first = (await port.ask('/api/streams?limit=20')).json<{ items: object[]; next: string }>();
-  const second = (await port.ask(`/api/streams?after=${first.next}`)).json<{ items: object[] }>();
+  const first = (await port.request('/api/streams?limit=20')).json<{ items: object[]; next: string }>();
+  const second = (await port.request(`/api/streams?after=${first.next}`)).json<{ items: object[] }>();
   assert.deepEqual([first.items.length, second.items.length], [20, 10]);
 });
 
@@ -59,26 +59,26 @@ test('rejects invalid requests with a status code and an explanation', async (co
     ['//evil.example.com/%zz', 404, /not found/],
   ];
   for (const [path, status, text] of cases) {
-    const reply = await port.ask(path);
+    const reply = await port.request(path);
     assert.equal(reply.status, status, `${path}: ${reply.text}`);
     assert.match(reply.text, text);
   }
   assert.match((await port.do({ do: 'nonsense' })).text, /PARAMS_INVALID.*one of kick, reload/);
   assert.match((await port.do({ show: 'status' })).text, /PARAMS_INVALID/);
   const headers = { 'content-type': 'application/json' };
-  assert.equal((await port.ask('/api/do', { method: 'POST', headers, body: '{' })).status, 400);
-  const long = await port.ask('/api/do', { method: 'POST', headers, body: `"${'x'.repeat(100_000)}"` });
+  assert.equal((await port.request('/api/do', { method: 'POST', headers, body: '{' })).status, 400);
+  const long = await port.request('/api/do', { method: 'POST', headers, body: `"${'x'.repeat(100_000)}"` });
   assert.equal(long.status, 413);
-  assert.equal((await port.ask('/api/status', { method: 'DELETE' })).status, 405);
+  assert.equal((await port.request('/api/status', { method: 'DELETE' })).status, 405);
 });
 
 test('/readyz fails during shutdown while /healthz still succeeds', async (context) => {
   const port = await MemoryHttpDispatcher.open(context, [{ code: CODE }], { drain: '1s' });
-  assert.equal((await port.ask('/readyz')).text, 'ready\n');
-  const stopping = port.made.dispatcher.stop();
-  assert.deepEqual([(await port.ask('/readyz')).status, (await port.ask('/healthz')).status], [503, 200]);
-  assert.equal((await port.ask('/api/status')).status, 503);
-  await port.made.advance(1000);
+  assert.equal((await port.request('/readyz')).text, 'ready\n');
+  const stopping = port.core.dispatcher.stop();
+  assert.deepEqual([(await port.request('/readyz')).status, (await port.request('/healthz')).status], [503, 200]);
+  assert.equal((await port.request('/api/status')).status, 503);
+  await port.core.advance(1000);
   await stopping;
 });
 
@@ -94,10 +94,10 @@ test('a live view streams one JSON line per update until the client disconnects'
   const lines = () => text.split('\n').filter((line) => line.startsWith('{"items"'));
   for (let count = 1; count <= 3; count++) {
     await until(() => lines().length >= count, `update ${count} arrives`);
-    await port.made.advance(1000);
+    await port.core.advance(1000);
   }
   assert.equal((JSON.parse(lines()[0]!) as { total: number }).total, 1);
-  const { timers } = port.made.dispatcher.core.context;
+  const { timers } = port.core.dispatcher.core.context;
   assert.equal(timers.size, 1);
   socket.destroy();
   await until(() => timers.size === 0, 'the live view has stopped');
@@ -109,7 +109,7 @@ test('the OpenAPI document lists every view with its inputs, and every action', 
     openapi: string;
     paths: Record<string, { get?: { parameters: { name: string }[] }; post?: never }>;
   }
-  const document = (await port.ask('/openapi.json')).json<Document>();
+  const document = (await port.request('/openapi.json')).json<Document>();
   assert.equal(document.openapi, '3.1.0');
   for (const [name, { inputs }] of Object.entries(views)) {
     const names = document.paths[`/api/${name}`]?.get?.parameters.map((each) => each.name);
@@ -130,14 +130,14 @@ function slowClient(context: TestContext, port: MemoryHttpDispatcher, text: stri
 test('clients that do not read their responses hold limited memory and time out', async (context) => {
   const limits = { unsentBytes: 8 * 1024 * 1024, takeMs: 2000 };
   const port = await MemoryHttpDispatcher.open(context, [{ code: CODE }], {}, {}, limits);
-  const peer = await port.made.peer();
+  const peer = await port.core.peer();
   for (let id = 1; id <= 80; id++) peer.request(CODE, id, { params: { id, text: 'x'.repeat(60_000) } });
-  await port.made.settle();
+  await port.core.settle();
   // Several clients are needed, because the kernel buffers part of each response.
   for (let count = 0; count < 8; count++) slowClient(context, port, 'GET /api/streams HTTP/1.1\r\nHost: HOST\r\n\r\n');
-  const status = async () => (await port.ask('/api/streams')).status;
+  const status = async () => (await port.request('/api/streams')).status;
   await until(async () => (await status()) === 503, 'large responses are rejected');
-  assert.equal((await port.ask('/healthz')).status, 200, 'small responses still succeed');
+  assert.equal((await port.request('/healthz')).status, 200, 'small responses still succeed');
   await until(async () => (await status()) === 200, 'the slow clients have timed out');
 });
 
@@ -153,7 +153,7 @@ test('an incomplete request times out', async (context) => {
     const socket = slowClient(context, port, text);
     await once(socket.resume(), 'close');
   }
-  assert.equal((await port.ask('/healthz')).status, 200);
+  assert.equal((await port.request('/healthz')).status, 200);
 });
 
 test('idle keep-alive connections are closed at the connection limit', async (context) => {
@@ -163,7 +163,7 @@ test('idle keep-alive connections are closed at the connection limit', async (co
     await once(socket.resume(), 'data');
   }
   const answered = () =>
-    port.ask('/healthz').then(
+    port.request('/healthz').then(
       ({ status }) => status === 200,
       () => false,
     );
@@ -177,7 +177,7 @@ test('a port in use fails with its address, or falls back to a free port with if
   context.after(() => other.close());
   const address = `127.0.0.1:${(other.address() as { port: number }).port}`;
   const listen = (ifTaken: 'fail' | 'anyPort') =>
-    HttpServer.listen({ address, hosts: [], origins: [], ifTaken }, port.made.dispatcher, silentLog);
+    HttpServer.listen({ address, hosts: [], origins: [], ifTaken }, port.core.dispatcher, silentLog);
   await assert.rejects(listen('fail'), {
     code: 'ADDRESS_IN_USE',
     message: `http://${address} is already in use`,
@@ -191,14 +191,14 @@ test('a port in use fails with its address, or falls back to a free port with if
 test('rate-limits requests per address, except health checks', async (t) => {
   const port = await MemoryHttpDispatcher.open(t, [{ code: 1 }], { limits: { requestsPerSecond: 1 } });
   const replies = [];
-  for (let count = 0; count < 12; count++) replies.push(await port.ask('/api/status'));
+  for (let count = 0; count < 12; count++) replies.push(await port.request('/api/status'));
   assert.deepEqual(
     replies.map(({ status }) => status),
     [...Array(10).fill(200), 429, 429],
   );
   const { error } = replies[11]!.json<{ error: { code: string; retryable: boolean } }>();
   assert.deepEqual([error.code, error.retryable], ['LIMIT_EXCEEDED', true]);
-  assert.equal((await port.ask('/healthz')).status, 200);
-  await port.made.advance(2000);
-  assert.match((await port.ask('/metrics')).text, /^trunkline_limited_total\{limit="requests"\} 2$/m);
+  assert.equal((await port.request('/healthz')).status, 200);
+  await port.core.advance(2000);
+  assert.match((await port.request('/metrics')).text, /^trunkline_limited_total\{limit="requests"\} 2$/m);
 });

@@ -12,7 +12,7 @@ test('rejects an unknown Host header on every path', async (context) => {
     {},
     { hosts: ['trunkline.example.com', 'other.example.com:8443'] },
   );
-  const status = async (host: string, path = '/api/status') => (await port.ask(path, { headers: { host } })).status;
+  const status = async (host: string, path = '/api/status') => (await port.request(path, { headers: { host } })).status;
   for (const path of ['/api/status', '/metrics', '/healthz', '/trunkline.js', '/openapi.json', '/nowhere']) {
     assert.equal(await status('rebound.example.com', path), 421, path);
     assert.equal(await status(`rebound.example.com:${port.port}`, path), 421, path);
@@ -30,7 +30,7 @@ test('rejects foreign origins, and accepts allowed origins and non-browser clien
   const origins = ['https://console.example.com'];
   const port = await MemoryHttpDispatcher.open(context, services, {}, { origins });
   const status = async (headers: Record<string, string>, path = '/api/streams') =>
-    (await port.ask(path, { headers })).status;
+    (await port.request(path, { headers })).status;
   assert.equal(await status({}), 200);
   for (const origin of [`http://127.0.0.1:${port.port}`, `http://localhost:${port.port}`, ...origins]) {
     assert.equal(await status({ origin }), 200, origin);
@@ -51,27 +51,27 @@ test('rejects foreign origins, and accepts allowed origins and non-browser clien
     200,
     'navigation by a link is allowed',
   );
-  const shared = await port.ask('/trunkline.js', { headers: { origin: 'https://app.example.com' } });
+  const shared = await port.request('/trunkline.js', { headers: { origin: 'https://app.example.com' } });
   assert.deepEqual([shared.status, shared.headers['access-control-allow-origin']], [200, '*']);
   assert.match(String(shared.headers['content-type']), /^text\/javascript/);
 });
 
 test('an action requires POST with JSON and is rejected from other sites', async (context) => {
   const port = await MemoryHttpDispatcher.open(context, services);
-  const peer = await port.made.peer();
-  const [session] = port.made.dispatcher.peers.keys();
+  const peer = await port.core.peer();
+  const [session] = port.core.dispatcher.peers.keys();
   const body = JSON.stringify({ do: 'kick', session });
   const types = ['text/plain', 'application/x-www-form-urlencoded', 'multipart/form-data; boundary=x', ''];
   for (const type of types) {
-    const reply = await port.ask('/api/do', { method: 'POST', headers: { 'content-type': type }, body });
+    const reply = await port.request('/api/do', { method: 'POST', headers: { 'content-type': type }, body });
     assert.equal(reply.status, 415, type);
   }
-  assert.equal((await port.ask(`/api/do?do=kick&session=${session}`)).status, 405);
+  assert.equal((await port.request(`/api/do?do=kick&session=${session}`)).status, 405);
   assert.equal((await port.do({ do: 'kick', session }, { 'sec-fetch-site': 'cross-site' })).status, 403);
   assert.equal((await port.do({ do: 'kick', session }, { origin: 'http://evil.example.com' })).status, 403);
   assert.equal(peer.closed, undefined);
   assert.deepEqual((await port.do({ do: 'kick', session })).json(), { kicked: true });
-  await port.made.settle();
+  await port.core.settle();
   assert.equal(peer.closed, 'KICKED');
 });
 
@@ -85,28 +85,28 @@ test('a proxied request is not treated as local and requires a token', async (co
   ];
   for (const headers of forwarded) {
     for (const path of ['/api/status', '/metrics']) {
-      const reply = await open.ask(path, { headers });
+      const reply = await open.request(path, { headers });
       assert.deepEqual([reply.status, reply.headers['www-authenticate']], [401, 'Bearer realm="trunkline"'], path);
     }
     assert.equal((await open.do({ do: 'kick', session: 1 }, headers)).status, 401);
-    assert.equal((await open.ask('/healthz', { headers })).status, 200);
+    assert.equal((await open.request('/healthz', { headers })).status, 200);
   }
   const closed = await MemoryHttpDispatcher.open(context, services, { tokens: ['right'] });
   const status = async (token: string | undefined, path = '/api/status') =>
-    (await closed.ask(path, { headers: { via: 'x', ...(token && { authorization: token }) } })).status;
+    (await closed.request(path, { headers: { via: 'x', ...(token && { authorization: token }) } })).status;
   assert.deepEqual(
     await Promise.all([undefined, 'Bearer wrong', 'Basic right', 'Bearer right'].map((each) => status(each))),
     [401, 401, 401, 200],
   );
-  assert.equal((await closed.ask('/api/status')).status, 401, 'a token is also required on loopback');
-  assert.equal((await closed.ask('/metrics')).status, 401);
+  assert.equal((await closed.request('/api/status')).status, 401, 'a token is also required on loopback');
+  assert.equal((await closed.request('/metrics')).status, 401);
   assert.deepEqual([await status(undefined, '/healthz'), await status(undefined, '/readyz')], [200, 200]);
 });
 
 test('responses have restrictive security headers and set no cookies', async (context) => {
   const port = await MemoryHttpDispatcher.open(context, services);
   for (const path of ['/', '/api/status', '/metrics', '/healthz', '/nowhere']) {
-    const { headers } = await port.ask(path);
+    const { headers } = await port.request(path);
     assert.equal(headers['x-content-type-options'], 'nosniff');
     assert.match(String(headers['content-security-policy']), /default-src 'none'/);
     assert.match(String(headers['content-type']), /^(text\/plain|application\/json)/);
@@ -139,10 +139,10 @@ test('enforces roles over HTTP and records the caller in the audit log', async (
   for (const [token, ...expected] of table) {
     const headers = as(token);
     const replies = [
-      await port.ask('/api/streams', { headers }),
-      await port.ask('/metrics', { headers }),
+      await port.request('/api/streams', { headers }),
+      await port.request('/metrics', { headers }),
       await port.do({ do: 'kick', session: 99 }, headers),
-      await port.ask('/api/audit', { headers }),
+      await port.request('/api/audit', { headers }),
     ];
     assert.deepEqual(
       replies.map(({ status }) => status),
@@ -151,7 +151,7 @@ test('enforces roles over HTTP and records the caller in the audit log', async (
     );
   }
   const log = (
-    await port.ask('/api/audit?where=action == "kick"'.replaceAll(' ', '%20'), { headers: as('acts') })
+    await port.request('/api/audit?where=action == "kick"'.replaceAll(' ', '%20'), { headers: as('acts') })
   ).json<{
     items: { name: string; result: string }[];
   }>();
@@ -163,5 +163,5 @@ test('enforces roles over HTTP and records the caller in the audit log', async (
       ['127.0.0.1', 'FORBIDDEN'],
     ],
   );
-  assert.match((await port.ask('/metrics')).text, /^trunkline_audited_total\{result="FORBIDDEN"\} \d/m);
+  assert.match((await port.request('/metrics')).text, /^trunkline_audited_total\{result="FORBIDDEN"\} \d/m);
 });

@@ -43,16 +43,16 @@ test('a client reconnects after a half-open connection, and the stale session is
   const said = record(client.subscribe(100));
   await system.settle();
   // Make the old connection half-open, so that the dispatcher does not see it close.
-  const [, half] = system.made.network.links(FRONT);
-  half!.deaf = true;
+  const [, half] = system.server.network.links(FRONT);
+  half!.dropping = true;
   const old = half!.peer!;
   half!.peer = undefined;
   client.connection.session!.lost('cut without a word');
-  half!.deaf = false;
-  system.made.network.restore(FRONT);
+  half!.dropping = false;
+  system.server.network.restore(FRONT);
   await system.advance(2000);
   assert.deepEqual(said.slice(-2), ['disconnected', 'live']);
   await system.advance(10_000);
   assert.equal(old.closed, true);
-  assert.equal(system.made.dispatcher.peers.size, 2);
+  assert.equal(system.server.dispatcher.peers.size, 2);
 });

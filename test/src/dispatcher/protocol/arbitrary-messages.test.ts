@@ -161,7 +161,7 @@ async function run(seed: number, counts: Counts): Promise<object> {
   await made.advance(1000);
   assert.equal(made.dispatcher.peers.size, 1);
   for (const [name, count] of Object.entries(made.dispatcher.core.counters)) counts[name] = (counts[name] ?? 0) + count;
-  const { timers } = made.world;
+  const { timers } = made.runtime;
   return { ...made.leftovers(), timers: timers.size };
 }
 

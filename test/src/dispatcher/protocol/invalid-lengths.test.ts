@@ -54,7 +54,7 @@ test('the dispatcher drops and counts batches with invalid lengths without affec
   const client = system.client();
   client.subscribe(100, {}, (message) => void got.push(message.text()));
   await system.settle();
-  const bad: RawPeer = await system.made.peer();
+  const bad: RawPeer = await system.server.peer();
   const before = process.memoryUsage().arrayBuffers;
   for (const [index, batch] of invalidBatches().entries()) {
     bad.link.send(batch);
@@ -65,7 +65,7 @@ test('the dispatcher drops and counts batches with invalid lengths without affec
   }
   assert.equal(got.length, invalidBatches().length);
   assert.ok(process.memoryUsage().arrayBuffers - before < 4e6);
-  const faults = [...system.made.dispatcher.peers.values()].map(({ session }) =>
+  const faults = [...system.server.dispatcher.peers.values()].map(({ session }) =>
     Object.values(session.faults).reduce((sum, count) => sum + count, 0),
   );
   assert.ok(Math.max(...faults) > 40, `${faults}`);
@@ -82,7 +82,7 @@ test('the SDKs drop and count batches with invalid lengths and stay connected (F
   const got: string[] = [];
   client.subscribe(100, {}, (message) => void got.push(message.text()));
   await system.settle();
-  const ends = system.made.network.links(FRONT).map((link) => (link as MemoryLink).peer!);
+  const ends = system.server.network.links(FRONT).map((link) => (link as MemoryLink).peer!);
   for (const batch of invalidBatches()) for (const end of ends) end.send(batch);
   await system.settle();
   respond('still here');

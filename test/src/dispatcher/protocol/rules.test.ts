@@ -366,7 +366,7 @@ test('rule 12: a session leaks no state whether it ends by BYE, disconnect or ti
     await world.settle();
     if (how === 'bye') subscriber.session.close();
     else if (how === 'cut') subscriber.link.cut();
-    else subscriber.link.deaf = true;
+    else subscriber.link.dropping = true;
     await world.advance(how === 'silence' ? 4000 : 10);
     assert.deepEqual(world.leftovers(), nothing, how);
     assert.equal(provider.take('CANCEL').length, 25);

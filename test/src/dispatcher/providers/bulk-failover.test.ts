@@ -22,7 +22,7 @@ async function busyDispatcher(more: object = {}) {
   const each = bulkTasks.each.bind(bulkTasks);
   const slow: BulkTaskQueue['each'] = (items, run) =>
     each(items, (item) => {
-      dispatching.world.time += COST;
+      dispatching.runtime.time += COST;
       run(item);
     });
   bulkTasks.each = slow;
@@ -50,10 +50,10 @@ async function answerAll(dispatching: MemoryDispatcher, provider: RawPeer): Prom
 test('answers other requests while processing the loss of a provider with many streams', async () => {
   const { dispatching, provider, subscriber, bulkTasks } = await busyDispatcher();
   const other = await dispatching.peer();
-  const began = dispatching.world.time;
+  const began = dispatching.runtime.time;
   provider.session.close();
   await dispatching.settle();
-  assert.ok(dispatching.world.time - began < MASS / 2, 'the remaining streams are processed in later time slices');
+  assert.ok(dispatching.runtime.time - began < MASS / 2, 'the remaining streams are processed in later time slices');
   assert.ok(bulkTasks.behind);
   other.request(7, 1);
   await dispatching.settle();
@@ -175,5 +175,5 @@ test('shutdown during a bulk task leaks no state', async () => {
   await dispatching.advance(4 * MASS);
   await stopped;
   assert.deepEqual(dispatching.leftovers(), nothing);
-  assert.equal(dispatching.world.timers.size, 0);
+  assert.equal(dispatching.runtime.timers.size, 0);
 });

@@ -9,7 +9,7 @@ const COST = 10;
 
 test("does not probe or resend while a provider's received messages are waiting to be processed", async () => {
   const onMessage = () => {
-    dispatching.world.time += COST;
+    dispatching.runtime.time += COST;
   };
   const handlers: Handlers = { ...noHandlers, application: new Map([[TYPE, { onMessage }]]) };
   const service = {
@@ -21,7 +21,7 @@ test("does not probe or resend while a provider's received messages are waiting 
     resendCap: '200ms',
   };
   const dispatching = await MemoryDispatcher.start([service], {}, handlers);
-  const { world } = dispatching;
+  const { runtime: world } = dispatching;
   const provider = await dispatching.provider(100);
   const subscriber = await dispatching.peer();
   subscriber.request(100, 1, { params: 'live' });
@@ -59,7 +59,7 @@ test("does not probe or resend while a provider's received messages are waiting 
 
 test('shutdown first processes the messages that were already received', async () => {
   const onMessage = () => {
-    dispatching.world.time += COST;
+    dispatching.runtime.time += COST;
   };
   const handlers: Handlers = { ...noHandlers, application: new Map([[TYPE, { onMessage }]]) };
   const dispatching = await MemoryDispatcher.start([{ code: 100, providers: 'dynamic' }], {}, handlers);
@@ -75,7 +75,7 @@ test('shutdown first processes the messages that were already received', async (
   provider.respond(request!, 'the last');
   await dispatching.settle();
   const stopped = dispatching.dispatcher.stop();
-  await dispatching.world.advance(5000);
+  await dispatching.runtime.advance(5000);
   await stopped;
   assert.deepEqual(
     subscriber.take('RESPONSE').map(({ body }) => body),

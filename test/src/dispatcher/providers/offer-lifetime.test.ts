@@ -10,7 +10,7 @@ test('offers end with the session, and offers from a static provider are not reg
   const made = await MemoryDispatcher.start([{ ...service, providers: [address] }]);
   const provider = new Provider();
   provider.provide(100, () => {});
-  await made.network.listen(address, provider.host(made.world.context()));
+  await made.network.listen(address, provider.host(made.runtime.context()));
   await made.settle();
   const { offers } = made.dispatcher.registry;
   assert.equal(offers.of(100).length, 0);

@@ -88,7 +88,7 @@ test('offers from a static provider do not extend its codes beyond the forwardin
   const made = await MemoryDispatcher.start([service, { code: 200, name: 'static', providers: [address] }]);
   const asked: number[] = [];
   const host = new SessionHost({
-    context: made.world.context(),
+    context: made.runtime.context(),
     maxSessions: 1,
     events: {
       onOpen: (session) => session.send({ type: Type.OFFER }, payload.offer.encode({ codes: [100, 200] })),
@@ -114,7 +114,7 @@ test('does not reconnect to a static provider that rejected the session until th
   let hellos = 0;
   const asked: number[] = [];
   const host = new SessionHost({
-    context: made.world.context(),
+    context: made.runtime.context(),
     maxSessions: 1,
     authenticate: () => {
       hellos++;

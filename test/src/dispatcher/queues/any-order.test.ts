@@ -100,7 +100,7 @@ class Check {
     else if (each.kind === 'settle') this.settle(each);
     else if (each.kind === 'get') this.getter.member.takeOne(() => undefined);
     else if (each.kind === 'purge') this.purge();
-    else if (each.kind === 'wait') await world.world.advance(each.ms);
+    else if (each.kind === 'wait') await world.runtime.advance(each.ms);
     else if (each.kind === 'rest') await world.settle();
     else {
       await world.crash();

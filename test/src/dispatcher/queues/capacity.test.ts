@@ -70,10 +70,10 @@ async function leaveHoles(
 ): Promise<void> {
   for (let number = from; number < from + count; number++) {
     world.publish(['x'], number, new Confirms());
-    await world.world.settle();
-    await world.world.advance(3);
+    await world.runtime.settle();
+    await world.runtime.advance(3);
     for (const { sequence } of consumer.take()) if (sequence % 2 === 0) void consumer.ack(sequence);
-    if (number % 10 === 0) await world.world.advance(110);
+    if (number % 10 === 0) await world.runtime.advance(110);
   }
   await world.advance(200);
 }

@@ -42,9 +42,9 @@ test('rewrites the newest version of a record after several commits fail togethe
   await Promise.all([world.queues.declare({ code: 77, name: 'seven', options }), world.settle()]);
   world.disk.behaviour.flush = [20, 20];
   const changed = world.queues.declare({ code: 77, name: 'changed', options });
-  await world.world.settle();
+  await world.runtime.settle();
   const deleted = world.queues.delete(77);
-  await world.world.settle();
+  await world.runtime.settle();
   world.disk.failCommits(1);
   const outcomes = Promise.allSettled([changed, deleted]);
   await world.advance(50);
@@ -67,7 +67,7 @@ test('deleting a queue while its messages are being committed leaves no record b
   const confirms = new Confirms();
   const bytes = encodeMessage({ type: Type.PUBLISH, code: 77 }, 'a', {});
   publishBuffer.publish(publishBuffer.publisher('p'), bytes, 0, bytes.length, 1, 1, confirms);
-  await world.world.settle();
+  await world.runtime.settle();
   const deleted = world.queues.delete(77).catch(() => undefined);
   world.disk.failCommits(1);
   await world.advance(50);
@@ -111,7 +111,7 @@ test('a purged queue continues its sequence numbers after a crash at any moment'
     const large = encodeMessage({ type: Type.PUBLISH, code: 4002 }, 'x'.repeat(1_100_000), {});
     publishBuffer.publish(publishBuffer.publisher('p'), large, 0, large.length, 1, 1, new Confirms());
     world.queue.purge();
-    await world.world.advance(ms);
+    await world.runtime.advance(ms);
     await world.crash();
     world.disk.behaviour.flush = [0, 2];
     assert.deepEqual([...(await world.store('d')).sequences.values()], [4], `killed after ${ms} ms`);
@@ -137,7 +137,7 @@ test('a damaged queue with an unknown end continues after the highest sequence n
 test('logs a persistent store failure once, and logs the recovery', async () => {
   const world = await MemoryQueueEngine.start();
   const said: string[] = [];
-  world.say = (text) => void said.push(text);
+  world.onLog = (text) => void said.push(text);
   world.disk.failCommits(20);
   for (let round = 0; round < 8; round++) {
     await world.store('x');
@@ -213,7 +213,7 @@ test('messages in in-flight commits count against maxBytes', async () => {
   const confirms = new Confirms();
   for (let number = 1; number <= 6; number++) {
     world.publish(['x'.repeat(900)], number, confirms);
-    await world.world.settle();
+    await world.runtime.settle();
   }
   await world.advance(200);
   assert.equal(confirms.sequences.size, 3);

@@ -83,7 +83,7 @@ class Check {
     } else if (each.kind === 'join') this.join(`g${each.group}`, each.window);
     else if (each.kind === 'leave') this.leave(each.which);
     else if (each.kind === 'ack' || each.kind === 'nack') this.settle(each);
-    else if (each.kind === 'wait') await world.world.advance(each.ms);
+    else if (each.kind === 'wait') await world.runtime.advance(each.ms);
     else if (each.kind === 'settle') await world.settle();
     else if (each.kind === 'full') world.disk.behaviour.capacity = each.on ? 0 : Number.POSITIVE_INFINITY;
     else await this.crash();

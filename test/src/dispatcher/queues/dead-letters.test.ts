@@ -43,11 +43,11 @@ test('after a crash at any moment, a dead letter is in exactly one queue', async
     await world.store('bad', 'good', 'bad too');
     await Promise.all([one.ack(2), world.settle()]);
     // Vary the random state, which decides how much of an in-flight commit reaches the disk.
-    for (let skipped = 0; skipped < ms; skipped++) world.world.random.next();
+    for (let skipped = 0; skipped < ms; skipped++) world.runtime.random.next();
     world.disk.behaviour.flush = [8, 8];
     one.nack(1);
     one.nack(3);
-    await world.world.advance(ms);
+    await world.runtime.advance(ms);
     await world.crash();
     world.disk.behaviour.flush = [0, 2];
     there += world.second.depth;
@@ -70,9 +70,9 @@ test("a group's record stays readable while its first messages are being dead-le
   await world.settle();
   world.disk.behaviour.flush = [20, 20];
   one.nack(1, 2);
-  await world.world.settle();
+  await world.runtime.settle();
   void one.ack(3);
-  await world.world.advance(50);
+  await world.runtime.advance(50);
   await world.crash();
   assert.deepEqual(world.queues.damages, []);
   assert.ok(world.queue.groups.get('g')!.isDone(2));
@@ -104,7 +104,7 @@ test('retries a dead letter that the full dead letter queue rejected', async () 
 test('logs a missing dead letter queue only once', async () => {
   const world = await start({ maxDeliveries: 1, deadLetter: 4999 });
   const said: string[] = [];
-  world.say = (text) => void said.push(text);
+  world.onLog = (text) => void said.push(text);
   const one = world.consume('g', 10);
   await world.store('a', 'b', 'c');
   one.nack(1, 3);

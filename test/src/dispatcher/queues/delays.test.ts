@@ -47,7 +47,7 @@ test('a delayed message delivered just before a crash is flagged as redelivered 
   world.publish(['early', 'late'], 1, new Confirms(), 'p', { delayMs: 1000 });
   world.publish(['much later'], 3, new Confirms(), 'p', { delayMs: 60_000 });
   await world.settle();
-  while (one.got.length < 2) await world.world.advance(1);
+  while (one.got.length < 2) await world.runtime.advance(1);
   world.date += 1100;
   await world.crash();
   const next = world.consume('g', 10);

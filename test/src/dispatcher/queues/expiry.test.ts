@@ -159,7 +159,7 @@ test('after a crash, a routed dead letter is in either its source queue or its t
     await world.advance(50);
     assert.equal(one.got.length, 5);
     one.member.reject([{ first: 1, last: 5 }]);
-    await world.world.advance(wait);
+    await world.runtime.advance(wait);
     await world.crash();
     const left = world.consume('amqp', 10);
     await world.settle();

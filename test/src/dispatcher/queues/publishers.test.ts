@@ -13,8 +13,8 @@ async function publish(world: MemoryQueueEngine, from: number, rounds: number): 
     for (const id of PUBLISHERS) {
       const confirms = new Confirms();
       world.publish([`${id}${number}`], number, confirms, id);
-      await world.world.settle();
-      await world.world.advance(2);
+      await world.runtime.settle();
+      await world.runtime.advance(2);
       sequences.set(`${id}${number}`, confirms.sequences.get(number)!);
     }
   }

@@ -360,7 +360,7 @@ test('maxAge still applies to messages that follow damaged messages (F82)', asyn
   }
   await world.crash();
   world.disk.damage(1, 1, 10);
-  world.say = (text) => void said.push(text);
+  world.onLog = (text) => void said.push(text);
   const [oldest] = await Promise.all([world.queue.chunks.oldest(), world.settle()]);
   assert.ok(world.queue.time() - oldest! < 2_500_000, 'reports the oldest readable message');
   await world.advance(600_000);

@@ -62,7 +62,7 @@ test('logs a warning when a system date that was ahead at boot is corrected (F56
   const world = await start();
   const said: string[] = [];
   await restart(world, 60_000, HOUR / 2, 'second');
-  world.say = (text) => void said.push(text);
+  world.onLog = (text) => void said.push(text);
   await world.advance(20_000);
   assert.deepEqual(said, []);
   world.date -= HOUR / 2;
@@ -76,7 +76,7 @@ test('a system suspend counts towards delays but not towards the acknowledgement
   await world.settle();
   assert.deepEqual(one.sequences, [1]);
   // The monotonic clock does not advance during a suspend.
-  world.uptime = { run: 'first', ms: world.uptime!.ms + world.world.clock.now() + 2 * HOUR };
+  world.uptime = { run: 'first', ms: world.uptime!.ms + world.runtime.clock.now() + 2 * HOUR };
   world.date += 2 * HOUR;
   await world.advance(15_000);
   assert.deepEqual(one.sequences, [1, 2]);

@@ -366,7 +366,7 @@ test('detects a relay that reaches the same dispatcher under another address', a
 
 test('retries streams that the central dispatcher rate limits after a reconnect', async () => {
   const world = new MemoryRelays();
-  world.world.remoteAddress = '127.0.0.1';
+  world.runtime.remoteAddress = '127.0.0.1';
   await world.start(CENTRE, [{ code: 100, linger: '1m', probeAfter: '0s' }], { limits: { requestsPerSecond: 1 } });
   await world.start(EDGE, [{ code: 100, providers: [relayTo(CENTRE)], resendAfter: '1s' }]);
   const [provider, edge] = [await world.provider(CENTRE, 100), await world.peer(EDGE)];

@@ -26,7 +26,7 @@ async function running() {
 
 test('a reload without changes sends no messages and does not reset timers (F90)', async () => {
   const { system, said } = await running();
-  const { world, dispatcher } = system.made;
+  const { runtime: world, dispatcher } = system.server;
   const deadline = world.timers.nextDeadline();
   const timers = world.timers.size;
   for (let round = 0; round < 3; round++) {
@@ -61,7 +61,7 @@ test('a changed provider address affects only the subscriptions of that service 
   let started = 0;
   fresh.provide(100, () => void started++);
   const changed = services.map((service) => (service.code === 100 ? { ...service, providers: [other] } : service));
-  const report = system.made.dispatcher.reload(configure(changed), noHandlers);
+  const report = system.server.dispatcher.reload(configure(changed), noHandlers);
   await system.advance(100);
   assert.deepEqual([report.moved, report.ended, started], [1, 0, 1]);
   assert.deepEqual([...new Set(system.wire.filter(({ code }) => code !== 0).map(({ code }) => code))], [100]);
@@ -79,7 +79,7 @@ test('a changed provider address affects only the subscriptions of that service 
 test('a changed option takes effect without interrupting existing streams (F90)', async () => {
   const { system, said } = await running();
   const changed = services.map((service) => ({ ...service, probeAfter: '1s', linger: '0s' }));
-  system.made.dispatcher.reload(configure(changed), noHandlers);
+  system.server.dispatcher.reload(configure(changed), noHandlers);
   await system.settle();
   assert.deepEqual(system.wire, []);
   await system.advance(12_000);

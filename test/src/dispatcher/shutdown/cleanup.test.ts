@@ -17,5 +17,5 @@ test('rule 12: shutdown closes lingering streams and stops all timers', async ()
   await made.advance(5000);
   await stopped;
   assert.equal(made.dispatcher.registry.streamCount, 0);
-  assert.equal(made.world.timers.size, 0);
+  assert.equal(made.runtime.timers.size, 0);
 });

@@ -51,7 +51,7 @@ test('shutdown delivers responses that are in flight when it starts', async () =
   await made.advance(1000);
   assert.deepEqual([client.closed, provider.closed], [undefined, 'SHUTTING_DOWN']);
   provider.link.resume();
-  provider.again();
+  provider.reconnect();
   await made.advance(100);
   assert.deepEqual(await stopping, { sessions: 0, undeliveredBytes: 0, unacknowledged: 0 });
   assert.deepEqual(

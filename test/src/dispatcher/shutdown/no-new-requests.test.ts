@@ -12,16 +12,16 @@ const moments: Record<string, (system: MemorySystem, clients: readonly Client[])
   },
   'right after a reload that moves streams': async (system) => {
     const moved = [{ code: 100 }, { code: 200, providers: [BACK] }];
-    system.made.dispatcher.reload(configure(moved, { drain: '3s' }), noHandlers);
+    system.server.dispatcher.reload(configure(moved, { drain: '3s' }), noHandlers);
     await system.settle();
   },
   'while a static provider comes back': async (system) => {
-    system.made.network.cut(BACK);
+    system.server.network.cut(BACK);
     await system.settle();
-    system.made.network.restore(BACK);
+    system.server.network.restore(BACK);
   },
   'while the provider is unresponsive': (system) => {
-    for (const link of system.made.network.links(BACK)) link.deaf = true;
+    for (const link of system.server.network.links(BACK)) link.dropping = true;
   },
 };
 
@@ -33,7 +33,7 @@ for (const [moment, begin] of Object.entries(moments)) {
       { code: 300 },
     ];
     const system = await MemorySystem.start(services, { drain: '3s' });
-    const { world, dispatcher } = system.made;
+    const { runtime: world, dispatcher } = system.server;
     const bound = await system.bind(BACK);
     // The provider leaves the requests with params 1 unanswered.
     bound.provide(100, ({ params }) => (params === 1 ? new Promise(() => {}) : undefined));
@@ -72,7 +72,7 @@ for (const [moment, begin] of Object.entries(moments)) {
       (type === 'REQUEST' || type === 'PROBE') && (from === BACK || from === `from ${FRONT}`);
     assert.deepEqual(system.wire.filter(upstream), []);
     assert.equal(dispatcher.peers.size, 0);
-    assert.deepEqual(system.made.leftovers(), nothing);
+    assert.deepEqual(system.server.leftovers(), nothing);
     await Promise.all([...clients, bound, late, filler, stuck].map((each) => each.close()));
     await system.advance(10_000);
     assert.equal(world.timers.size, 0);

@@ -14,5 +14,5 @@ test('a repeated stop returns the same promise, and a reload after stop is rejec
   await made.advance(10_000);
   await Promise.all(stops);
   assert.equal(made.network.links('tcp://127.0.0.1:9').length, 0);
-  assert.equal(made.world.timers.size, 0);
+  assert.equal(made.runtime.timers.size, 0);
 });

@@ -50,7 +50,7 @@ test('the gap count includes responses that were in flight when the link failed'
   const [one, two] = [first, second].map((client) => recordEvents(client.subscribe(CODE, group)));
   const [alarms, all] = [ALARMS, {}].map((options) => recordEvents(third.subscribe(CODE, options)));
   await system.settle();
-  system.made.world.latency = 50;
+  system.server.runtime.latency = 50;
   send(source, 4, 4);
   await system.advance(75); // The responses have left the dispatcher.
   await whileDisconnected(system, first, () => whileDisconnected(system, third, () => send(source, 0, 2)));
@@ -74,7 +74,7 @@ test('responses conflated in the outbox do not count as lost', async () => {
     await system.settle();
     link.resume();
     await system.advance(POSITION_WAIT_MS);
-    const { conflated } = system.made.dispatcher.core.counters;
+    const { conflated } = system.server.dispatcher.core.counters;
     assert.equal(lines.splice(0).length + conflated, 30);
     assert.ok(conflated > 15, `${conflated} replaced`);
     await whileDisconnected(system, client, () => send(source, 2, 0));
@@ -191,7 +191,7 @@ test('forgets a lost session after a minute, and then reports the gap without a 
   const client = system.client();
   const lines = recordEvents(client.subscribe(CODE, ALARMS));
   await system.settle();
-  const { core, peerTable } = system.made.dispatcher;
+  const { core, peerTable } = system.server.dispatcher;
   const formerPeers = peerTable.former;
   const { size } = core.lines;
   await whileDisconnected(system, client, async () => {

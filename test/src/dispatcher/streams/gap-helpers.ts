@@ -44,7 +44,7 @@ export async function whileDisconnected(
   assert.equal(client.state, 'disconnected');
   await happen();
   await system.settle();
-  system.made.network.restore(FRONT);
+  system.server.network.restore(FRONT);
   await system.advance(POSITION_WAIT_MS);
   assert.equal(client.state, 'connected');
 }

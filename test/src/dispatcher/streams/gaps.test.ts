@@ -93,7 +93,7 @@ test('counts dropped responses per session and service immediately, before the s
 });
 
 /** Returns the number of responses that the service has counted as lost. */
-function countedIn({ made }: MemorySystem): number {
+function countedIn({ server: made }: MemorySystem): number {
   const { overflowed, forgotten } = made.dispatcher.registry.service(CODE)!.totals;
   return overflowed + forgotten;
 }
@@ -147,7 +147,7 @@ test('responses dropped just before a session ends are counted once', async () =
 test('a client without the position feature gets the original GAP format and no POSITION (M-104)', async () => {
   const made = await MemoryDispatcher.start([{ code: CODE }]);
   const types = new Set<number>();
-  made.world.tap = (_from, batch) => {
+  made.runtime.tap = (_from, batch) => {
     for (let at = 0; at < batch.length; at += readU32(batch, at)) types.add(batch[at + OFFSET.type]!);
   };
   const before = payload.hello.encode;

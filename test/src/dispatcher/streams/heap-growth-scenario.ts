@@ -10,7 +10,7 @@ const collect = runInNewContext('gc') as () => void;
 /** Subscribes and unsubscribes `cycles` times with unique params, and asserts that the heap does not grow. */
 export async function assertFlatHeap(cycles: number): Promise<void> {
   const system = await MemorySystem.start([{ code: 100 }]);
-  system.made.world.tap = () => {};
+  system.server.runtime.tap = () => {};
   const provider = system.provider();
   provider.provide(100, () => () => {});
   const client = system.client();
@@ -33,5 +33,5 @@ export async function assertFlatHeap(cycles: number): Promise<void> {
   assert.ok(grown < Math.max(1e6, cycles * 50), `the heap grew by ${grown} bytes`);
   assert.deepEqual(client.counts, { subscriptions: 0, lines: 0, calls: 0, sends: 0 });
   assert.equal(provider.subscriptions, 0);
-  assert.deepEqual(system.made.leftovers(), nothing);
+  assert.deepEqual(system.server.leftovers(), nothing);
 }

@@ -6,7 +6,7 @@ import { configure, MemoryDispatcher, noHandlers } from '../../support/memory-di
 import { BACK, MemorySystem } from '../../support/memory-system.js';
 
 const CODE = 1001;
-const NOBODY = { code: 'NOT_PROVIDED', message: `waiting: nobody provides ${CODE}` };
+const NOBODY = { code: 'NOT_PROVIDED', message: `waiting: no provider for service ${CODE}` };
 
 test('notifies a pending subscription once that there is no provider, and again if the new provider does not answer', async () => {
   const system = await MemorySystem.start([{ code: CODE }]);
@@ -29,7 +29,7 @@ test('notifies a pending subscription once that there is no provider, and again 
   const provider = system.provider();
   provider.provide(CODE, () => new Promise(() => {}));
   await system.advance(30_000);
-  const silent = { code: 'TIMEOUT', message: `waiting: the provider of ${CODE} was asked and has not answered` };
+  const silent = { code: 'TIMEOUT', message: `waiting: the provider of service ${CODE} has not responded` };
   assert.deepEqual(told, [silent]);
 });
 
@@ -79,15 +79,15 @@ test('a request timeout names the reason for the missing response', async () => 
     return answer;
   };
   client.on('waiting', () => {});
-  assert.equal(await reasonOf(CODE), `no final response within 3000 ms: nobody provides ${CODE}`);
+  assert.equal(await reasonOf(CODE), `no final response within 3000 ms: no provider for service ${CODE}`);
   const provider = system.provider();
   provider.provide(CODE, () => () => {});
   provider.provide(CODE + 1, () => new Promise(() => {}));
   await system.settle();
   assert.match(await reasonOf(CODE), /: the provider of service 1001 accepted the request but sent no final response$/);
   assert.match(await reasonOf(CODE + 1), /: no provider of service 1002 has replied$/);
-  system.made.network.cut('tcp://127.0.0.1:7400');
-  system.made.network.forget('tcp://127.0.0.1:7400');
+  system.server.network.cut('tcp://127.0.0.1:7400');
+  system.server.network.forget('tcp://127.0.0.1:7400');
   await system.settle();
   assert.match(await reasonOf(CODE), /: no dispatcher at tcp:\/\/127\.0\.0\.1:7400 \(.*\)$/);
 });
@@ -124,7 +124,7 @@ test('a reload notifies providers of offered codes that became unused or used', 
   for (const codes of [CODE, 2001, 2002, 3001, { from: 5000, to: 6000 }]) provider.provide(codes, () => {});
   await system.settle();
   assert.equal(told.splice(0).length, 1);
-  const { dispatcher } = system.made;
+  const { dispatcher } = system.server;
   const reload = async (services: object[]) => {
     dispatcher.reload(configure(services), noHandlers);
     await system.settle();
@@ -144,7 +144,7 @@ test('a reload notifies providers of offered codes that became unused or used', 
 test('a client without the notice feature never gets a NOTICE (M-104)', async () => {
   const made = await MemoryDispatcher.start([{ code: CODE }]);
   const types: number[] = [];
-  made.world.tap = (_from, batch) => {
+  made.runtime.tap = (_from, batch) => {
     for (let at = 0; at < batch.length; at += readU32(batch, at)) types.push(batch[at + OFFSET.type]!);
   };
   const before = payload.hello.encode;

@@ -44,7 +44,7 @@ test('subscribers that join a pending stream are refused together with the first
   const { system, two, asked, answers } = await pending(true);
   assert.equal(asked(), 1);
   for (const answer of answers) assert.equal((answer as PromiseRejectedResult).reason.code, 'REFUSED');
-  assert.deepEqual(system.made.leftovers(), nothing);
+  assert.deepEqual(system.server.leftovers(), nothing);
   two.subscribe(100, { params: 1 }).on('error', () => {});
   await system.settle();
   assert.equal(asked(), 2);

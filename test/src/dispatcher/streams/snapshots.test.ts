@@ -242,7 +242,7 @@ test('shutdown waits for snapshots in progress', async () => {
   await made.made.settle();
   const stopping = made.made.dispatcher.stop();
   await made.made.advance(100);
-  made.provider.again();
+  made.provider.reconnect();
   // Wait longer than the drain would wait for a subscriber that has received all its data.
   await made.made.advance(3000);
   assert.equal(slow.closed, undefined);

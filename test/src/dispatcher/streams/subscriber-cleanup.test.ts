@@ -25,7 +25,7 @@ const ways: Record<string, Leave> = {
     return client.close();
   },
   'is kicked by an operator': (system) => {
-    const { dispatcher } = system.made;
+    const { dispatcher } = system.server;
     for (const peer of [...dispatcher.peers.values()]) if (peer.requests.size > 0) dispatcher.kick(peer.id);
   },
 };
@@ -34,7 +34,7 @@ for (const [what, leave] of Object.entries(ways)) {
   for (const linger of ['0s', '3s']) {
     test(`leaks no state after a subscriber ${what} (linger ${linger}) (F10)`, async () => {
       const system = await MemorySystem.start([{ code: 100, keep: 'last', linger }]);
-      const { world, dispatcher } = system.made;
+      const { runtime: world, dispatcher } = system.server;
       const provider = system.provider();
       // The provider responds to odd params and leaves even params pending.
       provider.provide(100, (subscription) => {
@@ -56,7 +56,7 @@ for (const [what, leave] of Object.entries(ways)) {
       await client.close();
       await system.advance(60_000);
       assert.equal(provider.subscriptions, 0);
-      assert.deepEqual(system.made.leftovers(), nothing);
+      assert.deepEqual(system.server.leftovers(), nothing);
       assert.deepEqual(client.counts, { subscriptions: 0, lines: 0, calls: 0, sends: 0 });
       assert.deepEqual([dispatcher.peers.size, world.timers.size], [sessions, timers]);
     });

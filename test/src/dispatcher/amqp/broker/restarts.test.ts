@@ -95,7 +95,7 @@ test('the topology is consistent after a kill at any moment (F71)', async () => 
           () => channel.deleteExchange(name, { ifUnused: false }),
         ])().catch(() => undefined),
       );
-      await world.queues.world.advance(Math.floor(random.next() * 3));
+      await world.queues.runtime.advance(Math.floor(random.next() * 3));
     }
     await world.crash();
     const host = world.broker.vhosts.get('/')!;
