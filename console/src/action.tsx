@@ -14,7 +14,7 @@ interface PendingAction extends ActionProps {
   readonly button: object;
   /** The button's label at the time it was pressed. */
   readonly label: string;
-  /** Set once the user has confirmed. The text is empty until the action completes. */
+  /** Outcome of the action. Set, with empty text, when the user confirms, and filled in when the action completes. */
   readonly result?: { readonly text: string; readonly failed: boolean };
 }
 

@@ -66,8 +66,8 @@ export const Params = ({ text: params }: { readonly text: string }) =>
   );
 
 /**
- * Returns the URL of a stream's page. Code and params are preferred to the line ID, which changes when the stream
- * reopens.
+ * Returns the URL of a stream's page. The URL uses the service code and params if possible, because a stream's numeric
+ * ID changes when the stream reopens.
  */
 export function streamAddress({
   code,
@@ -313,7 +313,7 @@ export const subscriptionColumns: readonly GridColumn<SubscriberRow>[] = [
   bad('lost/s', 'lost'),
 ];
 
-/** Shows the responses delivered by a live service. For a queue, deliveries are shown on the queue's page instead. */
+/** Shows the number of responses that a service delivered to subscribers. Shows a dash for a queue. */
 export const Delivered = ({ row }: { readonly row: ServiceRow }) =>
   row.kind === 'queue' ? <span class="quiet">–</span> : <Count count={row.messagesOut} />;
 

@@ -2,10 +2,10 @@ import { useLayoutEffect, useState } from 'preact/hooks';
 import { onResize } from './resize.js';
 
 interface CurvesProps {
-  /** Container of the boxes. The `data-end` attribute of each box is the box's name in `links`. */
+  /** The element that contains the boxes to connect. Each box carries its name in a `data-end` attribute. */
   readonly within: { readonly current: HTMLElement | null };
   readonly links: readonly (readonly [from: string, to: string])[];
-  /** A key that must change whenever the boxes may have moved. */
+  /** Arbitrary string that describes the layout. The curves are redrawn whenever the string changes. */
   readonly shape?: string;
 }
 

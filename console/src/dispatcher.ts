@@ -3,8 +3,8 @@ import { connect } from '@trunkline/subscriber';
 import { useEffect, useState } from 'preact/hooks';
 
 /*
- * The console's connection. The console is an ordinary subscriber that watches live views of service code 0 (see
- * view.ts).
+ * The console's connection to the dispatcher. The console is an ordinary subscriber of the admin API (service code 0),
+ * which sends it periodic updates (see view.ts).
  */
 
 /** State of the console's connection to the dispatcher. */

@@ -25,7 +25,9 @@ export interface GridColumn<R extends Row> {
 export interface GridAnswer<R> {
   readonly items: readonly R[];
   readonly total: number;
-  /** Number of rows that can be scrolled to in a cluster. */
+  /**
+   * Maximum number of rows that can be scrolled through. Set only for cluster-wide lists, which limit the row offset.
+   */
   readonly reach?: number;
 }
 
@@ -35,10 +37,9 @@ const ROW = 28;
 const BLOCK = 20;
 /** Minimum time between two requests while scrolling, in milliseconds. */
 const SCROLL_PAUSE = 80;
-/**
- * Number of rows rendered above and below the viewport. `STEP` is the scroll distance in rows that triggers a render.
- */
+/** Number of extra rows rendered above and below the viewport, so that scrolling shows no gaps. */
 const MARGIN = 6;
+/** Number of rows that the user must scroll before the table is rendered again. */
 const STEP = 4;
 /** Maximum number of rows added to the DOM per frame. */
 const NEW_ROWS = 16;
@@ -47,9 +48,7 @@ const MAX_ROWS = 500_000;
 
 interface GridProps<R extends Row> {
   readonly label: string;
-  /**
-   * The admin view and its inputs. The grid adds the sort order and paging, which the dispatcher applies to all rows.
-   */
+  /** The admin query that supplies the rows. The grid adds parameters for sorting and paging. */
   readonly question: object;
   readonly columns: readonly GridColumn<R>[];
   readonly rowKey: (row: R) => string;
@@ -134,8 +133,8 @@ export function Grid<R extends Row>(props: GridProps<R>) {
 }
 
 /**
- * Tracks the viewport size, the first row to render and the first row to fetch. Scrolls to the top when `subject`
- * changes.
+ * Tracks the viewport size, the first row to render and the first row to fetch. Scrolls to the top when the query or
+ * sort order changes.
  */
 function useScrolling(subject: string) {
   const scroller = useRef<HTMLDivElement>(null);
@@ -179,7 +178,10 @@ function useScrolling(subject: string) {
   return { scroller, size, first, block };
 }
 
-/** Returns how many of the `wanted` rows to render in this frame, so that an empty table fills over several frames. */
+/**
+ * Returns how many rows to render in this animation frame. An empty table fills over several frames, which keeps the
+ * page responsive.
+ */
 function useGrowing(first: number, wanted: number): number {
   const [drawn, setDrawn] = useState({ first, count: 0 });
   const staying = Math.min(drawn.first + drawn.count, first + wanted) - Math.max(drawn.first, first);

@@ -8,7 +8,7 @@ import { watchView } from './view.js';
  */
 const EVERY = '2s';
 const POINTS = 300;
-/** Number of services, the busiest first, for which history is recorded. */
+/** Maximum number of services for which chart data is recorded. The busiest services are chosen. */
 const MAX_SERVICES = 200;
 
 export interface Series {
@@ -29,7 +29,7 @@ function add(row: ServiceRow, time: number): void {
   series.in.push(row.messagesIn);
   series.out.push(row.messagesOut);
   if (series.times.length > POINTS) for (const values of Object.values(series)) values.shift();
-  // A new object identity triggers a redraw of the chart.
+  // Store a copy, because the chart redraws only when it gets a new object.
   all.set(key, { ...series });
 }
 

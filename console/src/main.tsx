@@ -33,7 +33,7 @@ interface PageProps {
 
 interface Page {
   readonly title: string;
-  /** Permission required in addition to `view`. */
+  /** Permission needed to see the page, in addition to the `view` permission. */
   readonly right?: string;
   /** Parent page to highlight in the navigation, for pages without their own entry. */
   readonly part?: string;
@@ -72,7 +72,7 @@ function App() {
   const page = pages[route.view];
   useEffect(() => {
     document.title = page === undefined || route.view === 'overview' ? 'Trunkline' : `${page.title} – Trunkline`;
-    // On a phone, the navigation is wider than the screen.
+    // Scroll the current page's link into view, because on a phone the navigation bar is wider than the screen.
     document.querySelector('nav [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'nearest' });
   }, [page, route.view]);
   if (link.kind === 'login') return <Login reason={link.reason} />;

@@ -10,7 +10,7 @@ import type { providers, sessions } from '../../dispatcher/dist/admin/views/sess
 import type { streams } from '../../dispatcher/dist/admin/views/streams.js';
 import type { subscriberColumns } from '../../dispatcher/dist/admin/views/subscribers.js';
 
-/** The JSON row that a table of columns produces. */
+/** The type of the JSON row that an admin list returns, derived from its column definitions. */
 type RowOf<Table extends Columns<never>> = { readonly [Name in keyof Table]: ReturnType<Table[Name]['value']> };
 
 /** A row of a list that covers all cluster nodes. `node` is absent for a standalone dispatcher. */
@@ -26,7 +26,7 @@ export type QueueRow = ClusterRowOf<typeof queues.columns>;
 export type GroupRow = Readonly<QueueRow['groups'][number]>;
 export type AuditRow = ClusterRowOf<typeof audit.columns>;
 
-// The AMQP views expose the broker's rows field by field.
+// The AMQP admin views return the broker's rows unchanged, so the broker's types can be reused.
 export type VhostRow = Readonly<broker.VhostRow>;
 export type ExchangeRow = Readonly<broker.ExchangeRow>;
 export type BindingRow = Readonly<broker.BindingRow>;

@@ -8,8 +8,8 @@ interface Shown<R> {
 }
 
 /**
- * Keeps the object identity of unchanged rows, so that they are not re-rendered. While `held` is true, the row order is
- * frozen, so that a row does not move away from the pointer.
+ * Reuses the objects of unchanged table rows, so that they are not re-rendered. Can also freeze the row order (`held`),
+ * so that rows do not move under the mouse pointer.
  */
 export function useSteadyRows<R extends Row>(
   items: readonly R[],

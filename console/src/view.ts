@@ -3,14 +3,17 @@ import { useEffect, useState } from 'preact/hooks';
 import { currentClient, onLink } from './dispatcher.js';
 
 /**
- * Delay before an unused view is unsubscribed, in milliseconds. The delay lets the next query reuse the dispatcher's
- * rate tracker.
+ * Delay before unsubscribing from an admin view that is no longer shown, in milliseconds. Keeps the dispatcher's
+ * per-second rates available while the user changes the sort order or filter.
  */
 const LINGER_MS = 300;
 /** Delay before a failed view is retried, in milliseconds. */
 const RETRY_MS = 2000;
 
-/** Error codes that are retried: the view's subject or node may come back, or a limit may clear. */
+/**
+ * Error codes after which a live view is requested again. The missing stream, session or node may come back, or a limit
+ * may clear.
+ */
 const RETRYABLE: readonly string[] = ['PARAMS_INVALID', 'DISCONNECTED', 'SHUTTING_DOWN', 'LIMIT_EXCEEDED'];
 
 interface ViewAnswer {
@@ -41,8 +44,8 @@ class SharedView {
   }
 
   /**
-   * Subscribes once per client. A client resubscribes automatically after reconnecting, but a new login creates a new
-   * client.
+   * Subscribes to the view, unless the current client already has. The SDK resubscribes by itself after a reconnect, so
+   * only a new login needs a new subscription.
    */
   private begin(): void {
     const client = currentClient();
@@ -109,7 +112,7 @@ export interface Live<Answer> {
   readonly answer: Answer | undefined;
   /** Error message if the view failed, otherwise empty. */
   readonly error: string;
-  /** The query that `answer` belongs to, as JSON. */
+  /** The query that produced the current result, as JSON. */
   readonly asked: string;
 }
 

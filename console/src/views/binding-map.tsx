@@ -43,7 +43,8 @@ function columnsOf(exchanges: readonly ExchangeRow[], bindings: readonly Binding
   }
   const between = bindings.filter(({ to }) => to === 'exchange');
   const depths = new Map<string, number>();
-  // Each round pushes destinations one column to the right. The round limit ends the loop for cyclic bindings.
+  // Move each destination exchange to the right of its source. The number of passes is limited because bindings can
+  // form cycles.
   for (let round = 0; round < Math.min(between.length, 4); round++) {
     for (const { source, destination } of between) {
       depths.set(destination, Math.max(depths.get(destination) ?? 0, Math.min(4, (depths.get(source) ?? 0) + 1)));

@@ -62,7 +62,7 @@ export function ConfigurationPage({ node }: { readonly node: string | undefined 
             }
             run={async () => {
               const done = await act<ReloadAnswer>({ do: 'reload', node });
-              // The file now matches the active configuration.
+              // Clear the preview of changes, because the reload has applied them.
               setPreview({ ...done, unchanged: true });
               return done.unchanged ? 'No changes to apply.' : 'Configuration reloaded.';
             }}

@@ -7,7 +7,10 @@ import { addressOf, type Route } from '../route.js';
 import type { ServiceRow, StreamRow } from '../rows.js';
 import { useView } from '../view.js';
 
-/** The page of one service, with its traffic over the last ten minutes and its sharing analysis. */
+/**
+ * The page of one service. Shows its traffic over the last ten minutes, and how well its subscribers share upstream
+ * subscriptions.
+ */
 export function ServicePage({ route }: { readonly route: Route }) {
   const from = Number(route.query.get('from'));
   const to = Number(route.query.get('to') ?? from);
@@ -58,8 +61,8 @@ interface SharingAnswer {
 }
 
 /**
- * Shows the sharing analysis of a service. For a range of codes, analyzes the code of the stream with the most
- * subscribers.
+ * Shows which params fields prevent a service's subscribers from sharing upstream subscriptions. If the service has
+ * several codes, uses the code of the stream with the most subscribers.
  */
 function Sharing({ from, to }: { readonly from: number; readonly to: number }) {
   const { answer: most } = useView<GridAnswer<StreamRow>>(

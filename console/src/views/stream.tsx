@@ -7,8 +7,9 @@ import type { StreamRow, SubscriberRow } from '../rows.js';
 import { useView } from '../view.js';
 import { Watch } from './watch.js';
 
-/** Maximum number of subscribers fetched for a stream. Each lane lists up to `NAMED` of them by name. */
+/** Maximum number of subscribers fetched for the diagram of a stream. */
 const LIMIT = 2000;
+/** Maximum number of subscribers listed by name in each box of the diagram. */
 const NAMED = 12;
 
 interface StreamAnswer {
@@ -17,7 +18,7 @@ interface StreamAnswer {
   readonly total: number;
 }
 
-/** The page of one stream, with a diagram of its providers, params and lanes. */
+/** The page of one stream, with a diagram of its providers and its subscribers, grouped by filter. */
 export function StreamPage({ route }: { readonly route: Route }) {
   const [line, code, params] = ['line', 'code', 'params'].map((name) => route.query.get(name) ?? '');
   const subject =
@@ -74,7 +75,8 @@ function useRate(count: number): number {
   const last = useRef({ count, time: performance.now(), rate: 0 });
   const { current } = last;
   const now = performance.now();
-  // Updates arrive once per second. Renders between two updates must not change the rate.
+  // Recompute the rate only about once per second, when the counter is updated. A render in between would otherwise
+  // show a rate of 0.
   if (now - current.time > 900) {
     const rate = Math.max(0, ((count - current.count) * 1000) / (now - current.time));
     last.current = { count, time: now, rate: Math.round(rate) };

@@ -20,7 +20,7 @@ export interface TestMessageState {
   readonly vhost: string;
   /** Queues that the test message would reach. */
   readonly reached: ReadonlySet<string>;
-  /** Whether `reached` is valid. False while the input is empty or invalid. */
+  /** Whether the routing result is available. False while the form is empty or invalid. */
   readonly known: boolean;
   readonly error: string;
 }

@@ -76,7 +76,7 @@ export interface Principal {
   readonly role: AccessRole;
   /** Authentication method, which determines how the client is checked again after a reload. */
   readonly by: 'nothing' | 'text' | 'hash' | 'signature' | 'key' | 'certificate';
-  /** The token hash or the public key if `by` is `hash` or `key`, and empty otherwise. */
+  /** The token hash or public key that the client authenticated with. Empty for other authentication methods. */
   readonly proof: string;
   /** Expiry time in milliseconds since the Unix epoch, or undefined if the credentials do not expire. */
   readonly expires: number | undefined;
@@ -90,7 +90,7 @@ const JWT_PATTERN = /^eyJ[\w-]*\.[\w-]+\.[\w-]+$/;
 export const ANYBODY: Principal = { name: '', role: FULL_ROLE, by: 'nothing', proof: '', expires: undefined };
 const PLAIN_TOKEN_HOLDER: Principal = { name: '', role: FULL_ROLE, by: 'text', proof: '', expires: undefined };
 
-/** Principal of another cluster node. That node has already authenticated and authorized its own subscribers. */
+/** The identity given to other cluster nodes. It has full access, because each node authorizes its own subscribers. */
 export const NODE: Principal = { ...PLAIN_TOKEN_HOLDER, unlimited: true };
 
 /**
@@ -176,8 +176,9 @@ export class Access {
   }
 
   /**
-   * Checks a principal against the reloaded configuration. Returns undefined if the client must authenticate again. A
-   * client admitted by an entry of `tokens` stays authenticated until its session ends.
+   * Checks an authenticated client against the reloaded configuration. Returns undefined if the client must
+   * authenticate again. A client that used a plain token from the `tokens` setting stays authenticated until its
+   * session ends.
    */
   recheck(principal: Principal): Principal | undefined {
     const { by, proof, role } = principal;

@@ -5,7 +5,7 @@ const MERGE_WINDOW_MS = 1000;
 
 /** The client that performed an action or was denied access. */
 export interface AuditSubject {
-  /** Session ID, or 0 if the client has no session yet or uses a listener without sessions. */
+  /** ID of the client's session. 0 if the client has no session, as with an HTTP request or a failed login. */
   readonly session: number;
   /** Name of the client's token or JWT subject. */
   readonly name: string;
@@ -61,7 +61,9 @@ export class AuditTrail {
     this.write?.(`${JSON.stringify(entry)}\n`);
   }
 
-  /** Writes a merged entry again with its final count, because the audit file so far has only the first occurrence. */
+  /**
+   * If repeated events were merged into the last audit entry, writes that entry to the file again with its final count.
+   */
   private finish(): void {
     const { entry } = this.last ?? {};
     if (entry !== undefined && entry.count > 1) this.write?.(`${JSON.stringify(entry)}\n`);

@@ -13,7 +13,7 @@ interface AuthSettings {
 
 /** Authenticates clients on every listener and writes failures to the audit log. */
 export class Authenticator {
-  /** Identifies tokens that the configuration does not define, such as those of cluster nodes. Consulted first. */
+  /** Optional hook that is tried before the configured tokens. The cluster uses it to authenticate other nodes. */
   extension: ((token: string) => AuthResult | undefined) | undefined = undefined;
   private access: Access;
 

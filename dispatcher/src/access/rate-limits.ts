@@ -5,7 +5,8 @@ export interface RateLimits {
 }
 
 /**
- * Burst size, in seconds of unused allowance. Bursts are needed because all peers reconnect at once after a restart.
+ * Burst size of a rate limit, as the number of seconds of allowance that a client can save up. Bursts let all clients
+ * reconnect at once after a restart.
  */
 export const BURST_SECONDS = 10;
 /** Maximum number of addresses and names tracked. Additional clients share a single quota. */
@@ -43,7 +44,8 @@ export class ClientQuota {
 }
 
 /**
- * Tracks the quotas of recently seen clients. A quota unused for `BURST_SECONDS` is full again and can be discarded.
+ * Tracks the rate limit state of recently seen clients. The state of an idle client is discarded once its token buckets
+ * have refilled.
  */
 export class ClientQuotas {
   private readonly quotas = new Map<string, ClientQuota>();

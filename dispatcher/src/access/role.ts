@@ -27,7 +27,10 @@ export interface RoleDefinition {
   /** Allowed service codes per permission, as sorted, non-overlapping ranges. */
   readonly codes: Readonly<Record<Verb, readonly AllowedCodes[]>>;
   readonly admin: readonly Right[];
-  /** Filter combined with each subscriber's own filter using AND. Empty if the role has no filter. */
+  /**
+   * Filter expression that every message must pass, in addition to the subscriber's own filter. Empty if the role has
+   * no filter.
+   */
   readonly filter: string;
   /** AMQP virtual hosts that the role may access. If undefined, the role has no AMQP access. */
   readonly amqp?: 'all' | readonly AllowedVirtualHost[];
@@ -36,7 +39,7 @@ export interface RoleDefinition {
 const MAX_CODE = 0xffff_ffff;
 const ALL_CODES: readonly AllowedCodes[] = [{ from: 1, to: MAX_CODE }];
 
-/** The permissions of a role. Permissions are checked once per request or run of messages. */
+/** The permissions of an access control role. They are checked once per request or per batch of messages. */
 export class AccessRole {
   constructor(readonly definition: RoleDefinition) {}
 
@@ -79,7 +82,8 @@ export class AccessRole {
 }
 
 /**
- * Role with all permissions. Used for clients that present one of `tokens`, and when access control is not configured.
+ * Role with all permissions. Given to clients with a plain token from the `tokens` setting, and to all clients if
+ * access control is not configured.
  */
 export const FULL_ROLE = new AccessRole({
   name: '',

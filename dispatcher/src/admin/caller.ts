@@ -10,7 +10,8 @@ export interface Caller {
   /** Whether the caller presented one of the configured tokens. */
   readonly authenticated: boolean;
   /**
-   * Whether the caller is a process on this machine. False for a local proxy, which may forward requests from anywhere.
+   * Whether the caller is a process on this machine. False for requests that a local proxy forwards, since those can
+   * come from anywhere.
    */
   readonly local: boolean;
   /** The authenticated identity of the caller. */
@@ -21,8 +22,8 @@ export interface Caller {
 }
 
 /**
- * Checks that a caller has a permission. All admin interfaces use this check. Sessions were already authenticated
- * during their handshake. If no `tokens` are configured, local processes have every permission, also over HTTP.
+ * Checks that the caller of an admin operation has a permission. A caller with a session counts as authenticated. If no
+ * tokens are configured, local HTTP callers need no token.
  * @throws TrunklineError UNAUTHENTICATED if a token is required, FORBIDDEN if the caller's role lacks the permission.
  */
 export function authorize(caller: Caller, right: Right, tokens: readonly string[]): void {
@@ -39,7 +40,7 @@ export function authorize(caller: Caller, right: Right, tokens: readonly string[
   );
 }
 
-/** Whether `authorize` would accept the caller. */
+/** Whether the caller is authenticated and has the given permission. */
 export function may(caller: Caller, right: Right, tokens: readonly string[]): boolean {
   try {
     authorize(caller, right, tokens);

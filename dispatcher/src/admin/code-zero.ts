@@ -44,7 +44,8 @@ export function answerAdmin(admin: Admin, peer: Peer, batch: Uint8Array, at: num
     admin
       .ask(caller, params)
       .then((text) => {
-        // Earlier responses may have used up the credit. The result of an action is sent regardless.
+        // Check the flow-control credit again, since other responses may have used it up. An action has already taken
+        // effect, so its result is always sent.
         if (isView(params)) checkCredit(peer, request);
         reply(peer, request, encoder.encode(text));
       })
@@ -68,7 +69,7 @@ function callerOf({ id, name, principal, session }: Peer): Caller {
 }
 
 /**
- * Rejects an admin request early if the session has no credit, because admin responses are not buffered.
+ * Rejects an admin request if the session has no flow-control credit left, because admin responses cannot be buffered.
  * @throws TrunklineError LIMIT_EXCEEDED, REQUEST_INVALID
  */
 function checkCredit(peer: Peer, request: number): void {
@@ -80,7 +81,7 @@ function checkCredit(peer: Peer, request: number): void {
 /** @throws TrunklineError MESSAGE_TOO_LARGE */
 function reply(peer: Peer, request: number, body: Uint8Array): void {
   checkLength(peer, body);
-  // A single response needs a line ID only briefly, so the ID is reserved without being registered.
+  // The response header needs an unused line ID. No further messages follow, so the ID is not registered for routing.
   const line = peer.core.lines.reserve();
   accept(peer, request, line);
   respond(peer, line, 1, Flag.FINAL | Flag.JSON, body);

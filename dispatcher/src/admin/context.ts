@@ -37,7 +37,7 @@ export interface AdminContext {
   readonly cluster: OperatedCluster | undefined;
   readonly nodeServices: NodeServices | undefined;
   readonly homes: QueueHomes;
-  /** Returns the name of the remote home node of a queue. Undefined if no other node hosts a queue with this code. */
+  /** Returns the name of the node that stores a queue. Undefined if the queue is local or unknown. */
   homeOf(code: number): string | undefined;
   readonly startedAt: number;
   /** Returns the current Unix time in milliseconds. */

@@ -20,7 +20,7 @@ export { views } from './views/index.js';
 /** Minimum refresh interval of a live view, in milliseconds. */
 const MIN_EVERY = 250;
 
-/** The `every` input, which turns any view into a live view. */
+/** Schema of the `every` parameter, which makes the dispatcher resend an admin view at a fixed interval. */
 export const everyInput = {
   every: {
     description: 'Send the view repeatedly at this interval, such as "1s". The minimum is 250ms.',
@@ -29,7 +29,7 @@ export const everyInput = {
   },
 } as const satisfies Inputs;
 
-/** The `node` input, which every view and action accepts. */
+/** Schema of the `node` parameter, which directs an admin request to one cluster node. */
 export const nodeInput = {
   node: {
     description: 'Target node in a cluster. Defaults to all nodes, or to the node that hosts the requested object.',
@@ -111,7 +111,8 @@ export class Admin {
     const node = this.nodeOf(given);
     const subject = subjectOf(given.show, fields);
     const rates = this.rates.acquire(subject);
-    // Inputs are read in schema order, so identical queries serialize to the same key.
+    // Build the key under which identical queries share one live view. The fields are in schema order, so the order in
+    // the request does not matter.
     const question = writeJson([given.show, every, fields, node, view.personal === true ? ++this.personal : 0])!;
     const show = () => this.show(caller, view, given, { every, rates });
     let end: (() => void) | undefined;

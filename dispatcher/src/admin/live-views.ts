@@ -37,7 +37,7 @@ class LiveView implements TimerOwner {
 
   add(watcher: Watcher): void {
     this.watchers.add(watcher);
-    // Deferred, because the listener must accept the request before the first update is delivered.
+    // The first update is sent asynchronously, so that the client receives the acceptance of its request first.
     Promise.resolve()
       .then(() => this.welcome(watcher))
       .catch((error) => this.onFailed(error));
@@ -59,7 +59,7 @@ class LiveView implements TimerOwner {
     this.refreshing = true;
     this.ask()
       .then((text) => this.answered(encoder.encode(text)))
-      // After this view has closed, a new view may exist for the same query and must not be failed.
+      // Ignore errors after closing. Reporting them could end a newer live view of the same query.
       .catch((error) => this.closed || this.onFailed(error))
       .finally(() => {
         this.refreshing = false;
@@ -67,8 +67,8 @@ class LiveView implements TimerOwner {
   }
 
   /**
-   * Aligns refreshes to multiples of the interval, so that views of the same list share one scan (see `SharedScan`).
-   * The second update therefore arrives slightly early or late.
+   * Returns the delay until the next refresh. Refreshes happen at multiples of the interval, so that views of the same
+   * list can share one scan (see `SharedScan`).
    */
   private untilNext(): number {
     const { core, every } = this;

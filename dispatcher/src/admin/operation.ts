@@ -11,8 +11,9 @@ interface Operation {
   readonly summary: string;
   readonly inputs: Inputs;
   /**
-   * Default target node in a cluster: the queue's home node (`queue`), the AMQP broker's home node (`broker`), or no
-   * default (`named`). If undefined, the node that received the request handles it.
+   * The cluster node that runs the operation by default. `queue` is the node that stores the queue, `broker` is the
+   * node that hosts the AMQP broker, and `named` requires the caller to name a node. If undefined, the receiving node
+   * runs it.
    */
   readonly at?: 'queue' | 'broker' | 'named';
 }

@@ -9,7 +9,9 @@ import { forwardingManagementApi } from './management/forwarding.js';
 import type { ManagementContext } from './management/operation.js';
 import { TunnelSocket } from './tunnel-socket.js';
 
-/** Client details that the accepting node sends to the home node when it opens a tunnel. */
+/**
+ * Details of an AMQP client, sent along when a node forwards the client's connection to the node that hosts the broker.
+ */
 interface ClientOrigin {
   readonly peer: string;
   readonly certificateName: string;
@@ -20,8 +22,8 @@ interface ClientOrigin {
 const LOG_INTERVAL_MS = 10_000;
 
 /**
- * The AMQP listener of a cluster node that is not the home node. Tunnels each connection's bytes to the home node, so
- * all clients use a single broker with the same guarantees. Clients are disconnected if the home node is lost.
+ * The AMQP listener of a cluster node that does not host the broker. Tunnels each connection to the node that does (the
+ * home node), and disconnects clients if that node is lost.
  */
 export class AmqpGateway {
   readonly management: RemoteApi;
@@ -57,7 +59,7 @@ export class AmqpGateway {
     socket.on('error', () => socket.destroy());
     socket.once('close', () => this.clients.delete(socket));
     socket.setTimeout(HANDSHAKE_MS, () => socket.destroy());
-    // Open the tunnel only when data arrives, so that TCP health checks do not reach the home node.
+    // Forward the connection only once the client sends data, so that TCP health checks never reach the broker's node.
     socket.once('data', (first) => {
       socket.setTimeout(0).pause().unshift(first);
       this.forward(socket, { peer, certificateName, socket: local });
@@ -73,7 +75,8 @@ export class AmqpGateway {
       }
       const home = new TunnelSocket(tunnel);
       this.clients.set(socket, home);
-      // The client may have stopped reading, so enforce a timeout after the home node closes the tunnel.
+      // Once the broker's node closes the tunnel, start a timeout, so that a client that has stopped reading cannot
+      // keep the socket open.
       home.once('ended', () => socket.setTimeout(HANDSHAKE_MS));
       pipeline(socket, home, () => {});
       pipeline(home, socket, () => {});
@@ -95,8 +98,8 @@ export class AmqpGateway {
   }
 
   /**
-   * Asks the home node to close all tunnelled connections gracefully, and destroys any that are still open after
-   * `CLOSE_MS`.
+   * Asks the node that hosts the broker to close all forwarded connections gracefully. Connections still open after a
+   * timeout are destroyed.
    */
   async close(): Promise<void> {
     this.ports.close();
@@ -113,7 +116,7 @@ export class AmqpGateway {
   }
 }
 
-/** Makes the home node accept connections tunnelled from other nodes as ordinary AMQP clients. */
+/** Makes the local broker accept AMQP connections that other cluster nodes forward to it. */
 export function acceptTunnels({ tunnels }: NodeServices, listener: AmqpListener): void {
   tunnels.accept = (tunnel, about) => {
     const { peer, certificateName, socket: local } = JSON.parse(about) as ClientOrigin;

@@ -4,7 +4,8 @@ import { type AmqpContext, AmqpService } from './service.js';
 export type AmqpEndpoint = AmqpService | AmqpGateway;
 
 /**
- * Opens the AMQP listeners. Starts a local broker, or a gateway if another cluster node is the home node.
+ * Opens the AMQP listeners. Connections go to a local broker, or are forwarded if another cluster node hosts the
+ * broker.
  * @throws TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID
  */
 export function openAmqpEndpoint(subject: AmqpContext): Promise<AmqpEndpoint> {

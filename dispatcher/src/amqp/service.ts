@@ -29,7 +29,10 @@ export interface AmqpContext {
   readonly nodeServices: NodeServices | undefined;
   readonly tokens: readonly string[];
   readonly startedAt: number;
-  /** Registers the broker with the dispatcher, for the admin views and for recording services to exchanges. */
+  /**
+   * Registers the AMQP broker with the dispatcher, so that admin views can inspect it and services can copy their
+   * responses to its exchanges.
+   */
   useBroker(broker: Broker, operator: BrokerOperator): void;
   /** Returns the time in milliseconds since the Unix epoch. */
   date(): number;

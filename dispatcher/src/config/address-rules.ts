@@ -10,8 +10,8 @@ export function conflicts(a: Address, b: Address): boolean {
 }
 
 /**
- * Whether a connection to `to` reaches the listener at `at`. The machine's other interface addresses are not
- * considered.
+ * Whether connecting to address `to` would reach the listener bound to `at`. For a wildcard listener, only loopback and
+ * wildcard addresses are recognized.
  */
 export function reaches(to: Address, at: Address): boolean {
   if (to.scheme === 'ipc' || at.scheme === 'ipc') return to.scheme === at.scheme && pathOf(to) === pathOf(at);

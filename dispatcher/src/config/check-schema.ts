@@ -12,8 +12,8 @@ const validate = new Ajv({
   verbose: true,
   coerceTypes: false,
   useDefaults: false,
-  // The schema is compiled at every startup and used once, so optimizing costs more time than it saves. A test
-  // validates the schema itself.
+  // Skip Ajv's optimizer and its check of the schema, to speed up startup. The validator runs rarely, and a test checks
+  // the schema.
   validateSchema: false,
   meta: false,
   code: { optimize: false },
@@ -50,9 +50,8 @@ export function checkSchema(document: JsonDocument): boolean {
 }
 
 /**
- * Whether a validation error should be hidden. A value that matches no branch of a union produces errors for all
- * branches. Only the errors of the branch with the value's type are reported, or the union's own error if no branch has
- * that type.
+ * Whether a schema error is noise from an `anyOf`. Ajv reports errors for every alternative, but only those of the
+ * alternative with the value's type are useful. If no alternative has that type, only the `anyOf` error itself is kept.
  */
 function isIrrelevant(error: ErrorObject, union: ErrorObject): boolean {
   const branches = union.schema as readonly Schema[];

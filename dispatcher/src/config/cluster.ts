@@ -8,8 +8,8 @@ import type { RuleOptions } from './rules.js';
 import { maxDuration, parseDuration } from './units.js';
 
 /**
- * Minimum lease, in heartbeats. A provider drops a dispatcher after three missed heartbeats, and may need one more to
- * notice. Only then may another node open the same upstream subscriptions.
+ * Minimum duration of a node's membership lease, in heartbeat intervals. Providers need up to four intervals to drop a
+ * failed node, and another node must not take over its subscriptions before then.
  */
 const MIN_LEASE_HEARTBEATS = 4;
 
@@ -38,7 +38,10 @@ export function checkCluster(document: JsonDocument, root: Dictionary, options: 
   }
 }
 
-/** Checks that every queue has a home node, and that queues written in the same commit share their home node. */
+/**
+ * Checks that every queue is assigned to a cluster node. A queue and its dead letter queue must be on the same node,
+ * and so must all AMQP queues.
+ */
 function checkHomes(document: JsonDocument, cluster: Dictionary, root: Dictionary): void {
   const remedy = 'set "cluster.home" to the same node name on all nodes';
   if (Object.hasOwn(root, 'amqp') && cluster.home === undefined) {

@@ -14,7 +14,7 @@ import { decodeText, LineMap } from './text.js';
 
 /** Parser options that allow comments and trailing commas. */
 const syntax = { disallowComments: false, allowTrailingComma: true, allowEmptyContent: false };
-/** Maximum nesting depth. Far more than a configuration needs, and far too little to overflow the parser's stack. */
+/** Maximum nesting depth of a configuration file. Prevents a stack overflow in the parser. */
 const maxDepth = 100;
 const maxSyntaxProblems = 50;
 
@@ -40,7 +40,8 @@ export class JsonDocument {
   readonly #reported = new Set<string>();
   readonly #root: Node | undefined;
   /**
-   * The file contents. After a syntax error, comments are replaced with spaces so that only JSON surrounds the error.
+   * The file contents. If the file has a syntax error, comments are blanked out so that they do not confuse the error
+   * messages.
    */
   #text: string;
   readonly #lines: LineMap;
@@ -69,7 +70,7 @@ export class JsonDocument {
     this.warnings.push({ path: formatPath(path), message, ...this.#lines.at(node?.offset ?? 0) });
   }
 
-  /** Adds a problem at a path. If `place` is `key`, the position is that of the last key instead of its value. */
+  /** Reports an error at a JSON path. The error points at the value, or at its key if `place` is `key`. */
   report(path: Path, message: string, place: 'value' | 'key' = 'value'): void {
     const node = this.#find(path, place);
     if (node !== undefined && this.#isDamaged(node)) return;
@@ -132,7 +133,7 @@ export class JsonDocument {
       let start = error.offset;
       while (start > 0 && /[\w.+-]/.test(text.charAt(start - 1))) start--;
       const end = error.offset + error.length;
-      // An unquoted key makes the intended object ambiguous.
+      // Do not repair an unquoted key, because the intended structure is unclear.
       if (/^\s*:/.test(text.slice(end))) return undefined;
       const filler = end - start < 2 ? '0' : '""';
       text = text.slice(0, start) + filler.padEnd(end - start) + text.slice(end);
@@ -146,7 +147,8 @@ export class JsonDocument {
   }
 
   /**
-   * Reports syntax errors. Skips follow-up errors, which are separated from the previous error only by part of a word.
+   * Reports syntax errors. An error in the same word or phrase as the previous one is skipped, since it is probably a
+   * consequence.
    */
   #reportSyntax(errors: readonly ParseError[]): void {
     let last: TextRange | undefined;
@@ -256,7 +258,8 @@ function withoutComments(text: string): string {
 function tooDeep(text: string): number | undefined {
   const scanner = createScanner(text, true);
   let depth = 0;
-  // End of file is the only token of length 0. Its SyntaxKind is a const enum, which cannot be imported here.
+  // Detect the end of the file by its token length of 0, because the library's token kinds are a const enum that cannot
+  // be imported.
   for (scanner.scan(); scanner.getTokenLength() > 0; scanner.scan()) {
     const token = scanner.getTokenLength() === 1 ? text.charAt(scanner.getTokenOffset()) : '';
     if (token === '{' || token === '[') depth++;

@@ -184,8 +184,8 @@ export interface QueueOptionsInput {
 }
 
 /**
- * Recording target of a live service: a queue code, or an object with a queue or exchange and the params to keep
- * subscribed.
+ * The queue or exchange to which a service's responses are copied. `params` lists requests that stay subscribed for
+ * this purpose even without subscribers.
  * @internal
  */
 export type RecordInput = number | { queue?: number; exchange?: string; vhost?: string; params?: unknown[] };
@@ -284,8 +284,7 @@ export const sessionDefaults: Readonly<Required<SessionInput>> = {
 };
 
 /**
- * Default rate limits. With the tenfold burst allowance, they permit the reconnections after a dispatcher or a whole
- * site restarts.
+ * Default rate limits. Bursts of ten times these rates are allowed, so that all clients can reconnect after a restart.
  * @internal
  */
 export const rateDefaults: RateLimits = { sessionsPerSecond: 1000, requestsPerSecond: 200_000 };

@@ -25,7 +25,7 @@ export function readKeyFile(path: string): string {
 
 function readRegular(path: string): Uint8Array {
   try {
-    // Reading a pipe would block the whole process.
+    // Accept only regular files, because reading a pipe would block the whole process.
     const stat = statSync(path);
     if (stat.isDirectory()) throw Object.assign(new Error(), { code: 'EISDIR' });
     if (!stat.isFile()) throw new Error('not a regular file');
@@ -74,8 +74,8 @@ export function loadCurve(document: JsonDocument, options: RuleOptions): CurveDe
 }
 
 /**
- * Validates the `serverKey` of static providers. A key must be well-formed, requires `curve`, and must be the same
- * wherever its address appears.
+ * Validates the public keys (`serverKey`) configured for providers. Each key must be well-formed, and one address must
+ * not have two different keys. Using any key requires the `curve` section.
  */
 export class ServerKeyCheck {
   readonly #seen = new Map<string, { readonly key: string; readonly at: readonly (string | number)[] }>();

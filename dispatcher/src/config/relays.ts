@@ -35,7 +35,10 @@ export class RelayTokenCheck {
   }
 }
 
-/** Collects relay tokens by address. A token set in one entry applies to every entry with the same address. */
+/**
+ * Collects the tokens used to log in to upstream dispatchers, keyed by address. A token set in one entry applies to
+ * every entry with the same address.
+ */
 export function relayTokensOf(
   lists: Iterable<'dynamic' | readonly ProviderInput[] | undefined>,
 ): Record<string, string> {

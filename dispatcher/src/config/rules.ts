@@ -92,8 +92,8 @@ function checkCodes(document: JsonDocument, services: readonly Owner[]): void {
       document.report(path, `the range ends before it starts; did you mean "${range.to}-${range.from}"?`);
     else ranges.push({ ...range, at: path });
   }
-  // Ranges of different widths may overlap, because the narrower range wins. An overlap of equally wide ranges is
-  // ambiguous.
+  // Service code ranges of different sizes may overlap, and the smaller range wins. Overlapping ranges of equal size
+  // are an error.
   const width = (range: CodeRange): number => range.to - range.from;
   ranges.sort((a, b) => width(a) - width(b) || a.from - b.from || compareIndex(a.at, b.at));
   for (const [index, range] of ranges.entries()) {
@@ -214,7 +214,7 @@ function checkProviders(
       typeof entry === 'string' ? [whole, entry] : [[...whole, 'address'], dictionary(entry).address];
     const address = addressAt(document, path, value, 'dial');
     const duplicate = seen.get(value);
-    // Identical entries are reported by the schema check.
+    // Report a repeated address only if the entries differ. The schema check already reports exact duplicates.
     if (duplicate !== undefined && writeJson(duplicate.entry) !== writeJson(entry)) {
       document.report(path, `duplicate address; first defined at ${document.placeOf(duplicate.at)}`);
     }
@@ -309,7 +309,7 @@ function checkCombinations(document: JsonDocument, service: Owner, defaults: Own
   const after = found(['resendAfter'], serviceDefaults.resendAfter);
   const cap = found(['resendCap'], serviceDefaults.resendCap);
   const [wait, max] = [parseDuration(after.value), parseDuration(cap.value)];
-  // A zero duration is reported by the schema check.
+  // Ignore zero durations, which the schema check already reports.
   if (wait && max && max < wait) {
     document.report(
       inner(cap.at, after.at),

@@ -1,8 +1,8 @@
 import { maxSize, patterns } from './units.js';
 
 /**
- * The subset of JSON Schema that the validation code reads. In error messages, `title` completes the phrase "must be
- * …".
+ * The subset of JSON Schema that the validation code reads. `title` describes the expected value, and appears in error
+ * messages after "must be".
  */
 export interface Schema {
   readonly title?: string;

@@ -12,7 +12,10 @@ import type { RuleOptions } from './rules.js';
 export type Certificates = ReadonlyMap<string, TlsDefinition>;
 export const AMQP = 'amqp';
 
-/** An entry of `listen`. The `entry` field is empty if the file gives the address as a plain string. */
+/**
+ * One address from the `listen` setting. `entry` holds its options, and is empty if the address was given as a plain
+ * string.
+ */
 interface WebEntry {
   readonly at: Path;
   readonly address: Address;

@@ -15,7 +15,9 @@ import {
 
 export type ArithmeticOperator = '+' | '-' | '*' | '/' | '%';
 
-/** Extra evaluation steps charged for processing `length` characters or bytes. */
+/**
+ * Returns the cost of processing `length` characters or bytes, in steps that count against a filter's evaluation limit.
+ */
 export function lengthCost(length: number): number {
   return length >> 6;
 }
@@ -36,9 +38,9 @@ export function arithmetic(operator: ArithmeticOperator, a: Value, b: Value, bud
 type WholeKind = 'int' | 'uint' | 'either';
 
 /**
- * Determines the integer type of a result. Operands of the same type give that type, or fail on overflow. Mixed
- * operands give whichever type can hold the result, because an attribute is a uint only when it exceeds the int range
- * and must still combine with int literals.
+ * Determines whether an integer result is an int or a uint. Operands of the same type keep that type. Mixed operands
+ * give whichever type fits the result, so that very large attribute values, which are uints, still work with int
+ * literals.
  */
 function resultKind(a: Value, b: Value): WholeKind {
   if (isUnsigned(a) !== isUnsigned(b)) return 'either';

@@ -70,7 +70,8 @@ function matches(text: Evaluate, argument: ASTNode): Evaluate {
   }
   return unary(text, (value, frame) => {
     if (typeof value !== 'string') return FAILED;
-    // Charge for the worst case, in which every pattern instruction runs for every character.
+    // Count the worst-case cost of the regex match against the filter's step limit: every instruction runs for every
+    // character.
     frame.spend(Math.floor((value.length * pattern.size) / 64));
     return pattern.test(value);
   });
@@ -79,13 +80,14 @@ function matches(text: Evaluate, argument: ASTNode): Evaluate {
 function textTest(text: Evaluate, part: Evaluate, test: (text: string, part: string) => boolean): Evaluate {
   return binary(text, part, (a, b, frame) => {
     if (typeof a !== 'string' || typeof b !== 'string') return FAILED;
-    // In the worst case, a substring search compares every pair of characters.
+    // Count the worst-case cost of a substring search against the filter's step limit: every pair of characters is
+    // compared.
     frame.spend(Math.floor((a.length * b.length) / 1024) + lengthCost(a.length));
     return test(a, b);
   });
 }
 
-/** A macro expressed as a fold over the elements of a list, with early exit. */
+/** The loop behind a CEL list macro such as `all` or `map`. Works like `reduce`, but can stop early. */
 interface ElementLoop {
   start(): Value;
   /** Processes one element and returns the new state. The loop ends if `stop` returns true for that state. */
@@ -114,7 +116,10 @@ function comprehension(range: Evaluate, slot: number, cost: number, loop: Elemen
 
 const same = (state: Value) => state;
 
-/** Implements `all` and `exists`. A failed element makes the macro fail unless another element decides the result. */
+/**
+ * Implements the CEL macros `all` and `exists`. An error on one element is ignored if another element decides the
+ * result.
+ */
 function quantifier(start: boolean): (test: Evaluate) => ElementLoop {
   return (test) => ({
     start: () => start,

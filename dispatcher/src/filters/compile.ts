@@ -177,12 +177,15 @@ function choose(nodes: readonly [ASTNode, ASTNode, ASTNode], scope: Scope): Eval
   };
 }
 
-/** Combines two failed results. An error takes precedence over a missing field. */
+/**
+ * Returns the result of an expression in which two operands could not be evaluated. An error takes precedence over a
+ * missing field.
+ */
 function worse(before: Value, now: Value): Value {
   return now === undefined && before !== FAILED ? undefined : FAILED;
 }
 
-/** Implements `&&`. As in CEL, a false operand overrides any failure, so operand order does not matter. */
+/** Implements `&&`. As in CEL, the result is false if any operand is false, even if another operand has an error. */
 export function every(parts: readonly Evaluate[]): Evaluate {
   return (frame) => {
     let result: Value = true;
@@ -195,7 +198,7 @@ export function every(parts: readonly Evaluate[]): Evaluate {
   };
 }
 
-/** Implements `||`. A true operand overrides any failure. */
+/** Implements `||`. The result is true if any operand is true, even if another operand has an error. */
 function some(parts: readonly Evaluate[]): Evaluate {
   return (frame) => {
     let result: Value = false;

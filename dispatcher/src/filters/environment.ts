@@ -113,7 +113,7 @@ function checkDepth(root: ASTNode): void {
   }
 }
 
-/** Returns the operands of a syntax node as written. For a macro, these are its arguments and not its expansion. */
+/** Returns the operands of a syntax node. For a macro such as `all`, returns the arguments as the user wrote them. */
 export function children(node: ASTNode): readonly ASTNode[] {
   switch (node.op) {
     case 'value':
@@ -136,7 +136,7 @@ export function children(node: ASTNode): readonly ASTNode[] {
   }
 }
 
-/** Counts the nodes of a syntax tree, which is the number of steps charged for evaluating the tree. */
+/** Counts the nodes of a syntax tree. The count serves as the cost of evaluating the expression once. */
 export function countNodes(root: ASTNode): number {
   let count = 0;
   const open = [root];

@@ -26,12 +26,15 @@ export class Frame extends Budget {
 }
 
 /**
- * A compiled expression. Returns undefined for a missing field and FAILED for an error. Throws only if the step budget
- * is exhausted.
+ * A compiled filter expression. Returns undefined if a field is missing, and the `FAILED` marker on an evaluation
+ * error. Throws only if the evaluation exceeds its step limit.
  */
 export type Evaluate = (frame: Frame) => Value;
 
-/** Variable names of the macros that enclose a syntax node, indexed by slot in `Frame.locals`. */
+/**
+ * Names of the loop variables in scope, such as `x` in `list.all(x, …)`. A name's index is the position of its value in
+ * `Frame.locals`.
+ */
 export type Scope = readonly string[];
 
 export function unary(operand: Evaluate, apply: (value: Value, frame: Frame) => Value): Evaluate {

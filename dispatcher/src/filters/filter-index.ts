@@ -7,9 +7,12 @@ const REMOVED = Symbol('gone');
 class IndexEntry<T> {
   readonly items: (T | typeof REMOVED)[] = [];
   readonly positions = new Map<T, number>();
-  /** Position of this entry in its bucket. */
+  /** Index of this entry in the list that contains it, for removal in constant time. */
   place = 0;
-  /** Copy of `filter.residual`, which saves a property lookup per message. */
+  /**
+   * The part of the filter that the index lookup does not cover. Copied from the filter to save a property lookup per
+   * message.
+   */
   readonly residual: Predicate | undefined = undefined;
   constructor(
     readonly filter: Filter,
@@ -19,16 +22,18 @@ class IndexEntry<T> {
   }
 }
 
-/** The entries whose filters have the same indexed value, or no indexed value. */
+/**
+ * A group of filters that all require the same message key or tag. Filters that require neither share one more group.
+ */
 class Bucket<T> {
   readonly entries: IndexEntry<T>[] = [];
   /**
-   * Fast path for a bucket with exactly one item and no residual predicate, the usual case when there are many buckets.
-   * Skipping the entry and its item array avoids CPU cache misses.
+   * The group's only item, if there is just one and the key or tag lookup alone decides the match. This shortcut for
+   * the common case avoids CPU cache misses.
    */
   only: T | undefined = undefined;
 
-  /** Recomputes `only`. Must be called after every change to the bucket. */
+  /** Updates the shortcut for a group with a single item. Must be called after every change to the group. */
   refresh(): void {
     const [entry] = this.entries;
     const alone = this.entries.length === 1 && entry!.residual === undefined && entry!.items.length === 1;
@@ -38,11 +43,11 @@ class Bucket<T> {
 }
 
 /**
- * Finds the items whose filters match a message. Filters with an indexed equality are looked up by the message's tag
- * and key, so they cost nothing unless that equality holds. The result is the same as evaluating every filter.
+ * Finds the items whose filters match a message. A filter that requires `key == "X"` or `tag == "X"` is found by hash
+ * lookup, so it costs nothing for other messages.
  *
- * An item may be added once per filter. The `visit` callback may add items, which take effect from the next message,
- * and remove items, which takes effect immediately.
+ * An item may be added once per filter. Items may be added or removed during a match. Additions take effect from the
+ * next message, and removals immediately.
  * @internal
  */
 export class FilterIndex<T> {
@@ -161,7 +166,10 @@ export class FilterIndex<T> {
   }
 }
 
-/** Visits the matching items of a bucket, except items added during the iteration. */
+/**
+ * Calls `visit` for each item in a group whose filter matches the message. Items added during the iteration are
+ * skipped.
+ */
 function visitBucket<T>(bucket: Bucket<T>, input: FilterInput, visit: (item: T) => void): void {
   if (bucket.only !== undefined) {
     visit(bucket.only);

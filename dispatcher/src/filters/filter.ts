@@ -40,10 +40,13 @@ export class Filter {
   /** The trimmed filter text, which identifies the filter. An empty text matches every message. */
   readonly text: string;
   readonly usesBody: boolean;
-  /** The indexable condition of the filter: `key == "X"` if present, and otherwise `tag == "X"`. */
+  /**
+   * The filter's `key == "X"` condition, or else its `tag == "X"` condition. Lets the filter be found by hash lookup.
+   */
   readonly index: IndexedEquality | undefined = undefined;
   /**
-   * The conditions that remain after `index` has matched, or undefined if there are none. The predicate never throws.
+   * Tests the rest of the filter, apart from the indexed key or tag comparison. Undefined if nothing else remains.
+   * Never throws.
    */
   readonly residual: Predicate | undefined = undefined;
 
@@ -82,7 +85,8 @@ function predicate(evaluate: Evaluate, onError: () => void): Predicate {
     try {
       result = evaluate(frame);
     } catch {
-      // The step budget ran out, the body getter threw, or a string exceeded the JavaScript engine's size limit.
+      // Treat an exception as an evaluation error. Possible causes are the step limit, an unreadable message and an
+      // oversized string.
       frame.locals.fill(undefined);
       result = null;
     }

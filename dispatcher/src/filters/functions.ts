@@ -1,7 +1,10 @@
 import { lengthCost } from './arithmetic.js';
 import { type Budget, double, FAILED, int, keysOf, kindOf, numeric, typeNames, uint, type Value } from './values.js';
 
-/** Built-in functions with one argument, such as `size(x)`. Invalid arguments return FAILED instead of throwing. */
+/**
+ * Built-in filter functions with one argument, such as `size(x)`. For an invalid argument, they return the error marker
+ * `FAILED` instead of throwing.
+ */
 export const functions: Readonly<Record<string, (value: Value, budget: Budget) => Value>> = {
   size,
   dyn: (value) => value,
@@ -59,7 +62,7 @@ function changeCase(value: Value, budget: Budget, letters: RegExp, change: (part
 function toInt(value: Value): Value {
   const number = numeric(value);
   if (typeof number === 'bigint') return int(number);
-  // CEL also excludes -2^63, because that double may be the rounded form of a smaller number.
+  // As CEL requires, the double -2^63 is out of range too, because it may be the rounded form of a smaller number.
   if (typeof number === 'number') return Math.abs(number) < 2 ** 63 ? int(BigInt(Math.trunc(number))) : FAILED;
   return typeof value === 'string' && /^[+-]?\d{1,19}$/.test(value) ? int(BigInt(value.replace('+', ''))) : FAILED;
 }

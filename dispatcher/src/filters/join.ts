@@ -1,8 +1,8 @@
 import type { FilterCompiler } from './filter.js';
 
 /**
- * Combines two filter texts, either of which may be empty, with AND. The untrusted `text` is first compiled alone, so
- * that it cannot use parentheses or comments to bypass `required`.
+ * Combines a mandatory filter and a client's filter with AND. Either may be empty. The client's filter is first
+ * compiled alone, so that it cannot bypass the mandatory one with unbalanced parentheses or comments.
  * @throws TrunklineError FILTER_INVALID
  * @internal
  */

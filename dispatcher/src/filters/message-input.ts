@@ -15,13 +15,19 @@ import { type FilterInput, parseJsonBody } from './index.js';
 /** An empty message, used as a placeholder between evaluations. */
 const EMPTY: Uint8Array = singleMessage({ type: Type.RESPONSE });
 
-/** Returns a lazily decoded filter input for a message, or undefined if the message metadata is invalid. */
+/**
+ * Wraps a message so that a filter can read its fields, which are decoded on demand. Returns undefined if the message
+ * metadata is invalid.
+ */
 export function readInput(buffer: Uint8Array, at: number): FilterInput | undefined {
   const input = new MessageInput();
   return input.begin(buffer, at) ? input : undefined;
 }
 
-/** A reusable filter input that decodes message fields on demand. */
+/**
+ * Gives a filter access to the fields of a message, decoding them on demand. One instance can be reused for many
+ * messages.
+ */
 export class MessageInput implements FilterInput {
   private buffer: Uint8Array = EMPTY;
   private at = 0;

@@ -13,7 +13,7 @@ export const MAX_PROGRAM = 1000;
 /** Maximum number of cached state transitions per pattern, at 4 bytes each. */
 const MAX_CELLS = 16384;
 const MAX_STATES = 256;
-/** Maximum number of cells in the table that maps character sets to code point classes, at 1 byte each. */
+/** Maximum size of a compiled pattern's character lookup table, in bytes. */
 const MAX_TABLE = 65536;
 
 /** Kind of character before or after a position, used to evaluate assertions such as `^` and `\b`. */
@@ -45,7 +45,10 @@ export class Pattern {
   readonly #assertions: Assertion[] = [];
   readonly #sets: CharRanges[] = [];
   readonly #setNumbers = new Map<string, number>();
-  /** First code point of each equivalence class. The pattern treats all code points of a class alike. */
+  /**
+   * Boundaries that divide Unicode into ranges whose characters the pattern treats alike. Each entry is the first code
+   * point of a range.
+   */
   readonly #bounds: number[];
   readonly #asciiClass = new Uint16Array(128);
   readonly #members: Uint8Array[];
@@ -133,8 +136,8 @@ export class Pattern {
   }
 
   /**
-   * Returns the index of the cached state for a position set, adding the state if needed. Returns UNKNOWN if the cache
-   * is full.
+   * Returns the index of the cached DFA state for a set of NFA states, adding it if needed. Returns `UNKNOWN` if the
+   * cache is full.
    */
   #state(positions: readonly number[], side: Side): number {
     const key = `${side}:${positions.join()}`;
@@ -148,8 +151,8 @@ export class Pattern {
   }
 
   /**
-   * Advances over one character of class `kind`, or the end of input. Returns the positions reached, plus the entry
-   * position so that a match can start at the next character.
+   * Advances the NFA by one character, or past the end of the input. Returns the states reached, plus the start state
+   * so that a match can also begin at the next character.
    */
   #step(positions: readonly number[], before: Side, kind: number): number[] | typeof ACCEPT {
     const after = this.#sideOfClass[kind] ?? Side.edge;
@@ -215,7 +218,7 @@ export class Pattern {
     return code === NEWLINE_RANGE[0] ? Side.newline : contains(WORD, code) ? Side.word : Side.other;
   }
 
-  // Compilation. Each node is emitted after its successor, so its jump target is already known.
+  // The methods below compile the pattern from back to front, so that every jump target is already known.
 
   #push(kind: number, first: number, second: number): number {
     if (this.#kinds.length >= MAX_PROGRAM) {

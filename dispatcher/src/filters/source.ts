@@ -11,8 +11,8 @@ interface Rewritten {
 }
 
 /**
- * Matches the tokens to rewrite, as well as comments and string literals, whose contents must be skipped. A dot before
- * a digit starts a number unless the dot follows an expression that could have fields.
+ * Matches the filter syntax that may need rewriting: string literals, and the dot that starts a number such as `.5`.
+ * Also matches comments, so that their contents are left alone.
  */
 const PARTS =
   /\/\/[^\n]*|(?<prefix>[bB]?[rR]?)(?<quote>"""|'''|["'])(?<content>(?:\\.|(?!\k<quote>)[^\\])*)\k<quote>|(?<point>\.(?=\d)(?<![\w)\]}"']\s*\.))/gs;

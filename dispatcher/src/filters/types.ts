@@ -104,7 +104,7 @@ function typeOf(node: ASTNode, scope: TypeScope): Type {
     case '!_':
       return expectType(node.args, ['bool'], scope, '!');
     case '-_':
-      // Invalid negated literals are reported by `compile`.
+      // Accept any negated literal during type checking. The compiler rejects invalid ones later.
       return isLiteral(node) ? typeOf(node.args, scope) : expectType(node.args, ['int', 'double'], scope, '-');
     case '.?':
     case '[?]':
@@ -249,7 +249,7 @@ function methodType(name: string, receiver: ASTNode, args: readonly ASTNode[], p
   if (name === 'size' && args.length === 0) return callType(name, [receiver], pos, scope);
   if (Object.hasOwn(textMethods, name) && args.length === textMethods[name]![0]) {
     const { kind } = expectType(receiver, ['string'], scope, `${name}()`);
-    // For backward compatibility, a `dyn` receiver accepts arguments of any type.
+    // If the method is called on a value of unknown type, accept arguments of any type, for backward compatibility.
     for (const text of args) kind === 'dyn' ? typeOf(text, scope) : expectType(text, ['string'], scope, `${name}()`);
     return textMethods[name]![1];
   }

@@ -27,12 +27,14 @@ class Failed {
 }
 
 /**
- * Result of an operation that is not defined for its operands. The message does not match, and the error is counted.
+ * Marker value for a filter evaluation error, such as an operator applied to the wrong types. The message does not
+ * match, and the error is counted.
  */
 export const FAILED = new Failed();
 
 /**
- * A run-time value. `undefined` is a missing field, which prevents a match like FAILED but is not counted as an error.
+ * Any value that a filter expression can produce. `undefined` stands for a missing field, which makes the filter not
+ * match without counting as an error.
  */
 export type Value = unknown;
 
@@ -92,7 +94,10 @@ export function double(value: number): number | Double {
   return isInt(value) ? new Double(value) : value;
 }
 
-/** Converts a bigint to the canonical int representation. Returns FAILED on 64-bit overflow. */
+/**
+ * Converts a bigint to a filter integer: a number if that is exact, otherwise a bigint. Returns the error marker
+ * `FAILED` on 64-bit overflow.
+ */
 export function int(value: bigint): Value {
   if (value < MIN_INT || value > MAX_INT) return FAILED;
   const near = Number(value);

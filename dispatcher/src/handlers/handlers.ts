@@ -14,7 +14,10 @@ export interface RequestView {
 export interface ProviderView {
   /** Address of a static provider, or the self-reported name of a dynamic provider. */
   readonly label: string;
-  /** Provider ID. Stable across restarts for a static provider, and unique per session for a dynamic provider. */
+  /**
+   * Provider ID. A provider listed in the configuration keeps its ID across restarts. Any other provider gets a new ID
+   * for each session.
+   */
   readonly id: string;
   /** Number of streams that the provider currently serves. */
   readonly load: number;
@@ -23,8 +26,8 @@ export interface ProviderView {
 /** Selects the providers that receive a request. */
 export interface SendHandler {
   /**
-   * Selects providers from `up`, which is never empty. Static providers are in configuration order, and dynamic
-   * providers are in the order in which they offered the service.
+   * Selects the providers for a request from the available ones in `up`, which is never empty. Providers listed in the
+   * configuration are in that order, and others are in the order in which they registered.
    */
   choose(request: RequestView, up: readonly ProviderView[]): readonly ProviderView[];
   /** Whether `choose` is called again for existing streams when another provider becomes available. */
@@ -47,8 +50,8 @@ export interface LaneView {
   /** Returns the time of a monotonic clock, in milliseconds. */
   now(): number;
   /**
-   * Schedules `LaneDelivery.onTimer` after `delay` milliseconds. A lane has one timer, so a second call replaces the
-   * first.
+   * Schedules a call to the handler's `onTimer` after `delay` milliseconds. There is only one timer, so a second call
+   * replaces the first.
    */
   wake(delay: number): void;
 }
@@ -60,12 +63,15 @@ export interface ReturnOptions {
   readonly rate: number;
 }
 
-/** A return handler's delivery logic for one lane of subscribers. */
+/** Delivers responses to one lane: the subscribers of a stream that have the same filter and delivery options. */
 export interface LaneDelivery {
   /** Handles `count` consecutive responses. The buffer is never modified, so the handler may keep a reference to it. */
   deliver(buffer: Uint8Array, start: number, end: number, count: number): void;
   onTimer?(): void;
-  /** Delivers all delayed responses. Called before a status change, the end of the stream or a new generation. */
+  /**
+   * Delivers all responses that the handler is holding back. Called before the stream changes status, ends or restarts
+   * with a new upstream subscription.
+   */
   flush?(): void;
   /**
    * Returns the lowest sequence number among the delayed responses, or 0 if there are none. Omit this method if the
@@ -73,20 +79,20 @@ export interface LaneDelivery {
    */
   firstDelayed?(): number;
   /**
-   * Whether a newer response replaces an older response with the same key. If so, a resuming subscriber receives only
-   * the newest missed response per key, because it may already have seen a newer value than the other missed responses.
+   * Whether a newer response supersedes an older one with the same key. If so, a subscriber that resumes after a
+   * disconnect receives only the newest missed response per key, so it never sees values go backwards.
    */
   readonly replaces?: boolean;
 }
 
-/** Decides which subscribers of a lane receive a response, and when. */
+/** Decides which subscribers receive each response from a provider, and when. */
 export interface ReturnHandler {
   /** Validates the subscription options. Returns an error message, or undefined if the options are valid. */
   check?(options: ReturnOptions): string | undefined;
   open(lane: LaneView, options: ReturnOptions): LaneDelivery;
   /**
-   * Whether every new subscriber of a lane receives the stream's snapshot (protocol rule 9), or only the first
-   * subscriber. Defaults to true.
+   * Whether every new subscriber receives the stream's retained responses (protocol rule 9). If false, only the first
+   * of the subscribers with the same filter and options does. Defaults to true.
    */
   readonly snapshots?: boolean;
 }
@@ -110,8 +116,8 @@ export interface ApplicationMessage {
 
 export interface ApplicationContext {
   /**
-   * Replies to the sender with a message that has the same service code and line ID. Returns false if the sender has
-   * disconnected or has granted too little flow control credit.
+   * Replies to the sender, copying the service code and line ID from the received message's header. Returns false if
+   * the sender has disconnected or has granted too little flow control credit.
    * @throws TrunklineError OPTION_INVALID if `type` is not from 128 to 255.
    */
   reply(type: number, body: Uint8Array): boolean;

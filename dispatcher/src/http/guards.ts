@@ -86,8 +86,8 @@ export class Guards {
 }
 
 /**
- * Rejects cross-site requests by their Sec-Fetch headers. Navigations are allowed, because the linking page cannot read
- * the response.
+ * Rejects cross-site requests, based on their Sec-Fetch headers. Following a link is allowed, because the linking page
+ * cannot read the response.
  */
 function crossSite({ headers, method }: IncomingMessage): GuardRefusal | undefined {
   const site = headers['sec-fetch-site'];
@@ -96,7 +96,10 @@ function crossSite({ headers, method }: IncomingMessage): GuardRefusal | undefin
   return { status: 403, message: 'cross-site requests are not allowed' };
 }
 
-/** Requires a JSON content type, because any page can send a POST of another type without a CORS preflight. */
+/**
+ * Requires a JSON content type for actions, as CSRF protection. Browsers let any page POST form data or plain text
+ * without a CORS preflight.
+ */
 export function checkAction({ headers }: IncomingMessage): GuardRefusal | undefined {
   const type = headers['content-type']?.split(';')[0]?.trim().toLowerCase();
   return type === 'application/json' ? undefined : { status: 415, message: 'Content-Type must be application/json' };

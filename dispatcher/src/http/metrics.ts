@@ -7,7 +7,10 @@ import { dispatcherVersion } from '../version.js';
 import { type EventLoopDelay, quantiles } from './event-loop-delay.js';
 import { label, type MetricSample, MetricsText, type MetricType } from './metrics-text.js';
 
-/** Maximum number of services, and of queues, with their own label value. The rest share the label value "(others)". */
+/**
+ * Maximum number of services or queues that get their own metrics label. The rest are summed under the label
+ * "(others)".
+ */
 const MAX_LABELS = 1000;
 const OTHERS = '(others)';
 
@@ -286,7 +289,10 @@ async function addSessions(text: MetricsText, { core, peers, statics }: AdminCon
   text.add('trunkline_sessions_ended_total', 'counter', 'Sessions that ended, by reason code.', ended);
 }
 
-/** Adds cluster metrics as seen from this node. Nodes that report different values indicate a network partition. */
+/**
+ * Adds metrics about the cluster as this node sees it. If nodes report different values, the network may be
+ * partitioned.
+ */
 function addNodes(text: MetricsText, { cluster }: AdminContext): void {
   if (cluster === undefined) return;
   const states = new Map<string, number>();

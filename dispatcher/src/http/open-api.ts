@@ -57,7 +57,7 @@ export function openApi(version: string): ApiObject {
       name: input,
       in: 'query',
       required: schema.required === true,
-      // An input without a type is passed as JSON text.
+      // A parameter that accepts any JSON value is written as JSON text in the query string.
       ...(schema.type === undefined ? { content: json(schemaOf(schema)) } : { schema: schemaOf(schema) }),
     }));
     const answer = columns === undefined ? { type: 'object' } : listSchema(columns);

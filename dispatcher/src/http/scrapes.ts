@@ -3,7 +3,10 @@ import { EventLoopDelay } from './event-loop-delay.js';
 import { metricsOf } from './metrics.js';
 import { joinMetrics, label, type MetricSample, MetricsText } from './metrics-text.js';
 
-/** Label that holds the cluster node's name. The label `node` is taken by the Node.js version in `trunkline_info`. */
+/**
+ * Name of the metrics label that identifies a cluster node. It cannot be `node`, because that label already holds the
+ * Node.js version.
+ */
 const NODE_LABEL = 'dispatcher';
 
 /** Serves a dispatcher's metrics to its own HTTP listener and to the other cluster nodes. */

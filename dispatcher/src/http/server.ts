@@ -193,7 +193,7 @@ export class HttpServer {
 
   private readonly handlers: Readonly<Record<string, HttpHandler | undefined>> = Object.assign(Object.create(null), {
     '/': (request: IncomingMessage, response: ServerResponse) => this.root(request, response),
-    // Any response proves that the event loop is running.
+    // The liveness check always returns 200, because being able to respond shows that the event loop is running.
     '/healthz': (_: IncomingMessage, response: ServerResponse) => this.state(response, 200, 'ok'),
     '/readyz': (_: IncomingMessage, response: ServerResponse) => {
       const { isReady } = this.subject;
@@ -242,8 +242,8 @@ export class HttpServer {
   }
 
   /**
-   * Authenticates a request. A request without a token gets the anonymous role of `access`, or must be local if no
-   * authentication is configured.
+   * Authenticates an HTTP request by its bearer token. A request without a token gets the configured anonymous role. If
+   * authentication is not configured, only local requests count as authenticated.
    * @throws TrunklineError UNAUTHENTICATED if the token is invalid, or is required but missing.
    */
   private async callerOf(request: IncomingMessage): Promise<Caller> {

@@ -2,8 +2,9 @@ import { TrunklineError } from '@trunkline/proto/errors';
 import type { Chunk } from '../queues/storage/store.js';
 
 /**
- * Throws if a chunk is malformed or does not directly follow `end`, the queue's last sequence number. `end` is
- * undefined if the queue has no chunks.
+ * Validates a chunk (a block of consecutive messages) before it is appended to a queue. Throws if the chunk is
+ * malformed or does not continue the queue's sequence numbers.
+ * @param end The queue's last sequence number, or undefined if the queue is empty.
  */
 export function checkChunk(chunk: Chunk & { readonly queue: number }, end: number | undefined): void {
   const { queue, first, last, bytes } = chunk;

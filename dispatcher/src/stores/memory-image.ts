@@ -7,7 +7,7 @@ interface PlacedChunk extends Chunk {
   readonly done: number;
 }
 
-/** The chunks of one queue in an in-memory store. */
+/** The stored messages of one queue in an in-memory store, as a list of chunks. */
 class StoredChunks extends ChunkList<PlacedChunk> {
   /** Total bytes ever appended to the queue. */
   private done = 0;
@@ -17,7 +17,7 @@ class StoredChunks extends ChunkList<PlacedChunk> {
     this.push({ first, last, bytes, done: this.done });
   }
 
-  /** Size of the queue, as defined by `StoredQueue.bytes`. */
+  /** Size in bytes from the queue's first chunk to its last, including any chunks deleted in between. */
   get span(): number {
     const { oldest } = this;
     return oldest === undefined ? 0 : this.done - oldest.done + oldest.bytes.byteLength;

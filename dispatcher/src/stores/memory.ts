@@ -28,7 +28,7 @@ export class MemoryStore implements Store {
       this.failure = error;
     }
     const failed = Promise.reject(this.failure);
-    // Commits submitted before the caller can observe this failure also fail.
+    // Keep failing later commits until the caller has seen this failure, since they may depend on the failed commit.
     failed.catch(() => {
       this.failure = undefined;
     });

@@ -19,7 +19,7 @@ import type { Action } from '../operation.js';
 const MAX_PEEK = 1000;
 /** Maximum total size of the messages returned by one `peek`, in bytes. */
 const PEEK_BYTES = 1024 * 1024;
-/** Number of leading bytes shown of a body that exceeds `PEEK_BYTES`. */
+/** Number of bytes shown from the start of a message body that is too large to return in full. */
 const LONG_BYTES = 1024;
 
 const code = {
@@ -171,7 +171,7 @@ function groupOf(dispatcher: AdminContext, fields: Fields): Group {
 }
 
 /**
- * Reads messages without consuming them. A damaged chunk after the first message ends the result early.
+ * Reads messages without consuming them. If stored data is damaged, returns the messages before the damage.
  * @throws TrunklineError STORE_DAMAGED if the first requested message is unreadable.
  */
 async function peek(queue: Queue, after: number, limit: number, form: Form): Promise<object[]> {
@@ -214,9 +214,9 @@ function messageView(queue: Queue, bytes: Uint8Array, at: number, form: Form): o
 }
 
 /**
- * Represents a message body as `body` (JSON), `text` (other UTF-8) or `hex` (binary). An oversized body is reduced to
- * its `size` and first bytes. JSON is returned as `text` in the verbatim form, and in the plain form if it may contain
- * integers that do not fit in a double.
+ * Converts a message body for display, as `body` (parsed JSON), `text` (UTF-8) or `hex` (binary). An oversized body is
+ * reduced to its size and first bytes. JSON stays unparsed if the caller asked for verbatim output, or if plain output
+ * could round large integers.
  */
 function bodyView(message: DataMessage, form: Form): object {
   const { body, isJson } = message;
@@ -235,7 +235,8 @@ function hex(bytes: Uint8Array): string {
 }
 
 /**
- * Output form of a peeked message: large integers as strings (plain), as numbers (exact), or as published (verbatim).
+ * Output format of a peeked message. `plain` returns large integers as strings, `exact` returns them as numbers, and
+ * `verbatim` returns the body as published.
  */
 type Form = 'plain' | 'exact' | 'verbatim';
 

@@ -10,8 +10,7 @@ export function brokerOf({ broker }: Pick<AdminContext, 'broker'>): OperatedBrok
 }
 
 /**
- * Defines a list view over broker state. Rows are captured when the list is built, so later pages show the state at
- * that time.
+ * Defines an admin list of AMQP objects. All pages of a result show the state at the time the first page was requested.
  */
 export function listOfBroker<Row>(
   columns: List<Row>['columns'],

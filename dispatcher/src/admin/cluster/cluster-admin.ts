@@ -17,7 +17,10 @@ interface ClusterQuery extends Omit<NodeQuery, 'kind'> {
   readonly missing: Set<string>;
 }
 
-/** One node's subscribers of a stream, plus the stream's row as JSON if the stream exists on that node. */
+/**
+ * One node's result for the `stream` view: its subscribers, and the stream's details as JSON if the node has the
+ * stream.
+ */
 export type StreamPart = ListPart & { readonly stream?: string };
 
 /**
@@ -69,7 +72,7 @@ export class ClusterAdmin {
    * @throws TrunklineError PARAMS_INVALID, DISCONNECTED, or the view's own error.
    */
   async show(name: string, view: View, fields: Fields, node: string | undefined, every?: number): Promise<string> {
-    // A line ID is only meaningful on one node.
+    // Numeric stream IDs differ between nodes, so a query by ID goes to a single node.
     if (node !== undefined || view.part === undefined || fields.line !== undefined) {
       return this.ask(this.known(node) ?? this.homeOf(view, fields), { kind: 'show', name, fields, every });
     }
@@ -145,7 +148,8 @@ export class ClusterAdmin {
 }
 
 /**
- * Returns the owner node's row of a stream, with subscriber and message counts summed over all nodes.
+ * Combines the rows that several nodes report for one stream. Subscriber and delivery counts are summed, and the other
+ * fields come from the node that subscribes to the provider.
  * @throws TrunklineError PARAMS_INVALID if no node has the stream.
  */
 function streamOf(parts: readonly StreamPart[], { code }: Fields): string {

@@ -2,7 +2,7 @@ import { type Fields, invalid } from '../input.js';
 import type { ListPart } from '../query/list.js';
 import { compareValues } from '../query/result-set.js';
 
-/** Maximum row offset in a merged list. Offsets are limited because every node must also send all preceding rows. */
+/** Maximum row offset in a cluster-wide list. To serve an offset, every node must send all the rows before it. */
 const MAX_OFFSET = 10_000;
 
 /** Fetches rows from several nodes, with separate request fields per node. Nodes that do not respond are omitted. */
@@ -44,7 +44,10 @@ export async function mergedPage(nodes: readonly string[], fields: Fields, ask: 
   return `"items":[${items.join(',')}],"total":${total},"reach":${MAX_OFFSET}${next}`;
 }
 
-/** Merges sorted rows. Stops when a node that has more rows runs out, because its unsent rows might sort first. */
+/**
+ * Merges the sorted rows of several nodes. Stops early at the end of a node's partial result, because that node's next
+ * row might belong next.
+ */
 function merge(all: readonly NodeRows[], direction: number, count: number): string[] {
   const items: string[] = [];
   while (items.length < count) {

@@ -7,13 +7,13 @@ import { type Lists, subjectOf } from '../query/list.js';
 import type { Rates, SharedRates } from '../query/rates.js';
 import { views } from '../views/index.js';
 
-/** Number of refresh intervals for which rates are retained after a node stops polling a live view. */
+/** Number of refresh intervals after which the rate data of a live view is discarded if no node polls the view. */
 const IDLE_INTERVALS = 3;
 const MAX_RETENTION_MS = 3_600_000;
 
 /** An admin request forwarded between nodes. The forwarding node has already checked permissions and inputs. */
 export interface NodeQuery {
-  /** `part` requests this node's contribution to a cluster-wide view. */
+  /** `do` runs an action, `show` returns a view, and `part` returns this node's share of a cluster-wide view. */
   readonly kind: 'do' | 'show' | 'part';
   readonly name: string;
   readonly fields: Fields;
@@ -23,7 +23,7 @@ export interface NodeQuery {
 
 /** Serves admin requests from all cluster nodes, including the local node. */
 export class NodeAnswers {
-  /** Rate trackers in use by forwarded live views, keyed by list subject. */
+  /** Trackers of per-second rates for the live views that nodes are polling, one per list. */
   private readonly acquired = new Map<string, { readonly rates: Rates; readonly timer: Timer }>();
 
   constructor(

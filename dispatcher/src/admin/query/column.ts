@@ -40,9 +40,12 @@ export function dateOf(moment: number, { now, date }: Moment): number {
   return Math.round(date - now + moment);
 }
 
-/** Hoisted because every evaluation of a regex literal allocates, and lists scan 100,000 params per second. */
+/**
+ * Matches printable ASCII. Defined once, because a regex literal in the function would allocate for each of up to
+ * 100,000 rows per second.
+ */
 const PRINTABLE = /^[\x20-\x7e]*$/;
-/** One-entry cache. All watchers of a list read the same row consecutively. */
+/** The last params string found to be printable. Saves repeating the test when several queries read the same row. */
 let lastPrintable = '';
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 

@@ -52,7 +52,10 @@ export class ListQuery<Row> implements RowReader<Row> {
   }
 }
 
-/** Combines `where` with `find`, if `find` is a filter expression. */
+/**
+ * Returns the filter expression of a list request. A search text (`find`) that is itself an expression is ANDed with
+ * `where`.
+ */
 function filterOf({ where = '', find = '' }: { readonly where?: string; readonly find?: string }): string {
   const filters = [where, isFilter(find) ? find : ''].filter((text) => text.trim() !== '');
   return filters.length < 2 ? (filters[0] ?? '') : filters.map((text) => `(${text})`).join(' && ');

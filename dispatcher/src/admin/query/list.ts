@@ -30,18 +30,16 @@ export type Columns<Row> = Readonly<Record<string, ListColumn<Row>>>;
 /** Definition of an admin list, such as the list of streams or sessions. */
 export interface List<Row> {
   readonly columns: Columns<Row>;
-  /** Additional columns in a cluster, apart from `node`. */
+  /** Returns extra columns that the list has only in a cluster. The `node` column is added automatically. */
   inCluster?(self: string): Columns<Row>;
   /** Iterates over all rows. Rows added or removed during the iteration may or may not be included. */
   all(dispatcher: AdminContext, fields: Fields): Iterable<Row>;
-  /**
-   * Returns the key that a result set stores for a row. `find` resolves the key, or returns undefined if the row is
-   * gone.
-   */
+  /** Returns a key for a row, so that `find` can look the row up again when a later page is requested. */
   key(row: Row): unknown;
   find(dispatcher: AdminContext, key: unknown): Row | undefined;
   /**
-   * Returns a small index that is unique among the current rows. Only for very long lists, whose keys must be numbers.
+   * Returns a small array index that is unique to the row, so that rate tracking needs no map. Intended for very long
+   * lists, and requires numeric row keys.
    */
   place?(row: Row): number;
   /** Names of columns whose values are only available after `read` has loaded the row. */
@@ -87,7 +85,10 @@ export const listInputs = {
   },
 } as const satisfies Inputs;
 
-/** Returns a key that identifies the rows of a list, ignoring sort order, filters and paging. */
+/**
+ * Returns a string that identifies the data behind a list request. Requests that differ only in sorting, filtering or
+ * paging get the same string.
+ */
 export function subjectOf(view: unknown, fields: Fields): string {
   return writeJson([
     view,
@@ -113,8 +114,8 @@ export interface ListPart {
 }
 
 /**
- * When to cache a result set: never, if there are `more` pages, or whenever there are `any` rows (a merge may take only
- * some).
+ * When to cache a query result for paging: `never`, only if `more` pages follow, or if there are `any` rows.
+ * Cluster-wide lists need `any`, because the merged page may use only some of a node's rows.
  */
 type CachePolicy = 'never' | 'more' | 'any';
 
@@ -141,12 +142,12 @@ export class Lists {
     );
   }
 
-  /** Like `page`, but for rows aggregated over the cluster, which have no `node` column. */
+  /** Returns one page of a list whose rows are already summed over all cluster nodes. */
   async pageOf<Row>(name: string, list: List<Row>, fields: Fields, isLive: boolean): Promise<PageText> {
     return pageText(await this.rows(name, list, fields, isLive ? 'never' : 'more'));
   }
 
-  /** Like `page`, but returns the rows in a form that can be merged with the rows of other nodes. */
+  /** Returns this node's rows for one page, in a form that can be merged with the rows of other nodes. */
   part<Row>(name: string, list: List<Row>, fields: Fields, live?: Rates): Promise<ListPart> {
     return this.rows(name, this.withClusterColumns(list), fields, live === undefined ? 'any' : 'never', live);
   }

@@ -8,12 +8,14 @@ const MAX_RATED_ROWS = 1_000_000;
 const BLOCK_BITS = 10;
 const BLOCK_MASK = 2 ** BLOCK_BITS - 1;
 
-/** Offset of the first counter in a row's slot. The owner and the number of the last sample precede the counters. */
+/**
+ * Offset of the first counter in a row's record. The record starts with the row's ID and the number of its last sample.
+ */
 const FIRST_COUNTER = 2;
 const NO_OWNER = 0;
 /**
- * Distinguishes rows that reuse the same slot. Slots of non-numeric keys are cleared before reuse, so a constant
- * suffices.
+ * Returns the ID stored in a row's record, which reveals when another row has reused the record. Rows with non-numeric
+ * keys all get 1, because their records are cleared before reuse.
  */
 const ownerOf = (key: unknown): number => (typeof key === 'number' ? key : 1);
 
@@ -34,7 +36,10 @@ export class Rates {
   /** Slot index by row key, for lists that do not provide their own index. */
   private readonly places = new Map<unknown, number>();
   private readonly free: number[] = [];
-  /** One slot per row, holding the owner, the number of the last sample, the counters and their rates per second. */
+  /**
+   * Storage for one fixed-size record (slot) per row: the row's ID, the number of its last sample, its counters and
+   * their rates.
+   */
   private readonly blocks: Float64Array[] = [];
   /** Number of values per slot. */
   private width = 0;

@@ -6,7 +6,7 @@ import { rowsAt, TopRows } from './top-rows.js';
 const CACHE_TTL_MS = 60_000;
 /** Maximum total rows in cached result sets. Beyond this limit, the least recently used set is evicted. */
 const MAX_CACHED_ROWS = 1_000_000;
-/** Maximum row limit for which a top-N heap is maintained during the scan. */
+/** Queries for at most this many sorted rows keep only the top rows in a heap, instead of storing every match. */
 const MAX_ORDERED = 1000;
 
 /**
@@ -19,8 +19,9 @@ export class ResultSet {
   private readonly values: unknown[] = [];
   /** Number of matching rows, including rows that were not stored. */
   total = 0;
-  /** Heap of the top rows, used if only a few rows are needed. `numbers` holds their scan order, to break ties. */
+  /** Heap of the rows that sort first. Used only if the query needs few rows. */
   private readonly first: TopRows | undefined = undefined;
+  /** The order in which the rows in the heap were found, used to break ties. */
   private readonly numbers: number[] = [];
 
   /**

@@ -22,7 +22,7 @@ interface Pass<Row> {
  * more query. A query that arrives during a scan joins the next scan.
  */
 export class SharedScan {
-  /** Scans that have not started yet, keyed by list subject. */
+  /** Scans that have not started yet and that queries can still join, one per list. */
   private readonly waiting = new Map<string, unknown>();
   private readonly running = new Map<string, Promise<void>>();
 

@@ -1,6 +1,6 @@
 import type { Columns, ListColumn, Moment } from './list.js';
 
-/** Numeric columns that identify a row. A text search matches these columns only exactly. */
+/** Names of numeric ID columns. A text search must match the whole number in these columns, not a substring. */
 const numbered: readonly string[] = ['code', 'from', 'to', 'id', 'session', 'line'];
 
 /** Whether search input is a filter expression rather than plain text. */

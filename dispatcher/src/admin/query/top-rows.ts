@@ -18,7 +18,7 @@ export class TopRows {
     return this.heap[0]!;
   }
 
-  /** Restores the heap order after the row at `last` was replaced. */
+  /** Restores the heap order after the caller has replaced the row at the root of the heap. */
   lastChanged(): void {
     this.siftDown(0);
   }
@@ -103,7 +103,7 @@ export async function rowsAt(
   return first.sorted(core);
 }
 
-/** Number of comparisons between two yields. */
+/** Number of comparisons after which the selection yields, so that other work can run. */
 const STEP = 32;
 
 /**

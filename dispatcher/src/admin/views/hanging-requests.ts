@@ -2,7 +2,7 @@ import type { Provider } from '../../providers/provider.js';
 import { dateOf, paramsText } from '../query/column.js';
 import type { Moment } from '../query/list.js';
 
-/** Maximum number of hanging requests listed per provider. */
+/** Maximum number of long-unanswered requests listed per provider. */
 const MAX_NAMED = 10;
 
 export interface HangingRequest {

@@ -16,7 +16,7 @@ export interface SentencePart {
 export interface Overview {
   /** One-line summary, shown identically by the console and the CLI. */
   readonly sentence: string;
-  /** The clauses of `sentence`, each with a flag for whether it reports a problem. */
+  /** The summary sentence split into clauses, so that clauses reporting a problem can be highlighted. */
   readonly parts: readonly SentencePart[];
   /** Time of the summary, as Unix time in milliseconds. */
   readonly date: number;
@@ -40,7 +40,7 @@ export interface Overview {
 const summed = ['subscribers', 'streams', 'upstreams', 'stale', 'unserved', 'behind', 'sessions'] as const;
 type Sums = Pick<Overview, (typeof summed)[number]>;
 
-/** One node's contribution to the overview. `lost` is true if any subscriber has had a gap since startup. */
+/** One node's figures for the health overview. `lost` is true if any subscriber has lost messages since startup. */
 export type OverviewPart = Sums & Pick<Overview, 'noLossMs' | 'items' | 'total'> & { readonly lost: boolean };
 
 export async function overviewPart(dispatcher: AdminContext): Promise<OverviewPart> {
@@ -77,8 +77,8 @@ function atNode(problem: Trouble, node: string): Trouble {
 }
 
 /**
- * Combines the parts into an overview.
- * @param found One part per node.
+ * Combines the figures of all nodes into the health overview.
+ * @param found One set of figures per node.
  * @param silent Nodes that did not respond.
  */
 export function overviewOf(
@@ -104,7 +104,10 @@ export function overviewOf(
 type Numbers = Pick<Overview, 'subscribers' | 'upstreams' | 'stale' | 'noLossMs'> &
   Pick<Findings, 'unserved' | 'behind'>;
 
-/** @param lost Whether any subscriber has had a gap since startup. */
+/**
+ * Builds the clauses of the one-line health summary.
+ * @param lost Whether any subscriber has lost messages since startup.
+ */
 function partsOf(
   { subscribers, upstreams, stale, unserved, behind, noLossMs }: Numbers,
   lost: boolean,

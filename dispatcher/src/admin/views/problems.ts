@@ -36,10 +36,7 @@ export interface Trouble {
   readonly command: string;
   /** Filter expression that selects the affected streams in the "streams" view. */
   readonly where?: string;
-  /**
-   * Affected service code. Like `line` (set if only one stream is affected), `session` and `group`, a target for
-   * actions.
-   */
+  /** Affected service code. This field and the following ones tell the console which object to link to or act on. */
   readonly code?: number;
   readonly line?: number;
   readonly session?: number;
@@ -180,8 +177,8 @@ class AffectedStreams {
 }
 
 /**
- * Adds stream problems. A stream owned by another node is counted there, but also listed here for its local
- * subscribers.
+ * Adds problems for streams that are stale, unanswered or without a provider. Streams received from another node are
+ * listed but left out of the returned counts, because that node counts them.
  */
 async function addStreams(
   { core, registry }: AdminContext,
@@ -221,7 +218,9 @@ function problemKindOf({ status, served, missing, since }: Stream, now: number):
   return now - since >= UNANSWERED_AFTER ? 'unanswered' : undefined;
 }
 
-/** Adds a problem for each disconnected static provider, even if another provider serves its streams. */
+/**
+ * Adds a problem for each provider in the configuration that is disconnected, even if another provider has taken over.
+ */
 function addAbsent({ statics }: AdminContext, problemList: ProblemList): void {
   for (const { up, label } of statics.all()) {
     if (up) continue;

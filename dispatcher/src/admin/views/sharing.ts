@@ -5,12 +5,15 @@ import { paramsText } from '../query/column.js';
 
 /** Maximum number of streams analyzed per service. */
 const MAX_EXAMINED = 100_000;
-/** Maximum number of distinct params fields analyzed. Params with more fields probably use values as field names. */
+/**
+ * Maximum number of distinct field names analyzed in a service's params. More names than this suggest that the names
+ * are really data.
+ */
 const MAX_MEMBERS = 64;
-/** Number of fields, those with the most distinct values, that are also analyzed in pairs. */
+/** Number of params fields that are also analyzed in pairs. The fields with the most distinct values are chosen. */
 const MAX_PAIRED = 8;
 
-/** The effect of omitting some params fields: the remaining upstream subscriptions and the number saved. */
+/** The number of upstream subscriptions that would remain, and be saved, if clients omitted certain params fields. */
 interface Saving {
   readonly members: readonly ParamsMember[];
   readonly upstreams: number;
@@ -22,7 +25,10 @@ interface Examined {
   readonly subscribers: number;
 }
 
-/** One node's sample of the streams of a service code, and the number of streams that the node owns. */
+/**
+ * One node's input to the sharing analysis: a sample of a service's streams, and the number of streams assigned to the
+ * node.
+ */
 export interface SharingPart {
   readonly streams: readonly Examined[];
   readonly owned: number;
@@ -54,7 +60,10 @@ export async function sharingOf(
 ): Promise<object> {
   const { core, registry } = dispatcher;
   const sums: number[] = [];
-  /** Hash sums with loose equality, where `1` equals `"1"` and a null field equals a missing field. */
+  /**
+   * A second hash per stream that treats `1` like `"1"` and null like a missing field. Finds params that differ only in
+   * notation.
+   */
   const loose: number[] = [];
   const members = new Map<string, ParamsMember>();
   let subscribers = 0;
@@ -128,7 +137,7 @@ export async function sharingPart({ core, registry }: AdminContext, code: number
   return { streams, owned };
 }
 
-/** Like `sharingOf`, but for the streams of all cluster nodes. */
+/** Finds the params fields that prevent requests from sharing an upstream subscription, across all cluster nodes. */
 export async function sharingOfParts(
   dispatcher: AdminContext,
   code: number,
@@ -162,7 +171,10 @@ async function savingOf(
 /** Counts the distinct values in a sequence of numbers, in time slices. One instance is reused for many counts. */
 class DistinctNumbers {
   private readonly mask: number;
-  /** Open-addressing hash table. `counts` records which count filled each slot, so the table never needs clearing. */
+  /**
+   * Open-addressing hash table of the values seen. Each slot is stamped with the pass that filled it, so the table
+   * never needs clearing.
+   */
   private readonly numbers: Float64Array;
   private readonly counts: Uint32Array;
   private current = 0;

@@ -9,7 +9,7 @@ export interface SlowRequest {
   readonly code: number;
   /** Params of the request. Undefined for a queue consumer. */
   readonly params?: string;
-  /** Bytes that the client's handlers had not finished processing at the client's last report. */
+  /** Bytes received by the client but not yet processed by its handlers, as last reported by the client. */
   readonly heldBytes: number;
   readonly waitingBytes: number;
   /** Time the request became slow, as Unix time in milliseconds. */

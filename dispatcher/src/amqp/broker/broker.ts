@@ -54,7 +54,7 @@ export class Broker implements BrokerPort, BrokerContext {
   private readonly limits: BrokerLimits;
   private bindings = 0;
   private lastConnection = 0;
-  /** The pending commit that contains the latest records. */
+  /** The pending store commit that contains the latest topology changes. */
   private commit: Promise<void> | undefined = undefined;
   private recordsDue = false;
   private readonly probe = new Timer({ onTimer: () => void this.probeStore() });
@@ -150,8 +150,8 @@ export class Broker implements BrokerPort, BrokerContext {
   // ---- Recording live responses to exchanges ----
 
   /**
-   * Publishes a native message to an exchange, using its key as the routing key. An unroutable message is also
-   * confirmed.
+   * Publishes a message in Trunkline's own format to an exchange, with the message key as the routing key. The publish
+   * is confirmed even if no queue matches.
    */
   publishTo({ vhost, name }: QueueName, message: Uint8Array, confirm: Confirm): void {
     const host = this.vhosts.get(vhost);

@@ -7,8 +7,8 @@ import type { QueueConsumer } from './queues/queue-consumer.js';
 import type { VirtualHost } from './virtual-host.js';
 
 /**
- * Backpressure threshold. The connection stops reading when more than this many published bytes are waiting for the
- * queues.
+ * Maximum number of published bytes per connection that may be waiting to be stored. Above this limit, the connection
+ * stops reading from its socket.
  */
 const MAX_UNCONFIRMED = 8 * MIB;
 

@@ -27,7 +27,7 @@ export interface BrokerContext {
   readonly random: Random;
   readonly log: Log;
   readonly deadLetters: DeadLetters;
-  /** AMQP queues, keyed by the service codes of their underlying engine queues. */
+  /** AMQP queues, keyed by the service code of each Trunkline queue that stores their messages. */
   readonly owners: Map<number, AmqpQueue>;
   /**
    * Resolves when all records written so far are stored.

@@ -9,7 +9,7 @@ const encoder = new TextEncoder();
 
 export type NamedKind = 'queue' | 'exchange';
 
-/** A connection in its role as the owner of exclusive queues. */
+/** An AMQP connection that can own exclusive queues. */
 export interface QueueOwner {
   readonly owned: Set<{ readonly name: string }>;
 }
@@ -24,12 +24,10 @@ export interface BrokerUser {
   readonly allows?: ((right: VirtualHostRight, name: string) => boolean) | undefined;
 }
 
-/** The user for operations by an operator or from the configuration. Has all permissions. */
+/** Built-in user with all permissions, used for admin actions and for declarations in the configuration. */
 export const OPERATOR: BrokerUser = Object.freeze({ name: '', connection: undefined });
 
-/**
- * Describes a queue or exchange in the wording of RabbitMQ's error messages, which clients and their tests match on.
- */
+/** Describes a queue or exchange for an error message. Uses RabbitMQ's wording, because some clients parse the text. */
 export function describeResource(kind: NamedKind, name: string, vhost: string): string {
   return `${kind} '${name}' in vhost '${vhost}'`;
 }

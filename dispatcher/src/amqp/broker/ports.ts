@@ -70,7 +70,7 @@ export interface BrokerConnection {
    */
   readonly congested: boolean;
   openChannel(port: ChannelPort): BrokerChannel;
-  /** Signals that the socket is writable again, so that deliveries resume for consumers whose `ready` was false. */
+  /** Tells the broker that the socket is writable again, so that paused deliveries resume. */
   wake(): void;
   /**
    * Closes all channels and deletes the connection's exclusive queues. The connection sends `close-ok` afterwards.
@@ -82,8 +82,8 @@ export interface BrokerConnection {
 // ---- Channels ----
 
 /**
- * Callbacks from the broker to a channel. Implementations must be synchronous and must not throw. Message numbers refer
- * to `PublishedContent.number`.
+ * Callbacks from the broker to a channel. Implementations must be synchronous and must not throw. Messages are
+ * identified by their publisher confirm delivery tags.
  */
 export interface ChannelPort {
   /** Channel number, for display. */
@@ -91,15 +91,15 @@ export interface ChannelPort {
   /** Publishing mode of the channel, for display. */
   readonly mode?: 'plain' | 'confirms' | 'transactions';
   /**
-   * Confirms messages that were stored or were unroutable. Ranges may arrive in any order, and each number is reported
-   * once.
+   * Confirms a range of published messages that were stored or were unroutable. Ranges may arrive in any order, but
+   * never overlap.
    */
   confirmed(first: number, count: number): void;
   /** Reports rejected messages, for which the channel sends `basic.nack`. */
   refused(first: number, count: number): void;
   /**
-   * Reports an unroutable mandatory message, for which the channel sends `basic.return`. Called from `publish` or
-   * `flush`, before `confirmed`. `content` is positioned before its single message and is valid only during the call.
+   * Reports an unroutable mandatory message, for which the channel sends `basic.return`. Called before the message is
+   * confirmed. `content` iterates over this one message and is valid only during the call.
    */
   returned(replyCode: number, text: string, content: StoredContent): void;
 }
@@ -242,11 +242,13 @@ export interface BrokerConsumer {
 
 /** Consecutive messages delivered from one queue. */
 export interface DeliveredMessages {
-  /** Recipient of the acknowledgements for these messages. Sequence numbers are unique only within one origin. */
+  /**
+   * The object to which acknowledgements for these messages are sent. Each such object has its own sequence numbers.
+   */
   readonly origin: DeliveryOrigin;
   /**
-   * Sequence number of the first message. Sequence numbers are consecutive within a delivery, and increase within an
-   * origin except for redeliveries.
+   * Sequence number of the first message. The other messages of the delivery follow consecutively. Only a redelivery
+   * can have a lower number than an earlier delivery from the same source.
    */
   readonly first: number;
   readonly count: number;
@@ -256,7 +258,10 @@ export interface DeliveredMessages {
 }
 
 export interface DeliveryOrigin {
-  /** Acknowledges ascending ranges of sequence numbers. The connection must ensure that the messages are in flight. */
+  /**
+   * Acknowledges messages, given as ascending ranges of sequence numbers. The caller must pass only messages that are
+   * delivered and unacknowledged.
+   */
   ack(ranges: readonly Range[]): void;
   /**
    * Rejects messages. They return to their original queue positions if `requeue` is set, and are dead-lettered
@@ -277,7 +282,8 @@ export interface GotMessage {
  */
 export interface StoredContent {
   /**
-   * Buffer of the current message. May change between messages, because native messages are converted into new buffers.
+   * Buffer that holds the current message. The next message may be in a different buffer if it has to be converted to
+   * AMQP.
    */
   readonly bytes: Uint8Array;
   /** Offsets of the exchange name and routing key, encoded as consecutive short strings as in `basic.deliver`. */

@@ -38,11 +38,14 @@ export interface ChannelOwner {
    */
   failed(channel: AmqpChannel, error: unknown, method: number): void;
   channelClosed(channel: AmqpChannel): void;
-  /** Called when the channel has no pending method left. */
+  /** Called when the channel has finished all its asynchronous AMQP methods. */
   wentIdle(): void;
   /** Registers a channel that has publisher confirms to write before the next socket write. */
   hasConfirms(channel: AmqpChannel): void;
-  /** Adjusts the number of bytes in deferred frames. The connection stops reading while this number is too high. */
+  /**
+   * Adjusts the total size of frames that channels have queued while waiting for the broker. The connection stops
+   * reading while the total is too high.
+   */
   deferred(bytes: number): void;
   /** Registers a channel that has buffered input to pass to the broker at the end of the current socket read. */
   hasInput(channel: AmqpChannel): void;
@@ -81,7 +84,10 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
   private readonly acks = new SettledDeliveries();
   private readonly confirms = new Confirms();
   private deliveryTag = 0;
-  /** Whether a method is waiting for the broker. Incoming frames are deferred in the meantime. */
+  /**
+   * Whether the channel is waiting for the broker to complete an AMQP method. Incoming frames are queued in the
+   * meantime.
+   */
   busy = false;
   private waiting: DeferredFrame[] = [];
   /** Tags of cancelled consumers for which `basic.cancel` has not been sent yet. */
@@ -118,7 +124,8 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
   // ---- Frames ----
 
   /**
-   * Handles a frame, with the same contract as `FrameSink.frame`.
+   * Handles the frame from `at` to `end`, and possibly further frames up to `limit`. Returns the offset of the next
+   * unhandled frame.
    * @throws AmqpError
    */
   frame(bytes: Uint8Array, at: number, end: number, limit: number): number {
@@ -229,7 +236,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
         this.owner.failed(this, error, methodIn(bytes, at));
       }
     }
-    // If another method is now pending, the remaining frames stay deferred in their original order.
+    // If one of the queued frames started another asynchronous method, the rest must keep waiting.
     this.waiting = waiting.slice(next);
     if (this.busy) return;
     this.flushInput();
@@ -331,8 +338,8 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
   }
 
   /**
-   * Writes a content-carrying method and its message. The method payload is `head`, the exchange and routing key, and
-   * `tail`.
+   * Writes a method frame, such as `basic.get-ok`, followed by a message. `head` and `tail` are the encoded parts of
+   * the method before and after the exchange and routing key.
    */
   withContent(head: Uint8Array, content: StoredContent, tail: Uint8Array): void {
     const { output, maxBody, number } = this;

@@ -72,7 +72,10 @@ export class Channels implements ChannelOwner {
     return this.channels[number] ?? undefined;
   }
 
-  /** Passes a frame to its channel, with the same contract as `FrameSink.frame`. Never throws. */
+  /**
+   * Passes a frame to its channel, and returns the offset of the next unhandled frame. Errors close the channel or
+   * connection instead of being thrown.
+   */
   frame(number: number, bytes: Uint8Array, at: number, end: number, limit: number): number {
     const channel = this.channels[number];
     try {

@@ -11,19 +11,19 @@ interface ConfirmedRun {
 }
 
 /**
- * Coalesces publisher confirms. A contiguous prefix of delivery tags is confirmed with one `multiple` frame. Tags after
- * a gap are confirmed individually, because `multiple` would also confirm the gap.
+ * Coalesces publisher confirms into frames with the `multiple` flag. While an earlier publish is still unconfirmed,
+ * later ones are confirmed individually, because `multiple` would cover the earlier one too.
  */
 export class Confirms {
   private pending: ConfirmedRun[] = [];
   /** Highest delivery tag up to which all confirms have been sent. */
   private notified = 0;
-  /** Delivery tags above `notified` that have already been confirmed. */
+  /** Delivery tags that were confirmed out of order, ahead of an earlier publish. */
   private readonly ahead = new Ranges();
 
   /**
-   * Records the outcome of a range of publishes. Returns true while only one run is pending, in which case the caller
-   * schedules a flush.
+   * Records the outcome of a range of publishes. Returns true if this is the only pending range, which tells the caller
+   * to schedule a flush.
    */
   add(first: number, count: number, taken: boolean): boolean {
     const last = this.pending[this.pending.length - 1];
@@ -53,7 +53,7 @@ export class Confirms {
         this.notified = next.last;
       }
       const following = pending[index + 1];
-      // The frame for the next run also covers this run.
+      // No frame is needed for this range, because the next range's confirm has the `multiple` flag and covers both.
       if (following !== undefined && following.taken === taken && following.first === this.notified + 1) continue;
       write(last, last > since, taken);
       since = this.notified + 1;

@@ -44,8 +44,8 @@ const transitions: Readonly<Record<ConnectionPhase, readonly ConnectionPhase[]>>
 /** Timeout for a new client to complete the AMQP handshake, in milliseconds. */
 export const HANDSHAKE_MS = 10_000;
 /**
- * Delay before closing the socket after a failed login that gets no reply, in milliseconds. Slows down password
- * guessing.
+ * Delay before closing the socket after a failed login, in milliseconds, to slow down password guessing. Applies to
+ * clients that do not support `authentication_failure_close`.
  */
 const REFUSED_MS = 1000;
 /** Timeout for the client's reply to `connection.close`, in milliseconds. */
@@ -53,8 +53,8 @@ const CLOSE_MS = 10_000;
 /** Backpressure threshold, in bytes. Deliveries pause while this much data is waiting to be written to the socket. */
 const MAX_UNSENT = 1024 * 1024;
 /**
- * Maximum size of the frames deferred while channels wait for the broker, in bytes. At this limit, the connection stops
- * reading.
+ * Maximum total size of the frames that channels queue while waiting for the broker, in bytes. At this limit, the
+ * connection stops reading.
  */
 const MAX_DEFERRED = 1024 * 1024;
 /** Number of heartbeat intervals without traffic after which a client is considered dead. */

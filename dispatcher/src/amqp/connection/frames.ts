@@ -27,13 +27,13 @@ export interface FrameSink {
 }
 
 /**
- * Splits a byte stream into AMQP frames. Frames contained in one chunk are not copied. The size of a frame is validated
- * before memory is allocated for it.
+ * Splits a byte stream into AMQP frames. A frame that arrives in a single socket read is not copied. The size of a
+ * frame is validated before memory is allocated for it.
  */
 export class FrameDecoder {
   private readonly head = new Uint8Array(FRAME_HEAD);
   private headBytes = 0;
-  /** Buffer for an incomplete frame that continues in the next chunk. */
+  /** Buffer for an incomplete frame that continues in the next socket read. */
   private frame: Uint8Array | undefined = undefined;
   private filled = 0;
   /** Remaining bytes of a body frame that is delivered in parts, including the frame-end byte. */
@@ -69,7 +69,7 @@ export class FrameDecoder {
     }
   }
 
-  /** Continues the frame that the previous chunk left incomplete. Returns the offset of the next frame. */
+  /** Continues the frame that the previous socket read left incomplete. Returns the offset of the next frame. */
   private resume(chunk: Uint8Array): number {
     let at = 0;
     if (this.headBytes > 0) {

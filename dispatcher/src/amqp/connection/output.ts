@@ -127,8 +127,8 @@ export class FrameOutput implements Flushable {
   }
 
   /**
-   * Writes the content header frame and body frames of a message, splitting the body at `maxBody`. The caller must have
-   * reserved `contentLength` bytes at `at`.
+   * Writes the content header frame and body frames of a message at offset `at`, with at most `maxBody` bytes per body
+   * frame. The caller must have reserved the space.
    */
   content(at: number, channel: number, content: StoredContent, maxBody: number): void {
     const { bytes } = this;

@@ -53,9 +53,9 @@ export class Publishes {
   }
 
   /**
-   * Fast path for a message whose frames are contiguous in one buffer before `limit`: `basic.publish` from `at` to
-   * `end`, the content header, and at most one body frame. Neither copies nor allocates. Returns the offset after the
-   * message, or 0 if the frames must be handled individually.
+   * Fast path that publishes a message without copying or allocating. Applies if its `basic.publish`, content header
+   * and single body frame are adjacent in one buffer. Returns the offset after the message, or 0 if the frames must be
+   * handled individually.
    * @throws AmqpError
    */
   whole(bytes: Uint8Array, at: number, end: number, limit: number): number {

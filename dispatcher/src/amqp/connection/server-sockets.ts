@@ -81,7 +81,7 @@ export class AmqpPorts {
     this.addresses.push(`${scheme}://${name === '*' ? '0.0.0.0' : name}:${port}`);
     for (const other of others) {
       const second = create();
-      // Ignore a failure here, because the machine may not have IPv6.
+      // Ignore a failure to listen on `::1`, because the machine may not have IPv6.
       await listenAt(second, other, port).then(
         () => this.opened(second),
         () => second.close(),

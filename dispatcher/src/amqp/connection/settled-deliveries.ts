@@ -13,7 +13,10 @@ interface OriginRanges {
   ascending: boolean;
 }
 
-/** Batches acknowledgements, so that each delivery origin is called once per socket read. */
+/**
+ * Batches the acknowledgements from one socket read, so that the broker is called once per consumer instead of once per
+ * message.
+ */
 export class SettledDeliveries implements SettledSink {
   private origins: OriginRanges[] = [];
   private last: OriginRanges | undefined = undefined;
@@ -44,7 +47,10 @@ export class SettledDeliveries implements SettledSink {
     return this.last === undefined;
   }
 
-  /** Passes the batched ranges to `settle` in ascending order, once per origin. */
+  /**
+   * Passes the batched acknowledgements to `settle` as ascending ranges of sequence numbers, with one call per
+   * consumer.
+   */
   flush(settle: (origin: DeliveryOrigin, ranges: readonly GrowingRange[]) => void): void {
     if (this.last === undefined) return;
     const { origins } = this;

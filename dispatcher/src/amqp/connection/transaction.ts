@@ -48,7 +48,9 @@ export class Transaction {
     this.publishes.push({ target, content: kept });
   }
 
-  /** Returns a sink that collects the deliveries to settle at commit. */
+  /**
+   * Returns a collector for acknowledged or rejected deliveries. The outcome is applied when the transaction commits.
+   */
   settle(outcome: SettleOutcome): SettledSink {
     const runs: SettledRun[] = [];
     this.settlements.push({ outcome, runs });

@@ -1,27 +1,35 @@
 import type { DeliveryOrigin } from '../broker/ports.js';
 
-/** Receives settled deliveries as runs of consecutive delivery tags and sequence numbers. */
+/** Receives acknowledged or rejected deliveries, as ranges of consecutive messages. */
 export interface SettledSink {
-  /** @param tag Delivery tag of the first message. `first` and `last` are sequence numbers within the origin. */
+  /**
+   * Reports that the messages with queue sequence numbers `first` to `last` were acknowledged or rejected.
+   * @param tag Delivery tag of the first message.
+   */
   settled(origin: DeliveryOrigin, tag: number, first: number, last: number): void;
 }
 
-/** Deliveries from one origin whose delivery tags and sequence numbers are both consecutive. */
+/** A run of deliveries to one consumer, with consecutive delivery tags and consecutive queue sequence numbers. */
 interface DeliveryRun {
   readonly origin: DeliveryOrigin;
   readonly tag: number;
   /** Sequence number of the first delivery. */
   readonly first: number;
   count: number;
-  /** Number of settled deliveries at the start of the run. */
+  /** Number of leading deliveries in this range that are already acknowledged or rejected. */
   from: number;
-  /** Number of unsettled deliveries in the run. */
+  /** Number of deliveries in this range that are still unacknowledged. */
   left: number;
-  /** One flag per delivery, allocated when the first delivery is settled out of order. */
+  /**
+   * Marks which deliveries in this range are acknowledged or rejected. Allocated only once that happens out of order.
+   */
   settled: Uint8Array | undefined;
 }
 
-/** The run list is compacted when at least this many runs, and more than half of all runs, are fully settled. */
+/**
+ * Minimum number of fully acknowledged delivery ranges before the list is compacted. They must also make up more than
+ * half of the list.
+ */
 const MIN_DEAD = 64;
 
 /**
@@ -29,10 +37,10 @@ const MIN_DEAD = 64;
  * acknowledgements use a binary search.
  */
 export class Unacknowledged {
-  /** Delivery runs, sorted by tag. Runs before `head` are fully settled. */
+  /** Ranges of deliveries, sorted by delivery tag. Fully acknowledged ranges stay in the list until it is compacted. */
   private runs: DeliveryRun[] = [];
   private head = 0;
-  /** Number of fully settled runs after `head`. */
+  /** Number of fully acknowledged delivery ranges that follow an unacknowledged one in the list. */
   private dead = 0;
   size = 0;
 
@@ -89,7 +97,7 @@ export class Unacknowledged {
     for (const { origin, tag, first, last } of all) this.add(origin, tag, first, last - first + 1);
   }
 
-  /** Returns the index of the last run that starts at or before a delivery tag, or -1. */
+  /** Returns the index of the last delivery range that starts at or before a delivery tag, or -1. */
   private find(tag: number): number {
     const { runs } = this;
     let low = this.head;
@@ -114,7 +122,7 @@ export class Unacknowledged {
     sink.settled(run.origin, run.tag + at, run.first + at, run.first + at);
   }
 
-  /** Settles the remaining deliveries of a run before index `end`. */
+  /** Settles the unacknowledged deliveries among the first `end` deliveries of a range. */
   private settleUntil(run: DeliveryRun, end: number, sink: SettledSink): void {
     const { origin, tag, first, settled } = run;
     for (let at = run.from; at < end; ) {
@@ -138,7 +146,7 @@ export class Unacknowledged {
     if (run.left === 0) this.dead++;
   }
 
-  /** Discards fully settled runs. */
+  /** Discards delivery ranges that are fully acknowledged or rejected. */
   private compact(): void {
     const { runs } = this;
     while (this.head < runs.length && runs[this.head]!.left === 0) {

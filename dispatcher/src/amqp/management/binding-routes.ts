@@ -54,7 +54,8 @@ const pair = (kind: NamedKind): RouteOperations => ({
 const one = (kind: NamedKind): RouteOperations => {
   const find = (request: ManagementRequest) => {
     for (const binding of between(request, kind)) {
-      // The properties key is percent-encoded, and clients may or may not encode it again in the path.
+      // A binding's `properties_key` is itself percent-encoded. Some clients encode it again in the URL and some do
+      // not, so accept both forms.
       if (decodeURIComponent(keyOf(binding)) === request.names[3] || keyOf(binding) === request.names[3])
         return binding;
     }

@@ -5,7 +5,9 @@ import type { ApiResponse, RemoteApi, RemoteLogin } from '../../http/management-
 import { failure, logInManagementClient } from './management.js';
 import type { ManagementContext } from './operation.js';
 
-/** A management API request forwarded to the home node, which authorizes the request against its own roles. */
+/**
+ * A management API request forwarded to the node that hosts the AMQP broker. That node checks the credentials again.
+ */
 interface ForwardedRequest {
   readonly name: string;
   readonly password: string;
@@ -16,7 +18,7 @@ interface ForwardedRequest {
   readonly caller: Omit<Caller, 'principal'>;
 }
 
-/** Creates the management API of a node without a broker. Requests are forwarded to the home node. */
+/** Creates a management API that forwards every request to the cluster node that hosts the AMQP broker. */
 export function forwardingManagementApi(subject: ManagementContext, calls: NodeCalls, home: string): RemoteApi {
   const passwords = new WeakMap<RemoteLogin, string>();
   return {
@@ -38,7 +40,7 @@ export function forwardingManagementApi(subject: ManagementContext, calls: NodeC
   };
 }
 
-/** Makes the home node serve the management API requests that other nodes forward. */
+/** Serves the management API requests that other cluster nodes forward to the local broker. */
 export function serveManagement(calls: NodeCalls, api: RemoteApi): void {
   calls.serveText('management', async (text) => {
     const { name, password, query, caller, ...rest } = JSON.parse(text) as ForwardedRequest;

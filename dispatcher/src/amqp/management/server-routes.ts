@@ -47,8 +47,8 @@ function nodeRow({ broker, subject }: ManagementRequest): ManagementRow {
 }
 
 /**
- * Yields the users that have a configured token, plus the current user. Other users are unknown until they
- * authenticate.
+ * Lists the users that have a token in the configuration, plus the caller. Users who log in by other means, such as a
+ * JWT, cannot be listed.
  */
 function* userRows({ subject, user }: ManagementRequest): Generator<ManagementRow> {
   const tokens = subject.configuration.access?.tokens ?? [];

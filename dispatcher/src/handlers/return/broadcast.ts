@@ -1,6 +1,6 @@
 import type { ReturnHandler } from '../handlers.js';
 
-/** Delivers every response immediately to every subscriber of the lane. */
+/** Delivers every response immediately to every subscriber. */
 export const broadcast: ReturnHandler = {
   open: (lane) => ({
     deliver(buffer, start, end, count) {

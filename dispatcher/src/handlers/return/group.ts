@@ -2,8 +2,8 @@ import { readU32 } from '@trunkline/proto';
 import type { LaneMember, ReturnHandler } from '../handlers.js';
 
 /**
- * Delivers each response to the group member with the fewest unconsumed bytes, breaking ties round-robin. Only the
- * first member of the group receives the snapshot.
+ * Load-balances responses within a group of subscribers. Each response goes to the subscriber with the smallest
+ * backlog, with ties broken round-robin. Only the first subscriber receives the stream's retained responses.
  */
 export const group: ReturnHandler = {
   snapshots: false,

@@ -2,7 +2,8 @@ import { messageKey, OFFSET, readU32, readU53 } from '@trunkline/proto';
 import type { LaneDelivery, LaneView, ReturnHandler } from '../handlers.js';
 
 /**
- * Limits on the tracked keys and delayed bytes per lane. Above either limit, the oldest delayed response is sent early.
+ * Limits on the number of message keys tracked and the bytes held back by one rate limiter. Above either limit, the
+ * oldest held response is sent early.
  */
 const MAX_KEYS = 100_000;
 const MAX_PENDING_BYTES = 16 * 1024 * 1024;
@@ -21,13 +22,16 @@ export const latest: ReturnHandler = {
 interface KeyState {
   /** Earliest time at which the next response for this key may be sent. */
   due: number;
-  /** The newest response for this key, delayed until `due`. */
+  /** The newest response for this key, held back until the rate limit allows sending it. */
   pending: Uint8Array | undefined;
 }
 
 class Latest implements LaneDelivery {
   readonly replaces = true;
-  /** Keys in the order in which they were last sent, so the first key is the next to become due. */
+  /**
+   * Rate limit state per message key, ordered by last send time. The first key is therefore the next one allowed to
+   * send.
+   */
   private readonly keys = new Map<string, KeyState>();
   private pendingCount = 0;
   private pendingBytes = 0;
@@ -75,7 +79,7 @@ class Latest implements LaneDelivery {
     this.keys.delete(name);
     this.keys.set(name, { due: now + this.interval, pending: undefined });
     if (this.keys.size > MAX_KEYS) this.evictOldest();
-    // A key may never recur, so a timer must evict the key after its interval.
+    // Start a timer to forget the message key later, since the key may never be used again.
     if (this.wakeAt === Number.POSITIVE_INFINITY) this.wake(now + this.interval, now);
   }
 
@@ -105,7 +109,7 @@ class Latest implements LaneDelivery {
         this.release(name, key.pending, now);
         continue;
       }
-      // A key that is already due and has no delayed response needs no entry.
+      // This message key is no longer rate limited and has nothing to send, so its state can be dropped.
       this.keys.delete(name);
       evicted++;
     }

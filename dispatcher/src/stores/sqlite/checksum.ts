@@ -4,7 +4,8 @@ const head = new Float64Array(3);
 const headBytes = new Uint8Array(head.buffer);
 
 /**
- * Checksum of a chunk's bytes, queue and sequence range, which detects misplaced chunks as well as corrupted chunks.
+ * Computes the checksum of a chunk of messages. The queue ID and sequence numbers are included, so a chunk read from
+ * the wrong place also fails the check.
  */
 export function chunkSum(queue: number, first: number, last: number, bytes: Uint8Array): number {
   head[0] = queue;

@@ -1,7 +1,7 @@
 import type { Chunk } from '../../queues/storage/store.js';
 import type { Database, Statement } from './library.js';
 
-/** A row of a chunk table, without the chunk's bytes. */
+/** The metadata of one stored chunk (a block of consecutive messages). */
 export interface Row {
   readonly first: number;
   readonly last: number;
@@ -9,20 +9,26 @@ export interface Row {
   /** Number of the commit that wrote the row. */
   readonly no: number;
   /**
-   * Total bytes appended to the slot up to the end of this chunk. Gives the size of any range without reading its
-   * chunks.
+   * Running total of the queue's bytes, up to the end of this chunk. Subtracting two totals gives the size of a range
+   * without reading it.
    */
   readonly done: number;
   readonly size: number;
 }
 
-/** Number of slots per table. A row's 63-bit key consists of 10 bits for the slot and 53 for the sequence number. */
+/**
+ * Number of key ranges (slots) per table, each of which can hold one queue. A row key has 10 bits for the slot and 53
+ * for the sequence number.
+ */
 export const SLOTS = 1024;
 export const TABLE_PREFIX = 'chunks_';
 const MAX = Number.MAX_SAFE_INTEGER;
 const SLOT_KEYS = Array.from({ length: SLOTS }, (_, slot) => BigInt(slot) << 53n);
 
-/** Returns a row key. The sequence number is clamped, so that a value from a corrupt row cannot reach another slot. */
+/**
+ * Returns the primary key of a chunk. The sequence number is clamped, so that a corrupt value cannot address the rows
+ * of another queue.
+ */
 function keyOf(slot: number, sequence: number): bigint {
   return SLOT_KEYS[slot]! + BigInt(Math.max(0, Math.min(MAX, sequence)));
 }
@@ -42,8 +48,8 @@ const SQL = {
 };
 
 /**
- * An SQLite table of chunks. The table is divided into slots, each of which is a contiguous key range that holds chunks
- * of one queue, so no secondary index is needed. A table of formats 1 to 3 is a chunk table that uses only slot 0.
+ * An SQLite table that stores chunks of messages for several queues. Each queue has its own range of primary keys,
+ * called a slot, so no secondary index is needed. Tables from storage formats 1 to 3 use only slot 0.
  */
 export class ChunkTable {
   /** Whether a corrupt page was found in the table. */
@@ -88,7 +94,7 @@ export class ChunkTable {
     );
   }
 
-  /** Copies all rows of a slot, with their checksums, to an empty slot of another table. */
+  /** Copies the rows of one queue, with their checksums, to an unused key range of another table. */
   copy(slot: number, target: ChunkTable, targetSlot: number): void {
     this.database.exec(
       `INSERT INTO ${target.name} (first, ${VALUES}, bytes)
@@ -123,7 +129,7 @@ export class ChunkTable {
     return rows.map((row) => rowOf(row)!);
   }
 
-  /** Returns the first slot in a range of slots that contains a row. */
+  /** Returns the first slot (the key range of one queue) between `from` and `to` that contains a row. */
   firstUsedSlot(from: number, to: number): number | undefined {
     const row = this.statement('slot').get(keyOf(from, 0), keyOf(to, MAX)) as { slot: bigint } | undefined;
     return row && Number(row.slot);

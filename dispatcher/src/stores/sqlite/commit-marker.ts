@@ -62,7 +62,7 @@ export class CommitMarker {
     try {
       writeSync(this.file, this.bytes, 0, LENGTH, 0);
     } catch {
-      // A failed write is harmless, because the marker file may lag behind the database.
+      // Ignore the failed write. An outdated marker file is harmless.
     }
   }
 
@@ -71,7 +71,7 @@ export class CommitMarker {
     try {
       fsyncSync(this.file);
     } catch {
-      // A failed flush is harmless, because the marker file may lag behind the database.
+      // Ignore the failed flush. An outdated marker file is harmless.
     }
     closeSync(this.file);
     this.file = undefined;

@@ -14,13 +14,14 @@ import { DiskSpace, defaultLogBytes, fileBytes, PAGE_BYTES } from './space.js';
 import { TablePool } from './table-pool.js';
 import { Transactions } from './transactions.js';
 
-/** Limits of one housekeeping step that deletes rows: pages written, and chunk bytes deleted. */
+/** Maximum number of pages written, and of message bytes deleted, in one step of background cleanup. */
 const STEP_PAGES = 32;
 const STEP_BYTES = 8 * 1024 * 1024;
 /** Number of times a commit is retried after it has hit a corrupt page. */
 const CORRUPT_RETRIES = 4;
-/** Number of free pages kept in the database file for future chunks, and number of pages released per vacuum step. */
+/** Number of free pages that vacuuming leaves in the database file for future messages. */
 const SPARE_PAGES = (16 * 1024 * 1024) / PAGE_BYTES;
+/** Number of pages that one vacuum step returns to the file system. */
 const VACUUM_PAGES = 64;
 
 /** The synchronous part of the SQLite store, which runs in the worker thread. */
@@ -96,7 +97,10 @@ export class StoreDatabase {
     this.marker.write(this.no);
   }
 
-  /** Runs a checkpoint if the write-ahead log is large enough. Call this after replying to a commit. */
+  /**
+   * Runs a checkpoint if the write-ahead log is large enough. Called after a commit has been answered, so that the
+   * checkpoint does not delay the reply.
+   */
   afterCommit(): void {
     if (this.logged >= this.logBytes) this.checkpoint();
   }
@@ -110,8 +114,8 @@ export class StoreDatabase {
   }
 
   /**
-   * Performs one small housekeeping step, and returns whether more work may remain. `quiet` means that the store is
-   * idle.
+   * Performs one small step of background maintenance, and returns whether more work may remain.
+   * @param quiet Whether the store is idle.
    */
   housekeep(quiet: boolean): boolean {
     if (this.broken !== undefined) return false;
@@ -120,8 +124,8 @@ export class StoreDatabase {
       if (quiet && this.logged >= this.logBytes / 4) this.checkpoint();
       this.space.hold();
     } catch (error) {
-      // On a full disk, a checkpoint lets the next step reuse the space of the write-ahead log. The next commit that
-      // needs more space reports the error.
+      // If the disk is full, run a checkpoint so that the space of the write-ahead log can be reused. The error is left
+      // for the next commit to report.
       if (isFull(error)) this.checkpoint();
       else this.failed(error);
     }
@@ -140,7 +144,7 @@ export class StoreDatabase {
   private admit(bytes: number, pieces: number): boolean {
     if (this.stalled) this.checkpoint();
     const log = { bytes: () => this.logged, move: () => this.checkpoint() };
-    // `admit` may run a checkpoint that fails, so check `stalled` again.
+    // The disk space check may itself run a checkpoint. If that checkpoint fails, the write is rejected too.
     return !this.stalled && this.space.admit(bytes, pieces, log) && !this.stalled;
   }
 
@@ -153,12 +157,13 @@ export class StoreDatabase {
       written ||= value !== null;
     }
     for (const { queue, upTo } of trim) this.queues.trim(queue, upTo, later);
-    // Skip freeing chunks during recovery: rows on a corrupt page cannot be deleted, and a full disk has space only for
-    // essential writes.
+    // When a commit is retried after a full disk or a corrupt page, skip these optional deletions, which could fail
+    // again.
     if (!later) for (const { queue, first, last } of free) this.queues.free(queue, first, last);
     for (const queue of drop) this.queues.drop(queue);
     if (this.format < FORMAT) this.raiseFormat();
-    // If no row carries this commit's number, record the number in the meta table.
+    // The latest commit number is normally recovered from the rows that the commit wrote. If there may be no such row,
+    // store the number in the meta table.
     if (!written) this.writeNumber.run(BigInt(no));
   }
 
@@ -172,7 +177,8 @@ export class StoreDatabase {
   }
 
   /**
-   * Retries a failed commit with deferred deletions if the disk is full or a page is corrupt. Rethrows other errors.
+   * Retries a commit that failed on a full disk or a corrupt page, this time leaving row deletions to background
+   * cleanup. Rethrows other errors.
    */
   private recover(error: unknown, commit: Commit): void {
     if (isFull(error) && commit.append.length === 0) {
@@ -183,8 +189,7 @@ export class StoreDatabase {
       return;
     }
     let failure = error;
-    // A retry appends to other tables than the corrupt one, and leaves rows that cannot be deleted in their table,
-    // hidden below the segment's base sequence.
+    // The retry avoids the corrupt page: new messages go to another table, and trimmed rows are only marked as deleted.
     for (let retry = 0; retry < CORRUPT_RETRIES && isCorrupt(failure); retry++) {
       try {
         this.transactions.run(() => this.apply(commit, true));
@@ -208,7 +213,7 @@ export class StoreDatabase {
       this.database.exec('PRAGMA wal_checkpoint(PASSIVE)');
       this.stalled = false;
     } catch (error) {
-      // The write-ahead log may keep growing while there is disk space, but new chunks are rejected.
+      // After a failed checkpoint, reject new messages until a checkpoint succeeds. Other writes are still allowed.
       this.stalled = true;
       this.failed(error);
     }
@@ -221,7 +226,7 @@ export class StoreDatabase {
   }
 
   private migrate(): boolean {
-    // Older releases must be able to open the store until its first commit.
+    // Do not migrate tables before the first commit, so that merely opening a store does not prevent a downgrade.
     if (this.format < FORMAT) return false;
     const bytes = this.migration.step((size, pieces) => this.admit(size, pieces));
     if (bytes === 0) return false;
@@ -245,7 +250,7 @@ export class StoreDatabase {
   }
 }
 
-/** Converts an error from opening the store to a `Fault`. */
+/** Converts an error from opening the store to a form that can be sent to the main thread. */
 export function openingFault(error: unknown, directory: string): Fault {
   const doing = `opening the store in ${directory}`;
   const fault = faultOf(error, doing);

@@ -55,7 +55,10 @@ export function isLocked(error: unknown): boolean {
   return codeOf(error).startsWith('SQLITE_BUSY') || codeOf(error).startsWith('SQLITE_LOCKED');
 }
 
-/** Converts an error to a `Fault` for the store's caller. `doing` is the prefix of the message. */
+/**
+ * Converts an error to a form that can be sent to the main thread.
+ * @param doing Description of the failed operation, which starts the error message.
+ */
 export function faultOf(error: unknown, doing: string): Fault {
   if (error instanceof StoreDamage) return { code: error.code, message: error.message, damage: error.damage };
   if (error instanceof TrunklineError) return { code: error.code, message: error.message };

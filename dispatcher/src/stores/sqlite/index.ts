@@ -50,9 +50,10 @@ export class SqliteStore implements Store {
 
   async open(): Promise<StoreContents> {
     if (this.worker !== undefined) throw new TrunklineError('STORE_FAILED', 'the store has already been opened');
-    // A worker that inherits --input-type (used with `node -e`) cannot load a file.
+    // Do not pass `--input-type` (used with `node -e`) on to the worker, because the flag would stop the worker from
+    // loading its script file.
     const typed = process.execArgv.some((flag) => flag.startsWith('--input-type'));
-    // The worker's objects live for only one commit, so a small young generation is enough.
+    // Limit the worker's young-generation heap to save memory. Its objects live for only one commit.
     const resourceLimits = { maxYoungGenerationSizeMb: 3 };
     const worker = new Worker(this.script, {
       workerData: this.options,

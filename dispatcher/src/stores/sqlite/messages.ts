@@ -14,8 +14,8 @@ export interface SqliteOptions {
    */
   readonly logBytes?: number;
   /**
-   * Disk space reserved so that trims and record updates still succeed on a full disk, in bytes. Defaults to `logBytes`
-   * plus 1 MiB.
+   * Disk space held in reserve, in bytes, so that deletions and metadata updates still succeed on a full disk. Defaults
+   * to `logBytes` plus 1 MiB.
    */
   readonly reserveBytes?: number;
 }
@@ -28,13 +28,17 @@ export type StoreRequest =
       readonly id: number;
       readonly kind: 'commit';
       /**
-       * Number of failed commits known to the sender. A commit sent before the sender learned of a failure also fails.
+       * Number of failed commits that the main thread has seen. If the worker has counted more, it rejects this commit,
+       * which may depend on a failed one.
        */
       readonly failures: number;
       readonly commit: Commit;
     };
 
-/** The reply to `open`. The records are in the batches that `unpackRecords` reads. */
+/**
+ * The worker's reply when the store is opened. The key-value records are packed into a few large buffers (see
+ * `unpackRecords`).
+ */
 export interface PackedContents extends Omit<StoreContents, 'records'> {
   readonly records: readonly Uint8Array[];
 }

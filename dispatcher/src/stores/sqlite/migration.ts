@@ -6,23 +6,28 @@ import { PAGE_BYTES } from './space.js';
 import type { TablePool } from './table-pool.js';
 import type { Transactions } from './transactions.js';
 
-/** Maximum number of bytes copied per step. A larger queue stays in its table until it has shrunk to this size. */
+/**
+ * Maximum number of bytes copied per migration step. A larger queue is not migrated until it has shrunk to this size.
+ */
 const STEP_BYTES = 1024 * 1024;
 const STEP_TABLES = 16;
-/** DROP TABLE scans the whole schema, so a step drops fewer tables while there are many. Limits the rows scanned. */
+/**
+ * Maximum number of schema rows scanned per migration step. Each DROP TABLE scans the whole schema, so a step drops
+ * fewer tables when the schema is large.
+ */
 const STEP_SCHEMA_ROWS = 20_000;
-/** Approximate number of pages written to drop one table and to update its segment. */
+/** Approximate number of pages written to drop one table and record the new location of its queue. */
 const TABLE_PAGES = 6;
 
-/** A surplus table that can be dropped, with the segment that must be moved out of it first. */
+/** An old per-queue table to drop, and the queue data that must first be moved to a shared table. */
 interface Merge {
   readonly table: ChunkTable;
   readonly segment: Segment | undefined;
 }
 
 /**
- * Merges the per-queue tables of formats 1 to 3 into the table pool while the store is in use. A transaction moves whole
- * queues and drops their tables, so the store is valid after every step and no progress has to be recorded.
+ * Upgrades a store from formats 1 to 3 while it is in use, by moving each queue from its own table into a shared table.
+ * Each transaction moves whole queues, so an interrupted migration leaves a valid store.
  */
 export class Migration {
   constructor(
@@ -32,8 +37,8 @@ export class Migration {
   ) {}
 
   /**
-   * Merges a few tables if `admit` grants the disk space. Returns the approximate number of bytes written, or 0 if
-   * nothing can be merged now.
+   * Migrates a few tables, provided that the `admit` callback confirms there is disk space. Returns the approximate
+   * number of bytes written, or 0 if nothing can be migrated now.
    */
   step(admit: (bytes: number, pieces: number) => boolean): number {
     const merges = this.nextMerges();
@@ -51,7 +56,7 @@ export class Migration {
       for (const { table } of merges) this.queues.surplus.delete(table);
     } catch (error) {
       if (!isCorrupt(error) || current === undefined) throw error;
-      // The queue stays in its table, where reads report the corrupt range.
+      // Do not migrate a corrupt table. Its queue stays there, and reads report the damaged messages.
       current.damaged = true;
     }
     return bytes;

@@ -9,23 +9,24 @@ import type { TablePool } from './table-pool.js';
 import type { Transactions } from './transactions.js';
 
 /**
- * Number of empty segments that housekeeping removes at once. An empty segment is kept for a while because its queue
- * usually refills, but it slows down startup and exposes its queue to corrupt pages of the table.
+ * Number of empty queues whose table space is released at once. Releasing is delayed because an empty queue usually
+ * refills. Until then, the queue slows down startup and can be affected by corruption in its table.
  */
 const EMPTY_BATCH = 256;
 const NONE: readonly Segment[] = [];
 
 /**
- * The chunks of all queues. A queue normally has one segment. If the table of that segment is corrupt or surplus, the
- * segment is sealed and the queue continues in a new segment. The methods that change chunks run inside a transaction.
+ * Stores the messages of all queues. A queue normally occupies one segment, which is a key range in one table. If that
+ * table is corrupt or in an old format, the queue continues in a new segment. Methods that write must run inside a
+ * transaction.
  */
 export class QueueChunks {
-  /** Surplus tables that the migration has not examined since they last shrank, each with its segment if it has one. */
+  /** Old per-queue tables that the migration should examine next, each with the queue data it still holds. */
   readonly surplus = new Map<ChunkTable, Segment | undefined>();
   private readonly list: SegmentList;
-  /** The segments of each queue, oldest first. */
+  /** The table ranges (segments) that hold each queue's messages, oldest first. */
   private readonly queues = new Map<number, readonly Segment[]>();
-  /** Segments with leftover rows to delete, including segments that no longer belong to a queue. */
+  /** Table ranges that still contain rows of deleted messages, for background cleanup to remove. */
   private readonly reclaimable = new Set<Segment>();
   private readonly empty = new Set<Segment>();
 
@@ -56,7 +57,8 @@ export class QueueChunks {
       const damage = damages.get(queue) ?? segment.damage;
       const last = segment.damage?.last ?? segment.end;
       if (damage !== undefined) damages.set(queue, { ...damage, last: last ?? damage.last });
-      // In formats 1 to 3 each queue has its own table, and the statements of all tables would fill the memory.
+      // Release the prepared statements to save memory, because a store in formats 1 to 3 has one table for every
+      // queue.
       if (segment.slot === 0) segment.table.releaseStatements();
     }
     for (const [queue, damage] of damages) {
@@ -65,7 +67,7 @@ export class QueueChunks {
     }
     const { surplus, abandoned } = this.tables.finishLoading();
     for (const place of abandoned) this.reclaimable.add(Segment.abandoned(place));
-    // Dropping the newest table first avoids moving the root pages of other tables.
+    // Migrate the newest table first, because dropping an older one makes SQLite relocate another table's root page.
     for (const table of surplus.reverse()) this.surplus.set(table, owners.get(table));
     return { queues: [...stored.values()], damages: [...damages.values()], no };
   }
@@ -84,7 +86,8 @@ export class QueueChunks {
     try {
       segment.append(chunk, no);
     } catch (error) {
-      // An insert also reads neighbouring pages, which may belong to other queues. The retry uses another table.
+      // The corrupt page may belong to another queue in the same table. Mark the table as damaged, so that the retry
+      // writes to a different one.
       if (isCorrupt(error)) segment.table.damaged = true;
       throw error;
     }
@@ -112,7 +115,10 @@ export class QueueChunks {
     for (const segment of this.segmentsOf(queue)) this.remove(segment);
   }
 
-  /** Moves a segment out of its surplus table, which the caller drops in the same transaction. */
+  /**
+   * Moves a queue's rows from its old per-queue table to a shared table. The caller must drop the old table in the same
+   * transaction.
+   */
   move(segment: Segment): void {
     const target = this.tables.allocate();
     this.transactions.onRollback(segment.save());
@@ -121,14 +127,14 @@ export class QueueChunks {
     segment.moveTo(target);
   }
 
-  /** Whether a segment still belongs to its queue. */
+  /** Whether a table range (segment) is still in use by its queue. */
   private has(segment: Segment): boolean {
     return this.segmentsOf(segment.queue).includes(segment);
   }
 
   /**
-   * Deletes leftover rows in one transaction, or removes empty segments if the store is idle. Returns false if there
-   * was nothing to do.
+   * Performs one cleanup step: removes rows of deleted messages or, if the store is idle, releases the table space of
+   * empty queues. Returns false if there was nothing to do.
    */
   reclaim(budget: StepBudget, idle: boolean): boolean {
     if (this.reclaimable.size > 0) this.deleteLeftovers(budget);
@@ -150,7 +156,8 @@ export class QueueChunks {
     } catch (error) {
       const segment = visited.at(-1);
       if (!isCorrupt(error) || segment === undefined) throw error;
-      // Rows on a corrupt page cannot be deleted, and occupy their slot until the store is recreated.
+      // Give up on these rows, because rows on a corrupt page cannot be deleted. Their key range stays unusable until
+      // the store is recreated.
       segment.table.damaged = true;
       this.reclaimable.delete(segment);
       return;
@@ -178,7 +185,7 @@ export class QueueChunks {
     });
   }
 
-  /** Validates a new chunk, and returns the segment to which it must be appended. */
+  /** Validates a new chunk of messages, and returns the table range (segment) to append it to. */
   private segmentFor(chunk: Chunk & { readonly queue: number }): Segment {
     const { queue, first } = chunk;
     const segments = this.segmentsOf(queue);
@@ -186,7 +193,8 @@ export class QueueChunks {
     const newest = segments.at(-1);
     checkChunk(chunk, newest?.end);
     if (newest !== undefined) {
-      // If the queue reuses earlier sequence numbers, a new segment keeps the leftover rows out of reads.
+      // Append to the current key range if possible. A queue that restarts at a lower sequence number needs a new
+      // range, or reads could return old rows that await deletion.
       if (this.tables.accepts(newest.table) && first > newest.base) return newest;
       if (newest.end === undefined) this.remove(newest);
       else this.seal(newest, newest.end);
@@ -203,7 +211,7 @@ export class QueueChunks {
     segment.sealed = true;
   }
 
-  /** Takes a segment out of its queue. Housekeeping deletes the segment's rows. */
+  /** Detaches a table range (segment) from its queue. Background cleanup deletes the rows later. */
   private remove(segment: Segment): void {
     this.list.remove(segment);
     const others = this.segmentsOf(segment.queue).filter((other) => other !== segment);
@@ -216,7 +224,10 @@ export class QueueChunks {
     this.shrank(segment);
   }
 
-  /** Queues a segment for housekeeping. A rollback leaves these entries, so housekeeping checks each segment again. */
+  /**
+   * Registers a table range (segment) for background cleanup. A rollback does not undo the registration, so the cleanup
+   * must check that it is still needed.
+   */
   private track(segment: Segment): void {
     if (segment.leftovers) this.reclaimable.add(segment);
     if (segment.empty) this.empty.add(segment);

@@ -2,9 +2,8 @@ import { crc32 } from 'node:zlib';
 import type { Damage } from '../../queues/storage/store.js';
 
 /**
- * The SQL aggregate that concatenates records into a batch. Each record consists of its key length, value length and
- * checksum as 8 hexadecimal digits each, followed by its key and value. Batches avoid two buffers per record in each
- * thread.
+ * SQL aggregate that packs many key-value records into one blob, which avoids allocating two buffers per record. Each
+ * record is encoded as key length, value length and checksum (8 hexadecimal digits each), then key and value.
  */
 export const PACK_RECORDS = `CAST(group_concat(
   printf('%08x%08x%08x', length(CAST(key AS BLOB)), length(CAST(value AS BLOB)), sum & 4294967295)
@@ -20,7 +19,10 @@ function hexAt(bytes: Uint8Array, offset: number): number {
   return value;
 }
 
-/** Splits batches into records and verifies their checksums. The values are views of the batches. */
+/**
+ * Unpacks key-value records from the blobs read at startup, and verifies their checksums. The returned values share
+ * memory with the blobs.
+ */
 export function unpackRecords(batches: readonly Uint8Array[]): { records: Map<string, Uint8Array>; damages: Damage[] } {
   const records = new Map<string, Uint8Array>();
   const damages: Damage[] = [];

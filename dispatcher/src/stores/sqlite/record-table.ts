@@ -20,7 +20,7 @@ export class RecordTable {
 
   constructor(private readonly database: Database) {
     this.upsert = database.prepare(
-      // Some versions of the SQLite binding convert an empty byte array to NULL.
+      // The `ifnull` calls are needed because some versions of the SQLite binding convert an empty byte array to NULL.
       `INSERT INTO records (key, value, sum, no) VALUES (CAST(ifnull(?, x'') AS TEXT), ifnull(?, x''), ?, ?)
        ON CONFLICT (key) DO UPDATE SET value = excluded.value, sum = excluded.sum, no = excluded.no`,
     );
@@ -29,8 +29,8 @@ export class RecordTable {
 
   /** Writes a record as part of commit number `no`. A `null` value deletes the record. */
   write(key: string, value: Uint8Array | null, no: number): void {
-    // Keys are bound as bytes because a consumer group name may contain NUL, at which some versions of the SQLite
-    // binding truncate strings.
+    // Bind the key as bytes. A key may contain NUL characters, and some versions of the SQLite binding truncate strings
+    // at NUL.
     const name = encoder.encode(key);
     if (value === null) this.delete.run(name);
     else this.upsert.run(name, value, BigInt(recordSum(name, value)), BigInt(no));
@@ -51,7 +51,7 @@ export class RecordTable {
     let missing = readValue(this.database, 'SELECT count(*) FROM records NOT INDEXED') as number;
     for (let after = 0n; missing > 0; ) {
       const row = select.get(after) as BatchRow;
-      // A corrupt row ID makes the search skip records.
+      // Fewer records were found than the table contains, which indicates a corrupt row ID.
       if (row.count === 0n) throw new TrunklineError('STORE_DAMAGED', `${missing} metadata records cannot be read`);
       batches.push(row.batch);
       no = Math.max(no, Number(row.no));

@@ -13,7 +13,10 @@ const APPLICATION = 0x54524b4c;
  * commit.
  */
 export const FORMAT = 4;
-/** Creates the list of sealed segments. A store upgraded from formats 1 to 3 gets this table on first use. */
+/**
+ * SQL that creates the `sealed` table, which lists the key ranges that hold a queue's older messages and accept no new
+ * ones. Stores upgraded from formats 1 to 3 create it on first use.
+ */
 export const CREATE_SEALED = `CREATE TABLE IF NOT EXISTS sealed (id INTEGER PRIMARY KEY, queue INTEGER NOT NULL,
   base INTEGER NOT NULL, last INTEGER NOT NULL)`;
 /** How long to wait for an exiting process to release the database lock, in milliseconds. */

@@ -3,7 +3,7 @@ import { CREATE_SEALED } from './schema.js';
 import type { Segment } from './segment.js';
 import { type Place, placeId } from './table-pool.js';
 
-/** A row of the segment list. `id` identifies the segment's place. */
+/** The stored location of a queue's messages. `id` encodes the table and the key range within it. */
 export interface SegmentRow {
   readonly id: number;
   readonly queue: number;
@@ -14,15 +14,15 @@ export interface SegmentRow {
 const tableOf = ({ sealed }: Segment): string => (sealed ? 'sealed' : 'queues');
 
 /**
- * The stored list of segments. The table `queues` has the newest segment of each queue. The table `sealed` has the
- * earlier segments.
+ * Records which table ranges (segments) hold the messages of each queue. The `queues` table lists the segment that each
+ * queue appends to, and the `sealed` table lists any earlier segments.
  */
 export class SegmentList {
   private readonly statements = new Map<string, Statement>();
 
   constructor(private readonly database: Database) {}
 
-  /** Returns all segments. The segments of one queue are in sequence order. */
+  /** Returns the table ranges (segments) of all queues, oldest first within each queue. */
   load(): SegmentRow[] {
     const rows = (sql: string, sealed: boolean) =>
       readRows<Record<'id' | 'queue' | 'base', bigint>>(this.database, sql).map((row) => ({
@@ -44,7 +44,10 @@ export class SegmentList {
     this.run(`DELETE FROM ${tableOf(segment)} WHERE id = ?`, placeId(segment));
   }
 
-  /** Stores the sequence number up to which the segment's leftover rows are hidden, or 0 if there are none. */
+  /**
+   * Persists the sequence number up to which messages count as deleted although their rows still exist. Writes 0 if
+   * there are no such rows.
+   */
   writeBase(segment: Segment): void {
     const base = BigInt(segment.leftovers ? segment.base : 0);
     this.run(`UPDATE ${tableOf(segment)} SET base = ? WHERE id = ?`, base, placeId(segment));
@@ -54,7 +57,9 @@ export class SegmentList {
     this.run(`UPDATE ${tableOf(segment)} SET id = ? WHERE id = ?`, placeId(target), placeId(segment));
   }
 
-  /** Moves the newest segment of a queue, which ends at sequence number `last`, to the sealed segments. */
+  /**
+   * Records that a queue's current table range (segment) ends at sequence number `last` and accepts no more messages.
+   */
   seal(segment: Segment, last: number): void {
     this.database.exec(CREATE_SEALED);
     this.run('INSERT INTO sealed SELECT id, queue, base, ? FROM queues WHERE id = ?', BigInt(last), placeId(segment));

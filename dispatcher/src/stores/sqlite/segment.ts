@@ -5,41 +5,49 @@ import { isCorrupt } from './faults.js';
 import { PAGE_BYTES } from './space.js';
 import type { Place } from './table-pool.js';
 
-/** Largest trim that deletes its rows immediately. Larger trims are deleted incrementally later. */
+/**
+ * Maximum number of bytes that trimming a queue deletes immediately. Larger deletions are left to background cleanup.
+ */
 const AT_ONCE_BYTES = 8 * 1024 * 1024;
 const AT_ONCE_SEQUENCES = 4096;
-/** Maximum number of rows deleted per call of `reclaim`. */
+/** Maximum number of rows that one cleanup step deletes from one queue. */
 const RECLAIM_ROWS = 128;
 const MAX = Number.MAX_SAFE_INTEGER;
 
-/** The work that one housekeeping step may still do. */
+/** The remaining work allowance of one background cleanup step. */
 export interface StepBudget {
-  /** Pages that the step may write to the write-ahead log. */
+  /** Number of pages that the cleanup step may still write to the write-ahead log. */
   pages: number;
-  /** Chunk bytes that the step may delete. */
+  /** Number of message bytes that the cleanup step may still delete. */
   bytes: number;
 }
 
-/** Consecutive chunks of one queue, stored in one slot of a chunk table. */
+/**
+ * A contiguous part of one queue, stored in one key range (slot) of an SQLite table. Each row is a chunk of consecutive
+ * messages.
+ */
 export class Segment implements Place {
   table: ChunkTable;
   slot: number;
   /** Last stored sequence number, or undefined if the segment has no chunks. */
   end: number | undefined = undefined;
-  /** Whether the slot still has rows of logically deleted chunks. */
+  /** Whether rows of deleted messages remain in the table, waiting for background cleanup. */
   leftovers: boolean;
-  /** Whether the queue continues in a later segment. */
+  /** Whether this part of the queue is closed, because newer messages are stored in another table range. */
   sealed = false;
   /** Corruption found when the segment was loaded. */
   damage: Damage | undefined = undefined;
-  /** Cumulative byte offsets of the start of the first remaining chunk and the end of the last chunk. */
+  /**
+   * Running byte totals of the queue at its first remaining message and after its last. Their difference is the stored
+   * size.
+   */
   private start = 0;
   private done = 0;
 
   constructor(
     { table, slot }: Place,
     readonly queue: number,
-    /** Sequence number up to which chunks are logically deleted, even if their rows still exist. */
+    /** Sequence number up to which messages count as deleted, even if their rows still exist. */
     public base: number,
   ) {
     this.table = table;
@@ -47,17 +55,17 @@ export class Segment implements Place {
     this.leftovers = base > 0;
   }
 
-  /** Creates the segment for a place that only has rows of a dropped queue. */
+  /** Creates a segment for rows that a deleted queue left behind, so that background cleanup can remove them. */
   static abandoned(place: Place): Segment {
     return new Segment(place, 0, MAX);
   }
 
-  /** Size from the first chunk to the last, including chunks deleted in between. */
+  /** Size in bytes from the first stored message to the last, including any messages deleted in between. */
   get bytes(): number {
     return this.done - this.start;
   }
 
-  /** Whether the segment is known to have no chunks. */
+  /** Whether no messages are stored. False if corruption makes the contents unknown. */
   get empty(): boolean {
     return this.end === undefined && this.damage === undefined;
   }
@@ -68,11 +76,14 @@ export class Segment implements Place {
     return () => Object.assign(this, { table, slot, base, end, start, done, leftovers, sealed });
   }
 
-  /** Reads the first and last chunk. `stored` is undefined if the segment is empty or either chunk is unreadable. */
+  /**
+   * Reads the first and last row to find the range of stored messages. `stored` is undefined if there are no rows or
+   * either row is unreadable.
+   */
   load(): { stored: StoredQueue | undefined; no: number } {
     let first: Row | undefined;
     try {
-      // Search forward if possible, because a backward search may read a page of the preceding slot.
+      // Search forward if possible. A backward search may read a page of another queue, which could be corrupt.
       first = this.base === 0 ? this.table.ceiling(this.slot, 1) : this.seek(this.base + 1);
       const last = first && this.floor(MAX);
       if (first === undefined || last === undefined) return { stored: undefined, no: 0 };
@@ -96,7 +107,7 @@ export class Segment implements Place {
     }
   }
 
-  /** Returns the last chunk of a corrupt segment, or undefined if that chunk is also unreadable. */
+  /** Returns the last row, or undefined if that row is on a corrupt page. */
   private newest(): Row | undefined {
     try {
       return this.floor(MAX);
@@ -116,8 +127,8 @@ export class Segment implements Place {
   }
 
   /**
-   * Logically deletes the chunks that end at or before `upTo`, and returns whether there were any. If `later` is set,
-   * the rows are left for housekeeping.
+   * Deletes the chunks of messages that end at or before sequence number `upTo`, and returns whether there were any.
+   * @param later Only marks the rows as deleted, and leaves their removal to background cleanup.
    */
   trim(upTo: number, later: boolean): boolean {
     if (this.end === undefined || upTo <= this.base) return false;
@@ -137,7 +148,7 @@ export class Segment implements Place {
     return true;
   }
 
-  /** Logically deletes all chunks. */
+  /** Marks all messages as deleted. Background cleanup removes the rows later. */
   clear(): void {
     this.leftovers ||= !this.empty;
     this.base = MAX;
@@ -163,10 +174,11 @@ export class Segment implements Place {
     }
   }
 
-  /** Deletes leftover rows until the budget is used up, and clears `leftovers` when none remain. */
+  /** Removes rows of deleted messages, until none remain or the work allowance is used up. */
   reclaim(budget: StepBudget): void {
     const rows = this.table.oldest(this.slot, this.base, RECLAIM_ROWS);
-    // After a trim across a corrupt page, the base may lie inside a chunk that is still needed.
+    // Keep the last row if it also holds undeleted messages. That can happen when a corrupt page prevented a trim from
+    // finding the row boundary.
     if (this.base < MAX && (rows.at(-1)?.last ?? 0) > this.base) rows.pop();
     let count = 0;
     budget.pages--;
@@ -181,17 +193,23 @@ export class Segment implements Place {
     if (count === rows.length && count < RECLAIM_ROWS) this.leftovers = false;
   }
 
-  /** Copies the rows to another place, and continues there. The caller drops the previous table. */
+  /**
+   * Copies the rows to a key range in another table, and uses that range from now on. The caller drops the previous
+   * table.
+   */
   moveTo({ table, slot }: Place): void {
     this.table.copy(this.slot, table, slot);
     this.table = table;
     this.slot = slot;
   }
 
-  /** Implements `Store.read` for this segment. */
+  /**
+   * Reads chunks of messages starting at sequence number `from`. Stops at `maxBytes`, but returns at least one chunk if
+   * any exists.
+   */
   read(from: number, maxBytes: number): Chunk[] {
     const chunks: Chunk[] = [];
-    // Never search past the end, where a corrupt page of the next slot would be reported as damage to this queue.
+    // Stop at the queue's last message. Searching further could hit a corrupt page of another queue and blame this one.
     const end = this.end ?? this.damage?.last ?? 0;
     let size = 0;
     try {
@@ -240,7 +258,10 @@ export class Segment implements Place {
     });
   }
 
-  /** Calls `read`. If a page is corrupt, throws a `StoreDamage` with the affected sequence range. */
+  /**
+   * Runs a read operation, and converts SQLite's corruption error to a `StoreDamage` that names the unreadable
+   * messages.
+   */
   private guard<T>(from: number, read: () => T): T {
     try {
       return read();

@@ -5,9 +5,9 @@ import { type Database, readValue } from './library.js';
 export const PAGE_BYTES = 8192;
 const FRAME_BYTES = PAGE_BYTES + 24;
 const MIB = 1024 * 1024;
-/** Disk space that must remain free after a chunk is accepted, for the extra pages written with the chunk. */
+/** Disk space that must remain free after accepting new messages, to allow for SQLite's own page overhead. */
 const MARGIN = 16 * PAGE_BYTES;
-/** While more than this many bytes are free, disk space is not checked for every chunk. */
+/** While more than this many bytes are free, the disk space check is skipped for most writes. */
 const PLENTY = 64 * MIB;
 
 export function fileBytes(path: string): number {
@@ -29,9 +29,9 @@ export interface WriteAheadLog {
 }
 
 /**
- * Manages the store's disk space. New chunks are accepted while the disk has space for them, for the next checkpoint
- * and for a reserve file. When the disk is full, the reserve file is deleted so that trims and record updates can
- * continue. New chunks are accepted again once the reserve file has been recreated.
+ * Manages the store's disk space. A reserve file holds some space back, and is deleted when the disk fills up so that
+ * deletions and metadata updates can continue. New messages are accepted only while the reserve file exists and there
+ * is room for them and for the next checkpoint.
  */
 export class DiskSpace {
   private readonly reserve: string;
@@ -49,7 +49,11 @@ export class DiskSpace {
     this.files = { database: join(directory, 'queues.db'), log: join(directory, 'queues.db-wal') };
   }
 
-  /** Whether the disk has space for `pieces` chunks with a total size of `bytes`. */
+  /**
+   * Whether the disk has space to store new messages.
+   * @param bytes Total size of the messages.
+   * @param pieces Number of rows that the messages will occupy.
+   */
   admit(bytes: number, pieces: number, log: WriteAheadLog): boolean {
     const need = (Math.ceil(bytes / (PAGE_BYTES - 4)) + 2 * pieces) * FRAME_BYTES;
     if (this.held && this.credit >= 2 * need) {
@@ -67,7 +71,9 @@ export class DiskSpace {
     return left >= 0;
   }
 
-  /** Creates the reserve file if it is missing and the disk has space. Returns whether the reserve is in place. */
+  /**
+   * Creates the file that reserves emergency disk space, if it is missing and fits. Returns whether the file exists.
+   */
   hold(): boolean {
     if (this.held) return true;
     if (fileBytes(this.reserve) === this.reserveBytes) this.held = true;

@@ -9,10 +9,13 @@ import type { Transactions } from './transactions.js';
  * CREATE TABLE and of opening the database grows with the number of tables.
  */
 const POOL_TABLES = 128;
-/** A place is stored as `slot * SLOT_FACTOR + table ID`. For slot 0 that is the table ID, as in formats 1 to 3. */
+/**
+ * Multiplier that packs a slot (key range) number and a table ID into one integer: `slot * SLOT_FACTOR + table ID`.
+ * Slot 0 gives the plain table ID, which storage formats 1 to 3 used.
+ */
 const SLOT_FACTOR = 2 ** 40;
 
-/** One slot of one chunk table. */
+/** The location of a queue's rows: a table and a key range (slot) within it. */
 export interface Place {
   readonly table: ChunkTable;
   readonly slot: number;
@@ -20,11 +23,14 @@ export interface Place {
 
 export const placeId = ({ table, slot }: Place): bigint => BigInt(slot * SLOT_FACTOR + table.id);
 
-/** Owns the chunk tables and assigns their slots. */
+/** Manages the SQLite tables that store messages, and assigns each queue a key range (slot) in one of them. */
 export class TablePool {
   private readonly tables = new Map<number, ChunkTable>();
   private readonly usedSlots = new Map<ChunkTable, Set<number>>();
-  /** The tables that accept chunks. Any other table is a surplus table from formats 1 to 3. */
+  /**
+   * The shared tables that accept new messages. Per-queue tables from storage formats 1 to 3 are excluded once the pool
+   * is full.
+   */
   private readonly pool = new Set<ChunkTable>();
   private lastId = 0;
 
@@ -47,7 +53,7 @@ export class TablePool {
   }
 
   /**
-   * Marks a stored place as used while the store is being opened.
+   * Marks the key range of an existing queue as in use, while the store is being opened.
    * @throws TrunklineError STORE_DAMAGED
    */
   claim(id: number): Place {
@@ -61,8 +67,8 @@ export class TablePool {
   }
 
   /**
-   * Completes loading after all stored places have been claimed. Returns the surplus tables, and the unclaimed places
-   * that still contain rows of dropped queues.
+   * Completes loading once all existing queues are registered. Returns the old per-queue tables to migrate, and the key
+   * ranges that still contain rows of deleted queues.
    */
   finishLoading(): { surplus: ChunkTable[]; abandoned: Place[] } {
     const surplus: ChunkTable[] = [];
@@ -70,7 +76,8 @@ export class TablePool {
     for (const table of this.tables.values()) {
       const slots = this.slotsOf(table);
       const pooled = this.pool.size < POOL_TABLES || slots.size > (slots.has(0) ? 1 : 0);
-      // Probing costs a prepared statement, so skip the surplus tables whose only slot is claimed.
+      // Look for rows left by deleted queues. Old per-queue tables that are in use cannot have any, so skipping them
+      // saves a prepared statement each.
       if (pooled || slots.size === 0) abandoned.push(...this.claimAbandoned(table));
       if (table.damaged) continue;
       if (pooled) this.pool.add(table);
@@ -106,7 +113,7 @@ export class TablePool {
     return !table.damaged && this.pool.has(table);
   }
 
-  /** Whether a table is left over from formats 1 to 3 and should be dropped. */
+  /** Whether a table is a per-queue table from storage formats 1 to 3 that should be migrated and dropped. */
   isSurplus(table: ChunkTable): boolean {
     return !table.damaged && !this.pool.has(table);
   }
@@ -115,7 +122,10 @@ export class TablePool {
     return this.slotsOf(table).size === 0;
   }
 
-  /** Assigns an empty slot in the least used table. Each queue gets its own table until the pool is complete. */
+  /**
+   * Assigns a queue an unused key range in the least used table. Each queue gets a new table until the maximum number
+   * of tables is reached.
+   */
   allocate(): Place {
     const table = this.leastUsed() ?? this.create();
     const slots = this.slotsOf(table);
@@ -126,7 +136,7 @@ export class TablePool {
     return { table, slot };
   }
 
-  /** Makes a slot available again. The slot must have no rows, unless its table is about to be dropped. */
+  /** Makes a key range available to other queues. The range must be empty, unless its table is about to be dropped. */
   release({ table, slot }: Place): void {
     const slots = this.slotsOf(table);
     slots.delete(slot);
@@ -151,7 +161,8 @@ export class TablePool {
         least = this.slotsOf(table).size;
       }
     }
-    // A damaged table is not replaced, because CREATE TABLE moves a page, and fails if that page is corrupt.
+    // Damaged tables still count towards the table limit. Creating a replacement could fail, because CREATE TABLE may
+    // move a corrupt page.
     return least > 0 && this.tables.size < POOL_TABLES ? undefined : best;
   }
 

@@ -34,8 +34,8 @@ export class Transactions {
     try {
       this.database.exec('ROLLBACK');
     } catch {
-      // SQLite rolls back automatically after some errors, so there may be no transaction. If one is still open, the
-      // next BEGIN fails.
+      // Ignore the error, because SQLite may already have rolled back by itself. If the transaction is in fact still
+      // open, the next BEGIN reports it.
     }
   }
 }

@@ -9,7 +9,10 @@ import type { Fault, SqliteOptions, StoreReply, StoreRequest } from './messages.
 const STEP_EVERY = 20;
 
 const port = parentPort!;
-/** A closed message port. Buffers transferred to this port are freed immediately. */
+/**
+ * A deliberately closed message port, used as a trick to free memory: a buffer transferred to it is released at once,
+ * without waiting for garbage collection.
+ */
 const { port1: nowhere } = new MessageChannel();
 nowhere.close();
 const options = workerData as SqliteOptions;
@@ -62,8 +65,8 @@ function commit(request: StoreRequest & { kind: 'commit' }): void {
     return;
   }
   sendReply({ id, value: undefined });
-  // Free the chunk buffers now. This thread collects garbage so rarely that tens of megabytes would otherwise
-  // accumulate.
+  // Free the written message buffers now, by transferring them to a closed port. This thread collects garbage so rarely
+  // that tens of megabytes would otherwise accumulate.
   nowhere.postMessage(undefined, buffersOf(request.commit.append));
   database?.afterCommit();
   commits++;

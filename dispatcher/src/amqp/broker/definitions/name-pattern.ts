@@ -5,9 +5,8 @@ import { AmqpError } from '../../codec/reply.js';
 const EXCEPT = '^(?!';
 
 /**
- * An unanchored regular expression for queue and exchange names. The linear-time engine has no lookahead, but policies
- * often exclude a prefix, as in `^(?!amq\.).*`. Such a leading negative lookahead is compiled as a separate exclusion
- * pattern.
+ * A regular expression that matches queue and exchange names. The linear-time regex engine does not support lookahead,
+ * so a leading negative lookahead, as in `^(?!amq\.).*`, is compiled as a separate pattern that must not match.
  */
 export class NamePattern {
   private readonly excluded: readonly Pattern[];

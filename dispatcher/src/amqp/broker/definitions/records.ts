@@ -14,8 +14,8 @@ import type { PolicyTerms } from './policies.js';
 const VERSION = 1;
 
 /**
- * Prefix of all broker record keys. The text after the prefix must not be a number, or the queue engine would read it
- * as a service code.
+ * Prefix of the store keys of all AMQP broker records. The rest of a key must not be a number, or the key would be
+ * mistaken for that of a queue with this service code.
  */
 export const RECORDS = 'amqp/';
 export const recordKinds = {
@@ -26,7 +26,10 @@ export const recordKinds = {
   policy: 'amqp/policy:',
 };
 
-/** Key prefix of a definitions import in progress. A restart repeats the import, which makes imports all-or-nothing. */
+/**
+ * Key prefix of the record that holds a definitions file while it is being imported. After a crash, the import is
+ * repeated from this record, so it is never left half done.
+ */
 export const IMPORT_RECORD = 'amqp/import:';
 
 export function vhostRecord(name: string): string {
@@ -63,7 +66,7 @@ export interface StoredQueueTerms {
   readonly name: string;
   readonly autoDelete: boolean;
   readonly args: FieldTable;
-  /** Service codes of the engine queues for priorities above 0, keyed by priority. */
+  /** Service codes of the internal queues that store messages with a priority above 0, keyed by priority. */
   readonly levels: ReadonlyMap<number, number>;
 }
 

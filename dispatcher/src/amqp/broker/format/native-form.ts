@@ -34,7 +34,10 @@ import { StoredForm } from './stored-form.js';
  */
 
 const JSON_TYPE = 'application/json';
-/** Attributes that map to AMQP properties, provided that their values fit in a short string. */
+/**
+ * Names of the Trunkline message attributes that become AMQP properties. A value that exceeds 255 bytes becomes a
+ * header instead.
+ */
 const TEXTS = ['correlationId', 'replyTo', 'messageId', 'appId', 'userId', 'contentEncoding'] as const;
 type TextProperty = (typeof TEXTS)[number];
 const renamed: readonly (readonly [attribute: string, header: string])[] = [
@@ -58,7 +61,7 @@ export interface AmqpForm {
   readonly end: number;
 }
 
-/** Converts the native message at offset `at` to AMQP. */
+/** Converts the Trunkline message at offset `at` to AMQP. */
 export function fromNative(bytes: Uint8Array, at: number): AmqpForm {
   const { tag, key, attrs, contentType, ttlMs } = readMeta(bytes, at);
   const headers = new Map<string, FieldValue>();
@@ -68,7 +71,8 @@ export function fromNative(bytes: Uint8Array, at: number): AmqpForm {
     if (text !== undefined && isShort(value)) texts[text] = value;
     else if (isShort(name)) headers.set(headerNames.get(name) ?? name, fieldOf(value));
   }
-  // A key or tag that is too long for a short string is passed as a header instead.
+  // The AMQP routing key and `type` property are limited to 255 bytes, so a longer message key or tag is sent as a
+  // header.
   if (!isShort(key)) headers.set('x-trunkline-key', { type: 'S', value: key });
   if (!isShort(tag)) headers.set('x-trunkline-tag', { type: 'S', value: tag });
   const isJson = (bytes[at + OFFSET.flags]! & Flag.JSON) !== 0;
@@ -112,7 +116,8 @@ function fieldOf(value: AttributeValue): FieldValue {
 }
 
 /**
- * Converts the stored AMQP message at offset `at` to the native format, preserving its sequence number and timestamp.
+ * Converts the stored AMQP message at offset `at` to Trunkline's own format, preserving its sequence number and
+ * timestamp.
  */
 export function toNative(bytes: Uint8Array, at: number): Uint8Array {
   const content = new StoredForm();
@@ -149,7 +154,9 @@ export function readProperties({ bytes, propertiesStart, bodyStart }: StoredForm
   }
 }
 
-/** Encodes message metadata. Falls back to `shorter` if the AMQP headers exceed the metadata size limit. */
+/**
+ * Encodes message metadata. If the result would exceed the size limit, encodes the reduced metadata `shorter` instead.
+ */
 function encodeWithin(meta: Partial<Meta>, shorter: Partial<Meta>): Uint8Array {
   try {
     return encodeMeta(meta);

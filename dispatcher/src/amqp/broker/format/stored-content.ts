@@ -6,7 +6,7 @@ import { encodeNames, encodeStored, StoredForm } from './stored-form.js';
 
 const NOTHING = new Uint8Array(0);
 
-/** Iterates over stored messages in AMQP form, converting native messages as needed. */
+/** Iterates over stored messages for delivery to an AMQP client. Messages in Trunkline's own format are converted. */
 export class StoredMessages extends StoredForm implements StoredContent {
   private source: Uint8Array = NOTHING;
   private position = 0;
@@ -34,7 +34,7 @@ export class StoredMessages extends StoredForm implements StoredContent {
   }
 }
 
-/** Converts a native message to the stored form of a message published to `exchange`. */
+/** Converts a Trunkline message to a stored AMQP message, as if an AMQP client had published it to `exchange`. */
 export function exchangeForm(
   message: Uint8Array,
   exchange: string,

@@ -63,7 +63,7 @@ export class StoredForm {
   bodyStart = 0;
   bodyEnd = 0;
 
-  /** Locates the parts of the AMQP_FORM message at offset `at`. Returns the offset of the next message. */
+  /** Locates the parts of the stored AMQP message at offset `at`. Returns the offset of the next message. */
   read(bytes: Uint8Array, at: number): number {
     this.bytes = bytes;
     this.routeStart = bodyStart(bytes, at);

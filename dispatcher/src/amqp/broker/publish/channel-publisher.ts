@@ -22,13 +22,13 @@ export interface PublisherTerms {
   readonly user: string;
   /** Name of the queue that `amq.rabbitmq.reply-to` resolves to, if the channel consumes direct replies. */
   readonly replyQueue: string | undefined;
-  /** Adjusts the number of published bytes that are waiting for the queues. */
+  /** Adjusts the connection's count of published bytes that are not yet stored, which controls backpressure. */
   unconfirmed(change: number): void;
   /** Called when the store rejects a write. */
   storeRefused(reason: PublishRefusal): void;
 }
 
-/** Batches the messages published on a channel into runs, and passes each run to its destination queues. */
+/** Collects consecutive messages with the same route into batches, and passes each batch to its destination queues. */
 export class ChannelPublisher {
   private readonly run = new PublishRun();
   private readonly properties = new PublishedProperties();
@@ -83,7 +83,10 @@ export class ChannelPublisher {
     run.add(target, content, meta);
   }
 
-  /** Publishes a message in its own run, because it has CC or BCC routing keys or its properties must be rewritten. */
+  /**
+   * Publishes a message without batching. Needed if the message has CC or BCC headers, or if its properties must be
+   * rewritten.
+   */
   private addAlone(
     target: Target,
     content: PublishedContent,
@@ -101,7 +104,7 @@ export class ChannelPublisher {
     this.flush();
   }
 
-  /** Passes the current run of messages to its destination queues. */
+  /** Passes the current batch of messages to its destination queues. */
   flush(): void {
     const { run } = this;
     if (run.count === 0) return;
@@ -116,7 +119,10 @@ export class ChannelPublisher {
     run.taken();
   }
 
-  /** Handles a run that matches no queue: returns the messages if they are mandatory, and then confirms them. */
+  /**
+   * Handles a batch of messages that matches no queue. Mandatory messages are returned to the publisher, and all
+   * messages are confirmed.
+   */
   private unroutable(): void {
     const { run, returned, port } = this;
     const { buffer, start, end, number, count } = run;
@@ -136,7 +142,7 @@ function withoutHidden(headers: FieldTable): FieldTable {
   return shown;
 }
 
-/** Reports to the channel whether a run of messages was stored or rejected. */
+/** Reports to the channel whether a batch of published messages was stored or rejected. */
 class PublishOutcome implements Confirm {
   constructor(
     private readonly terms: PublisherTerms,

@@ -13,8 +13,8 @@ const SHORT = 48;
 const NOTHING = new Uint8Array(0);
 
 /**
- * Consecutive published messages with the same route, encoded in the stored format. Most clients publish many messages
- * to one destination, so the queues can append a whole run at once.
+ * A batch of consecutive published messages with the same route, encoded for storage. A queue appends the whole batch
+ * at once.
  */
 export class PublishRun implements PublishedMessages {
   buffer: Uint8Array = NOTHING;
@@ -27,7 +27,7 @@ export class PublishRun implements PublishedMessages {
   target: Target | undefined = undefined;
   route: Route<AmqpQueue> = { queues: [], byHeaders: false, lasting: false };
 
-  /** Whether a message can join this run. */
+  /** Whether a message can be added to this batch. */
   fits(target: Target, { mandatory, number }: PublishedContent, priority: number): boolean {
     return (
       this.count > 0 &&
@@ -51,7 +51,7 @@ export class PublishRun implements PublishedMessages {
   }
 
   /**
-   * Appends a message to the run.
+   * Appends a message to the batch.
    * @param header Replacement payload for the content header frame, if the properties were rewritten.
    */
   add({ encoded }: Target, content: PublishedContent, meta: Uint8Array = NOTHING, header?: Uint8Array): void {
@@ -74,8 +74,8 @@ export class PublishRun implements PublishedMessages {
   }
 
   /**
-   * Starts a new run after the current one. The queues still read the current run, so its bytes must not be
-   * overwritten.
+   * Starts a new batch in the unused part of the buffer. The previous batch must stay intact, because the queues still
+   * refer to its bytes.
    */
   taken(): void {
     this.start = this.end;

@@ -41,8 +41,8 @@ export interface PublishedMessages {
 }
 
 /**
- * An AMQP queue with its name, arguments and consumers. Messages are held in one engine queue per priority that has
- * been used.
+ * An AMQP queue with its name, arguments and consumers. Its messages are stored in internal Trunkline queues, one for
+ * each message priority in use.
  */
 export class AmqpQueue implements QueueDestination {
   readonly kind = 'queue';
@@ -54,7 +54,7 @@ export class AmqpQueue implements QueueDestination {
   readonly owner: QueueOwner | undefined = undefined;
   readonly bindings = new Set<Binding>();
   readonly consumers = new Set<QueueConsumer>();
-  /** Priority levels, sorted by descending priority. */
+  /** One internal queue for each message priority in use, highest priority first. */
   readonly levels: PriorityLevel[] = [];
   closed = false;
   private lastUse: number;
@@ -115,7 +115,7 @@ export class AmqpQueue implements QueueDestination {
     return queue;
   }
 
-  /** Exposes a configured queue under an AMQP name. */
+  /** Makes a queue from the configuration file available to AMQP clients under the given name. */
   static adopt(host: VirtualHost, entry: QueueEntry, name: string): AmqpQueue {
     const durable = entry.declaration.options.storage === 'disk';
     const args = QueueArguments.read(EMPTY_TABLE, name);
@@ -141,7 +141,7 @@ export class AmqpQueue implements QueueDestination {
   }
 
   /**
-   * Message TTL for the queue engine, where 0 means no TTL. An AMQP TTL of 0 becomes 1 ms, so that a waiting consumer
+   * Message TTL in milliseconds, or 0 for no TTL. An `x-message-ttl` of 0 becomes 1 ms, so that a waiting consumer
    * still receives the message.
    */
   get messageTtl(): number {
@@ -158,7 +158,7 @@ export class AmqpQueue implements QueueDestination {
     return level;
   }
 
-  /** Persists the AMQP declaration of the queue. The queue engine persists the messages and its own options. */
+  /** Persists the AMQP declaration of a durable queue. Its messages are persisted separately. */
   private store(): void {
     const { levels, name, autoDelete, durable, args, host } = this;
     if (!durable || this.configured) return;
@@ -184,8 +184,8 @@ export class AmqpQueue implements QueueDestination {
   }
 
   /**
-   * Called when an operator deletes one of the underlying engine queues. Deleting the priority 0 queue deletes the
-   * whole AMQP queue.
+   * Called when an operator deletes the internal queue that stores one priority of this AMQP queue. If that priority is
+   * 0, the whole AMQP queue is deleted.
    */
   lost(code: number): void {
     const at = this.levels.findIndex((level) => level.code === code);
@@ -239,7 +239,7 @@ export class AmqpQueue implements QueueDestination {
     const { place, durable, autoDelete } = this;
     if (this.owner !== (given.exclusive ? connection : undefined)) throw this.locked();
     if (durable !== given.durable) throw inequivalent('durable', `'${durable}'`, `'${given.durable}'`, place);
-    // Clients cannot know the arguments of a configured queue, so the remaining checks are skipped.
+    // Clients cannot know the arguments of a queue from the configuration file, so any arguments are accepted.
     if (this.configured) return;
     if (autoDelete !== given.autoDelete) {
       throw inequivalent('auto_delete', `'${autoDelete}'`, `'${given.autoDelete}'`, place);
@@ -304,7 +304,7 @@ export class AmqpQueue implements QueueDestination {
     return false;
   }
 
-  /** Wakes the lower priority levels after `level` runs out of ready messages. */
+  /** Resumes delivery of lower-priority messages once the given priority has no ready messages left. */
   drained(level: PriorityLevel): void {
     for (const other of this.levels) if (other.priority < level.priority) other.wake();
   }
@@ -315,7 +315,7 @@ export class AmqpQueue implements QueueDestination {
     return this.levels.find(({ priority }) => priority === 0);
   }
 
-  /** Whether an operator has paused the queue's consumers. The state of priority level 0 applies to all levels. */
+  /** Whether an operator has paused delivery from the queue. Pausing priority 0 pauses all priorities. */
   get paused(): boolean {
     return this.main?.paused === true;
   }

@@ -74,8 +74,8 @@ export class DeadLetters {
   }
 
   /**
-   * Detects a dead letter cycle, in which a message returns to a queue without having been rejected in between and
-   * would loop forever.
+   * Whether dead-lettering would loop forever. That is the case if the message has been in the target queue before and
+   * no consumer has rejected it since.
    */
   private isCycle({ name, place }: AmqpQueue, headers: FieldTable): boolean {
     const deaths = headers.get(DEATHS);
@@ -91,8 +91,8 @@ export class DeadLetters {
 }
 
 /**
- * Treats a permanent rejection of a dead letter as success, so that one destination queue cannot stall the source queue
- * or the other destinations.
+ * Reports a dead letter as stored even if its destination queue rejects it, so that a full destination cannot stall the
+ * source queue. Only store failures are passed on.
  */
 class DeadLetterConfirm implements Confirm {
   constructor(private readonly confirm: Confirm) {}
@@ -115,7 +115,7 @@ class DeadLetterConfirm implements Confirm {
   }
 }
 
-/** Adds a death to the `x-death` header, which has one entry per queue and reason, newest first. */
+/** Records a dead-lettering event in the `x-death` header, which has one entry per queue and reason, newest first. */
 export function withDeath(headers: FieldTable, death: Death): FieldTable {
   const known = headers.get(DEATHS);
   const result = new Map(headers);
@@ -124,7 +124,7 @@ export function withDeath(headers: FieldTable, death: Death): FieldTable {
     result.set('x-first-death-queue', text(death.queue));
     result.set('x-first-death-exchange', text(death.exchange));
   }
-  // A client that republishes a message may have changed the header's type. In that case, start a new list.
+  // A client that republished the message may have replaced `x-death` with a non-array value, which is discarded.
   const deaths = known?.type === 'A' ? known.value : [];
   const isSame = (entry: FieldValue) =>
     entry.type === 'F' &&

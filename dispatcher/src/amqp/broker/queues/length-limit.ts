@@ -12,8 +12,8 @@ const FULL: PublishRefusal = Object.freeze({
 const IGNORE_CONFIRM: Confirm = { stored() {}, refused() {} };
 
 /**
- * Enforces `x-max-length` and `x-max-length-bytes` in the cases that the queue engine's own limits do not cover: queues
- * that reject publishes on overflow, priority queues, and limits of 0.
+ * Enforces `x-max-length` and `x-max-length-bytes` for priority queues, for queues that reject publishes when full, and
+ * for limits of 0. Other queues use the limits built into consumer groups.
  */
 export class LengthLimit {
   readonly dropsOldest: boolean;
@@ -58,7 +58,7 @@ export class LengthLimit {
     for (const each of this.queue.levels) capacity -= each.readyCount + each.queue.publishBuffer.count;
     let bytes = maxLengthBytes - (maxLengthBytes < Number.POSITIVE_INFINITY ? this.bytes : 0);
     let number = messages.number;
-    /** Start offset of the current run of accepted messages. */
+    /** Start offset of the consecutive accepted messages that have not been appended yet. */
     let start = messages.start;
     let taken = 0;
     const take = (to: number) => {

@@ -4,25 +4,25 @@ import { StoredForm } from '../format/stored-form.js';
 import type { AmqpQueue, PublishedMessages } from './amqp-queue.js';
 
 /**
- * Name of the consumer group shared by all AMQP consumers of a queue. Native consumers that join this group compete
- * with them.
+ * Name of the consumer group shared by all AMQP consumers of a queue. Trunkline SDK consumers can join this group to
+ * share the messages with them.
  */
 export const AMQP_GROUP = 'amqp';
 
-/** One priority level of an AMQP queue, consisting of an engine queue and its AMQP consumer group. */
+/** The internal queue and consumer group that hold the messages of one priority of an AMQP queue. */
 export class PriorityLevel {
   private group: Group | undefined = undefined;
 
   constructor(
     private readonly owner: AmqpQueue,
     readonly priority: number,
-    /** Service code of the engine queue. */
+    /** Service code of the internal queue that stores the messages. */
     readonly code: number,
     readonly queue: Queue,
   ) {
     if (!owner.configured) this.applyToQueue();
-    // A configured queue may have only native consumer groups. Do not create the AMQP group yet, because it would
-    // retain messages.
+    // A queue from the configuration file may never get an AMQP consumer. Its AMQP consumer group is created only when
+    // needed, because an unused group would retain messages forever.
     if (!owner.configured || queue.groups.has(AMQP_GROUP)) this.consumers();
   }
 
@@ -62,8 +62,8 @@ export class PriorityLevel {
   private rules(): Partial<GroupRules> {
     const { owner } = this;
     const { maxLength = 0, maxLengthBytes = 0 } = owner.args;
-    // The engine's limits apply to a single group and cannot express 0, so they are used only if there is no
-    // `LengthLimit`.
+    // A consumer group's built-in length limits cannot span priorities or be 0. They are left unset when `LengthLimit`
+    // enforces the limits instead.
     const bounds = owner.limit === undefined ? { maxReady: maxLength, maxReadyBytes: maxLengthBytes } : undefined;
     return {
       deal: 'turns',

@@ -89,7 +89,8 @@ export function lowerValueWins(name: string): boolean {
 
 /** Validates a queue argument set by a policy. Returns an error message, or undefined if the value is valid. */
 export function argumentError(name: string, field: FieldValue): string | undefined {
-  // A policy may set only the dead letter routing key, for queues that declare their own dead letter exchange.
+  // Validate as if a dead letter exchange were set. A policy may supply just the routing key, and leave the exchange to
+  // the queue.
   const args = name === 'x-dead-letter-routing-key' ? new Map([['x-dead-letter-exchange', field]]) : EMPTY_TABLE;
   return checks.get(name)?.(field, args);
 }

@@ -32,7 +32,9 @@ export interface QueueConsumerTerms {
   readonly priority: number;
 }
 
-/** An AMQP consumer of a queue. The consumer has one consumer group member per priority level. */
+/**
+ * An AMQP consumer of a queue. Each message priority has its own consumer group, and the consumer joins all of them.
+ */
 export class QueueConsumer implements BrokerConsumer {
   readonly tag: string;
   readonly exclusive: boolean;
@@ -50,7 +52,7 @@ export class QueueConsumer implements BrokerConsumer {
     this.exclusive = terms.exclusive;
   }
 
-  /** Adds the consumer to a priority level. */
+  /** Subscribes the consumer to the queue's messages of one priority. */
   join(level: PriorityLevel): void {
     const member = new LevelMember(this, level);
     this.members.push(member);
@@ -106,7 +108,10 @@ export class QueueConsumer implements BrokerConsumer {
     this.queue.remove(this);
   }
 
-  /** Called when a member of a cancelled consumer has no unacknowledged messages left. */
+  /**
+   * Called when a cancelled consumer has settled all its messages of one priority. After the last priority, the
+   * consumer is removed from its channel.
+   */
   released(member: LevelMember): void {
     this.members.splice(this.members.indexOf(member), 1);
     if (this.members.length === 0) this.channel.ended(this);
@@ -143,8 +148,8 @@ class LevelMember implements MemberPort, DeliveryOrigin {
     const { prefetch, priority, noAck } = consumer.terms;
     const group = level.consumers();
     this.member = group.join(this, { window: prefetch || UNLIMITED, priority, noAck });
-    // Reserve the messages of every priority level in the commit that `consume` awaits, so that no level must wait for
-    // a later commit.
+    // The group must persist its state before it can deliver. Request that write now, so that every priority is ready
+    // to deliver when `basic.consume` completes.
     group.changed(false);
   }
 
@@ -165,12 +170,12 @@ class LevelMember implements MemberPort, DeliveryOrigin {
   }
 
   /**
-   * AMQP cannot recall a delivery. The client keeps the messages and may acknowledge them after they have left this
-   * member.
+   * Does nothing, because AMQP has no way to take back a delivered message. The client may still acknowledge the
+   * message later.
    */
   recall(): void {}
 
-  /** AMQP clients are not notified of messages that were dropped before delivery. */
+  /** Does nothing, because AMQP has no way to tell a consumer that messages were dropped before delivery. */
   lost(): void {}
 
   ended(): void {

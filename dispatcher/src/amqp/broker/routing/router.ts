@@ -1,10 +1,7 @@
 import { EMPTY_TABLE, type FieldTable } from '../../codec/table.js';
 import type { Binding, Exchange, QueueDestination } from './exchange.js';
 
-/**
- * Capacity of the route cache, counted as routing keys plus their destination queues. The cache is cleared when it is
- * full.
- */
+/** Capacity of the route cache. Each cached route counts as 1 plus its number of queues. A full cache is cleared. */
 const MAX_CACHED = 262_144;
 
 /** The destination queues for an exchange and routing key. */

@@ -98,7 +98,10 @@ export class TopicIndex<T> {
     for (const { values } of nodes) if (values !== undefined) for (const value of values) found(value);
   }
 
-  /** Adds a node to the active set, along with the `#` nodes that follow it, since they can match zero words. */
+  /**
+   * Adds a trie node to the list of current matches. Its `#` descendants are added too, because `#` can match zero
+   * words.
+   */
   private reach(from: TopicNode<T> | undefined, nodes: TopicNode<T>[]): void {
     for (let node = from; node !== undefined && node.reached !== this.searches; node = node.many) {
       node.reached = this.searches;
