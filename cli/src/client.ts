@@ -52,15 +52,15 @@ export function openClient(input: Input, command: string): Client {
   const client = new Client(openConnection(addressesOf(input), connectOptions(input, command)));
   client.on('error', (error: TrunklineError) => printError(`${error.code}: ${error.message}`));
   client.on('waiting', ({ code, message }) => {
-    // Each command reports a missing dispatcher with its own message.
+    // Do not print that the dispatcher is unreachable, because each command prints its own message for that case.
     if (code !== 'DISCONNECTED') printError(message);
   });
   return client;
 }
 
 /**
- * Rejects if the dispatcher refuses the handshake. The failure has no message, because `openClient` already printed the
- * error.
+ * Returns a promise that rejects if the dispatcher refuses the handshake. The rejection has an empty message, because
+ * the client's `error` listener has already printed the reason.
  */
 export function refusalOf(client: Client): Promise<never> {
   return new Promise((_, reject) => {

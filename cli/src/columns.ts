@@ -6,19 +6,22 @@ import { toJson } from './json.js';
 export type ViewRow = Readonly<Record<string, unknown>>;
 
 export interface Column {
-  /** Key in the column table. Unless the column is computed, the key is also the name of the row's field. */
+  /**
+   * Name by which commands select the column. For a column that is not computed, it is also the name of the field
+   * shown.
+   */
   readonly name: string;
-  /** Header in a list command. */
+  /** Column header in the output of list commands such as `trunkline sessions`. */
   readonly title: string;
-  /** Cell value in a list command, where numbers are exact. */
+  /** Returns the cell value for list commands, which print exact numbers. */
   readonly value: (row: ViewRow) => unknown;
-  /** Header in `top`. */
+  /** Column header in `trunkline top`. */
   readonly shortTitle: string;
-  /** Cell text in `top`, where numbers are abbreviated. */
+  /** Returns the cell text for `trunkline top`, which abbreviates numbers. */
   readonly shortValue: (row: ViewRow) => string;
   /** Field by which `top` sorts when this column is selected. */
   readonly sortBy: string;
-  /** Width in `top`. Columns without a width share the remaining space. */
+  /** Column width in `trunkline top`, in characters. Columns without a width share the remaining space. */
   readonly width?: number;
   /** Whether `top` right-aligns the column and sorts it in descending order by default. */
   readonly numeric?: boolean;
@@ -54,7 +57,10 @@ const groupText = ({ name, position, waiting, outstanding, members, paused }: Gr
 const shortGroupText = ({ name, waiting, members }: GroupRow): string =>
   `${name}(${compactText(waiting)}${members.length === 0 ? ', no consumers' : ''})`;
 
-/** The columns that differ from a plain text column named after its field. */
+/**
+ * Columns with a special header, width or format. Any other column shows its field as plain text under the field's
+ * name.
+ */
 const definitions: Readonly<Record<string, Partial<Column>>> = {
   id: { width: 6 },
   code: { width: 6 },
@@ -100,7 +106,7 @@ const definitions: Readonly<Record<string, Partial<Column>>> = {
     width: 26,
   },
 
-  // Computed columns, which have no field of the same name.
+  // The following columns are computed from other fields of the row.
   codes: {
     value: ({ from, to }) => (from === to ? from : `${from}-${to}`),
     shortTitle: 'code',
@@ -141,12 +147,18 @@ export function columnsNamed(names: readonly string[]): Column[] {
   return names.map((name) => columnOf(name, definitions[name] ?? {}));
 }
 
-/** Returns a column that shows a field as `--json` does, under the field's name. Only `since` is formatted, as a time. */
+/**
+ * Returns a column that shows a field's raw value under the field's name. The exception is the `since` field, which is
+ * formatted as a time of day.
+ */
 export function fieldColumn(name: string): Column {
   return columnOf(name, name === 'since' ? definitions.since! : {});
 }
 
-/** Returns the `node` and `owner` columns that the rows have in a cluster, except those already among `shown`. */
+/**
+ * Returns the extra `node` and `owner` columns for rows that come from a cluster. Columns that are already shown are
+ * left out.
+ */
 export function clusterColumns(shown: readonly Column[], [row]: readonly ViewRow[]): Column[] {
   const isMissing = (name: string) => row?.[name] !== undefined && !shown.some((column) => column.name === name);
   return columnsNamed(['node', 'owner'].filter(isMissing));

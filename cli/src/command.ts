@@ -6,8 +6,8 @@ import { didYouMean } from './suggestions.js';
 
 export interface Option {
   /**
-   * Placeholder for the option's value in the help. Undefined for a boolean flag. Shell completion offers files for
-   * FILE.
+   * Placeholder for the option's value in the help text, or undefined for a boolean flag. If the placeholder is FILE,
+   * shell completion suggests file names.
    */
   readonly value?: string;
   readonly help: string;

@@ -38,7 +38,7 @@ function exitOf({ code }: TrunklineError): number {
   return usageCodes.includes(code) ? Exit.USAGE : Exit.FAILED;
 }
 
-/** Maps the exit code of a provider's command to eight bits, without turning a failure into 0. */
+/** Converts the exit code of a provider's command to the range 0..255. A nonzero code always stays nonzero. */
 export function forwardedExit(exit: number): number {
   return exit === 0 ? Exit.OK : exit & 0xff || Exit.FAILED;
 }

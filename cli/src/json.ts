@@ -10,7 +10,8 @@ export function attributesJson(attrs: DataMessage['attrs']): object {
 }
 
 /**
- * Whether a value is an object with only the field `name`. Such wrappers encode values that JSON lacks, such as bytes.
+ * Returns true if the value is an object whose only field is `name`. Such objects, for example `{"base64": …}`,
+ * represent values that JSON has no type for.
  */
 export function isMarked<Name extends string>(value: unknown, name: Name): value is Record<Name, unknown> {
   return typeof value === 'object' && value !== null && name in value && Object.keys(value).length === 1;
@@ -46,7 +47,10 @@ function withBody(fields: object, body: string): string {
   return `${toJson(fields).slice(0, -1)},"body":${body}}`;
 }
 
-/** Appends a JSON body. Adds `"json": true` if the body could be mistaken for text or base64 bytes. */
+/**
+ * Formats message fields and a JSON body as one line. Adds `"json": true` if a reader could mistake the body for plain
+ * text or base64-encoded bytes.
+ */
 export function withJsonBody(fields: object, json: string): string {
   const body: unknown = /^["{]/.test(json) ? JSON.parse(json) : undefined;
   return withBody(typeof body === 'string' || isMarked(body, 'base64') ? { ...fields, json: true } : fields, json);
@@ -70,7 +74,7 @@ export function jsonLine(text: string): string | undefined {
   } catch {
     return undefined;
   }
-  // Line breaks inside JSON strings are escaped, so any raw line break is whitespace between tokens.
+  // Replacing line breaks is safe, because valid JSON has raw line breaks only between tokens, never inside strings.
   return text.trim().replaceAll(/[\r\n]+/g, ' ');
 }
 

@@ -10,7 +10,9 @@ interface Placeholder {
   readonly field: Field;
 }
 
-/** Placeholders of `--output`: the applicable ones from kcat's `-f` option, plus `%g` for the tag. */
+/**
+ * Placeholders of the `--output` template. They follow kcat's `-f` option where it applies, and add `%g` for the tag.
+ */
 const placeholders: Readonly<Record<string, Placeholder>> = {
   s: { help: 'body', field: ({ body }) => body },
   S: { help: 'length of the body in bytes', field: ({ bodyLength }) => String(bodyLength) },

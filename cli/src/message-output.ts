@@ -52,9 +52,7 @@ export class MessageOutput {
 const writeLine = (message: PrintedMessage) => stdout.line(messageLine(message));
 const writeJson = (message: PrintedMessage) => stdout.line(messageJson(message));
 
-/**
- * Writes JSON with control characters escaped. Apart from tabs, control characters can only occur inside JSON strings.
- */
+/** Writes a message as JSON with its control characters escaped, so that it is safe to show on a terminal. */
 const writeHarmlessJson = (message: PrintedMessage) => stdout.line(printableJson(messageJson(message)));
 
 function writeBody({ body }: PrintedMessage): void {

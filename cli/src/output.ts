@@ -4,7 +4,10 @@ import { ByteBuffer } from './byte-buffer.js';
 
 /** Number of buffered bytes above which writers should pause. */
 const HIGH_WATER = 256 * 1024;
-/** Larger buffers are released after writing, so that one large message does not hold memory permanently. */
+/**
+ * An output buffer that has grown beyond this many bytes is released after writing, so that one large message does not
+ * hold memory permanently.
+ */
 const MAX_SPARE_BYTES = 4 * 1024 * 1024;
 const RETRY_MS = 5;
 
@@ -19,7 +22,7 @@ export class Output {
   private spare = new ByteBuffer();
   private writing = false;
   private waiters: (() => void)[] = [];
-  /** Completion of the write in progress (`current`) and of the next write (`following`). */
+  /** Promises for the completion of the write in progress and of the next write. */
   private current: Written | undefined;
   private following: Written | undefined;
   private onClosed: () => void = () => {};
@@ -87,7 +90,7 @@ export class Output {
   private send(bytes: Uint8Array): void {
     write(this.fd, bytes, 0, bytes.length, null, (error, written) => {
       if (error !== null) {
-        // Another process that shares the descriptor may have made the descriptor non-blocking.
+        // Retry on EAGAIN, which occurs if another process has made the shared file descriptor non-blocking.
         if (error.code === 'EAGAIN') setTimeout(() => this.send(bytes), RETRY_MS);
         else this.end(error);
         return;

@@ -58,7 +58,10 @@ function objectOf(value: unknown): LineFields {
   throw new Error('not a JSON object');
 }
 
-/** Extracts the message body. With `"json": true`, a string or {"base64": …} is also published as JSON. */
+/**
+ * Extracts the message body from an input line. A string is published as text and `{"base64": …}` as bytes, unless the
+ * line has `"json": true`. Any other value is published as JSON.
+ */
 function bodyOf(fields: LineFields, line: string): { body?: unknown; json?: boolean } {
   const { body, text, hex, json = false } = fields;
   if (typeof json !== 'boolean') throw new Error('"json" must be true or false');

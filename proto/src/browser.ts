@@ -22,7 +22,7 @@ interface BrowserGlobals {
 const page = globalThis as unknown as BrowserGlobals;
 
 /**
- * Events that indicate that the page may have been suspended. A capturing listener on the window receives all of them.
+ * DOM events that can follow a suspension of the page. A capturing listener on the window receives all of these events.
  */
 const WAKE_EVENTS = ['visibilitychange', 'pageshow', 'resume', 'online'];
 
@@ -48,8 +48,8 @@ export const consoleLog: Log = {
 export function collectGarbageEarly(): void {}
 
 /**
- * Calls `advance` at the deadline. A deadline that is already due uses a MessageChannel, because browsers throttle
- * `setTimeout`.
+ * Timer driver for browsers. It uses `setTimeout` for a future deadline and a MessageChannel for a deadline that is
+ * already due, because browsers throttle `setTimeout`.
  */
 class BrowserAlarm implements Alarm {
   private timeout: ReturnType<typeof setTimeout> | undefined = undefined;
@@ -107,8 +107,8 @@ function contextOf({ name = 'browser', limits }: ConnectOptions, timers: Timers)
 /** The timers and transport of one browser connection. */
 class BrowserRuntime {
   readonly timers: Timers = new Timers(clock, new BrowserAlarm(() => this.timers.advance()));
-  // Incoming data also advances the timers. A hidden page's own timers fire only once a minute, which would time out
-  // the session.
+  // Check for due timers whenever data arrives. In a hidden page, `setTimeout` fires only once a minute, so heartbeats
+  // would be late and the session would time out.
   private readonly transport = new BrowserTransport(() => this.timers.advance());
   connection: Connection | undefined = undefined;
 

@@ -30,7 +30,10 @@ export interface ConnectOptions {
    * browser.
    */
   readonly name?: string;
-  /** Authentication token. A function is called for every new session, so it can refresh a token that expires. */
+  /**
+   * Authentication token, or a function that returns one. The function is called for every new session, so it can
+   * refresh an expiring token.
+   */
   readonly token?: string | (() => string | Promise<string>);
   /** Aborting this signal cancels the wait for the first session, and `connect` rejects with ABORTED. */
   readonly signal?: AbortSignal;
@@ -40,8 +43,8 @@ export interface ConnectOptions {
    */
   readonly timeoutMs?: number;
   /**
-   * Listener for the `waiting` event that is registered before `connect` resolves. It is called with the cause when
-   * there has been no session for one second, at startup or after a disconnect. Default: the event is logged.
+   * Called with the cause when the client has been without a session for one second, at startup or after a disconnect.
+   * Unlike a `waiting` listener added later, it also works while `connect` is pending. Default: the cause is logged.
    */
   readonly onWaiting?: (waiting: WaitingEvent) => void;
   /** Logger. Default: warnings and errors are written to the console. */
@@ -73,8 +76,8 @@ const known = new KnownOptions<ConnectOptions>('connect', {
 });
 
 /**
- * Where to connect: an address, a list of addresses that are tried in order, or the connection of another client or
- * provider to share.
+ * The target of `connect`: an address, a list of addresses to try in order, or an existing connection to share with
+ * another client or provider.
  */
 export type ConnectTarget = string | readonly string[] | Connection;
 

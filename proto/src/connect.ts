@@ -84,8 +84,8 @@ export function openConnection(target: ConnectTarget, options: ConnectOptions = 
 }
 
 /**
- * Returns the option that proves ownership of the client's CURVE key in HELLO, so that the dispatcher can map the key
- * to a user. The proof is sent only on connections encrypted with that key.
+ * Returns a `prove` callback, with which the client proves in HELLO that it owns its CURVE key. The dispatcher can then
+ * map the key to a user. The proof is sent only on connections encrypted with that key.
  * @internal
  */
 export function proverOf({
@@ -117,7 +117,8 @@ function transportOf({ transport, curve }: ConnectOptions): Transport & { close(
     throw new TrunklineError('OPTION_INVALID', 'curve.publicKey and curve.secretKey must be set together');
   }
   const pair = publicKey === undefined || secretKey === undefined ? curveKeyPair() : { publicKey, secretKey };
-  // If the function returns no key, fail with an invalid key instead of falling back to plaintext.
+  // If the `serverKey` function returns no key, substitute an invalid key, so that the connection fails instead of
+  // falling back to plaintext.
   const keyFor = typeof serverKey === 'function' ? (address: string) => serverKey(address) ?? '' : serverKey;
   return openTransport({ curve: { ...pair, serverKey: keyFor } });
 }

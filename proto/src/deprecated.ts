@@ -1,5 +1,5 @@
-// Names from earlier releases, kept so that existing applications still compile and run. Each base class adds the old
-// members of the class that extends it. Trunkline itself uses none of them.
+// Deprecated member names, kept so that existing applications still compile and run. Each class in this file is a base
+// class that forwards the old names to the new ones. Trunkline itself uses only the new names.
 
 export abstract class DeprecatedFlusher {
   abstract beginStep(): void;

@@ -44,7 +44,10 @@ export class Emitter<Events extends EventMap<Events>> {
     return true;
   }
 
-  /** Emits an event and returns a promise for its asynchronous listeners, or undefined if there are none. */
+  /**
+   * Emits an event and returns a promise that resolves when all asynchronous listeners have finished. Returns undefined
+   * if no listener is asynchronous.
+   */
   settle<Name extends keyof Events>(name: Name, ...args: Events[Name]): Promise<unknown> | undefined {
     const pending: Promise<unknown>[] = [];
     for (const listener of this.#listeners.get(name) ?? []) {

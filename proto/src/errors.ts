@@ -27,7 +27,7 @@ export const errorCodes = {
   QUEUE_FULL: 'the queue is full',
   STORE_FULL: 'the disk that holds the store is full',
   STORE_FAILED: 'the store cannot be read or written',
-  // Codes that are raised locally.
+  // Error codes that are raised only within a process and never sent to a peer.
   STORE_DAMAGED: 'part of the store is corrupted and cannot be read',
   STORE_LOCKED: 'the store is locked by another process',
   BATCH_INVALID: 'a batch could not be decoded',

@@ -1,4 +1,4 @@
-/** An empty ring buffer with more slots than this releases its memory. */
+/** A ring buffer with more than this many slots releases its memory when it becomes empty. */
 const MAX_IDLE_SLOTS = 1024;
 const INITIAL_SLOTS = 8;
 
@@ -54,7 +54,10 @@ export class Fifo<Item> {
     return item;
   }
 
-  /** Removes `count` items starting at `index`. The items on the shorter side are moved to close the hole. */
+  /**
+   * Removes `count` items starting at `index`. To close the hole, either the preceding or the following items are
+   * moved, whichever are fewer.
+   */
   remove(index: number, count: number): void {
     if (count <= 0) return;
     const behind = this.count - index - count;

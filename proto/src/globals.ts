@@ -1,8 +1,8 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
-// The public declarations use a few global types that otherwise require `lib` "dom", `lib` "esnext.disposable" or
-// `@types/node`. Declaring them here lets applications compile without those. If the types already exist, the
-// declarations merge.
+// Minimal declarations of the global types that the public API uses. They let applications compile without
+// `@types/node` and without the "dom" and "esnext.disposable" libraries. If an application has the full types,
+// TypeScript merges both declarations.
 declare global {
   interface AbortSignal {
     readonly aborted: boolean;

@@ -13,7 +13,7 @@ export class KnownOptions<Options extends object> {
   private readonly names: ReadonlySet<string>;
   private readonly warned = new WeakMap<Log, Set<string>>();
 
-  /** @param known Every option of the interface. The type makes the compiler report an option that is missing. */
+  /** @param known An object with one key per valid option. The compiler reports an error if a key is missing. */
   constructor(
     private readonly method: string,
     known: Readonly<Record<keyof Options, true>>,

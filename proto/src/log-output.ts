@@ -60,8 +60,8 @@ export class LogOutput {
   }
 
   /**
-   * Whether a thread-pool write is blocked. `process.exit` would wait for that write, so only a signal can end the
-   * process.
+   * Whether a log write is blocked in the thread pool. If so, `process.exit` would hang waiting for the write, and only
+   * a signal can end the process.
    */
   get stuck(): boolean {
     return this.writingSince !== undefined && performance.now() - this.writingSince >= WRITE_TIMEOUT;
@@ -171,9 +171,9 @@ export class LogOutput {
 }
 
 /**
- * Chooses how to write to `fd`. A pipe or terminal is reopened, because the non-blocking flag of a shared descriptor
- * would affect other processes, which could also clear it. If reopening fails, `process.stderr` is used, which makes
- * pipes and sockets non-blocking.
+ * Chooses how to write log lines to `fd` without blocking. A pipe or terminal is reopened to get a private non-blocking
+ * descriptor, because other processes share the flags of the inherited one. If reopening fails, the descriptor of
+ * `process.stderr` is used, which Node.js makes non-blocking for pipes and sockets.
  */
 function openTarget(fd: number): LogTarget {
   const kind = fstatSync(fd);

@@ -18,8 +18,8 @@ let run: string | undefined;
 /** @internal */
 export function systemUptime(): Uptime {
   run ??= readBootId();
-  // Use the larger value: `os.uptime` restarts with some containers, and `process.hrtime` pauses while the machine
-  // sleeps.
+  // Take the larger of two uptime sources, because each can be too low: `os.uptime` restarts with some containers, and
+  // `process.hrtime` pauses while the machine sleeps.
   const ms = Math.max(os.uptime() * 1000, process.platform === 'linux' ? process.hrtime()[0] * 1000 : 0);
   return { ms, run };
 }
@@ -52,9 +52,9 @@ export function allocate(bytes: number): Uint8Array {
 export interface NodeAlarmOptions {
   /** Whether an active timer keeps the process alive. Default: true. */
   readonly ref?: boolean;
-  /** Clock of the timers that the alarm drives. Default: `systemClock`. */
+  /** The clock against which deadlines are measured. Default: `systemClock`. */
   readonly clock?: Clock;
-  /** Callback for exceptions thrown by `advance`. Without it, they become uncaught exceptions. */
+  /** Called with any exception from a timer callback. If omitted, the exception is uncaught. */
   readonly onFault?: FaultListener | undefined;
 }
 
@@ -70,7 +70,8 @@ export class NodeAlarm implements Alarm {
   readonly #onFault: FaultListener | undefined;
   #timeout: NodeJS.Timeout | undefined;
   /**
-   * Time at which the pending timeout fires. It is earlier than the deadline if the deadline exceeds the maximum delay.
+   * Time at which the pending `setTimeout` fires. For a deadline beyond the maximum delay of `setTimeout`, this time is
+   * earlier than the deadline.
    */
   #at = 0;
 
@@ -83,7 +84,8 @@ export class NodeAlarm implements Alarm {
 
   set(deadline: number): void {
     if (this.#timeout !== undefined) {
-      // Keep an earlier timeout, because a spurious `advance` call is cheaper than rescheduling on every `set`.
+      // Keep a pending timeout that fires before the new deadline. Waking up too early is cheaper than rescheduling the
+      // timeout on every call.
       if (this.#at <= deadline) return;
       clearTimeout(this.#timeout);
     }

@@ -1,6 +1,6 @@
 /**
- * Interfaces through which the core reaches the outside world. The daemon and the SDKs supply real implementations, and
- * the simulator supplies simulated ones. The core never uses the clock, sockets or random numbers directly.
+ * Interfaces to the clock, the network and random numbers. The protocol logic uses only these interfaces, so that tests
+ * can substitute simulated implementations for the real ones of the daemon and the SDKs.
  */
 
 /**
@@ -56,8 +56,8 @@ export interface Link {
   /** Closes the link. No event is emitted afterwards. */
   close(): void;
   /**
-   * Returns the milliseconds since part of an incomplete batch last arrived, or Infinity if none did. Receiving a large
-   * batch can take longer than the liveness timeout.
+   * Returns the milliseconds since part of an incomplete batch last arrived, or Infinity if no part has arrived. This
+   * value keeps a session from timing out while a large batch is still being received.
    */
   partSilence?(): number;
   /** Number of bytes passed to `send` that the operating system has not accepted yet. */
@@ -81,22 +81,28 @@ export const HANDSHAKE_REFUSED = 'handshake refused';
  */
 export interface LinkEvents {
   /**
-   * A batch arrived. It is always a plain Uint8Array, never a Buffer, whose `slice` would return a view instead of a
-   * copy.
+   * Called for each received batch. The batch is a plain Uint8Array, never a Buffer, so `slice` always makes a copy.
    */
   onBatch(link: Link, batch: Uint8Array): void;
-  /** An outgoing link connected or reconnected. An accepted link starts with its first batch instead. */
+  /**
+   * Called when an outgoing link connects or reconnects. It is not called for an incoming link, whose first event is
+   * `onBatch`.
+   */
   onUp?(link: Link): void;
   /**
-   * The link lost its connection. An outgoing link reconnects automatically, but an accepted link is closed
-   * permanently.
+   * Called when the link loses its connection. An outgoing link then reconnects automatically, but an incoming link
+   * stays closed.
    */
   onDown?(link: Link, reason: string): void;
   /**
-   * An accepted connection closed, but the transport cannot tell which. Sending on each link reveals the closed one.
+   * Called when an incoming connection has closed but the transport cannot tell which one. To find the closed link,
+   * send a message on every link.
    */
   onSuspect?(): void;
-  /** A receive step (a limited number of batches) has ended, so output produced during the step should be flushed. */
+  /**
+   * Called after the transport has delivered a group of received batches (a receive step). Buffered replies should be
+   * flushed now.
+   */
   onStepEnd?(): void;
 }
 

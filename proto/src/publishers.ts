@@ -1,8 +1,8 @@
 let publishers = 0;
 
 /**
- * Returns a process-wide unique publisher number. A queue identifies a publisher by instance ID and number, so the
- * counter lives in the same package as the instance ID. A second copy of the SDK then cannot reuse a number.
+ * Returns a publisher number that is unique within the process. A queue identifies a publisher by this number and the
+ * instance ID of its process. Both come from this package, so two copies of the SDK cannot produce the same pair.
  * @internal
  */
 export function nextPublisher(): number {

@@ -25,7 +25,10 @@ export class Timer {
   readonly kind: number;
   /** Deadline in whole milliseconds of the clock. An inactive timer keeps its last deadline. */
   deadline = 0;
-  /** @internal Next timer in the slot's circular list. An inactive timer points to itself. */
+  /**
+   * Next timer in the circular list of a timing wheel slot. An inactive timer points to itself.
+   * @internal
+   */
   next: Timer = this;
   /** @internal */
   previous: Timer = this;
@@ -41,7 +44,8 @@ export class Timer {
 }
 
 /**
- * Schedules the next call of `advance`. A late call is allowed, and after an early call `advance` sets the alarm again.
+ * Wakes a timing wheel at its next deadline by calling `advance`. The call need not be punctual: after an early call,
+ * the wheel sets the alarm again.
  * @internal
  */
 export interface Alarm {
@@ -81,7 +85,7 @@ export class Timers {
   readonly #occupied = new Int32Array(LEVELS + 1);
   /** Lower bound on the ticks in each slot. It is exact unless the slot's earliest timer was stopped. */
   readonly #earliest = new Float64Array(FRESH + 1);
-  /** Low half of the cursor. All timers before the cursor have fired. */
+  /** Low 30 bits of the cursor, which is the current tick of the timing wheel. All earlier timers have fired. */
   #cursorLow = 0;
   #cursorHigh = 0;
   #size = 0;
@@ -193,7 +197,10 @@ export class Timers {
     return Number.POSITIVE_INFINITY;
   }
 
-  /** Moves the cursor to `tick` and cascades the entered slot to lower levels. No timer may be due before `tick`. */
+  /**
+   * Advances the timing wheel to `tick` and redistributes the timers of that tick's slot to lower levels. No timer may
+   * be due before `tick`.
+   */
   #moveTo(tick: number): void {
     const entered = this.#slotOf(tick);
     this.#cursorHigh = Math.floor(tick / HALF);
@@ -245,7 +252,7 @@ export class Timers {
     next.previous = previous;
     timer.next = timer;
     timer.previous = timer;
-    // If both neighbours are the sentinel, the slot is now empty.
+    // If both neighbours of the removed timer are the list head, the slot is now empty.
     if (next === previous) this.#occupied[next.kind >>> DIGIT_BITS]! &= ~(1 << (next.kind & (SLOTS - 1)));
   }
 }

@@ -4,8 +4,9 @@ import { Provider } from './provider.js';
 /** Provider options that `connect` accepts in addition to the connection options. */
 export interface OfferOptions {
   /**
-   * Connects to all addresses at once. They must be nodes of one cluster. Each request comes from one node, and if that
-   * node fails, the next one already has the provider. Default: false (one address at a time).
+   * Whether to connect to all addresses at once instead of one at a time. The addresses must be nodes of one cluster.
+   * Each request still comes from only one node, but if that node fails, another can take over without waiting for a
+   * reconnect. Default: false.
    */
   readonly everywhere?: boolean;
 }

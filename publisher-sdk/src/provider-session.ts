@@ -23,8 +23,8 @@ import type { Registration } from './registrations.js';
 import { ProviderSubscription } from './subscription.js';
 
 /**
- * Replies to an application-defined message with the same type, service code and line ID. Returns false if the reply
- * was not sent because of backpressure or a closed session.
+ * Sends a reply to an application-defined message. The reply copies the message's type, service code and line ID (its
+ * routing number). Returns false if the reply was not sent because of backpressure or a closed session.
  */
 export type Reply = (body?: unknown, meta?: Partial<Meta>) => boolean;
 
@@ -50,8 +50,8 @@ interface Addressed {
 }
 
 /**
- * Maximum number of ended lines to remember, so that a REQUEST that crossed with the end does not restart the
- * subscription.
+ * Maximum number of ended subscriptions to remember. Remembering them keeps a REQUEST that was already in flight from
+ * restarting an ended subscription.
  */
 const MAX_ENDED_LINES = 1024;
 /** Maximum number of entries in one OFFER. */
@@ -65,7 +65,10 @@ export class ProviderSession {
   readonly waiting = new Set<ProviderSubscription>();
   /** Reused for every data message, to avoid an allocation on the hot path. */
   private readonly header = { type: 0, flags: 0, code: 0, line: 0, generation: 0, metaLength: 0 };
-  /** Generation of each recently ended subscription, by line ID. */
+  /**
+   * Recently ended subscriptions, as a map from each one's line ID (its number in message headers) to its last
+   * generation.
+   */
   private readonly ended = new Map<number, number>();
 
   constructor(
@@ -91,7 +94,10 @@ export class ProviderSession {
     this.session.send({ type, code, line, generation }, bytes);
   }
 
-  /** Notifies the dispatcher that the subscription's initial set of keys is complete. */
+  /**
+   * Tells the dispatcher that the provider has sent a value for every key of the stream, so that the dispatcher can
+   * discard any other retained keys.
+   */
   loaded({ code, line, generation }: ProviderSubscription): void {
     if (!this.session.peerFeatures.includes('keys')) return;
     const flags = Flag.SNAPSHOT | Flag.SNAPSHOT_END;
@@ -124,7 +130,8 @@ export class ProviderSession {
   write(type: number, about: Addressed, flags: number, body: unknown, meta: Partial<Meta>): boolean {
     const { session, header } = this;
     if (session.credit <= 0) {
-      // An empty reservation makes the session call `onCredit` when credit is available again.
+      // Try to reserve zero bytes, only so that the session notices the lack of credit and calls `onCredit` when more
+      // arrives.
       session.reserveData(0);
       return false;
     }
@@ -180,7 +187,10 @@ export class ProviderSession {
     }
   }
 
-  /** Returns the subscription that matches both the line ID and the generation in the header. */
+  /**
+   * Returns the subscription that a message header refers to. Returns undefined if the subscription is unknown, or if
+   * the message belongs to an earlier or later request for the same stream.
+   */
   private known(batch: Uint8Array, at: number): ProviderSubscription | undefined {
     const subscription = this.subscriptions.get(readU32(batch, at + OFFSET.line));
     return subscription?.generation === readU32(batch, at + OFFSET.generation) ? subscription : undefined;
@@ -221,7 +231,10 @@ export class ProviderSession {
     subscription.finish(new TrunklineError('ABORTED', 'the last subscriber left'));
   }
 
-  /** Handles the refusal of an OFFER, which is the only REFUSED message without a request ID. */
+  /**
+   * Handles a REFUSED message without a request ID, which means that the dispatcher rejected the service codes that
+   * this provider offered.
+   */
   private receiveRefused(batch: Uint8Array, at: number): boolean {
     const refused = this.session.decode(payload.refused, batch, at);
     if (refused === undefined || refused.request !== 0) return false;
@@ -231,8 +244,8 @@ export class ProviderSession {
   }
 
   /**
-   * Handles a NOTICE about offered codes that the dispatcher does not route. A NOTICE with a service code in its header
-   * is for the subscriber instead.
+   * Handles a NOTICE about whether the dispatcher routes the service codes that this provider offered. Returns false if
+   * the header contains a service code, because such a NOTICE is for the subscriber client.
    */
   private receiveNotice(batch: Uint8Array, at: number): boolean {
     if (readU32(batch, at + OFFSET.code) !== 0) return false;
@@ -243,13 +256,17 @@ export class ProviderSession {
       this.side.known(message);
       return true;
     }
-    // A DISCONNECTED notice concerns publishes, not offers.
+    // Pass on the text of a DISCONNECTED notice unchanged, because it is about delayed publishes and not about unrouted
+    // service codes.
     const text = code === 'DISCONNECTED' ? message : `offered but not routed: ${message}`;
     this.side.waiting({ code: knownCode(code, 'UNKNOWN_SERVICE'), message: text });
     return true;
   }
 
-  /** Delivers a run of application-defined messages. Returns false if the run is not for the provider. */
+  /**
+   * Delivers consecutive application-defined messages to the provider's listeners. Returns false if the messages are of
+   * another type or have no listener.
+   */
   onData(batch: Uint8Array, start: number, end: number): boolean {
     if (batch[start + OFFSET.type]! < FIRST_APPLICATION_TYPE || !this.side.listening) return false;
     for (let at = start; at < end; at += readU32(batch, at)) {
@@ -286,8 +303,8 @@ export class ProviderSession {
   }
 
   /**
-   * Withdraws one registration and ends its subscriptions with NOT_PROVIDED. A dispatcher that still routes the code
-   * here (through a wider range or a static address) then resubscribes.
+   * Withdraws a handler and ends its subscriptions with NOT_PROVIDED. The dispatcher resubscribes if it still routes
+   * the service code to this provider, through a wider code range or a static address.
    */
   withdraw(registration: Registration, reason: TrunklineError): void {
     this.offer([registration], Type.WITHDRAW);

@@ -46,8 +46,8 @@ export interface ProviderEvents {
    */
   waiting: [waiting: WaitingEvent];
   /**
-   * A dispatcher reloaded its configuration and now routes provided codes that it did not route before. The message
-   * lists the codes. Without a listener, the event is logged.
+   * After a configuration reload, a dispatcher has started routing more of this provider's service codes. The message
+   * lists these codes. Without a listener, the event is logged.
    */
   known: [message: string];
   /**
@@ -86,7 +86,10 @@ export interface Provided extends AsyncDisposable {
   withdraw(): Promise<void>;
 }
 
-/** Connections that already have a provider. A second provider would never receive a request. */
+/**
+ * Connections that already have a provider. A connection allows only one, because a second provider would never receive
+ * a request.
+ */
 const taken = new WeakSet<Connection>();
 
 /**
@@ -202,12 +205,13 @@ export class Provider implements AsyncDisposable {
   }
 
   /**
-   * Publishes several messages in order and resolves with their sequences once all are stored. The list may have any
-   * length, because messages are sent as earlier ones are confirmed. Until all are sent, `publish` rejects with
-   * LIMIT_EXCEEDED.
+   * Publishes several messages in order and resolves with their sequence numbers once all are stored. The list may have
+   * any length, because later messages are sent as earlier ones are confirmed. While messages are still waiting to be
+   * sent, calls to `publish` reject with LIMIT_EXCEEDED.
    * @param options Defaults for all messages. A field set on a message takes precedence.
    * @throws TrunklineError The same validation errors as `publish`, in which case no message was sent.
-   * @throws PublishManyError Some messages were not confirmed. The error has the sequences of the stored ones.
+   * @throws PublishManyError Some messages were not confirmed. The error lists the sequence numbers of the stored
+   * messages.
    */
   async publishMany(
     code: number,
@@ -371,7 +375,8 @@ export class Provider implements AsyncDisposable {
 
   private credit(session: Session): void {
     const shared = this.sessions.get(session)?.onCredit() ?? false;
-    // If responses were waiting for credit too, leave half of it for them so that publishes do not starve them.
+    // If subscriptions are also waiting for flow-control credit, let publishes use only half of it, so that responses
+    // are not starved.
     this.publishing.onCredit(session, shared ? session.credit / 2 : 0);
   }
 

@@ -3,8 +3,8 @@ import { Fifo, type TrunklineError } from '@trunkline/proto';
 /** A published message that is waiting for its confirmation. */
 export interface UnconfirmedPublish {
   /**
-   * Buffer with the encoded message. Released on confirmation, because the entry may stay queued behind an older
-   * unconfirmed one.
+   * Buffer that holds the encoded message. It is released as soon as the publish is confirmed, because this record
+   * stays queued until all older publishes are confirmed too.
    */
   buffer: Uint8Array;
   readonly start: number;
@@ -16,17 +16,20 @@ export interface UnconfirmedPublish {
   failed(error: TrunklineError): void;
 }
 
-/** The unconfirmed publishes to one queue, ordered by publish number. */
+/**
+ * The unconfirmed publishes to one queue, in order. Each has a consecutive publish number, which the queue uses for
+ * deduplication.
+ */
 export class Backlog {
   private readonly entries = new Fifo<UnconfirmedPublish>();
-  /** Publish number of the oldest entry. */
+  /** Publisher-assigned number of the oldest message in the backlog. */
   first = 1;
-  /** Publish number of the next entry to send in the current session. */
+  /** Publisher-assigned number of the next message to send in the current session. */
   next = 1;
 
   constructor(readonly code: number) {}
 
-  /** Publish number that the next new entry gets. */
+  /** Number that the publisher will assign to the next new message. */
   get end(): number {
     return this.first + this.entries.size;
   }
@@ -44,7 +47,7 @@ export class Backlog {
     for (const entry of this.entries.values()) if (!entry.settled) yield entry;
   }
 
-  /** Removes settled entries from the front of the backlog. */
+  /** Removes confirmed and failed publishes from the front of the backlog. */
   shift(): void {
     while (this.entries.peek()?.settled) {
       this.entries.shift();

@@ -48,7 +48,7 @@ export class Batch {
 
   constructor(
     private readonly messages: readonly PublishMessage[],
-    /** Time at which messages that have not entered the backlog time out. */
+    /** Time at which the messages that are still waiting for room in the publish backlog time out. */
     readonly deadline: number,
     private readonly take: Take,
     private readonly done: () => void,
@@ -81,7 +81,7 @@ export class Batch {
       entry = this.take(this.messages[index]!, stored, settled);
       if (!entry.settled) this.open.add(entry);
     } catch (error) {
-      // The caller may have modified the message since it was validated.
+      // Encoding can fail despite the earlier validation, because the caller may have modified the message since then.
       settled(error instanceof TrunklineError ? error : new TrunklineError('BODY_INVALID', String(error)));
     }
   }

@@ -30,7 +30,10 @@ export const MAX_UNCONFIRMED = 65_536;
 export const MAX_UNCONFIRMED_BYTES = 64 * 1024 * 1024;
 const SLAB_BYTES = 65_536;
 
-/** A publish timeout may fire one millisecond late for every this many unconfirmed messages. */
+/**
+ * For every `OPEN_PER_MS` unconfirmed messages, publish timeouts may be detected one millisecond later. This limits the
+ * time spent scanning for timeouts.
+ */
 const OPEN_PER_MS = 1000;
 
 /**
@@ -147,7 +150,10 @@ export class Publishing {
     return this.count >= MAX_UNCONFIRMED || this.bytes >= MAX_UNCONFIRMED_BYTES;
   }
 
-  /** Whether `publish` may add a message. Pending `publishMany` messages take priority. */
+  /**
+   * Whether `publish` can accept a message. It cannot while the backlog is full or `publishMany` messages are waiting
+   * for room.
+   */
   private get hasCapacity(): boolean {
     return !this.isFull && this.batches.size === 0;
   }
@@ -284,11 +290,13 @@ export class Publishing {
     if (this.session === session) this.session = undefined;
   }
 
-  /** @param keep Credit to leave unused for now, so that responses on the same session can use it. */
+  /**
+   * @param keep Amount of flow-control credit that publishes must leave for responses on the same session, in bytes.
+   */
   onCredit(session: Session, keep = 0): void {
     if (this.session !== session || !this.waiting) return;
     this.sendAll(keep);
-    // Use the remaining credit in a microtask, after waiting subscriptions have had their turn.
+    // Publish with any leftover credit in a microtask, after the waiting subscriptions have had a chance to use it.
     if (this.waiting && keep > 0) Promise.resolve().then(() => this.onCredit(session));
   }
 
@@ -320,7 +328,8 @@ export class Publishing {
             ),
           );
         } else if (session.credit <= keep) {
-          // An empty reservation makes the session call `onCredit` when credit is available again.
+          // Try to reserve zero bytes, only so that the session notices the lack of credit and calls `onCredit` when
+          // more arrives.
           if (session.credit <= 0) session.reserveData(0);
           this.waiting = true;
           return false;
@@ -335,8 +344,8 @@ export class Publishing {
   }
 
   /**
-   * Handles AGAIN by resending a queue's unconfirmed messages, which may have been lost. Returns false if the message
-   * is not for this publisher.
+   * Handles AGAIN, with which the dispatcher asks for a queue's unconfirmed messages to be resent because they may have
+   * been lost. Returns false if the AGAIN is not for this publisher.
    */
   again(session: Session, batch: Uint8Array, at: number): boolean {
     const line = readU32(batch, at + OFFSET.line);

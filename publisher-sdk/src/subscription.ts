@@ -61,7 +61,7 @@ export interface Subscription {
    * @throws TrunklineError PARAMS_INVALID if the params are not JSON.
    */
   readonly params: unknown;
-  /** Generation of the upstream subscription. It increases each time the dispatcher resubscribes. */
+  /** A number that increases each time the dispatcher requests this stream again. */
   readonly generation: number;
   /** Whether the subscription has ended, so that no more responses can be sent. */
   readonly over: boolean;
@@ -92,8 +92,9 @@ export interface Subscription {
    */
   refuse(code?: ErrorCode, message?: string, retryable?: boolean): boolean;
   /**
-   * Checks that the dispatcher still has this subscription, and marks it as alive there (rule 5). If the dispatcher
-   * does not, the subscription ends and the promise rejects with the reason.
+   * Asks the dispatcher whether it still wants this subscription, which also tells the dispatcher that the provider is
+   * alive (rule 5). If the dispatcher no longer wants the subscription, it ends and the promise rejects with the
+   * reason.
    */
   probe(): Promise<void>;
 }
@@ -125,8 +126,8 @@ export class ProviderSubscription implements Subscription {
   /** Whether the handler has sent a response with a key. */
   private keyed = false;
   /**
-   * Whether a response was dropped under backpressure without a later `drained` call, so the set of keys may be
-   * incomplete.
+   * Whether backpressure dropped a response and the handler has not called `drained` to retry. If so, the dispatcher
+   * may be missing some keys.
    */
   private dropped = false;
 
@@ -137,8 +138,8 @@ export class ProviderSubscription implements Subscription {
     readonly line: number,
     readonly generation: number,
     /**
-     * The params as a binary string, which takes a tenth of the memory of a Uint8Array. Most handlers read them at most
-     * once.
+     * The params as a string with one character per byte, which takes a tenth of the memory of a Uint8Array. They are
+     * decoded on each access, because most handlers read them at most once.
      */
     private readonly key: string,
   ) {}
@@ -285,7 +286,8 @@ export class ProviderSubscription implements Subscription {
     if (this.state === 'over') return false;
     const final = options.final === true;
     if (this.state === 'starting') {
-      // Validate the body before accepting the request, so that an invalid first response still leads to a refusal.
+      // Validate the first response before accepting the request, so that the request can still be refused if the
+      // response is invalid.
       this.peer.check(body, options);
       this.accept();
     }

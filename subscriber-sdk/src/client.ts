@@ -39,8 +39,9 @@ export interface ClientEvents {
   /** The connection state changed. `reason` is set for `disconnected` and `closed`. */
   state: readonly [state: ClientState, reason: TrunklineError | undefined];
   /**
-   * The client has had no session with a dispatcher for one second, or a request is pending (for example, its service
-   * has no provider) and the subscription has no `waiting` listener. Without a listener, the event is logged.
+   * The client is waiting for a dispatcher or a provider. The event fires after one second without a session. It also
+   * fires for a pending subscription that has no `waiting` listener of its own. If the event has no listener, it is
+   * logged.
    */
   waiting: readonly [waiting: WaitingEvent];
   /**
@@ -134,8 +135,8 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
   }
 
   /**
-   * Numbers of active subscriptions, lines, pending requests and pending sends, for tests and monitoring. All are zero
-   * on an idle client.
+   * Counters for tests and monitoring: active subscriptions, distinct line IDs (identical subscriptions share one),
+   * pending requests and pending sends. All are zero on an idle client.
    */
   get counts(): { subscriptions: number; lines: number; calls: number; sends: number } {
     return {
@@ -231,7 +232,7 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
   }
 
   /**
-   * Sends an application-defined message. Resolves when the session has taken the message, which may require waiting
+   * Sends an application-defined message. Resolves when the message is queued for sending, which may require waiting
    * for flow-control credit. If the call rejects, the message was not sent.
    * @param type Message type, 128..255.
    * @param body Undefined (empty), bytes, a string (sent as UTF-8) or any other value (sent as JSON).
@@ -305,8 +306,8 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
     this.#window?.close();
     clients.delete(this.connection);
     this.#consumers.flush();
-    // After a final loss the connection is already closing, so the role is removed in a microtask. Otherwise it is
-    // removed first, because the resulting BYE saves sending a CANCEL for each subscription.
+    // On a normal close, detach from the connection before ending the subscriptions, so that one BYE replaces a CANCEL
+    // per subscription. After a failure, the connection is already closing, so detach in a microtask.
     const removed = failed
       ? Promise.resolve().then(() => this.connection.removeRole(this.#role))
       : this.connection.removeRole(this.#role);

@@ -9,14 +9,14 @@ interface NextWaiter<Item> {
 /** The subscription or consumer that feeds a `MessageIterator`. */
 export interface LoopSource<Item> {
   /**
-   * Whether finishing a message acknowledges it. If true, messages fetched with concurrent `next()` calls are finished
-   * only by a later `next()` call. If false, each is finished when the following message is yielded, which returns its
-   * credit sooner.
+   * Whether a message is acknowledged once the loop has finished with it. If true, a message counts as finished only at
+   * a later `next()` call. If false, it also counts as finished when the following message is yielded, which returns
+   * its flow-control credit sooner.
    */
   readonly acknowledges: boolean;
   /**
-   * Called before a message is yielded. Returns false to skip a malformed message. The source reports the error itself,
-   * because throwing would end the loop.
+   * Called before a message is yielded to the loop. Returns false to skip a malformed message. The method must report
+   * the error without throwing, because an exception would end the loop.
    */
   take(message: Item): boolean;
   /** Called when the loop has finished a message. `left` is true if the loop exited while processing the message. */
@@ -93,7 +93,10 @@ export class MessageIterator<Item = Message> implements AsyncIterableIterator<It
     }
   }
 
-  /** Finishes the messages already yielded, then removes and returns the buffered messages. */
+  /**
+   * Releases the messages that the loop has already received, then removes and returns the messages that are still
+   * buffered.
+   */
   drop(): Item[] {
     this.settle(true);
     return this.messages.take();

@@ -1,8 +1,8 @@
 import { DataMessage, Flag } from '@trunkline/proto';
 
 /**
- * Reference count of a message whose credit has been returned. It is far below 0, so a later hold cannot return the
- * credit twice.
+ * Special reference count for a message whose flow-control credit has been returned. The value is so far below 0 that
+ * later references cannot cause the credit to be returned twice.
  */
 const SPENT = -(2 ** 30);
 
@@ -11,19 +11,22 @@ export interface CreditSink {
   consume(bytes: number): void;
 }
 
-/** Symbol keys that hide these fields from copies, JSON and logs, as in `DataMessage`. */
+/** Symbol keys for a message's internal fields. Symbols hide the fields from copies, JSON and logs. */
 const CREDIT_SINK = Symbol('creditSink');
 const REFERENCES = Symbol('references');
 const BODY = Symbol('body');
 
-/** Increments the message's reference count. The credit is returned only after a matching `release`. */
+/**
+ * Increments the message's reference count. The message keeps its flow-control credit until the matching `release`
+ * call.
+ */
 export let hold: (message: Message) => void;
 export let release: (message: Message) => void;
-/** Changes the sink to which the message's credit is returned. */
+/** Sets the object that receives the message's flow-control credit once the message has been processed. */
 export let charge: (message: Message, sink: CreditSink) => void;
 /**
- * Drops the initial reference after delivery. Returns true if no reference remains, in which case the caller returns
- * the credit.
+ * Decrements the message's reference count after delivery. Returns true if the count reached zero, in which case the
+ * caller must return the message's flow-control credit.
  */
 export let settle: (message: Message) => boolean;
 
@@ -34,7 +37,10 @@ export let settle: (message: Message) => boolean;
  */
 export class Message extends DataMessage {
   private [CREDIT_SINK]: CreditSink;
-  /** Reference count. The initial reference belongs to the delivery and is dropped by `settle`. */
+  /**
+   * Number of references that keep the message's flow-control credit from being returned. It starts at 1 for the
+   * delivery in progress.
+   */
   private [REFERENCES] = 1;
 
   constructor(sink: CreditSink, batch: Uint8Array, at: number) {

@@ -30,14 +30,17 @@ export interface SubscribeOptions {
    */
   readonly filter?: string;
   /**
-   * Name of the return handler, which decides how responses are distributed. Default: the first one that the service
-   * lists.
+   * Name of the return handler, the dispatcher's strategy for distributing responses to subscribers. Default: the first
+   * return handler in the service's configuration.
    */
   readonly return?: string;
-  /** Name of a group whose members share the responses, for return handlers that distribute within groups. */
+  /**
+   * Name of a group of subscribers that divide the responses among themselves. It applies only if the `return` option
+   * selects a strategy that uses groups.
+   */
   readonly group?: string;
   /**
-   * Maximum number of messages per second and key, for the return handler `latest`. Default: the service's
+   * Maximum number of messages per second for each key. It applies only with `return: 'latest'`. Default: the service's
    * `latestRate`.
    */
   readonly rate?: number;

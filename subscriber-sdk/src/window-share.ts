@@ -23,16 +23,18 @@ export interface SlowEvent {
 
 /** Interval between checks for slow subscriptions while much of the receive window is held, in milliseconds. */
 const REVIEW_INTERVAL = 100;
-/** Number of consecutive idle checks after which a slow subscription is no longer throttled. */
+/**
+ * A slow subscription stops being throttled after this many consecutive checks at which it has no unprocessed messages.
+ */
 const IDLE_REVIEWS = 3;
 /**
- * While handlers hold more than this fraction of the window, subscriptions that were busy since the last check are
- * throttled.
+ * Fraction of the receive window. While unprocessed messages take up more than this, each periodic check throttles
+ * subscriptions that have had a backlog since the previous check.
  */
 const SOFT_LIMIT = 1 / 4;
 /**
- * Above this fraction of the window, the largest holders are throttled immediately so that they cannot block other
- * subscriptions.
+ * Fraction of the receive window. When unprocessed messages take up more than this, the subscriptions with the largest
+ * backlogs are throttled immediately, so that they cannot block the others.
  */
 const HARD_LIMIT = 1 / 2;
 /**
@@ -42,25 +44,28 @@ const HARD_LIMIT = 1 / 2;
 const MAX_LENT_WINDOWS = 16;
 
 /**
- * Tracks the part of the session's receive window that one subscription or consumer holds in buffered or unfinished
- * messages. For a slow subscription, the credit is returned to the session early so that other subscriptions continue,
- * and FLOW messages throttle the slow one (PROTOCOL.md §20).
+ * Tracks how much of the session's receive window is taken by the unprocessed messages of one subscription or consumer.
+ * If that subscription is slow, its flow-control credit is returned early so that other subscriptions can continue, and
+ * the dispatcher is asked to throttle it (PROTOCOL.md §20).
  */
 export class WindowShare implements CreditSink {
   /** Size of the buffered and unfinished messages, in bytes. */
   held = 0;
   isSlow = false;
-  /** Whether this share is excluded from the window's total, because the subscription is slow or closed. */
+  /**
+   * Whether this subscription's unprocessed messages are left out of the session's total, because the subscription is
+   * throttled or closed.
+   */
   private isExcluded = false;
   /** Whether the `slow` event has been emitted. */
   isReported = false;
-  /** Whether the share was empty at some point since the last check. */
+  /** Whether the subscription had no unprocessed messages at some point since the last periodic check. */
   wasIdle = true;
-  /** Number of consecutive checks at which the share was empty. */
+  /** Number of consecutive periodic checks at which the subscription had no unprocessed messages. */
   idleReviews = 0;
-  /** The part of `held` whose credit has already been returned to the session, in bytes. */
+  /** Size of the unprocessed messages whose flow-control credit has already been returned to the session, in bytes. */
   private lent = 0;
-  /** Number of bytes that the last FLOW message allowed the dispatcher to send. */
+  /** Number of bytes that the dispatcher was last allowed to send to this throttled subscription. */
   private allowance = 0;
   private received = 0;
 
@@ -69,7 +74,7 @@ export class WindowShare implements CreditSink {
     readonly user: WindowUser,
   ) {}
 
-  /** @param isLent True if another share already holds the credit for the same message. */
+  /** @param isLent True if another subscription received the same message and already holds its flow-control credit. */
   hold(bytes: number, isLent = false): void {
     this.held += bytes;
     if (isLent) {
@@ -81,9 +86,9 @@ export class WindowShare implements CreditSink {
   }
 
   /**
-   * Releases bytes that the handlers have finished.
-   * @param heir Another share that still holds the same message. The credit not yet returned to the session passes to
-   * that share.
+   * Records that the handlers have finished `bytes` of messages, and returns the flow-control credit.
+   * @param heir The share of another subscription that is still processing the same message. If given, it takes over
+   * the credit.
    */
   consume(bytes: number, heir?: WindowShare): void {
     const back = Math.min(bytes, this.held - this.lent);
@@ -96,7 +101,7 @@ export class WindowShare implements CreditSink {
     if (this.held === 0) this.wasIdle = true;
     if (!this.isSlow) return;
     this.renewAllowance();
-    // The handlers may have caught up, so schedule a check.
+    // The handlers have caught up, so schedule a check of whether throttling can end.
     if (this.held === 0) this.window.watch();
   }
 
@@ -108,19 +113,22 @@ export class WindowShare implements CreditSink {
     if (this.isExcluded) this.lend();
   }
 
-  /** Counts a delivered run of `bytes` against the allowance of a throttled subscription. */
+  /** Counts received bytes against the amount that the dispatcher may send to a throttled subscription. */
   arrived(bytes: number): void {
     if (!this.isSlow) return;
     this.received += bytes;
     this.renewAllowance();
   }
 
-  /** Returns the held credit to the session early, up to the limit for all slow subscriptions. */
+  /**
+   * Returns the flow-control credit of unprocessed messages early, so that other subscriptions can continue. The total
+   * returned early is limited per session.
+   */
   private lend(): void {
     const { window } = this;
     const bytes = Math.min(this.held - this.lent, window.maxLent - window.lent);
-    // Do not return credit early if the dispatcher lacks FLOW support, because it would keep sending until the limit is
-    // reached.
+    // Keep the credit if the dispatcher cannot throttle a single subscription. It would only spend the credit on more
+    // messages for the slow subscription.
     if (bytes <= 0 || (this.isSlow && !window.canPause)) return;
     this.lent += bytes;
     window.lent += bytes;
@@ -135,7 +143,8 @@ export class WindowShare implements CreditSink {
     this.window.slowCount++;
     this.allowance = 0;
     this.received = 0;
-    // Send FLOW before returning the credit, so that the dispatcher spends the credit on other subscriptions.
+    // Ask the dispatcher to throttle this subscription before returning the credit, so that the credit is spent on
+    // other subscriptions.
     this.sendFlow(false);
     this.lend();
   }
@@ -153,7 +162,10 @@ export class WindowShare implements CreditSink {
     this.window.held += isExcluded ? -this.held : this.held;
   }
 
-  /** Renews the allowance once half of it has arrived and the handlers hold at most half of their quota. */
+  /**
+   * Lets the dispatcher send more to a throttled subscription. This happens once half of the previously allowed bytes
+   * have arrived and the backlog is down to half of the subscription's quota.
+   */
   private renewAllowance(): void {
     const { quota } = this.window;
     if (this.received < this.allowance / 2 || this.held > quota / 2) return;
@@ -171,8 +183,8 @@ export class WindowShare implements CreditSink {
   }
 
   /**
-   * Closes the share. Messages that the handlers have not finished, and may never finish, stop counting against the
-   * window.
+   * Stops tracking a subscription that has ended. Its unfinished messages no longer count against the receive window,
+   * because the handlers may never finish them.
    */
   close(): void {
     this.window.forget(this);
@@ -184,12 +196,16 @@ export class WindowShare implements CreditSink {
 }
 
 /**
- * A response delivered to several subscriptions of one client. Its credit is returned when all of them have finished.
+ * A response delivered to several subscriptions of one client. Its flow-control credit is returned when all of these
+ * subscriptions have processed it.
  */
 export class SharedResponse {
   private readonly holders = new Set<WindowShare>();
 
-  /** Adds a share as a holder of the response, and returns the sink that releases the hold. */
+  /**
+   * Records that one more subscription is processing the response. Returns an object whose `consume` method must be
+   * called when that subscription has finished.
+   */
   hold(share: WindowShare, bytes: number): CreditSink {
     share.hold(bytes, this.holders.size > 0);
     this.holders.add(share);
@@ -205,9 +221,9 @@ export class SharedResponse {
 
 /** Tracks how subscriptions use a session's receive window, and throttles the slow ones. */
 export class SharedWindow implements TimerOwner {
-  /** Bytes held by the subscriptions that are not throttled. */
+  /** Total size of the unprocessed messages of all unthrottled subscriptions, in bytes. */
   held = 0;
-  /** Bytes held by slow subscriptions whose credit has already been returned to the session. */
+  /** Total size of the unprocessed messages whose flow-control credit was returned early, in bytes. */
   lent = 0;
   slowCount = 0;
   readonly maxLent: number;
@@ -222,12 +238,15 @@ export class SharedWindow implements TimerOwner {
     this.maxLent = context.limits.receiveWindow * MAX_LENT_WINDOWS;
   }
 
-  /** Whether the dispatcher supports flow control per request (FLOW). */
+  /** Whether the dispatcher can throttle a single subscription or consumer (the FLOW message). */
   get canPause(): boolean {
     return this.session.peerFeatures.includes('flow');
   }
 
-  /** Number of bytes that one slow subscription may hold. The quotas add up to at most one receive window. */
+  /**
+   * Maximum backlog of one throttled subscription, in bytes. The quotas of all throttled subscriptions add up to at
+   * most one receive window.
+   */
   get quota(): number {
     return this.context.limits.receiveWindow / Math.max(2, this.slowCount);
   }
@@ -237,7 +256,7 @@ export class SharedWindow implements TimerOwner {
   }
 
   grow(share: WindowShare, bytes: number): void {
-    // Start tracking a share that was empty until now.
+    // Start tracking a subscription when it goes from having no unprocessed messages to having some.
     if (share.held === bytes) this.shares.add(share);
     this.held += bytes;
     if (!this.isMoreThan(SOFT_LIMIT)) return;
@@ -254,7 +273,8 @@ export class SharedWindow implements TimerOwner {
   }
 
   /**
-   * Throttles subscriptions that were busy since the last check, and releases slow subscriptions that have caught up.
+   * Periodic check that throttles subscriptions with a lasting backlog, and stops throttling subscriptions that have
+   * caught up.
    */
   onTimer(): void {
     let isOpen = false;
@@ -271,7 +291,10 @@ export class SharedWindow implements TimerOwner {
     if (isOpen || this.isMoreThan(SOFT_LIMIT)) this.watch();
   }
 
-  /** Checks a throttled share. Returns true if another check is needed. */
+  /**
+   * Checks whether a throttled subscription has caught up or should be reported as slow. Returns true if another check
+   * is needed.
+   */
   private reviewSlow(share: WindowShare, isIdle: boolean): boolean {
     share.idleReviews = isIdle ? share.idleReviews + 1 : 0;
     if (share.idleReviews >= IDLE_REVIEWS) {
@@ -285,7 +308,9 @@ export class SharedWindow implements TimerOwner {
     return isIdle || !share.isReported;
   }
 
-  /** Throttles the largest holders until the remaining subscriptions hold little of the window. */
+  /**
+   * Throttles subscriptions, largest backlog first, until the others take up only a small part of the receive window.
+   */
   private throttle(shares: WindowShare[]): void {
     shares.sort((one, other) => other.held - one.held);
     for (const share of shares) {
@@ -295,7 +320,7 @@ export class SharedWindow implements TimerOwner {
     this.watch();
   }
 
-  /** Stops the checks when the session ends. */
+  /** Stops checking for slow subscriptions when the session ends. */
   close(): void {
     this.context.timers.stop(this.timer);
     this.shares.clear();

@@ -61,7 +61,7 @@ class Reader {
   private lastSequence = 0;
   private quiet: NodeJS.Timeout | undefined;
   private silence: NodeJS.Timeout | undefined;
-  /** The pending write. All messages in one write share one acknowledgement promise. */
+  /** The pending write to standard output. All messages in this write are acknowledged together when it completes. */
   private write: Promise<boolean> | undefined;
   private acknowledgement: Promise<void> = never;
 
@@ -74,7 +74,8 @@ class Reader {
       group: this.group,
       filter: input.text('filter'),
       window,
-      // One write covers many messages, so all their handlers must be able to wait concurrently.
+      // Let all messages in the window be handled concurrently, because each handler waits for a write that covers many
+      // messages.
       concurrency: window,
       start: startOf(input.text('start')),
     };
@@ -102,8 +103,8 @@ class Reader {
   }
 
   /**
-   * Shows progress only if the output is a file. The reader of a pipe may share the terminal, and the output would
-   * interleave.
+   * Shows a progress line, but only if the output goes to a file. With a pipe, the next program may print to the same
+   * terminal and garble the line.
    */
   private showProgress(): () => void {
     if (fileSize(1) === undefined) return () => {};
@@ -150,7 +151,8 @@ class Reader {
   }
 
   /**
-   * Prints a hint if a consumer without `--group` or `--start` receives nothing, because it skips existing messages.
+   * Prints a hint if no message arrives and neither `--group` nor `--start` was given. Such a consumer skips the
+   * messages already in the queue, which may surprise the user.
    */
   private explainSilence(): void {
     if (this.group !== undefined || this.options.start !== undefined) return;
@@ -190,7 +192,8 @@ class Reader {
 
   private print(message: QueueMessage): Promise<void> {
     const { watch } = this;
-    // The handler never resolves, so the message returns to the group when the consumer closes.
+    // Once the command is finished, leave further messages unacknowledged by returning a promise that never resolves.
+    // They return to the group when the consumer closes.
     if (watch.over || this.seen >= watch.maxMessages) return never;
     watch.output.message(message);
     this.seen++;
@@ -214,7 +217,8 @@ class Reader {
 
   private async last(message: QueueMessage): Promise<void> {
     await this.whenWritten();
-    // Wait one iteration, so that this acknowledgement is sent, and confirmed, after all earlier ones.
+    // Wait one event-loop iteration, so that the last message is acknowledged after all earlier ones. Its confirmation
+    // then shows that it is safe to exit.
     await nextTurn();
     await message.ack().catch((error: TrunklineError) => printError(`message ${message.sequence}: ${error.message}`));
     this.watch.finish(Exit.OK);

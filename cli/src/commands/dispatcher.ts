@@ -6,7 +6,8 @@ import { Exit, Failure, failureOf } from '../exit.js';
 import { printError } from '../output.js';
 
 /**
- * Configuration files looked up in the current directory if `--config` is omitted. `trunkline init` writes the first.
+ * Configuration file names to look for in the current directory if `--config` is omitted. `trunkline init` creates a
+ * file with the first name.
  */
 const defaultFiles: readonly string[] = ['trunkline.json', 'trunkline.jsonc'];
 

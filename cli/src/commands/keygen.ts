@@ -36,7 +36,10 @@ See docs/security.md for where to configure each key.`,
   },
 };
 
-/** @throws Failure FAILED if the file cannot be written or already exists. An existing key may be in use. */
+/**
+ * Writes a key to a new file. An existing file is never overwritten, because its key may be in use.
+ * @throws Failure FAILED if the file cannot be written or already exists.
+ */
 function write(file: string, key: string, mode?: number): void {
   if (writeNewFile(file, `${key}\n`, mode)) return;
   throw new Failure(Exit.FAILED, `${file} already exists, and keys are never overwritten; choose another name`);

@@ -78,13 +78,13 @@ class LinePublisher {
   private inFlightBytes = 0;
   private failure: Failure | undefined;
   private interruption: NodeJS.Signals | undefined;
-  /** Whether all input received so far has been handed to the provider. */
+  /** Whether all input read so far has been passed to the SDK for publishing. */
   private caughtUp = true;
   /** Whether the input has ended. */
   private ended = false;
   /** Whether reading has stopped. */
   private stopped = false;
-  /** Whether the command has also stopped waiting for confirmations. */
+  /** Whether the command has stopped both reading input and waiting for confirmations. */
   private over = false;
   private wake: () => void = () => {};
 
@@ -120,8 +120,8 @@ class LinePublisher {
     });
     const size = fileSize(0);
     const off = onSignal((signal) => {
-      // Whether a pipe has more data is only known in the next event-loop iteration. A partly read file always has
-      // more.
+      // Wait one event-loop iteration before stopping, to find out whether the input pipe has unread data. An input
+      // file counts as incomplete unless it was read to the end.
       setImmediate(() => {
         this.interruption = signal;
         this.caughtUp &&= this.ended || size === undefined;
@@ -203,14 +203,15 @@ class LinePublisher {
         for (const line of this.split(this.text.push(chunk))) {
           if (!this.hasCapacity) await this.waitForCapacity();
           if (this.stopped) return;
-          // Yield once, so that the rejection of an invalid message is handled before the next line is sent.
+          // If the line was not sent, wait for one microtask. A rejected publish can then stop the loop before the next
+          // line is sent.
           if (!this.take(line)) await undefined;
         }
         if (this.stopped) return;
         this.caughtUp = true;
       }
     } catch (error) {
-      // `stopReading` destroys the stream, which makes the iteration throw.
+      // Ignore the error if reading was stopped on purpose, because destroying standard input makes the loop throw.
       if (this.stopped) return;
       this.fail(new Failure(Exit.FAILED, `cannot read the input: ${(error as Error).message}`));
       return;
@@ -289,7 +290,8 @@ class LinePublisher {
       return;
     }
     const text = error instanceof Error ? error.message : String(error);
-    // At shutdown all in-flight messages fail. The final count reports these failures together.
+    // Do not report individual failures during shutdown, when all in-flight messages fail. The final message count
+    // covers them.
     if (!this.over) this.fail(new Failure(exitOf(code), `line ${line}: ${code}: ${text}`));
     this.settled(length);
   }

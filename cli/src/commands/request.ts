@@ -84,7 +84,7 @@ class ResultCollector {
       subscription.on('gap', (gap) => {
         this.missing = gapText(gap);
       });
-      // A rejected request is also reported by the `end` event.
+      // Ignore `error` events, because the `end` event also reports a rejected request.
       subscription.on('error', () => {});
       subscription.on('end', (end) => this.ended(end).then(resolve, reject));
     });
@@ -106,7 +106,10 @@ class ResultCollector {
     else this.missing = `the output exceeds ${byteText(MAX_ANSWER_BYTES)}: use trunkline sub`;
   }
 
-  /** Discards the collected output, because a new upstream subscription sends all responses again. */
+  /**
+   * Discards the collected output when the dispatcher restarts the stream, because the provider then sends all
+   * responses again.
+   */
   private reset(): void {
     this.output.clear();
     this.missing = '';

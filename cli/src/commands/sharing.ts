@@ -5,7 +5,7 @@ import { stdout } from '../output.js';
 import { table } from '../table.js';
 import { adminOptions, adminRequest, withClient } from './admin.js';
 
-/** Response of the admin view `sharing`. */
+/** The dispatcher's report on which params keep requests from sharing a stream, as shown by `trunkline sharing`. */
 interface SharingView {
   readonly streams: number;
   readonly examined: number;

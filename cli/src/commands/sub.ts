@@ -124,7 +124,8 @@ class Printer {
     if (this.watch.over) return undefined;
     this.watch.output.message(message);
     if (++this.seen >= this.watch.maxMessages) this.watch.finish(Exit.OK);
-    // A slow output pipe withholds flow-control credit, so the overflow policy of the service applies.
+    // While the output buffer is full, make the subscription wait. The dispatcher then sees a slow subscriber and
+    // applies the overflow policy.
     return stdout.full ? stdout.drained() : undefined;
   }
 
@@ -171,7 +172,8 @@ class Printer {
   }
 
   private failed(code: string, message: string): void {
-    // A rejected request was already reported by the `error` event.
+    // Print the reason only if the request was not rejected, because the `error` listener has already printed a
+    // rejection.
     if (this.accepted || this.watch.client.state === 'closed') printError(`the stream ended: ${code}: ${message}`);
     this.watch.finish(this.accepted ? Exit.FAILED : Exit.REFUSED);
   }

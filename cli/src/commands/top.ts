@@ -72,7 +72,7 @@ function printOnce(input: Input, table: TopTable): Promise<number> {
 }
 
 async function watch(input: Input, table: TopTable): Promise<number> {
-  // `openClient` is not used because it writes to standard error. `top` shows the connection state on screen.
+  // Create the client directly, because `openClient` would print connection errors over the full-screen display.
   const client = new Client(openConnection(addressesOf(input), connectOptions(input, 'top')));
   client.on('waiting', () => {});
   let end: (failure?: Failure) => void = () => {};

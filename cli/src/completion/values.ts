@@ -20,8 +20,8 @@ export function operandsOf({ command: { operands = '' } }: HelpEntry, { codes }:
 }
 
 /**
- * Returns a shell pipeline that prints the service codes of one kind, or nothing if no dispatcher is running. Both
- * arguments are shell expressions: the `trunkline` executable and the variable that holds the kind.
+ * Returns a shell pipeline that prints the running dispatcher's service codes of one kind (`live` or `queue`). The
+ * pipeline prints nothing if no dispatcher is running. Both arguments are inserted as shell expressions.
  */
 export function codesCommand(trunkline: string, kind: string): string {
   const program = '$NF == kind && $1 ~ /^[0-9]+$/ { print $1 }';

@@ -86,7 +86,7 @@ function send(subscription: Subscription, line: Uint8Array): Promise<void> | und
   return respondLine(subscription, line) ? undefined : retry(subscription, line);
 }
 
-/** Resends a line whenever the subscription drains. Rejects if the subscription ends. */
+/** Retries sending a line each time backpressure clears, until the line is sent. Rejects if the subscription ends. */
 async function retry(subscription: Subscription, line: Uint8Array): Promise<void> {
   do await subscription.drained();
   while (!respondLine(subscription, line));

@@ -94,7 +94,8 @@ export class ProcessGroup {
   }
 
   private left(): void {
-    // A killed process can disappear before its `exit` event fires. The event handler calls this method again.
+    // Postpone the cleanup if the command's `exit` event has not fired yet. The handler of that event calls this method
+    // again.
     if (!this.exitedAlready) return;
     clearTimeout(this.killTimer);
     clearInterval(this.pollTimer);

@@ -1,8 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 
 /**
- * Watchdog script. Tracks process groups from "+ ID" and "- ID" lines on standard input. End of input means that the
- * parent has exited, and the script then terminates the remaining groups.
+ * Shell script of the watchdog process. A line "+ ID" on standard input registers a process group, and "- ID"
+ * unregisters it. When the input ends because the parent has exited, the script terminates all registered groups.
  */
 const script = `
 groups=
@@ -20,7 +20,7 @@ for group in $groups; do kill -s KILL -- "-$group"; done
 
 /**
  * A watchdog process that stops the running commands if this process is killed with SIGKILL. The watchdog needs a POSIX
- * shell. Without a shell, a command only notices that its parent has died at its next write.
+ * shell. Without one, an orphaned command keeps running until it next writes output.
  */
 export class Watchdog {
   private child: ChildProcess | undefined;

@@ -19,7 +19,7 @@ export class Screen {
   /** Restores the terminal on exit, and before an uncaught exception is printed. */
   private readonly restore = () => this.leaveNow();
   private readonly killed = (signal: NodeJS.Signals) => {
-    // If another listener handles the signal, that listener shuts the command down.
+    // If the signal has another listener, leave the shutdown to that listener.
     if (process.listenerCount(signal) > 1) return;
     this.leaveNow();
     process.off(signal, this.killed);
@@ -42,7 +42,8 @@ export class Screen {
   open(): void {
     process.on('exit', this.restore);
     process.on('uncaughtExceptionMonitor', this.restore);
-    // Run before the other listeners, which unregister themselves on the first signal.
+    // Register this signal listener first, so that it can see whether other listeners exist before they remove
+    // themselves.
     for (const signal of fatalSignals) process.prependListener(signal, this.killed);
     process.stdin.setEncoding('utf8');
     process.stdin.on('data', this.onKeys);
@@ -104,7 +105,7 @@ export class Screen {
     try {
       process.stdin.setRawMode(false);
     } catch {
-      // The terminal has been closed.
+      // Ignore the error, which means that the terminal has already been closed.
     }
     for (let attempt = 0; attempt < 100; attempt++) {
       try {

@@ -7,7 +7,9 @@ export interface TopTable {
   readonly sort: string;
   /** Returns a key that identifies a row across updates. */
   readonly key: (row: ViewRow) => string;
-  /** Returns the query for the detail view of a row. Without this function, the details are the row's own fields. */
+  /**
+   * Returns the admin query that fetches the details of a row. If omitted, the detail view shows the row's own fields.
+   */
   readonly more?: (row: ViewRow) => object;
 }
 

@@ -11,7 +11,7 @@ import { columnsOf, detailColumns, type TopTable, tables } from './tables.js';
 interface ListAnswer {
   readonly items: readonly ViewRow[];
   readonly total: number;
-  /** Number of rows that can be scrolled to in a cluster. */
+  /** Number of rows that the user can scroll through. In a cluster, it can be less than the total number of rows. */
   readonly reach?: number;
 }
 
@@ -50,7 +50,7 @@ export class Top {
   private reach = 0;
   private readonly node: string | undefined;
   private first = 0;
-  /** Key of the selected row. `cursor` holds the row's last known position on screen. */
+  /** Key of the selected row, which keeps the row selected when an update reorders the table. */
   private selected = '';
   private cursor = 0;
   private details: ViewRow | undefined = undefined;
@@ -214,7 +214,8 @@ export class Top {
       this.moveTo(target - this.first);
       return;
     }
-    // The newly selected row arrives with the next update.
+    // After scrolling, the selected row is not loaded yet. Remember only its screen position until the next update
+    // arrives.
     this.cursor = target - this.first;
     this.selected = '';
   }

@@ -9,13 +9,16 @@ import { Session } from './session.js';
 import type { SessionContext, SessionEvents, WaitingEvent } from './session-types.js';
 
 /**
- * A user of a connection: the subscriber client or the provider. One connection can carry both (rule 13).
+ * A subscriber client or a provider, as seen by the connection that it uses. A client and a provider can share one
+ * connection (rule 13).
  * @internal
  */
 export interface Role {
-  /** Called when a session opens, or immediately if the role is added while a session is open. */
+  /**
+   * Called when a session opens. A client or provider that joins an already open connection gets this call immediately.
+   */
   onOpen(session: Session): void;
-  /** Handles a control message. Returns false if the message is not for this role. */
+  /** Handles a control message. Returns false to pass the message to the next client or provider on the connection. */
   onControl(session: Session, type: number, batch: Uint8Array, at: number): boolean;
   onData(session: Session, batch: Uint8Array, start: number, end: number, count: number): boolean;
   onCredit(session: Session): void;
@@ -23,13 +26,13 @@ export interface Role {
   /** Called when the session ends. `final` is true if the connection will not reconnect. */
   onLost(reason: TrunklineError, final: boolean): void;
   /**
-   * Called once per outage if every address refused the handshake and no `ready` call is pending. The connection keeps
-   * retrying slowly.
+   * Called once per outage when every address has refused the handshake, unless a pending `ready` call receives the
+   * error instead. The connection keeps retrying at long intervals.
    */
   onRefused?(error: TrunklineError): void;
   /**
-   * Called when there has been no session for one second. Returns false if the event has no listener and should be
-   * logged.
+   * Called when the connection has been without a session for one second. Returns false if the application has no
+   * `waiting` listener, in which case the connection logs the event.
    */
   onWaiting?(waiting: WaitingEvent): boolean;
 }
@@ -41,17 +44,19 @@ export interface ConnectionOptions {
   /** Addresses to try in order, repeating until one responds. */
   readonly addresses: readonly string[];
   /**
-   * Failover behaviour. `shuffled` means that no address is preferred, so a slow one is skipped quickly. `ways` means
-   * that all addresses lead to the same peer. Default: fail over quickly if the peer is a cluster node.
+   * How the addresses relate to each other, which determines the speed of failover. With `shuffled`, no address is
+   * preferred, so a slow address is skipped quickly. With `ways`, all addresses lead to the same peer. By default,
+   * failover is quick only if the peer is a cluster node.
    */
   readonly order?: 'shuffled' | 'ways';
   /** Authentication token. A function is called for every new session and may be asynchronous. */
   readonly token?: string | (() => string | Promise<string>);
-  /** Returns the proof of this side's key for an address and a session nonce. */
+  /** Returns the credentials that prove ownership of this side's CURVE key, for one address and session nonce. */
   readonly prove?: (address: string, nonce: Uint8Array) => ShownCredentials;
   readonly log: Log;
   /**
-   * Time to try one address before the next, in milliseconds. A single address is reconnected after five times as long.
+   * Time to try one address before moving to the next, in milliseconds. If there is only one address, the connection
+   * waits five times as long and then reconnects.
    */
   readonly attempt?: number;
   /** Called on close to release resources that only this connection uses, such as its transport. */
@@ -72,7 +77,8 @@ const WAITING_DELAY = 1000;
 const STABLE_AFTER = 1000;
 const SINGLE_ADDRESS_FACTOR = 5;
 /**
- * Time after which an address that has not connected is skipped once, if all addresses are equivalent, in milliseconds.
+ * Connect timeout for a quick failover between equivalent addresses, in milliseconds. It applies once per address, and
+ * later attempts get the normal timeout.
  */
 const FAST_FAILOVER = 300;
 
@@ -81,7 +87,8 @@ export type ConnectionState = 'connecting' | 'open' | 'closed';
 
 /**
  * The connecting side of a session. It maintains one session with the first address that responds, and reconnects until
- * it is closed. Each role is notified of every new session and resends its own requests (rule 11).
+ * it is closed. After a reconnect, it notifies the clients and providers that use it, so that they resend their
+ * requests (rule 11).
  */
 export class Connection implements TimerOwner {
   state: ConnectionState = 'connecting';
@@ -99,7 +106,7 @@ export class Connection implements TimerOwner {
   /** Whether a call to the token function is pending. */
   private fetching = false;
   private index = 0;
-  /** Number of addresses that may still be skipped after the short failover timeout. */
+  /** Number of remaining connection attempts that use the short failover timeout instead of the normal timeout. */
   private fastFailovers = 0;
   private readonly failoverTimer = new Timer(this);
   /** Start time of the attempt on the current address. */
@@ -158,7 +165,10 @@ export class Connection implements TimerOwner {
     if (this.session?.state === 'open') role.onOpen(this.session);
   }
 
-  /** Removes a role, and closes the connection if it was the last. Resolves when all resources are released. */
+  /**
+   * Detaches a client or provider, and closes the connection if no other uses it. Resolves when all resources are
+   * released.
+   */
   removeRole(role: Role): Promise<void> {
     const at = this.roles.indexOf(role);
     if (at >= 0) this.roles.splice(at, 1);
@@ -199,7 +209,7 @@ export class Connection implements TimerOwner {
     this.problems.set(this.address, trouble);
   }
 
-  /** Emits the `waiting` event once per outage, or logs it if no role has a listener. */
+  /** Emits the `waiting` event once per outage, or logs a warning if the application has no listener for the event. */
   private reportWaiting(): void {
     const yet = this.openedAt === 0 ? ' yet' : '';
     const waiting = { code: 'DISCONNECTED', message: `${this.missing}${yet}; still trying` } as const;
@@ -218,8 +228,8 @@ export class Connection implements TimerOwner {
   }
 
   /**
-   * Starts the attempt timeout for the current address. A single address needs the timeout only while its link is up,
-   * to detect a half-open connection. While the link is down, the transport retries.
+   * Starts the timeout for opening a session at the current address. With only one address, the timeout runs only while
+   * the link is up, to detect a half-open connection, because the transport itself retries a link that is down.
    */
   private startAttempt(): void {
     if (this.single && !this.linkUp) return;
@@ -288,8 +298,8 @@ export class Connection implements TimerOwner {
     const max = (this.options.jitter ?? 100) * Math.min(32, 2 ** (this.failures - 1));
     const wait = random.next() * max;
     timers.start(this.helloTimer, wait);
-    // Extend the attempt by the backoff, or it would often expire before HELLO is sent. A flapping link gets only one
-    // extension.
+    // Add the backoff delay to the attempt timeout, which would otherwise often expire before HELLO is sent. The delays
+    // do not accumulate if the link goes up and down repeatedly.
     if (!this.attemptTimer.active) return;
     timers.start(this.attemptTimer, Math.max(0, this.triedSince + this.attempt + wait - clock.now()));
   }
@@ -434,8 +444,8 @@ export class Connection implements TimerOwner {
   }
 
   /**
-   * Updates the backoff. A RESET of a stable session reconnects immediately, but repeated RESETs back off to avoid a
-   * loop.
+   * Updates the reconnect backoff after a session ends. If the peer resets a long-lived session, the client reconnects
+   * immediately. Repeated resets increase the delay, which prevents a reconnect loop.
    */
   private countFailure(wasOpen: boolean, reason: TrunklineError): void {
     const steady = wasOpen && this.options.context.clock.now() - this.openedAt >= STABLE_AFTER;
@@ -455,7 +465,8 @@ export class Connection implements TimerOwner {
     this.link?.close();
     this.link = undefined;
     this.session = undefined;
-    // Start the disposal before notifying roles, so that a role that calls `close` in `onLost` waits for it too.
+    // Start releasing the transport before notifying clients and providers, so that a `close` call from their `onLost`
+    // callback waits for the release.
     this.disposed = this.options.dispose?.() ?? Promise.resolve();
     for (const role of [...this.roles]) role.onLost(reason, true);
     this.waiting.reject(reason);

@@ -10,8 +10,8 @@ export interface Flushable {
 }
 
 /**
- * Coalesces output by flushing once per step instead of once per message. During a transport's receive step
- * (`beginStep` to `endStep`), the flush waits for the end of the step. At other times it runs in a microtask.
+ * Combines outgoing messages into fewer writes. While the transport delivers a group of received batches (from
+ * `beginStep` to `endStep`), output is buffered until the group ends. At other times, output is flushed in a microtask.
  * @internal
  */
 export class Flusher extends DeprecatedFlusher {

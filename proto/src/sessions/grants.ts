@@ -2,12 +2,12 @@ import { Timer, type TimerOwner } from '../timers.js';
 import type { SessionContext } from './session-types.js';
 
 /**
- * Number of consumed bytes that triggers a CREDIT message. Shortly after the previous CREDIT, the larger
- * `FAST_CREDIT_STEP` applies. A fast stream thus needs few CREDITs, while a slow one reports its progress promptly.
+ * Number of processed bytes after which the receiver sends the peer more flow-control credit. A fast stream uses the
+ * larger `FAST_CREDIT_STEP` instead, so that it needs fewer CREDIT messages.
  */
 export const CREDIT_STEP = 32 * 1024;
 const FAST_CREDIT_STEP = 1024 * 1024;
-/** Time after a CREDIT during which `FAST_CREDIT_STEP` applies, in milliseconds. */
+/** Minimum interval between CREDIT messages that grant less than `FAST_CREDIT_STEP` bytes, in milliseconds. */
 const CREDIT_PAUSE = 20;
 
 /** The receiving side of flow control: decides when to grant the peer more credit (PROTOCOL.md M-38). */
@@ -17,7 +17,7 @@ export class Grants implements TimerOwner {
   private stopped = false;
   /** Time at which the last CREDIT was sent. */
   private announcedAt = Number.NEGATIVE_INFINITY;
-  /** Delays a CREDIT that is too small to send immediately. */
+  /** Timer that delays a CREDIT message while the amount to grant is small. */
   private readonly timer = new Timer(this);
 
   constructor(
@@ -28,7 +28,7 @@ export class Grants implements TimerOwner {
     this.announced = context.limits.receiveWindow;
   }
 
-  /** Returns the credit for `bytes` of data that the receiver has processed. */
+  /** Records that `bytes` of received data have been processed, so that the peer may send that much more. */
   consume(bytes: number): void {
     this.consumed += bytes;
     this.onTimer();

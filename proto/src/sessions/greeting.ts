@@ -22,14 +22,14 @@ export const FEATURES = [
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 
-/** Session nonces chosen by the initiator. */
+/** The random IDs (nonces) of a session and its predecessor, chosen by the connecting side. */
 export interface SessionNames {
   readonly nonce: Uint8Array;
-  /** Nonce of the initiator's previous session. Empty if there was none. */
+  /** Nonce (random ID) of the connecting side's previous session. Empty for the first session. */
   readonly previous: Uint8Array;
 }
 
-/** Credentials that the initiator presents in HELLO: a token, or its CURVE public key with a proof of ownership. */
+/** Credentials that the connecting side presents in HELLO: a token, or a CURVE public key with a proof of ownership. */
 export type ShownCredentials = Partial<Pick<payload.Hello, 'token' | 'key' | 'proof'>>;
 
 /** Returns the fields that HELLO and WELCOME have in common. */

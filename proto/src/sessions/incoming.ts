@@ -6,17 +6,19 @@ import { LONGEST_TURN, type Resumable } from './turns.js';
 const BOUNDARY_FLAGS = Flag.FINAL | Flag.SNAPSHOT | Flag.SNAPSHOT_END;
 
 /**
- * Number of messages between clock reads while their processing cost is unknown: initially, and when the line ID
- * changes.
+ * Number of messages to process between two clock reads while the time per message is unknown. That is the case at the
+ * start and whenever the messages switch to another subscription.
  */
 const INITIAL_STRETCH = 32;
-/** Placeholder line ID for control messages, whose processing cost is always unknown. */
+/** Pseudo line ID (subscription number) that marks control messages, whose processing time cannot be predicted. */
 const CONTROL = -1;
-/** Target duration of a stretch (the messages processed between two clock reads), in milliseconds. */
+/** Target time between two clock reads while messages are being processed, in milliseconds. */
 const STRETCH = LONGEST_TURN / 2;
-/** Maximum factor by which the number of messages between two clock reads grows after fast processing. */
+/**
+ * When messages prove cheap to process, the number of messages between two clock reads grows by at most this factor.
+ */
 const GROWTH = 4;
-/** Memory overhead of a deferred batch, in bytes. */
+/** Memory overhead of each received batch that waits to be processed, in bytes. */
 const ENTRY_BYTES = 256;
 
 interface DeferredBatch {
@@ -27,15 +29,18 @@ interface DeferredBatch {
 }
 
 /**
- * Passes a session's received messages to its owner, in order and in runs that are as long as possible. If processing
- * exceeds one time slice (`LONGEST_TURN`), the remaining messages are deferred to a later event-loop iteration.
+ * Delivers a session's received messages in order, passing consecutive messages of one subscription in a single call.
+ * If processing takes longer than one time slice (`LONGEST_TURN`), the remaining messages wait for a later event-loop
+ * iteration.
  */
 export class Incoming implements Resumable {
-  /** Number of messages passed to the session's owner. */
+  /** Number of received messages that have been delivered for processing. */
   messages = 0;
   /** 0-based index of the current batch within the session (PROTOCOL.md M-26). */
   number = 0;
-  /** Whether the peer's BYE is among the deferred messages, which means that no message is missing. */
+  /**
+   * Whether the peer's BYE has arrived and is waiting to be processed. If so, all earlier messages have arrived too.
+   */
   receivedBye = false;
   /** Number of batches received in this session. */
   private received = 0;
@@ -47,18 +52,24 @@ export class Incoming implements Resumable {
   private last: DeferredBatch | undefined = undefined;
   private waitingBytes = 0;
   /**
-   * Limit on the size of the deferred batches. The peer may send one receive window plus one message without further
-   * credit.
+   * Maximum size of the received batches that wait to be processed, in bytes. It is the most that flow control lets the
+   * peer send: one receive window plus one message.
    */
   private readonly maxWaitingBytes: number;
 
   /** Maximum number of messages to process before the next clock read. */
   private stretch = INITIAL_STRETCH;
-  /** Maximum number of messages to process before the next clock read when the line ID changes. */
+  /**
+   * Maximum number of messages to process before the next clock read, after the messages switch to another
+   * subscription.
+   */
   private unknown = INITIAL_STRETCH;
-  /** Line ID of the last processed message. */
+  /** Line ID (the header field that identifies the subscription) of the last processed message. */
   private line = CONTROL;
-  /** Whether the messages since the last clock read had several line IDs, so that the cost per line is unknown. */
+  /**
+   * Whether messages of several subscriptions were processed since the last clock read. If so, the measured time cannot
+   * be attributed to one subscription.
+   */
   private mixed = false;
 
   constructor(
@@ -69,18 +80,19 @@ export class Incoming implements Resumable {
     this.maxWaitingBytes = context.limits.receiveWindow + context.limits.maxMessage;
   }
 
-  /** Whether received messages are deferred to a later time slice. */
+  /** Whether received messages are waiting to be processed in a later event-loop iteration. */
   get behind(): boolean {
     return this.batch !== undefined && !this.dispatching;
   }
 
-  /** Counts a dropped batch. */
+  /** Counts a malformed batch as received, so that the batch count still matches the count in the peer's heartbeats. */
   skip(): void {
     this.received++;
   }
 
   /**
-   * Processes a batch with valid headers that was received at time `now`. Part of it may be deferred (see `behind`).
+   * Processes a validated batch that arrived at time `now`. If the time slice runs out, the remaining messages are
+   * processed in a later event-loop iteration.
    */
   take(batch: Uint8Array, now: number): void {
     const number = this.received++;
@@ -100,8 +112,8 @@ export class Incoming implements Resumable {
     this.last = entry;
     this.waitingBytes += entry.batch.length + ENTRY_BYTES;
     if (entry.batch[OFFSET.type] === Type.BYE) this.receivedBye = true;
-    // Process the excess over the limit synchronously, so that the transport applies backpressure to a peer that keeps
-    // sending.
+    // If too many batches are waiting, process the excess immediately. No input is read in the meantime, which applies
+    // backpressure to the peer.
     if (this.waitingBytes > this.maxWaitingBytes && !this.dispatching && !this.dispatch(now, now))
       this.context.turns.remove(this);
   }
@@ -110,7 +122,7 @@ export class Incoming implements Resumable {
     return this.dispatch(this.context.clock.now(), until);
   }
 
-  /** Drops the deferred messages when the session ends. */
+  /** Drops the unprocessed messages when the session ends. */
   clear(): void {
     this.batch = undefined;
     this.first = undefined;
@@ -119,7 +131,10 @@ export class Incoming implements Resumable {
     this.context.turns.remove(this);
   }
 
-  /** Processes messages inside the only try/catch on the receive path. An exception ends the session. */
+  /**
+   * Processes received messages and ends the session if a callback throws. This is the only try/catch on the receive
+   * path.
+   */
   private dispatch(now: number, until: number): boolean {
     this.dispatching = true;
     try {
@@ -134,8 +149,8 @@ export class Incoming implements Resumable {
   }
 
   /**
-   * Processes messages until time `until`, and longer while the deferred batches exceed their limit. Returns true if
-   * messages remain.
+   * Processes messages until time `until`, or longer if the backlog exceeds its size limit. Returns true if messages
+   * remain.
    */
   private dispatchUntil(began: number, until: number): boolean {
     let now = began;
@@ -173,7 +188,7 @@ export class Incoming implements Resumable {
       const line = isData(type) ? readU32(batch, at + OFFSET.line) : CONTROL;
       if (line !== this.line || line === CONTROL) {
         if (left > this.unknown) {
-          // Stop at the change of line ID, so that the previous line's cost is measured separately.
+          // Stop where the next subscription's messages begin, so that processing time is measured per subscription.
           if (at > begin) return;
           left = this.unknown;
         }
@@ -193,8 +208,8 @@ export class Incoming implements Resumable {
   }
 
   /**
-   * Passes on the longest run of up to `max` messages with the same type, line ID and generation. Returns the number of
-   * messages.
+   * Delivers up to `max` consecutive messages in one call, as long as their headers have the same type, line ID and
+   * generation. Returns the number of messages delivered.
    */
   private dispatchRun(batch: Uint8Array, start: number, type: number, line: number, max: number): number {
     let end = start + readU32(batch, start);
@@ -224,7 +239,8 @@ export class Incoming implements Resumable {
     const fits = elapsed > 0 ? Math.max(1, Math.floor((count * STRETCH) / elapsed)) : Number.POSITIVE_INFINITY;
     if (fits < this.stretch) this.stretch = fits;
     else if (count >= this.stretch) this.stretch = Math.min(fits, this.stretch * GROWTH);
-    // Shrink immediately after expensive messages but grow slowly, because cheap and expensive lines may alternate.
+    // Lower the limit immediately after expensive messages but raise it slowly, because cheap and expensive
+    // subscriptions may alternate.
     if (fits < this.unknown) this.unknown = fits;
     else if (this.unknown < INITIAL_STRETCH) this.unknown++;
   }

@@ -9,13 +9,13 @@ import type { SessionContext } from './session-types.js';
 const MIN_HEARTBEAT = 10;
 const MAX_LIVENESS = 2 ** 30;
 /**
- * A liveness check that fires late by this fraction of the timeout shows that this process was paused. The peer then
- * gets the same fraction as a grace period, because its data may still be unread.
+ * Fraction of the heartbeat timeout. If the timeout check runs late by more than this fraction, this process was
+ * probably paused and has unread input, so the peer's timeout is extended by the same fraction.
  */
 const LATE = 1 / 3;
-/** Assumed minimum transfer rate of an announced large batch, in bytes per millisecond. */
+/** Slowest transfer rate assumed when the heartbeat timeout is extended for a large batch, in bytes per millisecond. */
 const MIN_SPEED = 256;
-/** Fraction of `patience` for which other peers wait for work that a busy peer holds. */
+/** Fraction of the `patience` timeout after which other peers stop waiting for work held by an unresponsive peer. */
 const OTHERS_WAIT = 1 / 3;
 
 interface LivenessOwner {
@@ -23,7 +23,9 @@ interface LivenessOwner {
   /** Time at which the last batch was received. */
   readonly lastReceived: number;
   readonly busy: boolean;
-  /** Called when the peer has missed its heartbeats but is still connected and within `patience`. */
+  /**
+   * Called when the peer has missed its heartbeats, but is still connected and its `patience` timeout has not expired.
+   */
   becomeBusy(): void;
   /** Called when the peer has timed out. */
   giveUp(reason: string): void;
@@ -31,12 +33,18 @@ interface LivenessOwner {
 
 /** Detects when a session's peer stops sending heartbeats. */
 export class Liveness implements TimerOwner {
-  /** Liveness timeout, in milliseconds. */
+  /** Time that the peer may stay silent before it counts as unresponsive, in milliseconds. */
   allowed = 0;
-  /** Extra timeout for an announced large batch, in milliseconds. It applies until the next batch arrives. */
+  /**
+   * Extra time added to the heartbeat timeout after the peer announces a large batch, in milliseconds. It applies until
+   * the next batch arrives.
+   */
   private announced = 0;
   private announcedAt = 0;
-  /** Whether the peer's process is active in another session, so that this session gets no further grace period. */
+  /**
+   * Whether the unresponsive peer's process is active in another session. If so, this session is probably dead and gets
+   * no further grace period.
+   */
   private doubted = false;
   private readonly timer = new Timer(this);
 
@@ -82,15 +90,15 @@ export class Liveness implements TimerOwner {
     }
   }
 
-  /** Restarts the timeout when a busy peer responds again. */
+  /** Restarts the heartbeat timeout when an unresponsive peer responds again. */
   received(): void {
     this.doubted = false;
     this.context.timers.start(this.timer, this.allowed);
   }
 
   /**
-   * Shortens the timeout of a busy peer whose process is active in another session. The process is evidently not
-   * blocked, so this connection is probably dead.
+   * Shortens the timeout of an unresponsive peer whose process is active in another session. Since the process is
+   * running, this connection is probably dead.
    */
   doubt(): void {
     if (!this.session.busy || this.doubted) return;
@@ -98,7 +106,7 @@ export class Liveness implements TimerOwner {
     this.context.timers.start(this.timer, this.allowed * LATE);
   }
 
-  /** Remaining time for which other peers wait for work that this busy peer holds, in milliseconds. */
+  /** Time left until other peers stop waiting for the work that this unresponsive peer holds, in milliseconds. */
   get othersWait(): number {
     const { clock, limits } = this.context;
     return Math.max(1, (limits.patience ?? 0) * OTHERS_WAIT - (clock.now() - this.session.lastReceived));

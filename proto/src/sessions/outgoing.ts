@@ -8,8 +8,8 @@ const BATCH_BYTES = 65536;
  */
 const REFERENCE_BYTES = 8192;
 /**
- * Size limits of the slabs that messages are encoded into. Slabs start small, so that 10,000 idle sessions use almost
- * no memory. The largest slab size is also the largest batch of small messages.
+ * Minimum and maximum size of a slab (a buffer into which outgoing messages are encoded), in bytes. Slabs start small,
+ * so that 10,000 idle sessions use almost no memory. The maximum also limits the size of a batch of small messages.
  */
 const MIN_SLAB = 1024;
 const MAX_SLAB = 4 * BATCH_BYTES;
@@ -18,7 +18,7 @@ const zeroed = (bytes: number): Uint8Array => new Uint8Array(bytes);
 
 /**
  * A session's send buffer: an ordered list of byte ranges that `flush` turns into batches. Adjacent ranges of one
- * buffer are merged, so forwarded runs are never copied.
+ * buffer are merged, so consecutive messages are forwarded without copying.
  * @internal
  */
 export class Outgoing {
@@ -28,7 +28,7 @@ export class Outgoing {
   private slab = NOTHING;
   private slabUsed = 0;
   private nextSlab = MIN_SLAB;
-  /** Whether the current slab was allocated after the last flush. */
+  /** Whether the current encoding buffer was allocated after the last flush. */
   private fresh = false;
   /** Number of bytes waiting to be flushed. */
   bytes = 0;
@@ -48,12 +48,12 @@ export class Outgoing {
   }
 
   /**
-   * Reserves `length` bytes for one message and returns their offset in `target`. Write the message before any other
-   * call.
+   * Reserves `length` bytes for one message and returns their offset in the `target` buffer. The caller must write the
+   * message there before calling any other method.
    */
   reserve(length: number): number {
     if (this.slabUsed + length > this.slab.length) {
-      // The slab filled up between two flushes, so make the next one larger.
+      // The encoding buffer filled up between two flushes, so make the next buffer larger.
       if (this.fresh) this.nextSlab = Math.min(MAX_SLAB, this.nextSlab * 4);
       this.slab = this.allocate(Math.max(this.nextSlab, length));
       this.slabUsed = 0;
@@ -100,7 +100,10 @@ export class Outgoing {
     return batches;
   }
 
-  /** Releases the current slab and resets the slab size. Call it periodically, after a flush. */
+  /**
+   * Releases the encoding buffer, so that an idle session holds no memory. Call this method periodically, after a
+   * flush.
+   */
   rest(): void {
     this.slab = NOTHING;
     this.slabUsed = 0;

@@ -11,7 +11,8 @@ import type { SessionContext, SessionState } from './session-types.js';
 /** Number of buffered bytes that triggers an immediate flush. */
 const MAX_WAITING = 256 * 1024;
 /**
- * A batch of at least this many bytes is announced in a heartbeat, because not every transport reports partial batches.
+ * Minimum size of a batch that is announced by a preceding heartbeat, in bytes. The announcement keeps the peer from
+ * timing out during the transfer.
  */
 const LONG_BATCH = 1024 * 1024;
 
@@ -22,7 +23,9 @@ export abstract class SendingEnd extends DeprecatedSession implements Flushable 
   peerMaxMessage = 0;
   /** Remaining flow-control credit, in bytes. The last message sent can make it negative. */
   credit = 0;
-  /** Credit withheld while the peer is busy, restored when the peer responds again. */
+  /**
+   * Flow-control credit that is set aside while the peer is unresponsive, and restored when the peer responds again.
+   */
   protected withheld = 0;
   messagesOut = 0;
   bytesOut = 0;
@@ -64,8 +67,8 @@ export abstract class SendingEnd extends DeprecatedSession implements Flushable 
   /** Queues an encoded message in order, without waiting for credit. */
   sendEncoded(message: Uint8Array): void {
     if (this.state !== 'open') return;
-    // A data message is charged even if it bypasses flow control, because the receiver returns credit for every data
-    // message.
+    // Deduct a data message from the credit even though it does not wait for credit. The receiver returns credit for
+    // every data message, so the two sides would otherwise disagree.
     if (isData(message[OFFSET.type]!)) {
       this.sendData(message, 0, message.length, 1);
       return;
@@ -121,7 +124,10 @@ export abstract class SendingEnd extends DeprecatedSession implements Flushable 
     return Math.max(0, this.initialCredit - this.credit - this.withheld);
   }
 
-  /** Whether the peer has enough unconsumed data that processing it will trigger a CREDIT. */
+  /**
+   * Whether the peer has so much unprocessed data that it is certain to send a CREDIT message after processing the
+   * data.
+   */
   get hasBacklog(): boolean {
     return this.outstanding >= Math.min(CREDIT_STEP, this.initialCredit / 4);
   }
@@ -158,8 +164,8 @@ export abstract class SendingEnd extends DeprecatedSession implements Flushable 
   }
 
   /**
-   * Whether more than half of the peer's window is free. The other half is reserved for messages that cannot wait
-   * behind a backlog.
+   * Whether more than half of the peer's receive window is free. A backlog is sent only while this is true, which
+   * leaves the other half for urgent messages.
    */
   get isHalfFree(): boolean {
     return this.credit > this.initialCredit / 2;

@@ -36,8 +36,8 @@ const PING_BURST = 256;
 const PING_PAUSE = 10;
 
 /**
- * The accepting side of sessions: creates a session for each link that sends a valid HELLO. Any other link gets RESET
- * and is closed, so unauthenticated peers and malformed input leave no state behind.
+ * The accepting side of sessions. It creates a session for each link that sends a valid HELLO. Any other link is sent
+ * RESET and closed, so unauthenticated peers and malformed input leave no state behind.
  * @internal
  */
 export class SessionHost implements LinkEvents, TimerOwner {
@@ -49,7 +49,7 @@ export class SessionHost implements LinkEvents, TimerOwner {
   private readonly authenticating = new Map<Link, Uint8Array>();
   private readonly events: SessionEvents;
   private stopping = false;
-  /** Iterator over the sessions that remain to be pinged in the current sweep. */
+  /** The sessions that still have to be pinged in the search for a disconnected peer. */
   private sweep: IterableIterator<Session> | undefined = undefined;
   private sweepAgain = false;
   private readonly sweepTimer = new Timer(this);
@@ -119,7 +119,7 @@ export class SessionHost implements LinkEvents, TimerOwner {
       session.sendWelcome();
       return;
     }
-    // Finish the messages that the old session received before its BYE. The peer retries its HELLO.
+    // Ignore the HELLO while the old session still has received messages to process. The peer will send HELLO again.
     if (session?.finishes()) return;
     // A HELLO with a new nonce ends the link's previous session (PROTOCOL.md §5.3).
     if (session !== undefined) {
@@ -137,7 +137,8 @@ export class SessionHost implements LinkEvents, TimerOwner {
   }
 
   private awaitAdmission(link: Link, given: payload.Hello, admission: Promise<Admission>): void {
-    // Copy these fields, because the HELLO outlives its batch.
+    // Copy the nonce and instance ID, which are views into the received batch, because they are needed after
+    // authentication completes.
     const hello = { ...given, nonce: given.nonce.slice(), instance: given.instance.slice() };
     this.authenticating.set(link, hello.nonce);
     const { flusher, onFault } = this.options.context;

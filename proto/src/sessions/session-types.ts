@@ -23,8 +23,8 @@ export interface SessionLimits {
   /** Interval between heartbeats sent to the peer, in milliseconds. Default: 2,000. */
   readonly heartbeat: number;
   /**
-   * Number of missed heartbeats after which the peer counts as busy, or as lost once `patience` has also expired.
-   * Default: 3.
+   * Number of missed heartbeats after which the peer counts as unresponsive. The session then ends, unless `patience`
+   * allows more time. Default: 3.
    */
   readonly livenessFactor: number;
   /**
@@ -87,13 +87,16 @@ export interface SessionEvents {
   /** A control message arrived that the session does not handle itself. `at` is its offset in `batch`. */
   onControl(session: Session, type: number, batch: Uint8Array, at: number): void;
   /**
-   * A run of `count` consecutive data messages with the same type, line ID and generation arrived. A message flagged
-   * FINAL, SNAPSHOT or SNAPSHOT_END always arrives alone. The receiver must eventually call `consume` for the bytes.
+   * Called with `count` consecutive data messages whose headers have the same type, line ID and generation. A message
+   * flagged FINAL, SNAPSHOT or SNAPSHOT_END always arrives alone. After processing the messages, call `consume` to
+   * return their flow-control credit.
    */
   onData(session: Session, batch: Uint8Array, start: number, end: number, count: number): void;
-  /** Credit is available again after it was exhausted. */
+  /** Called when the peer grants more flow-control credit, so that sending can resume. */
   onCredit(session: Session): void;
-  /** `session.busy` changed: the peer is connected but unresponsive, or has responded again. */
+  /**
+   * Called when a connected peer becomes unresponsive, and when it responds again. `session.busy` holds the new state.
+   */
   onBusy?(session: Session): void;
   /** The session ended. This callback runs exactly once and is always the last. */
   onClosed(session: Session, reason: TrunklineError): void;

@@ -29,8 +29,8 @@ const FAST_HEARTBEAT_FACTOR = 3;
 const MAX_NAME = 256;
 
 /**
- * A session with one peer, from HELLO until BYE or loss. The same class serves the initiator and the acceptor. It
- * handles flow control, liveness and batching, and leaves the meaning of messages to its owner.
+ * A session with one peer, from HELLO until BYE or a connection loss. The connecting and the accepting side use the
+ * same class. It handles flow control, heartbeats and batching, and passes all other messages to callbacks.
  * @internal
  */
 export class Session extends SendingEnd implements TimerOwner {
@@ -44,9 +44,12 @@ export class Session extends SendingEnd implements TimerOwner {
   busy = false;
   /** Reason for the BYE that this side sent, while the session is `leaving`. */
   private leaveReason: TrunklineError | undefined = undefined;
-  /** Whether all of the peer's in-flight messages have arrived after this side's BYE. Some may still be unprocessed. */
+  /**
+   * Whether all of the peer's in-flight messages have arrived during a graceful shutdown. Some of the messages may
+   * still be unprocessed.
+   */
   private complete = false;
-  /** Slot in which the session's owner stores its own state. */
+  /** Arbitrary state that the code using this session can attach to it. */
   owner: unknown = undefined;
   /** Result of authenticating the peer of an accepted session. */
   admission: object | undefined = undefined;
@@ -69,7 +72,7 @@ export class Session extends SendingEnd implements TimerOwner {
     private readonly events: SessionEvents,
     readonly nonce: Uint8Array,
     credentials: ShownCredentials | string = NO_CREDENTIALS,
-    /** Nonce of the initiator's previous session. Empty if there was none. */
+    /** Nonce (random ID) of the connecting side's previous session. Empty for the first session. */
     readonly previous: Uint8Array = NO_NONCE,
   ) {
     super(link, context);
@@ -83,8 +86,8 @@ export class Session extends SendingEnd implements TimerOwner {
   }
 
   /**
-   * Starts a session as the initiator and retries HELLO until WELCOME arrives. If the link is still down, call `hello`
-   * when it comes up.
+   * Starts a session as the connecting side and retries HELLO until WELCOME arrives. If the link is still down, call
+   * `hello` when the link comes up.
    */
   static initiate(link: Link, context: SessionContext, events: SessionEvents, token = ''): Session {
     const session = new Session(link, context, events, context.random.bytes(8), { token });
@@ -92,7 +95,7 @@ export class Session extends SendingEnd implements TimerOwner {
     return session;
   }
 
-  /** Starts a session as the acceptor of a HELLO that the caller has already authenticated. */
+  /** Accepts a session for a HELLO that the caller has already authenticated. */
   static accept(
     link: Link,
     context: SessionContext,
@@ -122,8 +125,8 @@ export class Session extends SendingEnd implements TimerOwner {
   }
 
   /**
-   * Receives one batch from the link. A batch with an invalid header is dropped whole and counted. Expensive batches
-   * are processed over several time slices, but count for liveness immediately.
+   * Receives one batch from the link. A batch with an invalid header is counted as a fault and dropped. A valid batch
+   * resets the heartbeat timeout immediately, even if processing it takes several event-loop iterations.
    */
   receive(batch: Uint8Array): void {
     if (this.state === 'closed') return;
@@ -147,7 +150,10 @@ export class Session extends SendingEnd implements TimerOwner {
     }
   }
 
-  /** Restores a busy peer's credit. Returns false if a callback closed the session. */
+  /**
+   * Restores the flow-control credit when an unresponsive peer responds again. Returns false if a callback closed the
+   * session.
+   */
   private endBusy(): boolean {
     this.busy = false;
     this.liveness.received();
@@ -183,22 +189,25 @@ export class Session extends SendingEnd implements TimerOwner {
     return this.incoming.messages;
   }
 
-  /** Whether received messages are deferred to a later time slice. A reply that seems overdue may be among them. */
+  /**
+   * Whether received messages are still waiting to be processed. If so, a reply that seems overdue may already have
+   * arrived.
+   */
   get behind(): boolean {
     return this.incoming.behind;
   }
 
   /**
-   * Called when no more input can arrive, because the peer started a new session or the link is down. Returns true if
-   * the session must stay open to process deferred messages from before either side's BYE. Returns false if none are
-   * deferred or some may have been lost.
+   * Decides whether the session must stay open after its input has ended (the link is down, or the peer started a new
+   * session). Returns true during a graceful shutdown if received messages are still unprocessed. Returns false if no
+   * message is waiting, or if messages may have been lost.
    */
   finishes(): boolean {
     if (this.state === 'leaving') this.complete = true;
     return this.incoming.receivedBye || (this.complete && this.behind);
   }
 
-  /** Whether all of the peer's in-flight messages have been processed after `leave`. */
+  /** Whether a graceful shutdown is complete, meaning that all of the peer's in-flight messages have been processed. */
   get hasLeft(): boolean {
     return this.state === 'closed' || (this.complete && !this.behind);
   }
@@ -243,8 +252,8 @@ export class Session extends SendingEnd implements TimerOwner {
   receiveOwn(batch: Uint8Array, at: number, type: number): void {
     if (type === Type.HEARTBEAT) {
       const beat = this.decode(payload.heartbeat, batch, at);
-      // A count mismatch means that batches were lost or duplicated, so the two sides may have diverged (PROTOCOL.md
-      // §5.4).
+      // If the peer's count of sent batches differs from the number received, batches were lost or duplicated, and the
+      // session must be reset (PROTOCOL.md §5.4).
       if (beat !== undefined && beat.batches !== this.incoming.number) {
         this.reset('batches were lost on the link');
       } else if (beat !== undefined && beat.nextBytes > 0) {
@@ -289,8 +298,8 @@ export class Session extends SendingEnd implements TimerOwner {
   }
 
   /**
-   * Returns the flow-control credit for `bytes` of processed data. Credit is sent in steps that are small enough to
-   * reveal a slow receiver and large enough to be cheap.
+   * Records that `bytes` of received data have been processed, so that the peer may send that much more. This credit is
+   * sent in increments that are cheap but still small enough for the peer to measure a slow receiver.
    */
   consume(bytes: number): void {
     this.grants.consume(bytes);
@@ -353,7 +362,10 @@ export class Session extends SendingEnd implements TimerOwner {
     this.link.abandon?.();
   }
 
-  /** @internal Marks the peer as busy and withholds its credit until it responds again. */
+  /**
+   * Marks the peer as unresponsive and stops sending it data until it responds again.
+   * @internal
+   */
   becomeBusy(): void {
     if (this.busy) return;
     this.busy = true;
@@ -364,8 +376,8 @@ export class Session extends SendingEnd implements TimerOwner {
   }
 
   /**
-   * Ends the session because its link is down or timed out, and drops deferred messages. If the peer has sent BYE, no
-   * message is missing, so the deferred messages are processed first.
+   * Ends the session because its link is down or timed out. Unprocessed messages are dropped, except during a graceful
+   * shutdown, when they are processed first.
    */
   down(reason: string): void {
     if (!this.finishes()) this.lost(reason);
@@ -380,8 +392,8 @@ export class Session extends SendingEnd implements TimerOwner {
   /**
    * Starts a graceful shutdown: sends BYE and stops sending, but still processes the peer's in-flight messages until
    * `close`.
-   * @param accepted True if the peer is the acceptor, which never reconnects. A HEARTBEAT after the BYE then makes the
-   * peer reply with RESET, which marks the end of its messages.
+   * @param accepted True if the peer is the accepting side, which never reconnects. An extra HEARTBEAT is then sent
+   * after the BYE to provoke a RESET reply, which shows that the peer's last message has arrived.
    */
   leave(code: ErrorCode, accepted: boolean): void {
     if (this.state !== 'open') return;

@@ -5,18 +5,19 @@ const MiB = 1024 * 1024;
 /** Number of bytes received or allocated for sending between two memory checks. */
 const CHECK_BYTES = MiB / 2;
 /**
- * Growth of external (off-heap) memory that triggers a minor collection, in bytes. With a small heap, V8 would
- * otherwise run several full collections per second from about 8 MiB.
+ * Growth of external (off-heap) memory that triggers a minor collection, in bytes. Beyond about 8 MiB of growth, V8
+ * would run several full collections per second on a small heap.
  */
 const MAX_NEW = 8 * MiB;
 /**
- * Size of the young generation that triggers a minor collection, in bytes. It is below V8's own threshold for an 8 MiB
- * young generation, so V8's later growth to 16 MiB touches no more memory and external memory is freed as promptly.
+ * Size of V8's young generation that triggers a minor collection, in bytes. The value is below V8's own trigger for an
+ * 8 MiB young generation. Memory use therefore stays the same when V8 later enlarges that generation to 16 MiB.
  */
 const MAX_YOUNG = 5.5 * MiB;
 /**
- * Growth of surviving external and heap memory that triggers a full collection, as fractions of the heap size, which
- * determines the cost. Minor collections cannot free promoted garbage. Applies only to heaps up to `SMALL_HEAP` bytes.
+ * A full collection is triggered when long-lived external or heap memory has grown by this fraction of the heap size,
+ * because minor collections cannot free that memory. A full collection costs more on a larger heap, so the rule applies
+ * only up to `SMALL_HEAP` bytes.
  */
 const MAX_OLD = { outside: 0.1, heap: 0.1 };
 const SMALL_HEAP = 24 * MiB;
@@ -33,14 +34,15 @@ const GROWTH = 300;
 const MIDDLE_HEAP = 256 * MiB;
 const MIDDLE_GROWTH = 100;
 /**
- * Surviving memory is measured as the minimum over this many milliseconds, so that short-lived data is not mistaken for
- * old garbage.
+ * Length of the period over which the lowest memory use is measured, in milliseconds. Using the lowest value keeps
+ * short-lived data from being mistaken for old garbage.
  */
 const PERIOD = 2000;
 
 /**
- * After this many memory checks followed by `REST` idle milliseconds, a small heap gets one full collection. V8 may
- * never collect an idle process, which would keep about 50 MB from the last burst.
+ * A burst of traffic is at least `BURST` memory checks. When the process has been idle for `REST` milliseconds after a
+ * burst, a small heap gets one full collection. Otherwise the idle process could keep about 50 MB of garbage
+ * indefinitely.
  */
 const BURST = 64;
 const REST = 10_000;
@@ -100,7 +102,8 @@ export function collectYoung(bytes: number): void {
   left -= bytes;
   if (left > 0) return;
   left = CHECK_BYTES;
-  // Check in a microtask, when the batches of the current call are no longer referenced.
+  // Check memory use in a microtask, because by then the batches being processed are no longer referenced and can be
+  // freed.
   queueMicrotask(checkMemory);
 }
 
@@ -139,11 +142,12 @@ function isMore({ outside, heap }: Memory, first: Memory): boolean {
 /** Runs a garbage collection and returns the memory use afterwards. */
 function collectNow(options?: { type: 'minor' }): Memory {
   collect ??= collector();
-  // Collect on one thread: with few live objects, helper threads cost more than they save, and buffers swept later
-  // would still count as used.
+  // Temporarily disable V8's helper threads for this collection. With few live objects they cost more than they save,
+  // and buffers that they free in the background would still be measured as used.
   setFlagsFromString('--no-parallel-scavenge');
   setFlagsFromString('--no-concurrent-array-buffer-sweeping');
-  // Node.js 24 and 26 run only a minor collection if `gc` receives an explicit `undefined`.
+  // Call `gc` without arguments for a full collection. With an explicit `undefined`, Node.js 24 and 26 run only a minor
+  // collection.
   if (options === undefined) collect();
   else collect(options);
   setFlagsFromString('--parallel-scavenge');

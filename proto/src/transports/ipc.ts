@@ -131,7 +131,7 @@ async function dropStale(lock: string): Promise<boolean> {
     const aside = `${lock}.${process.pid}.${Math.random().toString(36).slice(2)}`;
     await rename(lock, aside);
     const stale = (await lstat(aside)).ino === seen.ino;
-    // If another process has replaced the stale lock in the meantime, restore its lock.
+    // If the renamed file turns out to be a fresh lock that another process just created, put that lock back.
     if (!stale) await link(aside, lock);
     await unlink(aside);
     return stale;

@@ -16,14 +16,18 @@ export async function connectionLimit(): Promise<number | undefined> {
 
 let accepted = 0;
 
-/** The used part of a Node.js socket, declared here so that users of this package do not need `@types/node`. */
+/**
+ * The subset of the Node.js socket API that this file needs. Declaring it locally spares users of this package a
+ * dependency on `@types/node`.
+ */
 interface AcceptedSocket {
   destroy(): unknown;
   once(event: 'close', run: () => void): unknown;
 }
 
 /**
- * Counts a new connection, or destroys it and returns false at the limit. All listeners of the process share the limit.
+ * Counts a new connection against the connection limit, which all listeners of the process share. If the limit is
+ * reached, destroys the connection and returns false.
  * @internal
  */
 export function admit(socket: AcceptedSocket, maxConnections: number | undefined): boolean {

@@ -19,9 +19,9 @@ export interface OpenTransportOptions extends TransportOptions {
 }
 
 /**
- * Combines all transports and selects one by the address scheme. `tcp://` and `ipc://` use ZeroMQ's wire protocol:
- * through the ZeroMQ library with CURVE, and otherwise directly on Node.js sockets, which saves two thread handoffs per
- * message.
+ * Selects a transport by address scheme. `tcp://` and `ipc://` use ZeroMQ's wire protocol. Connections encrypted with
+ * CURVE go through the ZeroMQ library. Unencrypted connections use Node.js sockets directly, which saves two thread
+ * handoffs per message.
  * @internal
  */
 export class OpenTransport implements Transport {

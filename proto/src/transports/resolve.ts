@@ -12,8 +12,8 @@ export async function numericHost(host: string, attempts = 0): Promise<string | 
 }
 
 /**
- * Returns the IP addresses of a host name, IPv4 first so that listening and connecting agree. Empty if the lookup
- * fails.
+ * Returns the IP addresses of a host name, or an empty list if the lookup fails. IPv4 addresses come first, so that a
+ * listener and its clients choose the same address.
  */
 async function lookUp(host: string): Promise<string[]> {
   try {

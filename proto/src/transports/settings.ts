@@ -7,9 +7,9 @@ import { collectYoung } from './collect-young.js';
 export interface TransportOptions {
   /** Maximum size of a received batch, in bytes. A larger batch closes the peer's connection. Default: 64 MiB. */
   readonly maxBatchBytes?: number;
-  /** Maximum number of batches processed in one receive step before output is flushed. Default: 64. */
+  /** Maximum number of received batches to process before buffered output is flushed. Default: 64. */
   readonly stepBatches?: number;
-  /** Maximum number of bytes processed in one receive step before output is flushed. Default: 1 MiB. */
+  /** Maximum number of received bytes to process before buffered output is flushed. Default: 1 MiB. */
   readonly stepBytes?: number;
   /** Time allowed after close for sending buffered batches, in milliseconds. Default: 200. */
   readonly lingerMs?: number;
@@ -30,8 +30,8 @@ export interface TransportOptions {
    */
   readonly handshakeTimeoutMs?: number;
   /**
-   * Time that an accepted peer has to complete the handshake, and again to open a session, in milliseconds. Default:
-   * 10,000. With CURVE, only the handshake is limited, to 10 seconds.
+   * Timeout for an incoming connection to complete the handshake, in milliseconds. The same timeout then applies to
+   * opening a session. Default: 10,000. CURVE listeners ignore this option and only limit the handshake to 10 seconds.
    */
   readonly strangerMs?: number;
   /**
@@ -95,7 +95,7 @@ export interface Settings {
   readonly strangerMs: number;
   readonly unreadMs: number;
   readonly log: Log;
-  /** Called after each receive step with the number of bytes received. */
+  /** Called with the number of bytes received, after each group of batches has been processed. */
   readonly received: (bytes: number) => void;
   readonly counters: TransportCounters;
 }

@@ -4,7 +4,7 @@ import { RateLimitedWarnings } from './rate-limited-warnings.js';
 import type { Settings } from './settings.js';
 
 /**
- * Base class for listeners on Node.js sockets. It starts and closes at most once, in whichever order the calls arrive.
+ * Base class for listeners on Node.js sockets. Closing is safe at any time, even while the listener is still starting.
  */
 export abstract class SocketListener<S extends Settings> implements Bindable {
   protected readonly warnings: RateLimitedWarnings;

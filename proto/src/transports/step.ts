@@ -2,9 +2,9 @@ import { LONGEST_TURN } from '../sessions/turns.js';
 import { guarded } from './guarded.js';
 import type { Settings } from './settings.js';
 
-/** The listener or link whose connections share one receive step. */
+/** A listener or outgoing link that is notified after each group of received batches (a receive step). */
 export interface StepOwner {
-  /** Called at the end of each receive step. */
+  /** Called after a group of received batches has been processed, so that output can be flushed. */
   stepEnd(): void;
 }
 
@@ -23,7 +23,7 @@ export class SocketStep {
   private readonly turn = () => {
     this.scheduled = false;
     this.end();
-    // Resume the first connection last, because it used most of the previous time slice.
+    // Resume the connection that was paused first after all others, because it used most of the previous time slice.
     const [first, ...others] = this.resume.splice(0);
     for (const resume of others) resume();
     first?.();

@@ -1,10 +1,13 @@
 import type { Settings } from './settings.js';
 
-/** A peer without a session is disconnected if it sends again while more than this many bytes of replies are unread. */
+/**
+ * Maximum number of reply bytes that a peer without a session may leave unread. Beyond this limit, the peer's next
+ * message closes the connection.
+ */
 export const MAX_UNREAD = 1024 * 1024;
 /**
- * Maximum number of bytes buffered for an accepted peer over a long period. Flow control normally keeps the buffer much
- * smaller, but a peer can grant more credit than it reads.
+ * Size limit of the send buffer of an incoming connection, in bytes. A peer is disconnected if its buffer stays above
+ * the limit for too long. Flow control alone is not enough, because a peer can grant credit without reading.
  */
 const MAX_UNSENT = 256 * 1024 * 1024;
 

@@ -42,8 +42,8 @@ export function codec<T extends object>(type: Generated, defaults: T): Codec<T> 
 }
 
 /**
- * Replaces lone surrogates in string fields, for which a receiver would reject the whole payload. Options are validated
- * earlier, but other strings, such as error messages, may have been truncated in the middle of a character.
+ * Replaces lone UTF-16 surrogates in string fields, because the receiver would reject a payload that contains one. They
+ * occur when a string such as an error message is truncated in the middle of a character.
  */
 function encodable<T extends object>(value: T, fields: readonly (keyof T)[]): T {
   let result = value;

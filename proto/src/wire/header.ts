@@ -107,8 +107,8 @@ export function isKnownType(type: number): boolean {
 }
 
 /**
- * Returns true for data messages, which are subject to flow control. The protocol itself limits all other messages
- * (PROTOCOL.md §6).
+ * Returns true for data messages (responses, publishes and application-defined messages). Only these messages are
+ * subject to flow control (PROTOCOL.md §6).
  * @internal
  */
 export function isData(type: number): boolean {
@@ -224,7 +224,7 @@ export function headerFault(bytes: Uint8Array, at: number, end: number, maxMessa
   const headerLength = bytes[at + OFFSET.words]! * 4;
   if (headerLength < HEADER_BYTES || headerLength > length) return 'headerLength';
   if (bytes[at + OFFSET.sequence + 6]! > 31 || bytes[at + OFFSET.sequence + 7] !== 0) {
-    // One of bits 53..63 is set.
+    // The sequence number exceeds 2^53-1.
     return 'sequence';
   }
   if (headerLength + readU16(bytes, at + OFFSET.meta) > length) return 'meta';
@@ -249,7 +249,7 @@ export function hasGoodHeaders(batch: Uint8Array, maxMessage: number): boolean {
     if ((kind & 0xff) !== VERSION || known[(kind >>> 8) & 0xff] !== 1) return false;
     if (headerLength < HEADER_BYTES || view.getUint32(at + OFFSET.sequence + 4, true) > MAX_HIGH_SEQUENCE) return false;
     const meta = view.getUint32(at + OFFSET.meta, true);
-    // A value above 65535 means that the reserved field is not 0.
+    // The upper 16 bits of this word are the reserved header field, which must be 0.
     if (meta > 0xffff || headerLength + meta > length) return false;
     at += length;
   }

@@ -7,7 +7,8 @@ const POINT = 0x2e;
 const ZERO = 0x30;
 const NINE = 0x39;
 /**
- * Minimum JSON length for the `isDocument` shortcut. The second quarter of this length must contain no quotation mark.
+ * Minimum length of a JSON text that is checked for consisting mainly of one long string. The check looks for a
+ * quotation mark between characters 1,024 and 2,048.
  */
 const DOCUMENT_LENGTH = 4096;
 const MAX_MEMBERS = 16;
@@ -27,15 +28,16 @@ export function readJson(bytes: Uint8Array, text: string = utf8.decode(bytes)): 
 
 /**
  * Returns true if the JSON may contain an integer that `JSON.parse` would round. Such an integer has at least 16
- * digits, so only every 16th byte is checked. The cost is unmeasurable for small bodies and 5% of parsing for lists of
- * objects. A regular expression would double the time for long strings.
+ * digits, so only every 16th byte is checked. The check adds at most about 5% to the parsing time, whereas a regular
+ * expression would double the time for long strings.
  */
 function mayHaveLongInteger(bytes: Uint8Array): boolean {
   const { length } = bytes;
   for (let at = SAFE_DIGITS - 1; at < length; at += SAFE_DIGITS) {
     const byte = bytes[at]!;
     if (byte > NINE || byte < ZERO) continue;
-    // Any run of 16 digits that includes this byte also includes the byte 8 before or 8 after it.
+    // Skip short numbers quickly. If this digit were part of a 16-digit number, the byte 8 positions before or after it
+    // would also be a digit.
     if (!isDigit(bytes[at - SAFE_DIGITS / 2]!) && !isDigit(bytes[at + SAFE_DIGITS / 2]!)) continue;
     let start = at;
     while (start > 0 && isDigit(bytes[start - 1]!)) start--;
@@ -54,8 +56,9 @@ function isDigit(byte: number): boolean {
 }
 
 /**
- * Returns true if the value is a long string, or a small flat object with a long string and no number beyond ±(2^53-1).
- * Such values skip the scan for large integers, which would add 10% to the parsing time.
+ * Returns true if the parsed JSON is mainly one long string and visibly contains no integer beyond ±(2^53-1). Such a
+ * value is a string or a small flat object. It can skip the scan for large integers, which would add 10% to the parsing
+ * time.
  */
 function isDocument(value: unknown, text: string): boolean {
   if (text.length < DOCUMENT_LENGTH || Array.isArray(value)) return false;
@@ -104,7 +107,10 @@ export function markedJson(value: AttributeValue): unknown {
   return { double: Object.is(value, -0) ? '-0' : String(value) };
 }
 
-/** Serializes each bigint as a marked string, then strips the quotes and the marker from the result. */
+/**
+ * Serializes a value that contains bigints. `JSON.stringify` cannot write bigints, so each is first written as a string
+ * with a marker prefix, and the quotes and marker are then removed.
+ */
 function writeDigits(value: unknown): string | undefined {
   for (let attempt = 0; ; attempt++) {
     const mark = `integer ${attempt}: `;
@@ -119,7 +125,8 @@ function writeDigits(value: unknown): string | undefined {
       found++;
       return digits;
     });
-    // If the counts differ, a string in the value contains the marker, so retry with another marker.
+    // If more markers were found than written, one of the value's own strings contains the marker. The loop then
+    // retries with another marker.
     if (found === written) return exact;
   }
 }

@@ -56,7 +56,10 @@ export class MessageEncoder {
     return this.metaLength + this.bodyLength;
   }
 
-  /** Writes the metadata and body at offset `at`. A byte body is copied only now, not in `encode`. */
+  /**
+   * Writes the encoded metadata and body at offset `at`. A binary body is copied by this call, so it must not change
+   * after `encode`.
+   */
   write(target: Uint8Array, at: number): void {
     if (this.metaLength > 0) copyBytes(this.meta, this.metaLength, target, at);
     copyBytes(this.body ?? this.scratch, this.bodyLength, target, at + this.metaLength);
@@ -136,8 +139,8 @@ export function encodeMessage(header: Header, body?: unknown, meta?: Partial<Met
 }
 
 /**
- * Symbol keys hide these fields from copies, JSON and logs. Private `#` fields would double the cost of creating a
- * message.
+ * Symbol keys for a message's internal fields, which hide the fields from copies, JSON and logs. Private `#` fields
+ * would double the cost of creating a message.
  */
 const META = Symbol('meta');
 const INSPECT = Symbol.for('nodejs.util.inspect.custom');
@@ -181,7 +184,7 @@ export class DataMessage {
     return readU32(this.batch, this.at + OFFSET.code);
   }
 
-  /** Line ID: the header field that identifies the message's lane, consumer or upstream subscription. */
+  /** Line ID: the number in the header that identifies the subscription or consumer to which the message belongs. */
   get line(): number {
     return readU32(this.batch, this.at + OFFSET.line);
   }
@@ -191,7 +194,10 @@ export class DataMessage {
     return readU53(this.batch, this.at + OFFSET.sequence);
   }
 
-  /** Generation of the upstream subscription that produced a response. For a queue message, the delivery count. */
+  /**
+   * For a response, a number that changes whenever the dispatcher requests the stream from a provider again. For a
+   * queue message, the delivery count.
+   */
   get generation(): number {
     return readU32(this.batch, this.at + OFFSET.generation);
   }

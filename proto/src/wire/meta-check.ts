@@ -21,8 +21,8 @@ export function isReadableMeta(bytes: Uint8Array, start: number, end: number): b
 }
 
 /**
- * Fast check for typical metadata: short fields, ASCII strings and values as the SDKs encode them. False does not imply
- * invalid.
+ * Fast validity check for typical metadata, which has short fields, ASCII strings and values as the SDKs encode them.
+ * If the result is false, the metadata may still be valid and must be decoded in full.
  */
 function isTypical(bytes: Uint8Array, start: number, end: number): boolean {
   let at = start;

@@ -1,7 +1,10 @@
 import { isTimed, type Meta } from './meta.js';
 
 const SCRATCH_BYTES = 4096;
-/** Maximum string length for which the string and its enclosing fields all have one-byte length prefixes. */
+/**
+ * Maximum length of a string that the fast metadata encoder handles. Up to this length, every protobuf length prefix
+ * fits in one byte.
+ */
 const MAX_TEXT = 48;
 /** Maximum integer that stays exact when zigzag encoding doubles it. */
 const MAX_INTEGER = 2 ** 51;

@@ -160,7 +160,7 @@ export function decodeMeta(bytes: Uint8Array, start: number, end: number): Meta 
   return ttlMs + delayMs === 0 ? meta : { ...meta, ...(ttlMs > 0 && { ttlMs }), ...(delayMs > 0 && { delayMs }) };
 }
 
-/** Decodes an attribute value. If the oneof was set several times, `kind` names the last field, which wins. */
+/** Decodes an attribute value. If the sender set several fields of the protobuf oneof, the last field wins. */
 function decodeValue(value: trunkline.Value): AttributeValue | undefined {
   switch (value.kind) {
     case 'string':

@@ -181,11 +181,15 @@ export function paramsKey(bytes: Uint8Array): string {
 }
 
 const SHORT_KEY = 64;
-/** Reusable argument arrays, indexed by length. Unlike a typed array view, they need no allocation per call. */
+/**
+ * Reusable argument arrays for `String.fromCharCode`, indexed by length. They avoid allocating a typed array view for
+ * each call.
+ */
 const units: number[][] = Array.from({ length: SHORT_KEY + 1 }, (_, length) => new Array<number>(length).fill(0));
 
 /**
- * Returns `paramsKey` of the bytes from `start` to `end`, without allocating a view for short ranges.
+ * Converts the bytes from `start` to `end` to a string with one character per byte, for use as a Map key. Short ranges
+ * need no temporary allocation.
  * @internal
  */
 export function keyOf(bytes: Uint8Array, start: number, end: number): string {

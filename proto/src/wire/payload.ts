@@ -112,7 +112,8 @@ export const routes: Codec<Routes> = {
 };
 
 /**
- * A range of refused publishes: `count` publish numbers starting at `first`.
+ * A range of `count` consecutive publishes that the dispatcher refused. `first` is the number that the publisher gave
+ * to the first of them.
  * @internal
  */
 export interface PublishRefusal {
@@ -128,7 +129,10 @@ const publishedFields = codec(trunkline.Published as never, {
 });
 /** @internal */
 export interface Published {
-  /** Stored publishes as flat triples: first publish number, count, and queue sequence of the first. */
+  /**
+   * The publishes that were stored, as three numbers per range: the publisher's number for the first message, the
+   * message count, and the first message's sequence number in the queue.
+   */
   stored: number[];
   refused: PublishRefusal[];
 }

@@ -10,7 +10,8 @@ import { FieldReader, FieldWriter } from './wire-fields.js';
  */
 
 /**
- * Values of `Start.from`.
+ * Where a subscription starts: with the retained responses (KEPT), with new responses only (LIVE), or after a given
+ * sequence number (AFTER).
  * @internal
  */
 export const StartFrom = { KEPT: 0, LIVE: 1, AFTER: 2 } as const;
@@ -20,7 +21,10 @@ export interface Start {
   from: number;
   sequence: number;
   epoch: Uint8Array;
-  /** Number of responses received so far, if the dispatcher counts them. 0 if unknown. */
+  /**
+   * Number of responses that the subscriber has received so far. 0 if unknown, or if the dispatcher does not count
+   * responses.
+   */
   count?: number;
 }
 
@@ -223,7 +227,7 @@ export function requestId(batch: Uint8Array, at: number): number {
 }
 
 /**
- * A request whose params are a binary string in `key` (see `paramsKey`). The fast path leaves `params` empty.
+ * A decoded request with its params in `key`, as a string with one character per byte. The `params` field may be empty.
  * @internal
  */
 export interface KeyedRequest extends Request {
@@ -258,7 +262,8 @@ export const upstream: Codec<{ params: Uint8Array }> = {
 };
 
 /**
- * Encodes an upstream request into the scratch buffer, from params given as a binary string (see `paramsKey`).
+ * Encodes a request from the dispatcher to a provider into the scratch buffer. `key` holds the params, with one
+ * character per byte.
  * @internal
  */
 export function writeUpstream(key: string): Written {
@@ -267,7 +272,7 @@ export function writeUpstream(key: string): Written {
 }
 
 /**
- * Decodes the params of an upstream request as a binary string (see `paramsKey`).
+ * Decodes a request from the dispatcher to a provider, returning the params as a string with one character per byte.
  * @internal
  */
 export const upstreamKey: Readable<{ key: string }> = {
@@ -348,7 +353,8 @@ export const accepted: Codec<Accepted> = {
 };
 
 /**
- * An ACCEPTED payload with the epoch as a binary string (see `paramsKey`).
+ * A decoded ACCEPTED payload whose `epoch` (the ID of the stream's sequence numbering) is a string with one character
+ * per byte.
  * @internal
  */
 export interface KeyedAccepted extends Omit<Accepted, 'epoch'> {
@@ -356,7 +362,7 @@ export interface KeyedAccepted extends Omit<Accepted, 'epoch'> {
 }
 
 /**
- * Decodes the ACCEPTED reply to a stream request, with the epoch as a binary string.
+ * Decodes the ACCEPTED reply to a stream request, returning the `epoch` field as a string instead of bytes.
  * @internal
  */
 export const keyedAccepted: Readable<KeyedAccepted> = {

@@ -36,7 +36,7 @@ const tables: ReadonlyMap<string, readonly FieldEntry[]> = new Map(
     }),
   ]),
 );
-/** Name of the `oneof` for each message type whose fields all belong to one. */
+/** For each message type that consists of a single protobuf `oneof`, the name of that `oneof`. */
 const oneofs: Readonly<Record<string, string>> = { Value: 'kind' };
 
 const wireTypeOf = (type: string): number => {

@@ -8,8 +8,9 @@ const MAX_VARINT_BYTES = 8;
 const MAX_U32_BYTES = 5;
 
 /*
- * Allocation-free protobuf reader and writer for high-volume payloads. Both support only short, simple fields and set
- * `odd` for any other. The caller then falls back to the generated codec, which produces the same bytes and values.
+ * Allocation-free protobuf reader and writer for high-volume payloads. Both support only short, simple fields. For any
+ * other field they set their `odd` flag, and the caller falls back to the generated codec, which produces the same
+ * bytes and values.
  */
 
 /**
@@ -84,7 +85,7 @@ export class FieldReader {
     return keyOf(this.bytes, this.at - length, this.at);
   }
 
-  /** Reads an ASCII string. Any other string sets `odd`. */
+  /** Reads an ASCII string. A non-ASCII string marks the payload as unsupported by this reader. */
   text(): string {
     const { bytes } = this;
     const length = this.length();

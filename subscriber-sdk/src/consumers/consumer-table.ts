@@ -30,7 +30,7 @@ export class ConsumerTable {
   constructor(
     private readonly context: SessionContext,
     private readonly log: Log,
-    /** Allocates a request ID. Consumers and subscriptions share one ID space per session. */
+    /** Allocates a request ID that no other consumer or subscription of the session uses. */
     private readonly reserve: () => number,
     private readonly release: (request: number) => void,
   ) {}
@@ -135,7 +135,8 @@ export class ConsumerTable {
       if (settled !== undefined) consumer?.settledBy(settled);
       return true;
     }
-    // In other message types the line ID can mean something else. In PUBLISHED, for example, it identifies a publisher.
+    // Handle only GAP, END and RECALL, in which the header's line ID identifies a consumer. In other messages, such as
+    // PUBLISHED, the same number may identify a publisher.
     if (consumer === undefined || (type !== Type.GAP && type !== Type.END && type !== Type.RECALL)) return false;
     if (type === Type.RECALL) {
       const recall = session.decode(payload.recall, batch, at);
@@ -151,8 +152,8 @@ export class ConsumerTable {
   }
 
   /**
-   * Handles AGAIN: the dispatcher lost the queue's home node, so the consumer restarts as it would after a lost
-   * session.
+   * Handles AGAIN, which means that the dispatcher lost contact with the cluster node that stores the queue. The
+   * consumer subscribes again, as it would after a reconnect.
    */
   private again(session: Session, batch: Uint8Array, at: number): boolean {
     const entry = this.entries.get(session.decode(payload.again, batch, at)?.request ?? 0);
@@ -164,7 +165,10 @@ export class ConsumerTable {
     return true;
   }
 
-  /** Handles a NOTICE. A NOTICE for a consumer contains only that consumer's request ID. */
+  /**
+   * Handles a NOTICE, which explains why a consumer's request is still pending. Returns false if the NOTICE is not for
+   * a consumer.
+   */
   private notice(session: Session, batch: Uint8Array, at: number): boolean {
     const { ranges = [], code = '', message = '' } = session.decode(payload.notice, batch, at) ?? {};
     const consumer = this.entries.get(ranges[0] ?? 0)?.consumer;
@@ -207,7 +211,10 @@ export class ConsumerTable {
     return true;
   }
 
-  /** Delivers a run of messages. Returns false if no consumer has the run's line ID. */
+  /**
+   * Delivers consecutive queue messages to the consumer that their headers identify. Returns false if there is no such
+   * consumer.
+   */
   data(batch: Uint8Array, start: number, end: number): boolean {
     if (this.lines.size === 0) return false;
     const consumer = this.lines.get(readU32(batch, start + OFFSET.line));

@@ -50,7 +50,10 @@ export interface ConsumerSide {
   leave(consumer: Consumer): void;
 }
 
-/** The session and line ID on which a consumer currently receives messages. */
+/**
+ * The session in which a consumer currently receives messages, and the number (line ID) that identifies the consumer in
+ * message headers.
+ */
 interface ConsumerTarget {
   readonly session: Session;
   readonly line: number;
@@ -76,7 +79,11 @@ export class Consumer
 {
   /** Current state of the consumer. */
   state: ConsumerState = 'pending';
-  /** @internal The session and line ID on which messages arrive. Undefined until the consumer is accepted. */
+  /**
+   * The current session and the number that identifies this consumer in message headers. Undefined while the dispatcher
+   * has not accepted the consumer.
+   * @internal
+   */
   target: ConsumerTarget | undefined = undefined;
   private readonly waiting = new Fifo<QueueMessage>();
   /** Messages whose processing has started and that are not yet acknowledged or rejected. */
@@ -87,12 +94,18 @@ export class Consumer
   private readonly acceptance = new Waiters();
   private readonly private: boolean;
   /**
-   * Highest sequence received by a consumer without a group. Each message up to it is acknowledged or still in flight.
+   * Highest sequence number received so far. A consumer without a group uses it to detect duplicates after a reconnect.
    */
   private highestSequence = 0;
-  /** Whether a consumer without a group has been accepted before, and so has a position to resume from. */
+  /**
+   * Whether the dispatcher has accepted this consumer before. If so, a consumer without a group resumes from its last
+   * position after a reconnect.
+   */
   private hasPosition = false;
-  /** @internal Epoch of the queue history that the received sequences belong to. */
+  /**
+   * ID of the queue's sequence numbering. It changes if the queue loses its messages and starts numbering again.
+   * @internal
+   */
   epoch: Uint8Array = NOTHING;
   /** Sequence after which the consumer last requested to resume. */
   private requestedAfter = 0;
@@ -100,8 +113,8 @@ export class Consumer
   private wasAccepted = false;
   private running = 0;
   /**
-   * Set after a slow handler call. Delivery resumes in a later time slice, so that pending acknowledgements are sent
-   * first.
+   * Whether delivery is paused until a later event-loop iteration. The consumer pauses after a slow handler call, so
+   * that pending acknowledgements can be sent.
    */
   private yielded = false;
   /** Number of messages to handle before the next clock read. */
@@ -187,7 +200,9 @@ export class Consumer
     return notHeld(sequence, `${reason} and will be redelivered`);
   }
 
-  /** Records that processing of a message has started. The dispatcher is notified when the current step ends. */
+  /**
+   * Records that the handler has started processing a message. The next flush reports this progress to the dispatcher.
+   */
   private begin(message: QueueMessage): void {
     if (message.settled || !this.holds(message)) return;
     this.unsettled.add(message);
@@ -321,7 +336,10 @@ export class Consumer
 
   // ---- Messages from the dispatcher ----
 
-  /** @internal Returns the sequence after which a consumer without a group resumes in the next session. */
+  /**
+   * Returns the sequence number after which a consumer without a group should resume when it reconnects.
+   * @internal
+   */
   resumeAfter(): number | undefined {
     if (!this.private || !this.hasPosition) return undefined;
     let after = this.highestSequence;
@@ -357,8 +375,9 @@ export class Consumer
   }
 
   /**
-   * @internal Handles RECALL: a message timed out, and the dispatcher also took back the buffered messages to deliver
-   * them to other consumers.
+   * Handles RECALL by dropping the listed messages. After an acknowledgement timeout, the dispatcher takes back this
+   * consumer's buffered messages to deliver them to other consumers.
+   * @internal
    */
   recalled({ ranges }: payload.Recall): void {
     const isRecalled = ({ sequence }: QueueMessage) => {
@@ -386,7 +405,10 @@ export class Consumer
     return true;
   }
 
-  /** @internal Starts delivery after a run of messages has been buffered. */
+  /**
+   * Passes newly buffered messages to the handler or the `for await` loop.
+   * @internal
+   */
   received(): void {
     if (this.handler !== undefined) this.drain();
     else this.loop?.give();
@@ -405,8 +427,8 @@ export class Consumer
   }
 
   /**
-   * Detects, for a consumer without a group, that the queue's history restarted and its sequences now refer to other
-   * messages.
+   * Checks after a reconnect whether the queue has restarted its sequence numbering. If so, the consumer resets its
+   * position and reports a gap. Only consumers without a group need this check.
    */
   private checkHistory(epoch: Uint8Array, position: number): void {
     const other = this.hasPosition && !sameBytes(this.epoch, epoch);
@@ -439,10 +461,11 @@ export class Consumer
 
   /** @internal */
   gap(gap: GapEvent): void {
-    // Lost messages are never redelivered, so a later resume need not go back to them.
+    // Stop tracking the lost messages as in flight, so that the consumer does not ask for them again after a reconnect.
     for (const sequence of this.inFlight)
       if (sequence >= gap.first && sequence <= gap.last) this.inFlight.delete(sequence);
-    // A gap that has sequences but no count refers to dead-lettered messages and is not reported.
+    // Emit no `gap` event for dead-lettered messages, which the dispatcher reports as a sequence range with a count of
+    // 0.
     if (gap.count > 0 || gap.first === 0) this.emit('gap', gap);
   }
 

@@ -94,8 +94,8 @@ export interface QueueInfo {
 }
 
 /**
- * A message returned by `client.queues.peek()`. The body is in one of `body`, `text` and `hex`. Integers beyond
- * ±(2^53-1) are bigints.
+ * A message returned by `client.queues.peek()`. Depending on its format, the body is in the `body`, `text` or `hex`
+ * field. Integers beyond ±(2^53-1) are bigints.
  */
 export interface PeekedMessage {
   /** Sequence of the message in the queue. */

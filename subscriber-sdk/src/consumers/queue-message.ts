@@ -20,7 +20,7 @@ export interface ExtendOptions {
   readonly timeMs?: number;
 }
 
-/** Symbol key that hides the consumer field from copies, JSON and logs, as in `DataMessage`. */
+/** Symbol key for a message's reference to its consumer. A symbol hides the reference from copies, JSON and logs. */
 const CONSUMER = Symbol('consumer');
 
 /** A message delivered from a queue. Unless acknowledged, the message is redelivered to the consumer group. */
@@ -104,7 +104,10 @@ function nackTerms({ delayMs = 0, reason = '' }: NackOptions): Required<NackOpti
   throw new TrunklineError('OPTION_INVALID', `reason must be at most ${MAX_REASON} characters long`);
 }
 
-/** Validates options before a call. Invalid options cause an unhandled rejection if the caller ignores the promise. */
+/**
+ * Validates the options and then makes the call. If the caller ignores the returned promise, a failed call stays
+ * silent, but invalid options still cause an unhandled rejection.
+ */
 function checked<Terms>(check: () => Terms, call: (terms: Terms) => Promise<void>): Promise<void> {
   let terms: Terms;
   try {

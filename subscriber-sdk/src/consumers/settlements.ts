@@ -2,8 +2,8 @@ import { type Flushable, type Flusher, knownCode, payload, type Session, Trunkli
 import { notHeld } from './queue-message.js';
 
 /**
- * Maximum number of sequences (two per range) in one ACK, NACK or EXTEND, which keeps it under the dispatcher's message
- * size limit.
+ * Maximum length of the list of sequence ranges in one ACK, NACK or EXTEND, where each range takes two entries. The
+ * limit keeps the message below the dispatcher's maximum message size.
  */
 const MAX_RANGES = 1024;
 
@@ -13,7 +13,9 @@ interface SettleWaiter {
   reject(error: TrunklineError): void;
 }
 
-/** Type and options of an ACK, NACK or EXTEND. Consecutive calls with equal values are merged. */
+/**
+ * Type and options of an ACK, NACK or EXTEND. Consecutive calls with the same type and options are sent as one message.
+ */
 interface SettleOptions {
   readonly type: number;
   readonly delayMs: number;
@@ -36,13 +38,16 @@ export interface ConsumerProgress {
   received: number;
 }
 
-/** Batches a consumer's ACK, NACK and EXTEND calls of one step into as few protocol messages as possible. */
+/**
+ * Collects a consumer's `ack`, `nack` and `extend` calls until the next flush, and sends them in as few protocol
+ * messages as possible.
+ */
 export class Settlements implements Flushable {
   private calls: SettleCall[] = [];
   private readonly waiting = new Map<number, readonly SettleWaiter[]>();
   private lastCall = 0;
   private dirty = false;
-  /** Value of `progress.begun` that was last sent to the dispatcher. */
+  /** Index of the last started message, as most recently reported to the dispatcher. */
   private reported = 0;
 
   constructor(
@@ -50,7 +55,7 @@ export class Settlements implements Flushable {
     private readonly code: number,
     private readonly target: () => { session: Session; line: number } | undefined,
     private readonly progress: Readonly<ConsumerProgress>,
-    /** Callback for failures of calls that have no promise. */
+    /** Called when an automatic acknowledgement or rejection fails, since no promise exists to report the error. */
     private readonly failed: (error: TrunklineError) => void,
   ) {}
 
@@ -101,7 +106,10 @@ export class Settlements implements Flushable {
     this.report();
   }
 
-  /** Schedules a flush at the end of the step, which also reports the handlers' progress to the dispatcher. */
+  /**
+   * Schedules a flush, which sends the pending acknowledgements and tells the dispatcher which messages the handlers
+   * have started.
+   */
   report(): void {
     if (this.dirty) return;
     this.dirty = true;

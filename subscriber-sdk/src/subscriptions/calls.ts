@@ -53,7 +53,8 @@ export class Calls {
       if (this.calls.get(key)?.waiting === waiting) this.calls.delete(key);
       for (const waiter of [...waiting]) settle(waiter);
     };
-    // Every caller but the last gets a copy, so that modifying the body does not affect other callers.
+    // When several callers share one request, all except the last get a copy of the response, so that no caller can
+    // modify another's body.
     const answer = (message: Message) =>
       finish((waiter) => waiter.resolve(waiting.size > 1 ? separate(message) : message));
     let last: Message | undefined;
@@ -63,11 +64,11 @@ export class Calls {
     });
     const call: Call = { subscription, waiting };
     this.calls.set(key, call);
-    // A refusal also emits `end`, so the `error` event can be ignored.
+    // Ignore `error` events. A refused request also emits `end`, whose listener rejects the callers.
     subscription.on('error', () => {});
     subscription.on('end', ({ code: reason, message, exit, retryable }) => {
-      // A provider that streams a command's output cannot know which line is the last, so it flags no response as
-      // final.
+      // If the stream ends successfully without a final response, use the last response as the result. A provider that
+      // streams a command's output cannot know in advance which line is the last.
       if (last !== undefined && (reason === 'COMPLETED' || (reason === 'EXITED' && exit === 0))) {
         answer(last);
         return;

@@ -18,7 +18,9 @@ export abstract class Delivery implements LoopSource<Message> {
   /** Buffered messages and events. Created on first use. */
   private queue: Fifo<Message | (() => void)> | undefined = undefined;
   private iterators: readonly MessageIterator[] = NONE;
-  /** True while a handler is running or, in ordered mode, while its promise is pending. */
+  /**
+   * Whether the next message must wait, because a handler is running or, in ordered mode, its promise is still pending.
+   */
   private busy = false;
   private stopped = false;
   /** Whether a `message` listener was ever added. While false, the hot path skips the listener lookup. */
@@ -169,7 +171,10 @@ export abstract class Delivery implements LoopSource<Message> {
     if (!this.hasConsumer) this.abandoned();
   }
 
-  /** Marks the end of the stream. After the buffered messages are delivered, loops end and `event` runs. */
+  /**
+   * Marks the end of the stream. Once the buffered messages are delivered, all `for await` loops end and the `event`
+   * callback runs.
+   */
   complete(error: TrunklineError | undefined, event: () => void): void {
     if (!this.hasConsumer) {
       // The buffered messages may never be read, so return their credit now to avoid leaking it.

@@ -4,43 +4,53 @@ import type { WindowShare } from '../window-share.js';
 import type { GapEvent, Subscription, SubscriptionInput, SubscriptionOwner } from './subscription.js';
 import type { RequestBatch } from './unanswered.js';
 
-/** Resume position of a subscription that has no position in the stream yet. */
+/** Marker value for a subscription that has no position in the stream to resume from yet. */
 const NO_POSITION = -1;
 /**
- * Maximum number of out-of-order sequences remembered between two POSITION messages. Beyond this limit, some responses
- * may be delivered twice after a reconnect.
+ * Maximum number of out-of-order sequence numbers that a subscription remembers for deduplication. Beyond this limit,
+ * some responses may be delivered twice after a reconnect.
  */
 const MAX_AHEAD = 10_000;
 const HISTORY_LOST: GapEvent = Object.freeze({ count: 0, first: 0, last: 0, reason: 'history lost' });
 
-/** State flags of an entry, packed into one number because an application may have a million subscriptions. */
+/**
+ * State flags of a subscription, packed into one number to save memory, because an application may have a million
+ * subscriptions.
+ */
 const EntryFlag = { OVER: 1, LATE: 2, RESUMING: 4, GAP_DUE: 8, NODE_BEHIND: 16 } as const;
 
-/** The subscription table, as seen by its entries. */
+/** The part of the client's subscription table that an individual subscription uses. */
 export interface EntryOwner {
   readonly log: Log;
-  /** Removes an entry. If `notify` is true, CANCEL is sent to the dispatcher (rule 8). */
+  /** Removes a subscription from the table. If `notify` is true, CANCEL is sent to the dispatcher (rule 8). */
   remove(entry: SubscriptionEntry, notify: boolean): void;
 }
 
 /**
- * The subscriptions of this session that receive on one line ID (one lane). Identical subscriptions share a line, but
- * most lines have only one.
+ * The subscriptions that receive the same responses under one line ID (a number in the message header). The dispatcher
+ * gives identical subscriptions the same ID, so that it sends each response only once. Most IDs have a single
+ * subscription.
  */
 export class Line {
-  /** Number of the last response, if the dispatcher counts responses (PROTOCOL.md §18.4). 0 if unknown. */
+  /**
+   * Running count of the responses that the dispatcher has sent to these subscriptions (PROTOCOL.md §18.4). 0 if
+   * unknown.
+   */
   count = 0;
   only: SubscriptionEntry | undefined = undefined;
   /**
-   * The entries of a shared line. Removal replaces the array instead of mutating it, so that a running iteration is not
-   * disturbed.
+   * The subscriptions, if several share this line ID. Removing one creates a new array, so that a loop over the old
+   * array is not disturbed.
    */
   private many: SubscriptionEntry[] | undefined = undefined;
 
   constructor(
     readonly id: number,
     first: SubscriptionEntry,
-    /** The entry that is receiving its snapshot. A snapshot directly follows the entry's ACCEPTED. */
+    /**
+     * The subscription that is currently receiving its snapshot. Snapshot responses belong to the most recently
+     * accepted subscription.
+     */
     public joining: SubscriptionEntry | undefined,
   ) {
     this.only = first;
@@ -54,7 +64,10 @@ export class Line {
     return this.many === undefined && this.only === undefined;
   }
 
-  /** Adds the responses that a GAP reports to the line's count. Snapshot responses are not counted. */
+  /**
+   * Adds the lost responses that a GAP message reports to the running response count. Lost snapshot responses are not
+   * counted.
+   */
   missed({ count, first, last }: payload.Gap): void {
     const joined = this.joining?.joined ?? 0;
     if (this.count === 0 || last <= joined) return;
@@ -78,19 +91,28 @@ export class Line {
   }
 }
 
-/** Protocol state of one subscription: its request, line and resume position. */
+/**
+ * Protocol state of one subscription: its request, the ID under which its responses arrive, and the position from which
+ * it resumes after a reconnect.
+ */
 export class SubscriptionEntry implements SubscriptionOwner {
   line: Line | undefined = undefined;
   private flags = 0;
-  /** Epoch that the resume position belongs to, as a binary string (one character per byte). */
+  /**
+   * ID of the stream's sequence numbering (its epoch), with one character per byte. The resume position is valid only
+   * while this ID stays the same.
+   */
   epoch = '';
   /** Resume position: every response for this subscription up to this sequence has been received. */
   resume = NO_POSITION;
-  /** Responses up to this sequence predate the subscription. */
+  /** Sequence number at which this subscription started. Earlier responses are never reported as lost. */
   private since = 0;
   /** Sequences received beyond the resume position, for deduplication when responses can arrive out of order. */
   private ahead: Set<number> | undefined = undefined;
-  /** Response count of the line when the session was lost. 0 if unknown. */
+  /**
+   * Running count of responses at the time the session was lost. The dispatcher uses it after the reconnect to compute
+   * how many were missed. 0 if unknown.
+   */
   private count = 0;
   /** Last sequence of the stream when the subscription joined it. */
   joined = 0;
@@ -112,7 +134,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
     private readonly table: EntryOwner,
     readonly request: number,
     { code, params, terms, start }: RequestFields,
-    /** The batch that counts this request until the first reply arrives. */
+    /** The counter of unanswered requests that includes this request. Undefined after the dispatcher's first reply. */
     public unanswered: RequestBatch | undefined,
   ) {
     this.code = code;
@@ -143,16 +165,17 @@ export class SubscriptionEntry implements SubscriptionOwner {
   }
 
   /**
-   * Whether history was lost and the application has yet to be notified. A GAP from the dispatcher may still supply the
-   * count.
+   * Whether responses were lost during a reconnect and the `gap` event has not been emitted yet. The event is delayed
+   * because the dispatcher may still report the number of lost responses.
    */
   get gapDue(): boolean {
     return (this.flags & EntryFlag.GAP_DUE) !== 0;
   }
 
   /**
-   * Live responses up to this sequence are skipped, because they were sent to the line before this subscription joined.
-   * The floor is 0 when resuming, if responses delayed in the previous session can still arrive.
+   * Live responses up to this sequence number are skipped, because they were meant for identical subscriptions that
+   * joined earlier. The value is 0 for a resumed subscription that may still receive delayed responses from its
+   * previous session.
    */
   private get floor(): number {
     return this.resuming && this.late && (this.flags & EntryFlag.NODE_BEHIND) === 0 ? 0 : this.joined;
@@ -166,7 +189,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
     this.set(EntryFlag.OVER, true);
   }
 
-  /** Records that the lost history has been reported. */
+  /** Records that the application has been told about the responses lost during a reconnect. */
   gapNotified(): void {
     this.set(EntryFlag.GAP_DUE, false);
   }
@@ -197,9 +220,9 @@ export class SubscriptionEntry implements SubscriptionOwner {
   }
 
   /**
-   * Returns the start position for the next REQUEST, resuming where the subscription left off (rule 9). A live-only
-   * subscription gets no replay, but is told how many responses it missed.
-   * @param exact Whether the dispatcher supports the `position` feature.
+   * Returns the start position for the next REQUEST, so that the subscription resumes where it left off (rule 9). A
+   * subscription with `start: 'live'` gets no replay, but is told how many responses it missed.
+   * @param exact Whether the dispatcher supports the `position` protocol extension.
    */
   start(exact: boolean): payload.Start {
     const { from: start, resume: sequence, count } = this;
@@ -209,17 +232,21 @@ export class SubscriptionEntry implements SubscriptionOwner {
     return again ? { from: start.from === LIVE ? LIVE : AFTER, sequence, epoch: keyBytes(this.epoch), count } : start;
   }
 
-  /** Detaches the entry from a lost session. */
+  /** Clears the subscription's per-session state after the session is lost. */
   detach(): void {
     this.count = this.line?.count ?? this.count;
     this.line = undefined;
     this.share = undefined;
   }
 
-  /** Applies an ACCEPTED message. Returns true if history was lost and no GAP will report the loss. */
+  /**
+   * Updates the resume position when the dispatcher accepts the subscription. Returns true if responses were lost and
+   * the client must emit the `gap` event itself, because the dispatcher will send no GAP message.
+   */
   begin({ epoch, late, snapshot, resumed }: payload.KeyedAccepted): boolean {
     const epochChanged = this.epoch !== '' && this.epoch !== epoch;
-    // No gap is reported if neither the old history nor the new one is known to contain a response.
+    // Report no gap if the stream was empty before the reconnect and is still empty, because nothing is known to be
+    // lost.
     const empty = this.resume !== NO_POSITION && !this.hasBegun && this.joined === 0;
     if (epochChanged) {
       this.ahead = undefined;
@@ -270,12 +297,15 @@ export class SubscriptionEntry implements SubscriptionOwner {
     return true;
   }
 
-  /** Called at the end of the snapshot. Responses that were delayed in the previous session may still follow. */
+  /**
+   * Advances the resume position at the end of the snapshot, unless delayed responses from the previous session may
+   * still arrive.
+   */
   complete(): void {
     if (!this.late || !this.resuming) this.moveTo(this.joined);
   }
 
-  /** Whether the stream's history is known to contain a response. */
+  /** Whether the stream is known to have produced at least one response. */
   private get hasBegun(): boolean {
     return this.resume > 0 || this.ahead !== undefined;
   }
@@ -289,28 +319,34 @@ export class SubscriptionEntry implements SubscriptionOwner {
     if (this.ahead.size === 0) this.ahead = undefined;
   }
 
-  /** Returns the part of a GAP on the line that affects this subscription, if any. */
+  /**
+   * Returns the part of a reported gap that affects this subscription, or undefined if the gap affects only identical
+   * subscriptions that share its responses.
+   */
   concerned(gap: payload.Gap): GapEvent | undefined {
     const { count, first, last, reason, request } = gap;
     if (request !== 0 && request !== this.request) return undefined;
     if (last === 0) return { count, first, last, reason };
     if (reason === 'history') return this.lacks(gap);
-    // Part of the gap may affect only other subscriptions on the line, which joined earlier or were receiving a
-    // snapshot.
+    // Trim the gap to the responses that this subscription expected. The rest concerns identical subscriptions that
+    // joined earlier or were receiving a snapshot.
     if (this.late) return last > this.floor ? { count, first, last, reason } : undefined;
     const from = Math.max(first, this.resume + 1);
     return from > last ? undefined : { count: Math.min(count, last - from + 1), first: from, last, reason };
   }
 
-  /** Handles a `history` gap: responses since the previous session that the dispatcher no longer retains. */
+  /**
+   * Handles a gap that reports responses which were missed while disconnected and which the dispatcher no longer
+   * retains. Returns the part that this subscription has not received.
+   */
   private lacks({ count, first, last, reason }: payload.Gap): GapEvent | undefined {
     const from = Math.max(first, this.since + 1);
     let had = 0;
     for (const each of this.ahead ?? []) if (each >= from && each <= last) had++;
     this.moveTo(last);
     if (had > last - from) return undefined;
-    // If the gap starts before the subscription, the remaining part can be counted only if every sequence in the gap
-    // was lost.
+    // If the gap began before this subscription did, the number of responses that the subscription lost is known only
+    // if the whole range was lost. Otherwise the count is reported as 0 (unknown).
     const whole = count === last - first + 1;
     return { count: from === first ? count : whole ? last - from + 1 : 0, first: from, last, reason };
   }

@@ -19,10 +19,13 @@ import { SharedResponse, type SharedWindow, WindowShare } from '../window-share.
 import { type EntryOwner, Line, SubscriptionEntry } from './subscription-entry.js';
 import { Unanswered } from './unanswered.js';
 
-/** Maximum number of service codes for which the reason of a pending request is remembered. */
+/** Maximum number of service codes for which the client remembers why requests are pending. */
 const MAX_MISSING = 1024;
 
-/** Holds a client's subscriptions and routes messages from the dispatcher to them by line ID. */
+/**
+ * Holds a client's subscriptions and routes each message from the dispatcher to the subscriptions that its header
+ * identifies.
+ */
 export class SubscriptionTable implements EntryOwner {
   private readonly entries = new IdMap<SubscriptionEntry>();
   private readonly lines = new IdMap<Line>();
@@ -36,8 +39,8 @@ export class SubscriptionTable implements EntryOwner {
   private readonly reserved = new Set<number>();
   readonly unanswered = new Unanswered();
   /**
-   * The dispatcher's last reason for pending requests, by service code. Cleared when a request for the code is
-   * accepted.
+   * For each service code, the dispatcher's latest explanation of why requests are pending. The entry is removed when a
+   * request for that code is accepted.
    */
   readonly missing = new Map<number, string>();
 
@@ -102,7 +105,7 @@ export class SubscriptionTable implements EntryOwner {
     session.sendWritten({ type: Type.REQUEST, code }, written);
   }
 
-  /** Removes an entry. If `notify` is true, CANCEL is sent to the dispatcher (rule 8). */
+  /** Removes a subscription from the table. If `notify` is true, CANCEL is sent to the dispatcher (rule 8). */
   remove(entry: SubscriptionEntry, notify: boolean): void {
     if (entry.over) return;
     entry.end();
@@ -179,8 +182,8 @@ export class SubscriptionTable implements EntryOwner {
         if (gap.reason !== 'history') this.lines.get(readU32(batch, at + OFFSET.line))?.missed(gap);
         this.each(batch, at, (entry) => {
           const own = entry.concerned(gap);
-          // A `history` gap supplies the count of the lost history. Before any other gap, the loss is reported without
-          // a count.
+          // Responses lost during a reconnect must be reported exactly once. A gap with the reason `history` is that
+          // report and includes a count. If a different gap arrives first, report the loss now, without a count.
           if (gap.reason !== 'history') entry.reportGap();
           else if (gap.request === 0 || gap.request === entry.request) entry.gapNotified();
           if (own !== undefined && !entry.over) entry.input.gap(own);
@@ -190,7 +193,7 @@ export class SubscriptionTable implements EntryOwner {
       case Type.POSITION: {
         const sequence = readU53(batch, at + OFFSET.sequence);
         this.each(batch, at, (entry) => {
-          // Do not advance a subscription whose snapshot is still arriving.
+          // Do not advance the resume position of a subscription that is still receiving its snapshot.
           if (entry.line?.joining !== entry) entry.moveTo(sequence);
         });
         return true;
@@ -225,8 +228,8 @@ export class SubscriptionTable implements EntryOwner {
   }
 
   /**
-   * Yields the entries within ranges of request IDs. The peer may send huge ranges, so a range never costs more than
-   * one scan of the table.
+   * Yields the subscriptions whose request IDs lie in the given ranges. For a range larger than the table, the table is
+   * scanned instead, so that a huge range from the peer stays cheap.
    */
   private *within(ranges: readonly number[]): Generator<SubscriptionEntry> {
     for (let index = 0; index + 1 < ranges.length; index += 2) {
@@ -264,7 +267,8 @@ export class SubscriptionTable implements EntryOwner {
     if (entry === undefined || entry.line?.id === id) return;
     const sequence = readU53(batch, at + OFFSET.sequence);
     if (entry.line !== undefined) {
-      // The dispatcher moved a slow subscription to a separate line, so that it does not delay identical subscriptions.
+      // A second ACCEPTED with a new line ID means that the dispatcher now serves this slow subscription separately, so
+      // that it does not delay identical subscriptions.
       this.move(entry, id, sequence, answer.snapshot);
       return;
     }
@@ -280,7 +284,10 @@ export class SubscriptionTable implements EntryOwner {
     if (!snapshot && !entry.over) entry.input.kept(0, sequence);
   }
 
-  /** Moves an entry to another line. `reading` is true if the rest of its snapshot arrives on the new line. */
+  /**
+   * Switches a subscription to a new line ID, the header number under which its responses arrive. `reading` is true if
+   * the rest of its snapshot will arrive under the new ID.
+   */
   private move(entry: SubscriptionEntry, id: number, sequence: number, reading: boolean): void {
     const { joined, snapshotCount: keptCount } = entry;
     this.join(entry, id, sequence, reading);
@@ -309,7 +316,8 @@ export class SubscriptionTable implements EntryOwner {
     const answer = session.decode(payload.refused, batch, at);
     if (answer === undefined) return true;
     const entry = this.entries.get(answer.request);
-    // A refusal for an ID issued here crossed with the CANCEL. Any other ID belongs to another role of the connection.
+    // If this client issued the request ID, the subscription was cancelled before the refusal arrived, so ignore the
+    // refusal. Otherwise leave the message to a provider that shares the connection.
     if (entry === undefined) return answer.request > 0 && answer.request <= this.lastRequest;
     this.remove(entry, false);
     const { message, retryable, position } = answer;
@@ -318,7 +326,10 @@ export class SubscriptionTable implements EntryOwner {
     return true;
   }
 
-  /** Delivers a run of responses. Returns false if no subscription has the run's line ID. */
+  /**
+   * Delivers consecutive responses to the subscriptions that their headers identify. Returns false if there is no such
+   * subscription.
+   */
   data(session: Session, batch: Uint8Array, start: number, end: number, count: number): boolean {
     const line = this.lines.get(readU32(batch, start + OFFSET.line));
     if (line === undefined) return false;
@@ -343,7 +354,7 @@ export class SubscriptionTable implements EntryOwner {
     const count = entries.length;
     let done = 0;
     for (let index = 0; index < count; index++) entries[index]!.reportGap();
-    // All messages of a run have the same generation.
+    // The session groups messages by generation, so the first header's value applies to all of these messages.
     const generation = readU32(batch, start + OFFSET.generation);
     for (let at = start, next = start; at < end; at = next) {
       next = at + readU32(batch, at);
@@ -370,7 +381,9 @@ export class SubscriptionTable implements EntryOwner {
     return entry.share;
   }
 
-  /** Charges a message that the handlers have not finished to the subscription's share of the receive window. */
+  /**
+   * Counts a message that is still buffered or being handled against the subscription's share of the receive window.
+   */
   private hold(entry: SubscriptionEntry, message: Message): void {
     const share = this.shareOf(entry);
     charge(message, share);
@@ -380,8 +393,8 @@ export class SubscriptionTable implements EntryOwner {
   }
 
   /**
-   * Fast path of `live` for a line with one subscription. A subscription that joins during the run does not receive the
-   * run.
+   * Delivers consecutive live responses in the common case that they have only one recipient. A subscription that a
+   * handler creates during this call receives none of them.
    */
   private liveOf(session: Session, entry: SubscriptionEntry, batch: Uint8Array, start: number, end: number): void {
     let done = 0;

@@ -16,7 +16,7 @@ export interface StatusEvent {
   readonly state: 'live' | 'stale' | 'disconnected';
   /** Human-readable cause of the change. May be empty. */
   readonly reason: string;
-  /** Generation of the upstream subscription. It changes when the dispatcher resubscribes to a provider. */
+  /** A number that changes whenever the dispatcher requests the stream from a provider again. */
   readonly generation: number;
 }
 
@@ -51,9 +51,9 @@ export interface EndEvent {
 export interface AcceptedEvent {
   /** Last sequence of the stream at the time of acceptance. */
   readonly sequence: number;
-  /** Identifies the stream's history. Sequences can be compared only within one epoch. */
+  /** ID of the stream's sequence numbering. Sequence numbers are comparable only if their epochs are equal. */
   readonly epoch: Uint8Array;
-  /** Generation of the upstream subscription. Always 0 for a queue. */
+  /** A number that changes whenever the dispatcher requests the stream from a provider again. Always 0 for a queue. */
   readonly generation: number;
   /** Whether a snapshot of retained responses follows. */
   readonly snapshot: boolean;
@@ -127,8 +127,8 @@ export interface SubscriptionInput {
 }
 
 /**
- * Position of the last received response. Stored on the delivery object, because touching a further object per message
- * is slow with many subscriptions.
+ * Position of the last received response. These fields live on the object that delivers the messages, because updating
+ * a separate object per message is slow with many subscriptions.
  */
 interface Position {
   sequence: number;
@@ -139,7 +139,7 @@ export interface SubscriptionOwner {
   readonly log: Log;
   /** Removes the subscription from the table and notifies the dispatcher. */
   leave(): void;
-  /** Called once no handler will be called again. */
+  /** Called when the subscription has ended and its handler will not be called again. */
   ended(): void;
 }
 
@@ -168,7 +168,7 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
   #accepted = false;
   #unsubscribed = false;
   #error: TrunklineError | undefined;
-  /** The `end` event, until it is emitted. */
+  /** The `end` event that is waiting to be emitted after the buffered messages. */
   #ending: EndEvent | undefined;
   /** Pending `accepted` calls. Created on first use. */
   #acceptance: Waiters | undefined;
@@ -203,24 +203,24 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
   }
 
   /**
-   * Generation of the upstream subscription. It changes when the dispatcher resubscribes to a provider, and is 0 before
-   * the subscription is accepted.
+   * A number that changes whenever the dispatcher requests the stream from a provider again. It is 0 until the
+   * subscription is accepted.
    */
   get generation(): number {
     return this.#inside.generation;
   }
 
   /**
-   * Sequence of the last response received. Before the first response, the stream's last sequence when the subscription
-   * joined.
+   * Sequence number of the last response received. Until a response arrives, it is the stream's last sequence number at
+   * the time of subscribing.
    */
   get sequence(): number {
     return this.#inside.sequence;
   }
 
   /**
-   * Identifies the history that `sequence` belongs to. Pass both in the `start` option to resume (rule 9). Empty before
-   * the subscription is accepted.
+   * ID of the stream's sequence numbering. To resume later, pass `epoch` and `sequence` in the `start` option (rule 9).
+   * Empty until the subscription is accepted.
    */
   get epoch(): Uint8Array {
     return keyBytes(this.#epoch);
@@ -273,8 +273,8 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
 
   /**
    * Iterates over the messages with `for await`. The loop ends normally when the stream completes or the subscription
-   * is closed, and throws any other cause. Leaving the loop unsubscribes, unless a handler, a `message` listener or
-   * another loop remains.
+   * is closed, and throws if the subscription fails. Leaving the loop unsubscribes, unless a handler, a `message`
+   * listener or another loop remains.
    */
   [Symbol.asyncIterator](): MessageIterator {
     return this.#inside.iterate();
@@ -285,7 +285,7 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     const inside = this.#inside;
     inside.generation = answer.generation;
     if (!answer.snapshot) inside.sequence = answer.sequence;
-    // A sequence from another epoch is meaningless, so reset it.
+    // The stream has restarted its sequence numbering, so the old sequence number no longer applies.
     else if (answer.epoch !== this.#epoch) inside.sequence = 0;
     this.#epoch = answer.epoch;
     this.#acceptance?.resolve();
@@ -397,7 +397,10 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     this.#inside.event(() => this.emit('status', event));
   }
 
-  /** Returns true if the event would be emitted immediately and has no listener, so that creating it can be skipped. */
+  /**
+   * Returns true if creating an event can be skipped, because the event would be emitted immediately and has no
+   * listener.
+   */
   #isUnnoticed(name: keyof SubscriptionEvents): boolean {
     return this.#inside.immediate && !this.has(name);
   }
@@ -419,7 +422,10 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     this.#acceptance = undefined;
   }
 
-  /** Emits the `end` event once. Returns false only if the event was emitted now and had no listener. */
+  /**
+   * Emits the `end` event unless it was already emitted. Returns false if this call emitted the event and no listener
+   * received it.
+   */
   #emitEnd(): boolean {
     this.#owner.ended();
     const event = this.#ending;

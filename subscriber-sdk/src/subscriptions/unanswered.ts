@@ -1,4 +1,4 @@
-/** The requests made between two calls of `all`. */
+/** Counts the unanswered requests that were made between two calls of `client.answered()`. */
 export interface RequestBatch {
   left: number;
   done: (() => void) | undefined;

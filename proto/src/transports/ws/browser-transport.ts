@@ -142,9 +142,7 @@ class BrowserLink implements Link {
 export class BrowserTransport implements Transport {
   private readonly links = new Set<BrowserLink>();
 
-  /**
-   * @param wake Called on every socket event to advance timers, which a hidden page may otherwise delay by a minute.
-   */
+  /** @param wake Called on every socket event to run due timers, because a hidden page can delay timers by a minute. */
   constructor(private readonly wake: () => void) {}
 
   listen(): Promise<Listener> {

@@ -7,10 +7,11 @@ import type { SocketStep } from '../step.js';
 import { UNREAD, UnreadLimit } from '../unread-limit.js';
 
 /**
- * Batches up to this many bytes are copied out of the read buffer, so that a retained batch does not pin a 64 KiB slab.
+ * Batches up to this many bytes are copied out of the 64 KiB read buffer, so that keeping a small batch does not keep
+ * the whole buffer in memory.
  */
 const MAX_COPIED = 16 * 1024;
-/** Estimated garbage left by a closed connection, in bytes. */
+/** Estimated memory that a closed connection leaves for the garbage collector, in bytes. */
 const GARBAGE_PER_CONNECTION = 64 * 1024;
 
 /** WebSocket close codes (RFC 6455 §7.4.1). */
@@ -33,7 +34,7 @@ export class WsPeer {
   private closed = false;
   private notified = false;
   private fault: string | undefined = undefined;
-  /** Whether the time slice is used up, so that received batches are deferred to the next one. */
+  /** Whether reading has used up its time slice. If so, received batches wait for the next event-loop iteration. */
   private overdue = false;
   private waiting: Uint8Array[] = [];
   /** Time of the last received data, in milliseconds. */
@@ -61,7 +62,7 @@ export class WsPeer {
     });
     socket.on('close', () => {
       this.closed = true;
-      // If batches are deferred, report the close only after they have been processed.
+      // If received batches are still waiting, report the closed connection only after they have been processed.
       if (!this.overdue || this.done) this.gone();
       settings.received(GARBAGE_PER_CONNECTION);
     });

@@ -20,8 +20,8 @@ export interface WebListenOptions {
   /** TLS certificate and key, required for `wss://`. */
   readonly tls?: Certificate | undefined;
   /**
-   * Rejects requests that came through a proxy. They have a local source address but may come from anyone, so they need
-   * authentication. Default: false.
+   * Whether to reject requests that came through a proxy. Such requests appear to be local but may come from anyone, so
+   * they are unsafe without authentication. Default: false.
    */
   readonly direct?: boolean | undefined;
 }

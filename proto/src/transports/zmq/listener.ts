@@ -7,7 +7,10 @@ import { RateLimitedWarnings } from '../rate-limited-warnings.js';
 import { ended, monitorLoop, plainBytes, receiveLoop } from './receive.js';
 import { socketOptions, type ZmqSettings } from './settings.js';
 
-/** Delay between a disconnect and `onSuspect`, in milliseconds, so that ZeroMQ has removed the peer's pipe by then. */
+/**
+ * Delay between a disconnect event and the search for the disconnected peer, in milliseconds. ZeroMQ needs this time to
+ * remove the peer, after which sending to the peer fails.
+ */
 const suspectDelayMs = 20;
 const suspectPauseMs = 100;
 
@@ -59,8 +62,8 @@ class ZmqAcceptedLink implements Link {
     this.#owner.forget(this.#key, this);
   }
 
-  // The rejection arrives in a later microtask, so `onDown` never runs inside `send`. EAGAIN cannot occur without a
-  // send high-water mark. If it does, a batch is lost, so the link is treated as down.
+  // Closes the link after a failed send. The failure is reported in a later microtask, so `onDown` never runs inside
+  // `send`. Every error, even an unexpected EAGAIN, means that a batch was lost.
   readonly #failed = (error: unknown): void => {
     if (this.#closed) return;
     this.close();

@@ -109,9 +109,9 @@ export class ZmqOutgoingLink implements Dialled {
     const socket = new Dealer({
       ...socketOptions(settings),
       ipv6,
-      // `immediate` discards unread messages when a connection ends, as does a reconnect interval of -1. A polled
-      // socket still needs it: without monitor events, it detects a connection by becoming writable and relies on
-      // ZeroMQ to reconnect.
+      // Enable `immediate` only for polled sockets, because it discards unread messages when a connection ends (as does
+      // a reconnect interval of -1). A polled socket gets no monitor events, so it needs `immediate` to detect a
+      // connection by becoming writable, and it leaves reconnecting to ZeroMQ.
       immediate: settings.polled,
       reconnectInterval: settings.polled ? settings.reconnectMs : neverMs,
       reconnectMaxInterval: settings.polled ? settings.reconnectMaxMs : 0,
@@ -173,8 +173,8 @@ export class ZmqOutgoingLink implements Dialled {
   }
 
   /**
-   * Classifies a handshake error. A disconnect during the handshake means rejected keys with CURVE, and a terminating
-   * peer without.
+   * Classifies a handshake error. With CURVE, a disconnect during the handshake means that the keys were rejected.
+   * Without CURVE, it means that the peer is shutting down.
    */
   #refusal(type: string): string {
     if (type === 'handshake:error:other' && this.#more.security().curveServerKey === undefined) return NO_CONNECTION;
@@ -203,7 +203,8 @@ export class ZmqOutgoingLink implements Dialled {
   async #drain(socket: Dealer, reason: string): Promise<void> {
     this.#up = false;
     this.#draining = true;
-    // This empty message is never delivered. Sending it only wakes a pending `receive`.
+    // Send an empty message only to wake a pending `receive` call. The connection is down, so the message is never
+    // delivered.
     if (!this.#settings.polled) socket.send('').then(undefined, () => {});
     for (let quiet = 0; quiet < 2 && this.#socket === socket; ) {
       await nextTurn();

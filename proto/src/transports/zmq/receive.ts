@@ -7,7 +7,7 @@ import type { ZmqSettings } from './settings.js';
 export interface Receiver {
   /** Handles the frames of one message and returns their total size in bytes. */
   take(frames: Buffer[]): number;
-  /** Called at the end of each receive step. */
+  /** Called after a group of received batches has been processed, so that output can be flushed. */
   stepEnd(): void;
   /** Called before each poll of a polled socket. */
   tick?(): void;
@@ -54,15 +54,15 @@ export async function receiveLoop(socket: Router | Dealer, receiver: Receiver, s
       failed = !receiver.ended && !socket.closed;
       if (failed) receiverFailed(settings, error, 'receiving failed');
     }
-    // Yield to the event loop after a full or failed step.
+    // Yield to the event loop after an error, or when the limit on batches, bytes or time is reached.
     const full = step.full || failed;
-    // End the step even if the receiver has closed, so that its pending output is flushed.
+    // Flush pending output even if the receiver has closed in the meantime.
     step.end();
     if (full && !receiver.ended) await nextTurn();
   }
 }
 
-/** Counts the batches and bytes of one receive step, and catches the receiver's exceptions. */
+/** Counts the batches and bytes received between two flushes, and catches exceptions from the receiver. */
 class Step {
   private batches = 0;
   private bytes = 0;

@@ -18,8 +18,8 @@ export interface ZmqSettings extends Settings {
   readonly receiveBatches: number;
   readonly context: Context;
   /**
-   * Whether sockets are polled and unmonitored. True in worker threads, where terminating the worker during a wait
-   * inside the native addon would crash the process.
+   * Whether sockets are polled instead of awaited and monitored. Worker threads must poll, because terminating a worker
+   * while it waits inside the ZeroMQ addon would crash the process.
    */
   readonly polled: boolean;
 }

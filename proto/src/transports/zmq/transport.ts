@@ -19,8 +19,9 @@ export type { ZmqTransportOptions } from './settings.js';
 const maxSockets = 20_000;
 
 /**
- * Transport based on the ZeroMQ library, with one ROUTER per listener and one DEALER per outgoing link. A link's `send`
- * never blocks or throws. It is used for CURVE, and `ZmtpTransport` is faster without encryption.
+ * Transport based on the ZeroMQ library, with one ROUTER per listener and one DEALER per outgoing link. Sending never
+ * blocks or throws. This transport is used only for CURVE encryption, because `ZmtpTransport` is faster for unencrypted
+ * connections.
  * @internal
  */
 export class ZmqTransport extends SocketTransport<ZmqSettings> {

@@ -13,8 +13,8 @@ const COPIED = 32 * 1024;
 const MAX_GATHERED = 256 * 1024;
 
 /**
- * Scratch buffer shared by all connections. A write nearly always completes synchronously, and otherwise the buffer is
- * replaced.
+ * Write buffer shared by all connections. Sharing is safe because nearly all writes complete synchronously. If a write
+ * is queued instead, a new shared buffer is allocated.
  */
 let scratch = Buffer.allocUnsafeSlow(COPIED);
 
@@ -49,7 +49,8 @@ export class FrameWriter {
 
   private writeCopy(batches: readonly Uint8Array[], bytes: number): void {
     const { socket } = this;
-    // If the write will be queued, use an exactly sized buffer instead of pinning the scratch buffer.
+    // If the socket is going to queue this write, allocate a buffer of the exact size, so that the shared buffer stays
+    // available.
     const target = socket.writableLength === 0 ? scratch : Buffer.allocUnsafe(bytes);
     let at = 0;
     for (const batch of batches) {

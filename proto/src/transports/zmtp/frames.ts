@@ -36,7 +36,10 @@ const INITIAL_CAPACITY = 256 * 1024;
 export class FrameReader {
   private readonly header = new Uint8Array(MAX_HEADER);
   private headerBytes = 0;
-  /** View of the received part of an incomplete frame body, which the next chunk may continue in place. */
+  /**
+   * The received part of an incomplete frame body, as a view into the read buffer. If the next chunk follows it in
+   * memory, no copy is needed.
+   */
   private tail: Buffer | undefined = undefined;
   /** Copy of an incomplete frame body whose chunks were not contiguous in memory. */
   private body: Uint8Array | undefined = undefined;
@@ -52,7 +55,10 @@ export class FrameReader {
     private readonly maxBytes: number,
   ) {}
 
-  /** Decodes frames from a chunk until the owner halts. Returns the number of bytes consumed. */
+  /**
+   * Decodes frames from a chunk until the chunk ends or the connection pauses or closes. Returns the number of bytes
+   * consumed.
+   */
   read(chunk: Buffer): number {
     let at = 0;
     while (at < chunk.length && !this.owner.halted) {
@@ -130,8 +136,8 @@ export class FrameReader {
   }
 
   /**
-   * The received part of the incomplete frame body and the number of missing bytes. Undefined once the body has been
-   * copied.
+   * The received part of the incomplete frame body and the number of missing bytes. Undefined if no frame is
+   * incomplete, or if its body was already copied out of the read buffer.
    */
   get unfinished(): { readonly came: Buffer; readonly missing: number } | undefined {
     const came = this.tail;

@@ -118,7 +118,8 @@ class ZmtpConnection implements PeerOwner {
 
   onGone(_peer: ZmtpPeer, fault: string | undefined): void {
     this.stopWaiting();
-    // A CURVE client disconnects on seeing the NULL greeting, before it has sent its own mechanism.
+    // Report a disconnect during the handshake as a failure. A CURVE client disconnects this way when it sees that the
+    // listener is unencrypted.
     const left = this.peer.begun && !this.peer.ready;
     this.owner.gone(this, fault ?? (left ? 'the peer disconnected during the handshake' : undefined));
   }
@@ -154,10 +155,11 @@ export class ZmtpListener extends SocketListener<Settings> implements StepOwner 
     const { path } = this.place;
     this.maxConnections = await connectionLimit();
     this.assertOpen();
-    // Bind to a temporary path and rename it, because on close Node.js unlinks the bound path even if another process
-    // has taken it over.
+    // Bind the socket to a temporary path and then rename it. On close, Node.js deletes the path that it bound, which
+    // could otherwise remove the socket of another process that has taken over the path.
     const made = path === undefined ? undefined : temporaryPath(path);
-    // `exclusive` prevents `node:cluster` workers from sharing the port and splitting the connections.
+    // Listen with the `exclusive` option. Otherwise, Node.js cluster workers would share the port and each would
+    // receive only some of the connections.
     this.server.listen({ ...this.place, exclusive: true, ...(made === undefined ? {} : { path: made }) });
     await once(this.server, 'listening');
     this.server.on('error', (error) => this.acceptFailed(error));

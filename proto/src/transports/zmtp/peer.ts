@@ -34,12 +34,14 @@ export interface PeerOwner {
 }
 
 /**
- * Length of the greeting's signature and version, which the connecting side sends first. It sends the rest after the
- * peer's greeting, because a secured listener closes on a mechanism mismatch without revealing the cause.
+ * Length of the first part of the ZMTP greeting (signature and version), in bytes. The connecting side holds back the
+ * rest until it has read the listener's greeting. Otherwise a CURVE listener would disconnect before the client learns
+ * that encryption is required.
  */
 const FIRST_GREETING = 11;
 /**
- * Delay after which the rest of the greeting is sent anyway, in milliseconds, because the peer may wait for all of it.
+ * Maximum time to wait for the peer's ZMTP greeting before sending the rest of this side's greeting, in milliseconds.
+ * Some peers reply only to a complete greeting.
  */
 const REST_OF_GREETING_MS = 100;
 /**
@@ -47,7 +49,7 @@ const REST_OF_GREETING_MS = 100;
  * buffer.
  */
 const MAX_WAITING = 64 * 1024;
-/** Estimated garbage left by a closed connection, including its buffers, in bytes. */
+/** Estimated memory that a closed connection and its buffers leave for the garbage collector, in bytes. */
 const GARBAGE_PER_CONNECTION = 256 * 1024;
 
 /** One ZMTP connection, incoming or outgoing. */
@@ -55,7 +57,7 @@ export class ZmtpPeer implements FrameOwner {
   ready = false;
   /** Whether the connection has stopped processing input. */
   done = false;
-  /** Whether the time slice is used up, so that reading is paused until the next one. */
+  /** Whether reading has used up its time slice and is paused until the next event-loop iteration. */
   private overdue = false;
   /**
    * Input deferred to the next time slice. It is not pushed back into the socket, where a connection reset would

@@ -1,9 +1,12 @@
 import { Buffer } from 'node:buffer';
 
-/** Minimum and maximum size of a read slab, in bytes. The size doubles whenever a read fills a slab. */
+/** Minimum and maximum size of a socket's read buffer, in bytes. The size doubles whenever reading fills the buffer. */
 const MIN_SLAB = 64 * 1024;
 const MAX_SLAB = 512 * 1024;
-/** Reads up to this many bytes are copied out of the slab, so that a retained message does not pin the whole slab. */
+/**
+ * Reads up to this many bytes are copied out of the read buffer, so that keeping a small message does not keep the
+ * whole buffer in memory.
+ */
 const MAX_COPIED = 16 * 1024;
 
 /** The frame decoder's state for an incomplete message. */
