@@ -68,13 +68,16 @@ export abstract class DeprecatedQueues {
   }
 }
 
-/** The form of `MemberPort` in the first release. */
+/** The interface for delivering messages to a queue consumer, as it was in the first release. */
 export interface FirstMemberPort extends Pick<MemberPort, 'maxMessage' | 'lost' | 'ended'> {
   readonly ready: boolean;
   deliver(bytes: Uint8Array, start: number, end: number, count: number, delivery: number): void;
 }
 
-/** Adapts a port of the first release. A current port is returned unchanged. */
+/**
+ * Wraps a consumer that implements the first release's delivery interface. A consumer with the current interface is
+ * returned unchanged.
+ */
 export function currentPort(port: MemberPort | FirstMemberPort): MemberPort {
   if ('room' in port) return port;
   return {

@@ -329,7 +329,8 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     this.peerTable.closed(peer, reason);
     this.clustering.closed(peer, reason.code === 'SESSION_LOST');
     const { provider } = peer;
-    // A static provider that reconnected only briefly may never have been marked as up.
+    // Skip a session that never became the provider's active session, as when a static provider reconnected only
+    // briefly.
     if (provider?.session !== session) return;
     this.providerSessions.down(provider, reason.code === 'SESSION_LOST' ? 'provider lost' : 'provider left');
   }
@@ -411,7 +412,8 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
 
   /**
    * Applies a new configuration atomically. Settings that need a restart are listed in the report and not applied.
-   * Streams are updated in time slices, so the report's counts are final only after `core.bulkTasks` has settled.
+   * Streams are updated in time slices, so the report's counts are final only after that work (`core.bulkTasks`) has
+   * finished.
    * @throws TrunklineError CLOSED if the dispatcher is stopping.
    */
   reload(configuration: Configuration, handlers: Handlers): ReloadReport {
@@ -455,7 +457,8 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
   }
 
   private async stopNow(): Promise<StopReport> {
-    // A standalone dispatcher must reject new work synchronously, so only a real hand-over is awaited.
+    // Await only if there are streams to hand over to other nodes. A standalone dispatcher must start rejecting new
+    // work synchronously.
     const leaving = this.clustering.leave();
     if (leaving !== undefined) await leaving;
     this.core.stopping = true;
@@ -477,7 +480,8 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     this.statics.close();
     this.peerTable.former.close();
     this.core.bulkTasks.runUntil(() => false);
-    // Close the remaining streams explicitly, because lingering streams have no session whose end would close them.
+    // Close the remaining streams explicitly. A stream that is kept open without subscribers does not close with any
+    // session.
     this.recorder.close();
     this.admin.close();
     this.registry.close();

@@ -97,7 +97,10 @@ export class Reloader {
     return Object.assign(applied, { diff });
   }
 
-  /** Rechecks the permissions of every session, and notifies providers whose offers became used or unused. */
+  /**
+   * Rechecks the permissions of every session. Also notifies providers if the reload added or removed services that
+   * they offer.
+   */
   private updateSessions(before: CodeUse): void {
     const { core, peers, authenticator, registry, offers } = this.parts;
     const { codeUse } = offers;
@@ -108,7 +111,10 @@ export class Reloader {
     });
   }
 
-  /** Stored data never prevents startup: if codes conflict, the stored queue wins and the log explains the fix. */
+  /**
+   * Applies the configured queues. If a configured queue has the same code as a stored queue, the stored queue wins and
+   * an error is logged, so stored data never prevents startup.
+   */
   private configureQueues(configuration: Configuration, clashes: readonly CodeClash[]): void {
     const { core, queues, registry } = this.parts;
     for (const { code, message } of clashes) core.log.error({ code }, message);
@@ -118,7 +124,10 @@ export class Reloader {
   }
 }
 
-/** Keeps the running value of each setting that needs a restart, so that every later reload reports it again. */
+/**
+ * Returns the new configuration with the running values of all settings that need a restart. Every later reload
+ * therefore reports those settings as changed again.
+ */
 function withRestartSettings(next: Configuration, running: Configuration): Configuration {
   const { http, cluster, session, modules, dataDirectory } = running;
   const listen = keptListen(running.listen, next.listen);

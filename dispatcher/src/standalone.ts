@@ -17,7 +17,8 @@ export const standalone: Cluster = {
   hasQueue: () => false,
   mayBeRemoteQueue: () => false,
   control(peer, type) {
-    // Clients may send AGAIN to any dispatcher. SHARE and POSITION come only from nodes.
+    // Ignore AGAIN, which clients may send to any dispatcher. SHARE and POSITION are valid only between cluster nodes
+    // and count as protocol errors.
     if (type !== Type.AGAIN) peer.session.countFault('unexpected');
   },
   data: () => false,

@@ -85,7 +85,8 @@ export class ClusterNode implements Cluster {
   }
 
   authenticate({ token }: payload.Hello): Principal | undefined {
-    // A node opens one session per client that uses queues here. Those clients were rate limited where they connected.
+    // Nodes bypass the connection rate limit, because a node opens one session for each client that it proxies. Each
+    // client was already rate limited by the node that it connected to.
     return this.credentials.matches(token) ? NODE : undefined;
   }
 
@@ -124,7 +125,8 @@ export class ClusterNode implements Cluster {
 
   dropIfNode(peer: Peer): boolean {
     if (!isNode(peer)) return false;
-    // The node's clients have reconnected elsewhere by now, and need the messages that its sessions hold.
+    // Close the session of an unresponsive node so that its unacknowledged messages are redelivered. The node's clients
+    // have reconnected elsewhere by now.
     peer.session.giveUp('the node is unresponsive');
     return true;
   }

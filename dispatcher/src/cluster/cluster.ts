@@ -42,14 +42,19 @@ export interface Cluster {
   /** Whether a REQUEST may address a queue that was declared at run time on another node. */
   mayBeRemoteQueue(peer: Peer, code: number, batch: Uint8Array, at: number): boolean;
 
-  /** Handles SHARE, POSITION and AGAIN. */
+  /** Handles the control messages that only a cluster uses: SHARE, POSITION and AGAIN. */
   control(peer: Peer, type: number, batch: Uint8Array, at: number): void;
-  /** Handles a run of RPC or tunnel messages. Returns false if the peer is not a node. */
+  /** Handles consecutive RPC or tunnel messages. Returns false if the peer is not a cluster node. */
   data(peer: Peer, batch: Uint8Array, start: number, end: number): boolean;
-  /** Resumes deliveries from other nodes after the peer's credit or liveness changed. */
+  /**
+   * Resumes deliveries from other nodes after the peer has granted flow-control credit or has become responsive again.
+   */
   wake(peer: Peer): void;
   /** Closes the session of an unresponsive node. Returns false if the peer is not a node. */
   dropIfNode(peer: Peer): boolean;
-  /** Releases what other nodes hold for a closed session. `lost` is true if the peer did not send BYE. */
+  /**
+   * Frees the resources that a closed session used on other nodes. `lost` is true if the session ended without a BYE
+   * message.
+   */
   closed(peer: Peer, lost: boolean): void;
 }

@@ -22,8 +22,8 @@ export class NodeCredentials {
   }
 
   /**
-   * Returns undefined if the token is not a node token. An outdated node token is rejected: if the node were admitted as
-   * an anonymous client, requests could loop between nodes.
+   * Authenticates another node, or returns undefined if the token is not a node token. An outdated node token is
+   * rejected, because treating a node as an anonymous client could make requests loop between nodes.
    */
   identify(token: string): AuthResult | undefined {
     if (!token.startsWith(TOKEN_PREFIX)) return undefined;

@@ -18,7 +18,7 @@ export class NodeServices {
     this.tunnels = new Tunnels(network);
   }
 
-  /** Handles a run of RPC or tunnel messages from another node. */
+  /** Handles consecutive RPC or tunnel messages from another node. */
   receive({ session }: Peer, batch: Uint8Array, start: number, end: number): void {
     for (let at = start; at < end; at += readU32(batch, at)) {
       const message = batch.subarray(at, at + readU32(batch, at));
@@ -27,14 +27,14 @@ export class NodeServices {
     }
   }
 
-  /** Called when the credit or liveness of a peer changes. */
+  /** Resumes sending to a peer that has granted flow-control credit or has become responsive again. */
   wake(peer: Peer): void {
     this.queues.wake(peer);
     this.calls.wake(peer.session);
     this.tunnels.wake(peer.session);
   }
 
-  /** @param lost True if the session ended without BYE. */
+  /** @param lost True if the session ended abruptly, without a BYE message. */
   closed(peer: Peer, lost: boolean): void {
     this.queues.closed(peer, lost);
     this.tunnels.closed(peer.session);

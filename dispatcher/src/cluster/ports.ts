@@ -1,21 +1,30 @@
 /** The record that a node publishes to announce its cluster membership. A lease expires unless it is renewed. */
 export interface Lease {
   readonly node: string;
-  /** Random ID that changes whenever the node rejoins. A new incarnation holds none of the node's earlier streams. */
+  /**
+   * Random ID that changes whenever the node rejoins the cluster. A changed ID tells other nodes that the node no
+   * longer serves its earlier streams.
+   */
   readonly incarnation: string;
   /** Time after which the lease expires unless renewed, in ms. */
   readonly duration: number;
-  /** Lease store revision up to which the node has released the streams that it no longer owns. */
+  /** Latest version of the lease store for which the node has finished handing over streams to their new owners. */
   readonly acted: number;
   /** Counter of membership changes. A new stream owner uses the term as the high part of its sequence numbers. */
   readonly term: number;
-  /** Cluster-wide ID that prefixes all stream epochs. See `HistoryId`. */
+  /**
+   * Random ID that all nodes of the cluster share. Subscribers see it in stream epochs and can thereby detect a cluster
+   * restart. See `HistoryId`.
+   */
   readonly history: string;
-  /** Portion of its streams that the node accepts, in eighths. Ramps up after joining and is 0 while leaving. */
+  /**
+   * Fraction of its normal stream load that the node accepts, in eighths. The value ramps up after the node joins and
+   * is 0 while the node is leaving.
+   */
   readonly share: number;
   /** Service codes for which the node has providers, as ascending pairs of first and last code. */
   readonly codes: readonly number[];
-  /** The ranges in `codes` whose providers are currently unreachable. */
+  /** The advertised service codes whose providers are currently unreachable, as pairs of first and last code. */
   readonly silent: readonly number[];
   /** Addresses at which other nodes can connect to the node, in order of preference. */
   readonly addresses: readonly string[];
@@ -29,8 +38,8 @@ export interface Lease {
 /** Receives events from the lease store. All callbacks are synchronous. */
 export interface LeaseEvents {
   /**
-   * Called when a lease is written, or removed (`lease` is undefined). Every change is reported in revision order,
-   * including this node's own writes.
+   * Called when a lease is written, or removed (`lease` is undefined). Every change is reported in order, including
+   * this node's own writes.
    */
   onLease(node: string, revision: number, lease: Lease | undefined): void;
   /** Called when all existing leases have been reported, at startup and again after `onReset`. */
@@ -49,11 +58,14 @@ export interface LeaseStore {
   /** Starts reporting leases to `events`. Retries after failures until the store is closed. */
   open(events: LeaseEvents): void;
   /**
-   * Writes this node's lease if its current revision is `previous` (0 for no lease), and resolves with the new
-   * revision. Rejects on a revision conflict or timeout.
+   * Writes this node's lease with compare-and-set and resolves with the lease's new version number. `previous` is the
+   * expected version, or 0 if there is no lease. Rejects on a version conflict or timeout.
    */
   write(lease: Lease, previous: number): Promise<number>;
-  /** Removes a lease if its current revision is `revision`. Never rejects: `onLease` reports a successful removal. */
+  /**
+   * Removes a lease, provided that its version number is still `revision`. The promise never rejects. A successful
+   * removal is reported through `onLease`.
+   */
   remove(node: string, revision: number): Promise<void>;
   close(): Promise<void>;
 }
@@ -72,7 +84,7 @@ export interface ClusterOptions {
   readonly lease: number;
   /** Time after which a node that is disconnected from the lease store is evicted, in ms. */
   readonly grace: number;
-  /** Whether the node keeps serving its streams or releases them while it cannot renew its lease. */
+  /** Whether the node keeps serving its streams or stops serving them while it cannot renew its lease. */
   readonly alone: 'keep' | 'stop';
 }
 
@@ -94,13 +106,16 @@ export interface NodeState {
   /** Time at which the node was first seen or, for a former member, at which it departed, in ms. */
   readonly since: number;
   readonly version: string;
-  /** Portion of its streams that the node accepts, from 0 to 1. Ramps up after the node joins. */
+  /** Fraction of its normal stream load that the node accepts, from 0 to 1. The value ramps up after the node joins. */
   readonly share: number;
   /** Address used for the session with the node. Empty if there is no session, and for the local node. */
   readonly address: string;
-  /** Number of upstream subscriptions at the node. For the local node, the number at providers. */
+  /**
+   * Number of subscriptions that the local node has opened at this node. The local node's own entry counts its
+   * subscriptions at providers.
+   */
   readonly upstreams: number;
-  /** Whether the node has yet to release the streams that it lost in the latest membership change. */
+  /** Whether the node is still handing over streams that the latest membership change assigned to other nodes. */
   readonly behind: boolean;
   /** Whether the node's forwarding table differs from the local table. */
   readonly differs: boolean;

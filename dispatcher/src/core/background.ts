@@ -7,7 +7,8 @@ export const BACKGROUND_SLICE = 0.025;
 /** Pause between two rounds of background work, in ms. This is the minimum delay of an event-loop timer. */
 const PAUSE = 1;
 /**
- * Pause length that timer jitter and garbage collection can explain, in ms. A longer pause indicates foreground load.
+ * Longest delay between rounds of background work that is normal for an idle process, in ms. A longer delay indicates
+ * foreground load.
  */
 const MAX_IDLE_PAUSE_MS = 5;
 /** Under foreground load, a background slice grows to this fraction of the time it waited, up to a maximum. */

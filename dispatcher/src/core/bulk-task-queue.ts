@@ -6,9 +6,9 @@ interface BulkTask {
 }
 
 /**
- * Runs operations on many streams or subscribers in time slices, for example after a provider disconnects or a reload.
- * A task starts synchronously and continues in later event-loop iterations if it exceeds the time slice. Tasks run in
- * order, but requests, responses and timers interleave with them and must tolerate partly applied tasks.
+ * Runs operations on many streams or subscribers in time slices, for example after a reload or a provider disconnect. A
+ * task starts synchronously and continues in later event-loop iterations if it exceeds the time slice. Tasks run in
+ * order. Other code runs between the slices and must tolerate a half-finished task.
  */
 export class BulkTaskQueue implements Resumable, Flushable {
   private readonly waiting = new Fifo<BulkTask>();

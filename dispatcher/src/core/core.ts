@@ -18,11 +18,14 @@ export class Counters {
   accepted = 0;
   resends = 0;
   probes = 0;
-  /** Requests that stayed unanswered for so long that they were removed from the provider's request window. */
+  /**
+   * Requests that a provider left unanswered for so long that they no longer count toward its limit of pending
+   * requests.
+   */
   hanging = 0;
   /** Responses dropped because their upstream subscription had already ended. */
   outdated = 0;
-  /** Messages whose line ID matches no stream. */
+  /** Messages whose header refers to an unknown stream. */
   unknownLine = 0;
   filterErrors = 0;
   handlerErrors = 0;
@@ -56,7 +59,7 @@ export class Core implements Flushable {
   stopping = false;
   /** Time of the last message loss for any subscriber or consumer, in ms. Undefined if nothing has been lost. */
   lostAt: number | undefined = undefined;
-  /** Reusable buffer returned by `epoch`. The first 8 bytes are random and identify this process. */
+  /** Reusable buffer for building stream epochs. The first 8 bytes are random and identify this process. */
   private readonly scratch = new Uint8Array(12);
   private generations = 0;
   private streamSerial = 0;
@@ -102,7 +105,10 @@ export class Core implements Flushable {
     this.stepTime = -1;
   }
 
-  /** Returns the next generation number. The counter is global, so a reopened stream never reuses a generation. */
+  /**
+   * Returns a new ID (generation) for an upstream subscription. The counter is global, so a reopened stream never
+   * reuses an ID.
+   */
   nextGeneration(): number {
     this.generations = this.generations === 0xffffffff ? 1 : this.generations + 1;
     return this.generations;
@@ -115,8 +121,8 @@ export class Core implements Flushable {
   }
 
   /**
-   * Returns a stream's epoch: the process ID followed by the stream's serial number, so a reopened stream has a new
-   * epoch. The bytes are valid until the next call.
+   * Returns a stream's epoch, the ID of its sequence numbering. The epoch consists of a random ID of this process and
+   * the stream's serial number, so a reopened stream has a new epoch. The bytes are valid until the next call.
    */
   epoch(serial: number): Uint8Array {
     const { scratch } = this;
@@ -125,8 +131,8 @@ export class Core implements Flushable {
   }
 
   /**
-   * Disconnects a slow subscriber at the end of the event-loop iteration. Removing a lane member during delivery would
-   * make the lane skip another member.
+   * Disconnects a slow subscriber at the end of the event-loop iteration. Removing a subscriber in the middle of a
+   * delivery loop would make the loop skip the next subscriber.
    */
   disconnect(session: Pick<Session, 'close'>): void {
     this.context.flusher.add({ flush: () => session.close('SLOW_CONSUMER', '', true) });

@@ -1,18 +1,18 @@
 const SLOT_BITS = 24;
 const SLOT_MASK = 2 ** SLOT_BITS - 1;
-/** Slots are reused only while more than this many are free, so a delayed message rarely hits a reused slot. */
+/** Minimum number of free IDs to keep before reusing one, so that a delayed message rarely carries a reused ID. */
 const MIN_FREE = 64;
 /** The free list is compacted once this many of its entries have been consumed. */
 const CUT_FROM = 1024;
 
-/** Returns the slot of a line ID: a small integer that is unique among the IDs in use. */
+/** Returns the array index (slot) that is encoded in a subscription ID. The slot is unique among the IDs in use. */
 export function slotOf(line: number): number {
   return line & SLOT_MASK;
 }
 
 /**
- * Allocates line IDs and maps them to their owners. An ID combines a slot with the slot's reuse count, so a delayed
- * message for a released ID does not reach the slot's next owner.
+ * Allocates the IDs that identify a stream, subscription or consumer in message headers (line IDs). An ID combines an
+ * array slot with the slot's reuse count, so a delayed message with an old ID does not reach the slot's next owner.
  */
 export class LineTable<T> {
   private readonly items: (T | undefined)[] = [undefined];
@@ -23,7 +23,7 @@ export class LineTable<T> {
   private firstFree = 0;
   size = 0;
 
-  /** Returns a new line ID, which is never 0. At most 2^24-1 IDs can be in use at once. */
+  /** Returns a new ID for message headers, which is never 0. At most 2^24-1 IDs can be in use at once. */
   allocate(item: T): number {
     const reuse = this.free.length - this.firstFree > MIN_FREE || this.items.length > SLOT_MASK;
     const slot = reuse ? this.takeFree() : this.items.length;
@@ -49,7 +49,7 @@ export class LineTable<T> {
     return slot;
   }
 
-  /** Returns a line ID that has no owner and will not be reused soon. */
+  /** Returns an ID for message headers that refers to nothing and will not be reused soon. */
   reserve(): number {
     const line = this.allocate(undefined as T);
     this.freeSlot(slotOf(line));

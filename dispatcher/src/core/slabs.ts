@@ -3,7 +3,7 @@ export interface Allocator {
   allocate(bytes: number): Uint8Array;
 }
 
-/** A reference-counted buffer that holds several runs of responses. */
+/** A reference-counted buffer that holds the responses waiting for a stalled subscriber. */
 export class Slab {
   used = 0;
   private waiting = 0;
@@ -29,16 +29,16 @@ export class Slab {
  */
 export class Slabs {
   private current: Slab | undefined = undefined;
-  /** Empty slabs. The pool never grows beyond the peak number of slabs in use. */
+  /** Empty buffers. The pool never grows beyond the peak number of buffers in use. */
   private readonly spare: Slab[] = [];
 
   constructor(
     private readonly memory: Allocator,
-    /** Default size of a slab, in bytes. A run that does not fit gets a larger slab. */
+    /** Default size of a pooled buffer, in bytes. A batch that does not fit gets a larger buffer. */
     private readonly size: number,
   ) {}
 
-  /** Returns a slab with at least `bytes` of free space. */
+  /** Returns a pooled buffer with at least `bytes` of free space. */
   take(bytes: number): Slab {
     const { current } = this;
     if (current !== undefined && bytes <= current.bytes.length - current.used) return current;
@@ -48,7 +48,7 @@ export class Slabs {
     return this.current;
   }
 
-  /** Returns a slab to the pool after its last response has been removed. */
+  /** Returns a buffer to the pool after its last response has been removed. */
   free(slab: Slab): void {
     slab.used = 0;
     if (slab !== this.current) this.spare.push(slab);

@@ -4,9 +4,15 @@ import type { Peer } from './peer.js';
 
 /** Interval for polling whether work is still in flight, in ms. */
 const POLL_MS = 10;
-/** Final fraction of the drain timeout, in which providers get BYE even if they have unanswered requests. */
+/**
+ * Final fraction of the graceful shutdown timeout. During that time, providers are disconnected even if they have
+ * unanswered requests.
+ */
 const LAST_PART = 0.1;
-/** A subscriber whose credit has not changed for this long is assumed to have received everything sent, in ms. */
+/**
+ * During shutdown, a subscriber that returns no flow-control credit for this long is assumed to have received
+ * everything, in ms.
+ */
 const SETTLED_AFTER = 1000;
 
 interface SeenCredit {
@@ -15,9 +21,9 @@ interface SeenCredit {
 }
 
 /**
- * Waits up to `limit` ms for in-flight work during graceful shutdown. Each provider gets BYE once it has answered all
- * requests, and before the subscribers, so its last responses are still delivered. Providers that also subscribe get
- * BYE after the other providers, because their responses may depend on other streams.
+ * Waits up to `limit` ms for in-flight work during graceful shutdown. Each provider is disconnected once it has
+ * answered all requests. Subscribers are disconnected last, so they still get the final responses. Providers that also
+ * subscribe go after the other providers, because their responses may depend on other streams.
  */
 export class Drain implements TimerOwner {
   private readonly end: number;

@@ -22,7 +22,7 @@ export class Expiry implements TimerOwner {
 
   onTimer(): void {
     if (this.core.now() < this.end) this.wait();
-    // Leave a session that already got BYE open, so that its last messages are still processed.
+    // Do not close a session that is already shutting down, so that its last messages are still processed.
     else if (this.session.state === 'open') this.session.close('UNAUTHENTICATED', 'the token has expired', true);
   }
 

@@ -19,8 +19,8 @@ interface LostSession {
 }
 
 /**
- * Links a reconnecting client to its previous sessions. A lost session stays in lanes that count deliveries
- * (PROTOCOL.md §18.4) for a while, so that the client can be told exactly how many responses it missed.
+ * Links a reconnecting client to its previous sessions. The subscriptions of a lost session keep counting responses for
+ * a while, so that the client can be told exactly how many it missed (PROTOCOL.md §18.4).
  */
 export class FormerPeers implements TimerOwner {
   private readonly byNonce = new Map<string, Peer>();
@@ -43,13 +43,14 @@ export class FormerPeers implements TimerOwner {
   /** Returns the client's previous session, if it is still remembered. */
   before({ id, session }: Peer): Peer | undefined {
     const found = session.previous.length === 0 ? undefined : this.byNonce.get(paramsKey(session.previous));
-    // Require a lower session ID, so that forged nonces cannot create a cycle.
+    // Accept only an older session as the predecessor, so that a client cannot create a cycle by forging session
+    // nonces.
     return found !== undefined && found.id < id ? found : undefined;
   }
 
   /**
-   * Yields the client's previous sessions, newest first. A short-lived session may not have restored every
-   * subscription.
+   * Yields the client's previous sessions, newest first. Older sessions matter because a short-lived session may not
+   * have restored every subscription.
    */
   *allBefore(peer: Peer): Generator<Peer> {
     let former = this.before(peer);

@@ -53,7 +53,10 @@ export interface QueueReader {
   leave(lost: boolean): void;
 }
 
-/** The dispatcher's state for one session: its subscriptions, consumers, outbox and provider role. */
+/**
+ * The dispatcher's state for one session: its subscriptions, queue consumers and send buffer, and its provider state if
+ * it serves requests.
+ */
 export class Peer implements TimerOwner {
   readonly outbox: Outbox;
   /** Throttled subscribers. Created when the client first sends FLOW for a subscription. */
@@ -71,12 +74,12 @@ export class Peer implements TimerOwner {
   /** Dropped responses per active subscription. Created lazily, because most sessions lose nothing. */
   private losses: Map<Subscriber, number> | undefined = undefined;
   /**
-   * Number of dropped responses that no GAP had reported when the session closed, by service code and params. The
-   * client's next session reports these losses without counting them again.
+   * Number of dropped responses that the client had not been told about when the session closed, by service code and
+   * params. The client's next session reports these losses but does not add them to the statistics again.
    */
   unreported: Map<string, number> | undefined = undefined;
   readonly since: number;
-  /** The authenticated identity and role of the session. */
+  /** The authenticated identity of the session and its access role. */
   principal: Principal = ANYBODY;
   /** Set if the session's token has an expiry time. */
   expiry: Expiry | undefined = undefined;
@@ -86,7 +89,7 @@ export class Peer implements TimerOwner {
   limited = 0;
   /** Reference counts of the distinct filters used by the session's subscriptions. */
   private filters: Map<object, number> | undefined = undefined;
-  /** Runs while the peer is unresponsive. */
+  /** Timer that runs while the peer is unresponsive, to check whether the peer is blocking providers. */
   private busyTimer: Timer | undefined = undefined;
 
   constructor(
@@ -155,14 +158,15 @@ export class Peer implements TimerOwner {
 
   /**
    * Checks a permission. Call this before looking up the service, so the error does not reveal whether the code exists.
-   * @throws TrunklineError FORBIDDEN if the role lacks the permission.
+   * @throws TrunklineError FORBIDDEN if the session lacks the permission.
    */
   authorize(verb: Verb, code: number): void {
     if (!this.principal.role.allows(verb, code)) throw this.forbidden(verb, code);
   }
 
   /**
-   * Writes a denied operation to the audit log and returns a FORBIDDEN error, whose text is the same for every verb.
+   * Writes a denied operation to the audit log and returns a FORBIDDEN error. The error text is the same for every kind
+   * of operation.
    */
   forbidden(verb: Verb, code: number): TrunklineError {
     this.core.audit.note(this.subject, verb, `${code}`, 'FORBIDDEN');
@@ -241,7 +245,10 @@ export class Peer implements TimerOwner {
     return this.outbox.waiting || this.slow?.waiting === true;
   }
 
-  /** Sends buffered messages after new credit arrives. Throttled subscribers go first, because they can take little. */
+  /**
+   * Sends buffered messages after new flow-control credit arrives. Throttled subscribers go first, because they use
+   * only a little of the credit.
+   */
   drain(): void {
     this.slow?.drain();
     this.outbox.drain();
@@ -257,7 +264,7 @@ export class Peer implements TimerOwner {
       return;
     }
     const subscriber = this.requests.get(request);
-    // The subscription ended while the FLOW was in transit.
+    // Ignore a flow-control message for a subscription that ended while the message was in transit.
     if (subscriber === undefined) return;
     this.slow ??= new SlowSubscribers(this.session, this.core, this.currentHold);
     this.slow.flow(subscriber, flow, this.outbox);

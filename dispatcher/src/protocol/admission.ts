@@ -16,11 +16,14 @@ export interface SubscriptionLimits {
 
 /** Decides whether a REQUEST is admitted, and on which terms. Clients and cluster nodes have different rules. */
 export interface Admission {
-  /** The class that represents an admitted peer in a lane. */
+  /** The class that represents the subscription of an admitted peer. */
   readonly Member: typeof StreamMember;
   /** Checks the limits and returns the overflow policy. @throws TrunklineError to refuse the request. */
   admit(peer: Peer, service: Service, code: number, fields: payload.KeyedRequest): Overflow;
-  /** Returns the options of the lane to join. The caller owns their filter. @throws TrunklineError to refuse the request. */
+  /**
+   * Returns the subscription's filter and delivery options. The caller must release the filter.
+   * @throws TrunklineError to refuse the request.
+   */
   laneOptions(peer: Peer, service: Service, fields: payload.Request): LaneOptions;
 }
 
@@ -40,7 +43,10 @@ export function allowedOverflow({ definition: { overflow } }: Service, fields: p
   throw new TrunklineError('OVERFLOW_NOT_ALLOWED', `overflow must be one of ${overflow.join(', ')}`);
 }
 
-/** Admission rules for clients: service and session limits, allowed return handlers, and the role's filter. */
+/**
+ * Admission rules for clients. Enforces the service and session limits, the allowed return handlers, and any filter
+ * that the client's access role imposes.
+ */
 export class ClientAdmission implements Admission {
   readonly Member = StreamMember;
 
@@ -71,8 +77,8 @@ export class ClientAdmission implements Admission {
   }
 
   /**
-   * Finishes the cleanup of closed sessions until the service is below its subscriber limit, so that a reconnecting client
-   * is not refused because of its previous session. A separate method, because a closure would slow down every request.
+   * Frees subscriber slots by finishing the cleanup of closed sessions, so that a reconnecting client is not refused
+   * because of its previous session. This is a separate method because its closure would slow down every request.
    */
   private reclaimSubscriber(service: Service): boolean {
     const hasCapacity = () => service.subscribers < service.definition.limits.maxSubscribers;
@@ -89,7 +95,7 @@ export class ClientAdmission implements Admission {
     }
     if (returnHandler === BROADCAST && fields.filter === '' && required === '') return PLAIN;
     const handler = service.returnHandler(returnHandler)!;
-    // Clear the options that the return handler ignores, so that they do not create separate lanes.
+    // Clear the options that the return handler ignores, so that equivalent subscriptions can be served together.
     const options = {
       group: returnHandler === 'broadcast' || returnHandler === 'latest' ? '' : fields.group,
       rate: returnHandler === 'broadcast' || returnHandler === 'group' ? 0 : fields.rate || latestRate,
@@ -99,7 +105,7 @@ export class ClientAdmission implements Admission {
     return { filter: this.filter(peer, fields.filter, required), returnHandler, variant: '', ...options };
   }
 
-  /** @param required The filter imposed by the subscriber's role, or an empty string. */
+  /** @param required The filter that the subscriber's access role imposes, or an empty string. */
   private filter(peer: Peer, text: string, required: string): Filter | undefined {
     const { filters } = this.core;
     const whole = joinFilters(filters, required, text);

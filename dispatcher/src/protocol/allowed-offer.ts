@@ -8,8 +8,8 @@ export interface OfferedCodes {
 }
 
 /**
- * Returns the codes of an OFFER or WITHDRAW that the provider's role permits, and sends a NOTICE about the denied
- * codes. For a static provider, the forwarding table determines the served codes instead.
+ * Returns the service codes of an OFFER or WITHDRAW that the provider has permission to serve, and sends a NOTICE about
+ * the denied codes. For a static provider, the forwarding table determines the served codes instead.
  */
 export function allowedOffer(peer: Peer, offer: OfferedCodes): OfferedCodes {
   const { role } = peer.principal;

@@ -4,9 +4,9 @@ import type { Peer } from '../peers/peer.js';
 import { StreamMember } from '../streams/member.js';
 
 /**
- * Rechecks a session's permissions after a reload, and ends the subscriptions that its role no longer permits. The
- * session is closed instead if its token is no longer valid, if its role's filter changed, or if it is a provider or
- * consumer whose role changed. The client then reconnects and authenticates again.
+ * Rechecks a session's permissions after a reload, and ends the subscriptions that are no longer permitted. Some
+ * changes close the session instead, so that the client authenticates again: an invalid token, a changed mandatory
+ * filter, or a changed access role of a provider or consumer.
  */
 export function applyAccess(peer: Peer, authenticator: Authenticator): void {
   // Static providers come from the configuration and are trusted.

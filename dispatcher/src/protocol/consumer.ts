@@ -8,14 +8,17 @@ import { deliveryCopy } from '../queues/storage/stored-message.js';
 /** Maximum number of ranges in one RECALL message. */
 const MAX_RECALLED = 512;
 
-/** Connects a consumer group member to a client session, and sends the queue's messages to that session. */
+/** Sends a queue's messages to one consumer over its client session. */
 export class Consumer implements MemberPort, QueueReader {
   readonly line: number;
-  /** Assigned immediately after construction. */
+  /** The consumer's state within its consumer group. Assigned immediately after construction. */
   member!: Member;
   /** True once ACCEPTED has been sent. Deliveries start only after ACCEPTED. */
   accepted = false;
-  /** Losses that occurred before ACCEPTED. The GAP is deferred because the client does not know the line ID yet. */
+  /**
+   * Messages that were lost before the consumer was accepted. The loss is reported afterwards, when the client can
+   * match the report to its consumer.
+   */
   private early: Partial<payload.Gap> & { count: number } = { count: 0 };
   readonly flow = new ReaderFlow();
 
@@ -24,8 +27,8 @@ export class Consumer implements MemberPort, QueueReader {
     readonly code: number,
     readonly request: number,
     /**
-     * The epoch to which the consumer's positions refer. For a consumer without a group, it ends in a random consumer
-     * ID.
+     * ID of the queue's sequence numbering, which the consumer presents when it resumes. For a consumer without a
+     * group, a random consumer ID is appended.
      */
     readonly epoch: Uint8Array,
   ) {
@@ -33,8 +36,9 @@ export class Consumer implements MemberPort, QueueReader {
   }
 
   /**
-   * Number of messages that can be delivered now: either unlimited or 0. Messages in the outbox have priority. Queues
-   * use at most half of the session's credit, because a handler may need a service response before it acknowledges.
+   * Number of messages that can be delivered now, which is either unlimited or 0. Buffered stream responses go first.
+   * Queues use at most half of the session's flow-control credit, because a handler may need a service response before
+   * it acknowledges.
    */
   get room(): number {
     const { session, outbox, core } = this.peer;
@@ -57,7 +61,7 @@ export class Consumer implements MemberPort, QueueReader {
     this.peer.session.sendData(copy, 0, copy.length, count);
   }
 
-  /** Starts deliveries after ACCEPTED, first sending any deferred GAP. */
+  /** Starts deliveries once the consumer has been accepted. First reports any messages that were lost before that. */
   begin(): void {
     this.accepted = true;
     const { count, first = 0, last = 0, reason = '' } = this.early;

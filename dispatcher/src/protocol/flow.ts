@@ -16,8 +16,9 @@ export function receiveFlow(peer: Peer, batch: Uint8Array, at: number): void {
 }
 
 /**
- * Moves a slow request and a copy of its backlog to a dedicated lane, so that throttling does not affect identical
- * requests of the same session. Group members are not moved, because a second lane would form a second group.
+ * Splits a slow request off into a subscription of its own, with a copy of its backlog. Throttling then does not affect
+ * identical requests of the same session. Requests in a subscriber group are not split off, because that would form a
+ * second group.
  */
 function separate(peer: Peer, member: StreamMember, request: number): void {
   const { stream, options } = member.lane;
@@ -34,9 +35,10 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
   peer.requests.set(request, dedicated);
   const waiting = entriesOf(member);
   accept(dedicated, request, waiting);
-  // The backlog also counts as deliveries on the new lane (PROTOCOL.md §18.4).
+  // Add the copied backlog to the new subscription's delivery count, so that gaps are still reported exactly
+  // (PROTOCOL.md §18.4).
   if (counter !== undefined) counter.count += liveCount(waiting);
-  // Block the new lane until the caller applies the client's actual limit.
+  // Pause the new subscription until the caller applies the client's actual flow-control limit.
   peer.flow({ request, room: 0, held: 0, open: false });
   for (const entry of waiting) {
     if (entry instanceof SnapshotEntry) {
@@ -50,7 +52,7 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
       continue;
     }
     const { buffer, start, end, count } = entry;
-    // Buffered ACCEPTED messages belong to the requests that stay in the old lane.
+    // Do not copy buffered ACCEPTED messages, because they answer requests that stay in the original subscription.
     if (count === 0 && buffer[start + OFFSET.type] === Type.ACCEPTED) continue;
     const copy = copyForLane(buffer.subarray(start, end), lane);
     if (count === 0) dedicated.sendControl(copy);
@@ -64,7 +66,7 @@ function isUnread(entry: OutboxEntry, request: number): boolean {
   return entry.snapshot instanceof StreamSnapshot && entry.snapshot.request === request;
 }
 
-/** Returns the lane variant that dedicates a lane to a single request. */
+/** Returns a key that prevents a request from sharing its subscription with identical requests. */
 export function dedicatedVariant(request: number): string {
   return `request ${request}`;
 }
@@ -75,7 +77,10 @@ function entriesOf(member: StreamMember): OutboxEntry[] {
   return entries.reverse();
 }
 
-/** Sends ACCEPTED with the request's new line ID and the sequence number after which delivery continues. */
+/**
+ * Sends ACCEPTED again for a request that was split off. The message gives the new subscription ID and the sequence
+ * number after which delivery continues.
+ */
 function accept(
   { peer, lane, counter, takesPositions }: StreamMember,
   request: number,
@@ -109,7 +114,7 @@ function liveCount(entries: readonly OutboxEntry[]): number {
   return entries.reduce((sum, entry) => sum + (entry instanceof GapEntry ? entry.missed.count : entry.count), 0);
 }
 
-/** Returns a copy of the messages with their line ID replaced by that of the given lane. */
+/** Returns a copy of the messages whose headers are addressed to the given subscribers. */
 function copyForLane(messages: Uint8Array, { line }: Lane): Uint8Array {
   const copy = messages.slice();
   for (let at = 0; at < copy.length; at += readU32(copy, at)) writeU32(copy, at + OFFSET.line, line);

@@ -24,7 +24,7 @@ export class OfferMessages {
   offer(peer: Peer, batch: Uint8Array, at: number): void {
     if (this.core.stopping) return;
     const offer = this.readOffer(peer, batch, at);
-    // Wait for earlier bulk tasks, because a previous WITHDRAW may still be in progress.
+    // Queue the OFFER behind earlier time-sliced work, because a previous WITHDRAW may still be in progress.
     if (offer !== undefined) this.core.bulkTasks.after(() => this.takeOffer(peer, allowedOffer(peer, offer)));
   }
 

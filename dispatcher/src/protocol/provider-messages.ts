@@ -21,7 +21,10 @@ export class ProviderMessages {
 
   constructor(private readonly core: Core) {}
 
-  /** Returns the credit hold for the run being delivered. The hold is created only when an outbox has to block. */
+  /**
+   * Returns the handle that applies backpressure to the provider of the responses being delivered. The handle is
+   * created on first use.
+   */
   readonly currentHold = (): CreditHold | undefined => {
     const { run } = this;
     if (run === undefined) return undefined;
@@ -29,7 +32,7 @@ export class ProviderMessages {
     return run.hold;
   };
 
-  /** Passes a run of responses to its stream, or drops the run if its upstream subscription has ended. */
+  /** Passes consecutive responses to their stream, or drops them if their upstream subscription has ended. */
   responses(peer: Peer, batch: Uint8Array, start: number, end: number, count: number): void {
     const { session } = peer;
     const upstream = this.find(peer, batch, start);
@@ -38,7 +41,7 @@ export class ProviderMessages {
       session.consume(end - start);
       return;
     }
-    // Reuse the batch's receive time instead of reading the clock for each of its runs.
+    // Reuse the time at which the batch was received, to avoid a clock read for every stream in the batch.
     upstream.answerReceived(session.lastReceived);
     if (batch[start + OFFSET.flags]! & Flag.SNAPSHOT_END && session.peerFeatures.includes('keys')) {
       upstream.stream.upstreamLoaded(upstream);
@@ -48,7 +51,10 @@ export class ProviderMessages {
     this.pass(session, upstream, batch, start, end, count);
   }
 
-  /** Delivers a run of responses, and returns the provider's credit once no subscriber or queue withholds it. */
+  /**
+   * Delivers consecutive responses. The provider's flow-control credit is returned once no slow subscriber or recording
+   * queue needs backpressure.
+   */
   pass(
     session: CreditTaker,
     upstream: Upstream,
@@ -170,7 +176,7 @@ export function bodyOf(batch: Uint8Array, at: number): Uint8Array {
   return batch.subarray(bodyStart(batch, at), messageEnd(batch, at));
 }
 
-/** Converts the flat pairs in an OFFER or WITHDRAW to ranges. */
+/** Converts a flat list of first and last service codes, as sent in OFFER or WITHDRAW, to ranges. */
 export function rangesOf(pairs: readonly number[]): { from: number; to: number }[] {
   const ranges: { from: number; to: number }[] = [];
   for (let index = 0; index + 1 < pairs.length; index += 2) ranges.push({ from: pairs[index]!, to: pairs[index + 1]! });

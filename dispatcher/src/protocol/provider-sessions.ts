@@ -133,7 +133,8 @@ export class ProviderSessions {
   }
 
   /**
-   * Fails an unresponsive provider's streams over to other providers, or resumes them. The provider keeps its session.
+   * Fails over the streams of an unresponsive provider, or resumes them when the provider recovers. The provider's
+   * session stays open.
    */
   busyChanged(provider: Provider, busy: boolean): void {
     provider.pacer.paused = busy;

@@ -11,7 +11,8 @@ import { type Admission, ClientAdmission, type SubscriptionLimits } from './admi
 import { dedicatedVariant } from './flow.js';
 
 /**
- * Maximum length of the epoch in a REQUEST, in bytes. Limited because the epoch is stored while the request is pending.
+ * Maximum length of the epoch (the ID of a stream's sequence numbering) in a REQUEST, in bytes. The limit bounds the
+ * memory of pending requests.
  */
 const MAX_EPOCH = 64;
 /** Maximum length of a group name, in characters. */
@@ -78,8 +79,9 @@ export class Subscriptions {
     this.enter(peer, service, code, fields, admission);
   }
 
-  // The next two methods finish the cleanup of closed sessions and streams until there is capacity, so that a reconnecting
-  // client is not refused because of its previous session. They are separate because a closure slows down every request.
+  // The next two methods free capacity by finishing the cleanup of closed sessions and streams, so that a reconnecting
+  // client is not refused because of its previous session. They are separate methods because their closures would slow
+  // down every request.
 
   private reclaimStream(service: Service): boolean {
     const { maxStreams } = service.definition.limits;
@@ -100,12 +102,13 @@ export class Subscriptions {
     const options = admission.laneOptions(peer, service, fields);
     const stream = this.stream(service, code, fields.key, options);
     const other = stream.findLane(options)?.find(peer);
-    // A lane sends each response once per session, so a different overflow policy in the same session needs its own
-    // lane.
+    // Identical requests of one session share a subscription. A request with a different overflow policy needs a
+    // separate subscription.
     const clash = other !== undefined && other.overflow !== overflow;
     const isGroup = service.returnHandler(options.returnHandler)?.snapshots === false;
     if (clash && isGroup) {
-      // A second lane would form a second group, and each response would reach two members.
+      // Refuse the request, because a separate subscription would form a second subscriber group and each response
+      // would be delivered twice.
       if (options.filter) this.core.filters.release(options.filter);
       const message = `the session is already in group ${options.group} with overflow ${other.overflow}`;
       throw new TrunklineError('OVERFLOW_NOT_ALLOWED', message);
@@ -114,7 +117,8 @@ export class Subscriptions {
     if (service.placement !== undefined && start.sequence > stream.sequence && sameBytes(start.epoch, stream.epoch)) {
       service.placement.history.reached(stream, start.sequence);
     }
-    // A stream owned by another node is counted there, because only the owner knows whether the stream is shared.
+    // A new stream that another cluster node owns is counted in that node's statistics, because only the owner knows
+    // whether the stream already exists.
     if (stream.members > 0 || stream.served) service.totals.shared++;
     else if (service.placement?.isHere(code, fields.key) !== false) service.totals.opened++;
     // Do not join a throttled subscription of the same session, which would slow down the new request.
@@ -135,7 +139,7 @@ export class Subscriptions {
     else if (stream.lastNotice !== '') this.registry.notices.join(stream, member, request);
   }
 
-  /** Lets the member take over the delivery count from the client's previous session, which may still appear open. */
+  /** Carries the delivery count over from the client's previous session, which may still appear to be open. */
   private follow(member: StreamMember): void {
     const { peer, lane } = member;
     for (const former of this.formerPeers.allBefore(peer)) {
@@ -157,7 +161,8 @@ export class Subscriptions {
   }
 
   private stream(service: Service, code: number, params: string, options: LaneOptions): Stream {
-    // Move the stream to its new owner first. The new subscriber may already have the previous owner's responses.
+    // If an ownership change is still being applied, move this stream to its new owner node first. Otherwise the
+    // subscriber could receive responses that it already has.
     if (service.placement !== undefined && this.core.bulkTasks.behind) {
       const late = this.registry.find(code, params);
       if (late !== undefined) service.placement.follow(late);

@@ -25,7 +25,8 @@ export class Offers {
   /** Called whenever the offers change. */
   onChange: () => void = () => {};
   /**
-   * Caches the last result of `of`, because a burst of requests usually has one service code. 0 invalidates the cache.
+   * Service code of the last provider lookup, whose result is cached because a burst of requests usually has one code.
+   * 0 invalidates the cache.
    */
   private lastCode = 0;
   private lastFound: readonly Provider[] = [];

@@ -2,34 +2,40 @@ import { Fifo, Timer, type TimerOwner } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 import { NOT_PENDING, type Upstream } from './upstream.js';
 
-/** Minimum number of withdrawn requests that triggers a sweep of the queue. */
+/** Minimum number of cancelled requests that triggers their removal from the send queue. */
 const SWEEP_FROM = 64;
 
 /**
- * Initial and minimum allowance of unanswered requests per provider. Fast replies raise the allowance up to
- * `requestWindow` and slow replies lower it, so a slow provider does not build up a long backlog.
+ * Initial and minimum limit on unanswered requests per provider. Fast replies raise the limit up to `requestWindow` and
+ * slow replies lower it, so a slow provider does not build up a long backlog.
  */
 const FIRST_ALLOWANCE = 64;
-/** A reply within this fraction of `resendAfter` raises the allowance by one. */
+/** A reply within this fraction of the resend timeout raises the provider's limit on unanswered requests by one. */
 const FAST = 1 / 8;
-/** A reply later than this fraction of `resendAfter` lowers the allowance by one. */
+/** A reply later than this fraction of the resend timeout lowers the provider's limit on unanswered requests by one. */
 const SLOW = 1 / 2;
 /** A request is overdue after this multiple of `resendAfter` without a reply. */
 const OVERDUE = 2;
-/** Allowance added per overdue request. With 1, thousands of stuck requests would block other requests for minutes. */
+/**
+ * Each overdue request raises the provider's limit on unanswered requests by this amount. With 1, thousands of stuck
+ * requests would block other requests for minutes.
+ */
 const OVERDUE_ALLOWANCE = 2;
 
 /**
- * Limits a provider's unanswered requests to `requestWindow` and queues the rest (protocol rule 4). A resent request
- * keeps its slot while the provider may still reach it. A stuck request frees its slot after `resendCap` or the timeout
- * for unresponsive peers, whichever is longer, so that stuck handlers cannot block other requests.
+ * Limits a provider's unanswered requests to `requestWindow` and queues the rest (protocol rule 4). A request that
+ * stays unanswered eventually stops counting toward the limit, so that stuck handlers cannot block other requests. That
+ * happens after `resendCap` or the timeout for unresponsive peers, whichever is longer.
  */
 export class Pacer {
   /** While true, no requests are sent. Set while the provider is down or unresponsive, and during shutdown. */
   paused = false;
-  /** Stuck requests, which have been unanswered for so long that they no longer occupy a slot in the window. */
+  /** Requests that have been unanswered for so long that they no longer count toward the provider's limit. */
   readonly hanging = new Set<Upstream>();
-  /** Disables pacing for a relay. The upstream dispatcher paces its own providers individually. */
+  /**
+   * Disables the limit on unanswered requests. Set if the provider is another dispatcher, which applies the limit to
+   * each of its own providers.
+   */
   unlimited = false;
   private readonly waiting = new Fifo<Upstream>();
   private inWindow = 0;
@@ -59,7 +65,10 @@ export class Pacer {
     this.advance();
   }
 
-  /** Counts a queued request as closed. Closed requests are swept so that they do not pile up at a stalled provider. */
+  /**
+   * Records that a queued request was cancelled. Cancelled requests are removed in bulk, so that they do not pile up at
+   * a stalled provider.
+   */
   withdraw(): void {
     this.withdrawn++;
     if (this.withdrawn < SWEEP_FROM || this.withdrawn * 2 < this.waiting.size) return;
@@ -67,7 +76,7 @@ export class Pacer {
     this.waiting.retain(({ state }) => state !== 'closed');
   }
 
-  /** Adjusts the allowance according to the latency of a request that was answered at `now`. */
+  /** Adjusts the provider's limit on unanswered requests according to the latency of a reply. */
   measure({ askedAt, stream }: Upstream, now: number): void {
     const { resendAfter, requestWindow } = stream.service.definition;
     const wait = now - askedAt;
@@ -81,8 +90,9 @@ export class Pacer {
   }
 
   /**
-   * Checks a request before it is resent. The request is stuck if later requests were answered first, or if no request
-   * was answered since its last send. Otherwise the provider is merely slow and the allowance must not grow.
+   * Decides whether an unanswered request is stuck before it is resent. The request is stuck if later requests were
+   * answered first, or if the provider has answered nothing since the last send. Otherwise the provider is merely slow,
+   * and its request limit must not grow.
    */
   review(upstream: Upstream, now: number): void {
     const { askedAt, lastActivity, provider, stream } = upstream;
@@ -112,14 +122,14 @@ export class Pacer {
     this.advance();
   }
 
-  /** Frees the window slot of a request that was answered, refused or closed. */
+  /** Stops counting a request toward the provider's limit after it was answered, refused or closed. */
   leave(upstream: Upstream): void {
     upstream.askedAt = NOT_PENDING;
     if (!this.hanging.delete(upstream)) this.inWindow--;
     this.advance();
   }
 
-  /** Sends queued requests until the window is full. */
+  /** Sends queued requests until the provider's limit on unanswered requests is reached. */
   advance(): void {
     if (this.paused) return;
     for (let next = this.waiting.peek(); next !== undefined; next = this.waiting.peek()) {

@@ -61,7 +61,10 @@ export class Provider implements ProviderView {
     return false;
   }
 
-  /** Selects the counters of a service that this provider's upstream subscriptions are added to. */
+  /**
+   * Chooses the statistics in which this provider's subscriptions are counted. Cluster nodes and real providers are
+   * counted separately.
+   */
   countsIn<Counts>(totals: { readonly upstreams: Counts; readonly atNodes: Counts }): Counts {
     return totals.upstreams;
   }

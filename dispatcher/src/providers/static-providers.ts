@@ -13,7 +13,10 @@ export class StaticProviders {
     private readonly dial: (provider: Provider) => Connection,
   ) {}
 
-  /** Returns the provider for a name in the forwarding table, creating it if necessary. `update` connects to it. */
+  /**
+   * Returns the provider for a name in the forwarding table, creating it if necessary. The connection is opened later,
+   * by `update`.
+   */
   get(name: string): Provider {
     let entry = this.providers.get(name);
     if (entry === undefined) {

@@ -36,7 +36,7 @@ export interface UpstreamOwner {
     readonly probeListener: ProbeListener | undefined;
     readonly totals: { readonly upstreams: UpstreamCounts; readonly atNodes: UpstreamCounts; unansweredProbes: number };
   };
-  /** Receives a run of responses from an active upstream subscription. */
+  /** Receives consecutive responses from an active upstream subscription. */
   receive(buffer: Uint8Array, start: number, end: number, count: number): void;
   /** Called when the provider answers for the first time, or again after the subscription was stale. */
   upstreamLive(upstream: Upstream): void;
@@ -72,7 +72,7 @@ const moves: Record<UpstreamState, readonly UpstreamState[]> = {
 /** Number of a service's upstream subscriptions in each state. */
 export type UpstreamCounts = Record<UpstreamState, number>;
 
-/** Value of `askedAt` while an upstream subscription has no unanswered request. */
+/** Sentinel for the send time of a request, used while an upstream subscription has no unanswered request. */
 export const NOT_PENDING = -1;
 
 /** Maximum encoding overhead on top of the params in a REQUEST to a provider or to a relay, in bytes. */
@@ -88,12 +88,13 @@ const owner: TimerOwner = { onTimer: (timer) => (timer as Upstream).onTimer() };
 export class Upstream extends Timer {
   state: UpstreamState = 'queued';
   readonly generation: number;
-  /** Whether the subscription is queued in the provider's `Pacer`. */
+  /** Whether the subscription is waiting in the provider's queue of requests to send. */
   queued = false;
-  /** Whether the subscription is queued in the provider's `Prober`. */
+  /** Whether the subscription is waiting in the provider's queue of liveness probes to send. */
   probing = false;
   /**
-   * Time at which the unanswered request was first sent, in ms. The request counts in the window until it is answered.
+   * Time at which the unanswered request was first sent, in ms. The request counts toward the provider's limit until it
+   * is answered.
    */
   askedAt = NOT_PENDING;
   private sent = false;
@@ -139,7 +140,7 @@ export class Upstream extends Timer {
     return false;
   }
 
-  /** Sends the request. Called by the provider's `Pacer` when the request window has a free slot. */
+  /** Sends the request. Called once the provider is below its limit on unanswered requests. */
   request(): void {
     if (!this.move('requested')) {
       this.leaveWindow();
@@ -258,7 +259,7 @@ export class Upstream extends Timer {
       return;
     }
     if (this.provider.session?.behind) {
-      // The reply may be in a batch that has been received but not processed yet.
+      // Postpone the resend, because the reply may be in a batch that has been received but not processed yet.
       this.core.context.timers.start(this, this.stream.service.definition.resendAfter);
       return;
     }
@@ -271,7 +272,10 @@ export class Upstream extends Timer {
     this.sendRequest();
   }
 
-  /** Probes the provider if the stream has been idle. Responses do not reset the timer, which would be too costly. */
+  /**
+   * Sends a liveness probe if the stream has been idle. The timer fires even on a busy stream, because resetting it for
+   * every response would be too costly.
+   */
   private checkSilence(): void {
     const { probeAfter, probeMisses } = this.stream.service.definition;
     const { timers } = this.core.context;

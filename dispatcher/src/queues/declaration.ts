@@ -35,9 +35,12 @@ export type DeclaredBy = 'configuration' | 'admin' | 'amqp';
 export interface QueueState {
   readonly last: number;
   readonly floor: number;
-  /** Removed messages. Used only by store formats 1 and 2, which have no separate records for them. */
+  /**
+   * Messages removed from the middle of the queue. Only store formats 1 and 2 use this field. Later formats use
+   * separate records.
+   */
   readonly removed: readonly Range[];
-  /** Size of the chunks that were deleted from the middle of the queue, in bytes. */
+  /** Total size of the messages that were deleted from the middle of the queue, in bytes. */
   readonly freed?: number;
 }
 

@@ -20,7 +20,7 @@ export class QueueDirectory {
   private readonly byQueue = new Map<Queue, QueueEntry>();
   /** Queues by virtual host and AMQP name. */
   private readonly byName = new Map<string, Map<string, QueueEntry>>();
-  /** The code that `freeCode` returned last. */
+  /** The service code that was allocated most recently. */
   private lastFree = 0;
 
   get size(): number {

@@ -9,14 +9,15 @@ import type { Queue } from './queue.js';
 
 const MAX_GROUPS = 10_000;
 
-/** Manages a queue's consumer groups and tracks the lowest position among them. */
+/** Manages a queue's consumer groups and tracks the position of the slowest group. */
 export class QueueGroups {
   readonly named = new Map<string, Group>();
   /** Private groups, each of which serves one consumer that named no group. */
   readonly unnamed = new Set<Group>();
   private readonly detached: DetachedGroups;
   /**
-   * The lowest position of any group. Recomputed when the last of the `groupsAtMin` groups at that position advances.
+   * Position of the slowest consumer group. `groupsAtMin` counts the groups at that position, so the minimum is
+   * recomputed only when all of them have advanced.
    */
   private minPosition = Number.POSITIVE_INFINITY;
   private groupsAtMin = 0;
@@ -35,8 +36,9 @@ export class QueueGroups {
   }
 
   /**
-   * Adds a consumer to a group, creating the group if necessary. An empty name creates a private group. The first
-   * member sets the group's filter, and further members must request the same filter or none.
+   * Adds a consumer to a group, creating the group if necessary. An empty name creates a private group for this
+   * consumer alone. The first consumer sets the group's filter, and further consumers must request the same filter or
+   * none.
    * @throws TrunklineError FILTER_INVALID if the filter is invalid or conflicts, LIMIT_EXCEEDED for too many groups.
    */
   join(name: string, filter: string, start: GroupStart, port: MemberPort, terms: MemberTerms): Member {
@@ -59,7 +61,10 @@ export class QueueGroups {
     return this.open(name, compiled, after).join(port, terms);
   }
 
-  /** Sets the rules of a named group and returns the group. A new group starts at the oldest message. */
+  /**
+   * Returns the named consumer group and sets its delivery options. A missing group is created and starts at the oldest
+   * message.
+   */
   ensure(name: string, rules: Partial<GroupRules>): Group {
     const group = this.named.get(name) ?? this.open(name, undefined, this.queue.floor);
     group.setRules(rules);
@@ -87,7 +92,10 @@ export class QueueGroups {
     return this.add(name, filter, newGroup(position, lost));
   }
 
-  /** Keeps a private group for a consumer that lost its session. Returns false if the group cannot be kept. */
+  /**
+   * Saves the state of a disconnected consumer that named no group, so that it can resume. Returns false if the state
+   * cannot be saved.
+   */
   detach(group: Group, consumer: string | undefined): boolean {
     if (consumer === undefined || this.queue.closed) return false;
     this.unnamed.delete(group);
@@ -95,7 +103,10 @@ export class QueueGroups {
     return true;
   }
 
-  /** Resumes the private group of a reconnected consumer that has processed all messages up to `after`. */
+  /**
+   * Restores the saved state of a reconnected consumer that named no group. The consumer has processed all messages up
+   * to sequence number `after`.
+   */
   private reattach(consumer: string | undefined, after: number): Group | undefined {
     const group = consumer === undefined ? undefined : this.detached.take(consumer);
     if (group === undefined) return undefined;
@@ -128,7 +139,7 @@ export class QueueGroups {
       if (group.position < queue.floor) group.skipTo(0, queue.floor, 'retention');
       group.changed();
     }
-    // The stored floor may lag behind the position that all groups have reached.
+    // The store may still hold messages that all consumer groups have consumed, so check for messages to delete.
     this.findMinPosition();
   }
 
@@ -162,11 +173,12 @@ export class QueueGroups {
 
   /** Returns the sequence number up to which all groups have consumed the queue. */
   consumedUpTo(): number {
-    // Without a named group, keep all messages for future groups. Private groups alone never cause deletion.
+    // Without a named consumer group, keep all messages for future groups. Consumers that named no group never cause
+    // deletion on their own.
     return this.named.size === 0 ? this.queue.floor : Math.min(this.minPosition, this.queue.last);
   }
 
-  /** Closes the private groups whose consumers did not reconnect in time. */
+  /** Discards the saved state of consumers that did not reconnect in time. */
   endDetached(): void {
     if (this.detached.size > 0) this.detached.endOld();
   }
@@ -195,7 +207,7 @@ export class QueueGroups {
     this.detached.clear();
   }
 
-  /** Closes all groups and ends their members. */
+  /** Closes all consumer groups and tells their consumers that no more messages will follow. */
   end(reason: string): void {
     for (const group of [...this.all()]) {
       const members = [...group.members];

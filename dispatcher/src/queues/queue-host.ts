@@ -13,7 +13,10 @@ export interface QueueHost {
   readonly log: Log;
   readonly store: Store | undefined;
   readonly readNative: NativeReader | undefined;
-  /** Returns the queue time in ms since the Unix epoch. Never decreases, even if the system clock is set back. */
+  /**
+   * Returns the time used for message ages, delays and TTLs, in ms since the Unix epoch. Never decreases, even if the
+   * system clock is set back.
+   */
   time(): number;
   /** Returns the reason why the store currently rejects messages, or undefined if the store is healthy. */
   refusal(): PublishRefusal | undefined;

@@ -1,7 +1,10 @@
 import type { Clock, Log, Uptime } from '@trunkline/proto';
 import { RecordReader, RecordWriter } from './storage/record-bytes.js';
 
-/** Minimum interval between writes of the queue time, in ms. A restart advances the time by at least this much. */
+/**
+ * Minimum interval at which the queue clock is saved to the store, in ms. A restart advances the clock by at least this
+ * much.
+ */
 const STEP = 1000;
 /** Shortest system suspend that is detected, in ms. Some systems report their uptime only in whole seconds. */
 const MIN_SLEEP = 5000;
@@ -21,14 +24,17 @@ export interface TimeSources {
  * ignores changes of the date. Downtime is measured by the system uptime, or by the date if the machine rebooted.
  */
 export class QueueTime {
-  /** Queue time minus the monotonic clock, in ms. */
+  /** Offset of the queue clock from the process's monotonic clock, in ms. */
   private offset: number;
   /** System uptime minus the monotonic clock, in ms. Grows while the machine is suspended. */
   private uptimeOffset: number;
-  /** The queue time last stored. `storedLead` is how far the system date was ahead of it at that moment. */
+  /**
+   * Value of the queue clock when it was last saved. `storedLead` is how far the system date was ahead of the clock at
+   * that moment.
+   */
   private storedTime = 0;
   private storedLead: number;
-  /** Downtime that was added at startup on the evidence of the system date alone, in ms. */
+  /** Downtime that was estimated from the system date at startup and added to the queue clock, in ms. */
   private assumedDowntime = 0;
 
   constructor(private readonly sources: TimeSources) {
@@ -59,7 +65,7 @@ export class QueueTime {
     const { clock, date, uptime } = this.sources;
     const reader = new RecordReader(record);
     const time = reader.integer();
-    // A record in the first format holds only the queue time, which then equalled the date.
+    // The oldest record format has no separate system date, because the queue clock was then equal to the date.
     const then = reader.done ? time : reader.integer();
     const [ms, run] = reader.done ? [0, ''] : [reader.integer(), reader.text()];
     const up = uptime?.();
@@ -70,7 +76,9 @@ export class QueueTime {
     this.storedLead = this.lead;
   }
 
-  /** Whether the date was changed or the machine was suspended since the last write, which invalidates the record. */
+  /**
+   * Whether the saved queue clock must be rewritten because the system date was changed or the machine was suspended.
+   */
   get isOutdated(): boolean {
     return Math.abs(this.lead - this.storedLead) >= STEP;
   }

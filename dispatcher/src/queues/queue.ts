@@ -22,7 +22,8 @@ import { SettledPieces } from './storage/settled-pieces.js';
  */
 export class Queue extends DeprecatedQueue {
   /**
-   * Messages above the floor that are no longer delivered, because an operator removed them or all groups settled them.
+   * Messages that were removed from the middle of the queue, either by an operator or because all consumer groups
+   * finished with them.
    */
   readonly removed: RemovedMessages;
   readonly groupSet: QueueGroups;
@@ -67,7 +68,7 @@ export class Queue extends DeprecatedQueue {
     return this.lastStored;
   }
 
-  /** The last sequence number assigned. Messages above `last` are in commits that have not finished. */
+  /** The last sequence number assigned. The newest of these messages may still be in unfinished commits. */
   get assigned(): number {
     return this.lastAssigned;
   }
@@ -86,7 +87,10 @@ export class Queue extends DeprecatedQueue {
     return this.isClosed;
   }
 
-  /** Describes damage in the store that makes the queue reject publishes, if there is any. A purge clears it. */
+  /**
+   * Description of store damage that makes the queue reject publishes, or undefined. Purging the queue clears the
+   * damage.
+   */
   get damage(): string | undefined {
     return this.damageReason;
   }
@@ -140,7 +144,7 @@ export class Queue extends DeprecatedQueue {
     return gone === undefined ? sequence : gone.last + 1;
   }
 
-  /** Reschedules the groups' timers after the queue time has jumped forward. */
+  /** Reschedules the consumer groups' timers after the clock for delays and TTLs has jumped forward. */
   arm(): void {
     for (const group of this.allGroups()) group.arm();
   }
@@ -229,7 +233,10 @@ export class Queue extends DeprecatedQueue {
     if (consumed > this.floor) this.raiseFloor(consumed);
   }
 
-  /** Deletes the messages up to `to`, and reports the loss to groups that had not settled them. */
+  /**
+   * Deletes the messages up to sequence number `to`, and reports the loss to consumer groups that had not finished with
+   * them.
+   */
   raiseFloor(to: number, reason = 'retention'): void {
     const upTo = this.firstFrom(to + 1) - 1;
     this.lastDeleted = upTo;
@@ -262,7 +269,10 @@ export class Queue extends DeprecatedQueue {
     return count;
   }
 
-  /** Removes one message for all groups. A member that has it in flight can still acknowledge it. */
+  /**
+   * Removes one message for all consumer groups. A consumer that has already received the message can still acknowledge
+   * it.
+   */
   remove(sequence: number): boolean {
     if (sequence <= this.floor || sequence > this.last || this.removed.has(sequence)) return false;
     this.removed.add(sequence, sequence);

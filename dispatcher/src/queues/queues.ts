@@ -207,7 +207,8 @@ export class Queues extends DeprecatedQueues implements QueueHost {
   }
 
   /**
-   * Rewrites the time record after the system date has changed, so that a restart does not miscalculate the downtime.
+   * Saves the queue clock again after the system date has changed, so that a restart does not miscalculate the
+   * downtime.
    */
   private storeTime(): void {
     const record = this.store !== undefined && this.queueTime.isOutdated ? this.queueTime.takeRecord() : undefined;
@@ -219,7 +220,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     this.log.error({ ...damage }, 'part of the store cannot be read');
   }
 
-  /** Yields the queue's metadata record and its changed records of removed messages. */
+  /** Yields the store records to write for a queue: its metadata and any changes to its list of removed messages. */
   private *recordsOf(queue: Queue): Generator<readonly [key: string, record: Uint8Array | null]> {
     const entry = this.entries.of(queue);
     if (entry === undefined) throw new TrunklineError('STATE_INVALID', 'cannot store a queue that is not registered');
@@ -228,8 +229,8 @@ export class Queues extends DeprecatedQueues implements QueueHost {
   }
 
   /**
-   * Hands another module the records with a key prefix, as loaded when the store was opened. The module writes its
-   * records with `committer.record`, and its prefix must not collide with the queue engine's keys.
+   * Returns the records with the given key prefix that were loaded at startup. Other modules, such as the AMQP broker,
+   * use this to keep their state in the queue store. Their prefix must not collide with the queue engine's keys.
    */
   takeRecords(prefix: string): Map<string, Uint8Array> {
     const taken = new Map<string, Uint8Array>();

@@ -23,7 +23,8 @@ export function adoptService(stream: Stream, service: Service, rehandled: Readon
     }
   }
   const { keep, limits } = service.definition;
-  // The new history starts empty, so a subscriber that resumes at an earlier position gets a GAP.
+  // A changed retention option discards the retained responses, so a subscriber that resumes at an earlier position is
+  // told that it missed responses.
   if (!isHistoryOf(stream.history, keep, limits.maxKept))
     stream.history = createHistory(keep, limits.maxKept, stream.sequence);
   const changed = rehandled.has(service) || rehandled.has(previous) || previous.sendHandler !== service.sendHandler;

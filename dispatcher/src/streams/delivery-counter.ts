@@ -1,10 +1,11 @@
 /** Counts the responses sent to one subscriber, so that gaps can be reported with exact counts (PROTOCOL.md §18.4). */
 export class DeliveryCounter {
-  /** Delivery count of the last response. */
+  /** Running count of the responses sent to the subscriber, including the initial offset. */
   count: number;
   /**
-   * The stream's sequence number when the member joined. Delayed responses up to this number are skipped, because the
-   * snapshot covers them (protocol rule 9). -1 before joining, and 0 if the lane never delays responses.
+   * The stream's sequence number when the subscriber joined. Delayed responses up to this number are skipped, because
+   * the snapshot covers them (protocol rule 9). The value is -1 before joining, and 0 if the subscription never delays
+   * responses.
    */
   joinedAt = -1;
   /** True while the session is lost. Responses are then counted but not sent. */
@@ -15,12 +16,15 @@ export class DeliveryCounter {
     this.count = base;
   }
 
-  /** Number of responses since the member joined. */
+  /** Number of responses since the subscriber joined. */
   get total(): number {
     return this.count - this.base;
   }
 
-  /** Returns the number of responses after the given count, or undefined if the count came from an earlier counter. */
+  /**
+   * Returns the number of responses sent since the counter had the given value. Returns undefined if the value belongs
+   * to an earlier subscription.
+   */
   since(count: number): number | undefined {
     return count < this.base ? undefined : this.count - count;
   }

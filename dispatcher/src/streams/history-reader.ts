@@ -13,7 +13,10 @@ export class HistoryReader {
    * True if unread responses were evicted because holding them for this reader would have exceeded the memory limit.
    */
   isIncomplete = false;
-  /** Serial number assigned when the reader is registered with `hold`. Infinity for an unregistered reader. */
+  /**
+   * Serial number of this reader, assigned when its unread responses become protected from eviction. Infinity while
+   * unprotected.
+   */
   number = Number.POSITIVE_INFINITY;
   /** The last response that was read or skipped. */
   private last: RetainedResponse | undefined = undefined;
@@ -37,7 +40,8 @@ export class HistoryReader {
    */
   peek(wanted: (message: Uint8Array) => boolean): Uint8Array | undefined {
     const { last, until } = this;
-    // The last response is a valid starting point only if it is still linked into the history.
+    // Continue from the last response read only if that response is still in the linked list. Otherwise search by
+    // sequence number.
     const isLinked = last !== undefined && (last.isRetained || last.lastReader >= this.number);
     let next = isLinked ? last.newer : this.history.firstAbove(this.after);
     for (let count = 0; next !== undefined && next.sequence <= until; next = next.newer) {
@@ -79,7 +83,10 @@ export class HistoryReader {
   }
 }
 
-/** Tracks the active readers of a history, and the evicted responses that those readers still need. */
+/**
+ * Tracks the snapshots being read from a stream's retained responses, and keeps the evicted responses that those
+ * snapshots still need.
+ */
 export class HistoryReaders {
   heldBytes = 0;
   private first: HistoryReader | undefined = undefined;
@@ -114,8 +121,8 @@ export class HistoryReaders {
   }
 
   /**
-   * Holds an evicted response if a reader still needs it, and returns true in that case. If the held responses exceed
-   * `maxBytes`, the oldest readers lose their protection.
+   * Keeps an evicted response in memory if a snapshot in progress still needs it, and returns true in that case. If the
+   * kept responses exceed `maxBytes`, the oldest snapshots become incomplete.
    */
   keepFor(response: RetainedResponse, maxBytes: number): boolean {
     if (this.last === undefined || response.sequence > this.last.until) return false;
@@ -131,7 +138,7 @@ export class HistoryReaders {
     return true;
   }
 
-  /** Frees the held responses that no reader needs any more. */
+  /** Frees the evicted responses that no snapshot in progress needs any more. */
   private forget(): void {
     const { held } = this;
     const number = this.first?.number ?? Number.POSITIVE_INFINITY;
@@ -144,6 +151,6 @@ export class HistoryReaders {
 }
 
 interface HistoryOwner {
-  /** Removes a response that no reader needs from the history's list. */
+  /** Removes a response from the linked list of retained responses once no snapshot needs it. */
   unlink(response: RetainedResponse): void;
 }

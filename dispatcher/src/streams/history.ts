@@ -17,14 +17,16 @@ export abstract class History {
   private readers: HistoryReaders | undefined = undefined;
 
   constructor(
-    /** The service's `keep` option at the time the history was created. */
+    /** The service's retention option (`keep`) at the time this object was created. */
     readonly keep: Keep,
     readonly maxBytes: number,
     /** Highest sequence number that was evicted without being replaced by a newer response, or 0 if there is none. */
     public dropped: number,
   ) {}
 
-  /** Retains a run of responses. Returns the number of keys evicted to stay within the limits. */
+  /**
+   * Retains consecutive responses for late subscribers. Returns the number of keys evicted to stay within the limits.
+   */
   abstract add(buffer: Uint8Array, start: number, end: number): number;
 
   /** Whether snapshots for new subscribers include tombstones (responses that delete a key). */
@@ -60,7 +62,10 @@ export abstract class History {
     return count;
   }
 
-  /** Returns the first response above a sequence number, including evicted responses that are held for readers. */
+  /**
+   * Returns the first response above a sequence number. Evicted responses are included while a snapshot in progress
+   * needs them.
+   */
   firstAbove(sequence: number): RetainedResponse | undefined {
     const { oldest } = this;
     if (oldest === undefined || oldest.sequence > sequence) return oldest;
@@ -82,7 +87,7 @@ export abstract class History {
     if (this.readers.isEmpty) this.readers = undefined;
   }
 
-  /** Size of the evicted responses that are held for readers, in bytes. At most `maxBytes`. */
+  /** Size of the evicted responses that are kept for snapshots in progress, in bytes. At most `maxBytes`. */
   get heldBytes(): number {
     return this.readers?.heldBytes ?? 0;
   }
@@ -99,7 +104,7 @@ export abstract class History {
     return response;
   }
 
-  /** Evicts a response. The response stays in the list while a reader still needs it. */
+  /** Evicts a retained response. The response stays in memory while a snapshot in progress still needs it. */
   protected drop(response: RetainedResponse): void {
     this.size--;
     this.bytes -= response.message.length;
@@ -126,8 +131,8 @@ export abstract class History {
   }
 
   /**
-   * Counts the retained keys that the provider of the given generation has not sent again. Deletes those keys if
-   * `forget` is true.
+   * Counts the retained keys that the provider has not sent again since the stream was resubscribed. Deletes those keys
+   * if `forget` is true.
    */
   outdated(_generation: number, _forget: boolean): number {
     return 0;
@@ -135,9 +140,9 @@ export abstract class History {
 }
 
 /**
- * Creates the history for a `keep` option, or returns undefined for mode `none`.
- * @param maxBytes Size limit of the history. Mode `last` retains one message of any size.
- * @param since Sequence number after which the history starts. Earlier responses count as missing.
+ * Creates the buffer of retained responses for a `keep` option, or returns undefined for mode `none`.
+ * @param maxBytes Size limit of the buffer. Mode `last` retains one message of any size.
+ * @param since Sequence number after which retention starts. Earlier responses are reported as missed.
  */
 export function createHistory(keep: Keep, maxBytes: number, since: number): History | undefined {
   switch (keep.mode) {
@@ -152,7 +157,7 @@ export function createHistory(keep: Keep, maxBytes: number, since: number): Hist
   }
 }
 
-/** Whether a history was created with the given options. */
+/** Whether a stream's buffer of retained responses was created with the given options. */
 export function isHistoryOf(kept: History | undefined, keep: Keep, maxBytes: number): boolean {
   if (kept === undefined) return keep.mode === 'none';
   return kept.maxBytes === maxBytes && JSON.stringify(kept.keep) === JSON.stringify(keep);
@@ -247,7 +252,7 @@ class LastPerKeyHistory extends History {
         if (forget) this.forget(response);
       }
     }
-    // The history is complete again if no key was evicted since the new generation started.
+    // The set of retained keys is complete again if no key was evicted since the provider began resending its state.
     if (forget && this.evictedAt < first) this.evictedAt = 0;
     return count;
   }

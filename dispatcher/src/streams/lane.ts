@@ -9,12 +9,16 @@ import type { Stream } from './stream.js';
 export interface LaneOptions extends ReturnOptions {
   readonly filter: Filter | undefined;
   readonly returnHandler: string;
-  /** Distinguishes lanes with otherwise equal options when one session needs more than one. Usually empty. */
+  /**
+   * Extra key that keeps subscriptions with equal options apart, for example to throttle only one of them. Usually
+   * empty.
+   */
   readonly variant: string;
 }
 
 /**
- * One node's share of a group's responses: the node has `members` of `all` members, and preceding nodes have `before`.
+ * One cluster node's share of a subscriber group. The group has `all` members, of which `members` are on this node and
+ * `before` are on the nodes ordered before it.
  */
 export interface GroupShare {
   readonly before: number;
@@ -36,7 +40,10 @@ export const PLAIN: LaneOptions = Object.freeze({
   rate: 0,
 });
 
-/** Returns the key of a lane. Subscriptions to a stream share a lane if and only if their keys are equal. */
+/**
+ * Returns a key for a subscription's filter and delivery options. Subscriptions to a stream with equal keys are served
+ * together, as one lane.
+ */
 export function laneKey(options: LaneOptions): string {
   return JSON.stringify([
     options.filter?.text ?? '',
@@ -48,12 +55,11 @@ export function laneKey(options: LaneOptions): string {
 }
 
 /**
- * The subscribers of one stream that have the same filter and return handler options. This base class is the plain
- * lane, which broadcasts every response under the stream's line ID. It has few fields, because there can be a million
- * lanes.
+ * A lane is the set of subscribers of one stream that have the same filter and delivery options. This base class sends
+ * every response to every subscriber. It has few fields, because there can be a million lanes.
  */
 export class Lane {
-  /** The single member of the lane. Avoids allocating a list in the common case. */
+  /** The subscriber, if there is only one. Avoids allocating a list in the common case. */
   private only: StreamMember | undefined = undefined;
   protected list: MemberList | undefined = undefined;
 
@@ -62,7 +68,7 @@ export class Lane {
     readonly options: LaneOptions,
   ) {}
 
-  /** Line ID in the lane's messages. */
+  /** ID in the message header that tells these subscribers which subscription a message belongs to. */
   get line(): number {
     return this.stream.line;
   }
@@ -110,7 +116,7 @@ export class Lane {
     else for (const member of [...this.list.items]) member.answerPending();
   }
 
-  /** Whether the lane receives every response, so that sequence numbers in a run are consecutive. */
+  /** Whether these subscribers receive every response of the stream, so that their sequence numbers are consecutive. */
   get consecutive(): boolean {
     return true;
   }
@@ -120,7 +126,7 @@ export class Lane {
     return false;
   }
 
-  /** Whether the lane is a subscriber group, in which each response goes to only one member. */
+  /** Whether these subscribers form a group, in which each response goes to only one of them. */
   get isGroup(): boolean {
     return false;
   }
@@ -130,24 +136,27 @@ export class Lane {
     return this.stream.sequence;
   }
 
-  /** Whether the lane counts deliveries per member, because sequence numbers do not reveal how many were sent. */
+  /**
+   * Whether deliveries are counted per subscriber. Counting is needed when sequence numbers do not reveal how many
+   * responses were sent.
+   */
   get counts(): boolean {
     return false;
   }
 
-  /** Whether the lane's return handler can delay responses. */
+  /** Whether the delivery policy (return handler) of these subscribers can delay responses. */
   get delaysResponses(): boolean {
     return false;
   }
 
-  /** Whether the lane conflates responses, replacing an older response with a newer one that has the same key. */
+  /** Whether responses are conflated, so that a newer response replaces an undelivered response with the same key. */
   get replaces(): boolean {
     return false;
   }
 
   // ---- Delivery ----
 
-  /** Delivers a run of messages that already carry this lane's line ID. */
+  /** Delivers consecutive messages whose headers are already addressed to these subscribers. */
   deliver(buffer: Uint8Array, start: number, end: number, count: number): void {
     if (this.list === undefined) {
       this.only?.send(buffer, start, end, count);
@@ -164,21 +173,27 @@ export class Lane {
 }
 
 /**
- * A lane with a filter, a return handler other than `broadcast`, or both. The lane has its own line ID, so each
- * response is filtered and copied once per lane instead of once per subscriber.
+ * Subscribers of one stream that share a filter or a delivery policy (return handler) other than `broadcast`. Each
+ * response is filtered and copied once for all of them instead of once per subscriber.
  */
 export class SpecialLane extends Lane implements LaneView, TimerOwner {
-  /** The return handler's state for this lane. Undefined for `broadcast`, which needs no handler call. */
+  /**
+   * State of the delivery policy (return handler) for these subscribers. Undefined for `broadcast`, which needs no
+   * state.
+   */
   private readonly delivery: LaneDelivery | undefined = undefined;
-  /** Whether each response goes to only one member. */
+  /** Whether each response goes to only one subscriber. */
   private readonly exclusive: boolean = false;
   private timer: Timer | undefined = undefined;
   private closed = false;
-  /** This node's share of the responses. Set while the group also has members on other nodes. */
+  /**
+   * The share of a subscriber group's responses that this cluster node delivers. Set while the group also has members
+   * on other nodes.
+   */
   share: GroupShare | undefined = undefined;
-  /** The last position sent to the members in a POSITION message. */
+  /** The resume position that was last sent to the subscribers in a POSITION message. */
   notedPosition = 0;
-  /** Offset of the first message in the current run that matched the filter. */
+  /** Byte offset of the first message in the current batch that matched the filter. */
   firstHit = 0;
   private hitEnd = 0;
   /**
@@ -203,8 +218,8 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
   }
 
   /**
-   * Opens the return handler for this lane.
-   * @throws TrunklineError HANDLER_FAILED if the handler fails, since the lane would otherwise broadcast.
+   * Creates the state of the delivery policy (return handler) for these subscribers.
+   * @throws TrunklineError HANDLER_FAILED if the handler fails. Ignoring the failure would broadcast every response.
    */
   private open(handler: ReturnHandler): LaneDelivery {
     const { core } = this.stream;
@@ -262,14 +277,14 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
     this.stream.core.guard('return handler', deliver, undefined);
   }
 
-  /** Copies a run, replaces the stream's line ID with the lane's line ID, and delivers the copy. */
+  /** Copies consecutive messages, addresses the copies to these subscribers, and delivers them. */
   deliverCopy(buffer: Uint8Array, start: number, end: number, count: number): void {
     const copy = buffer.slice(start, end);
     for (let at = 0; at < copy.length; at += readU32(copy, at)) writeU32(copy, at + OFFSET.line, this.line);
     this.deliver(copy, 0, copy.length, count);
   }
 
-  /** Records that a message of the current run matched the filter. Returns true for the run's first match. */
+  /** Records that a message of the current batch matched the filter. Returns true for the first match in the batch. */
   hit(at: number, length: number): boolean {
     const first = this.hitBytes === 0;
     if (first) this.firstHit = at;
@@ -284,7 +299,8 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
   }
 
   /**
-   * Delivers the run's only matching message, already copied to offset `at` in `target`. Returns the copy's end offset.
+   * Delivers the only message of the batch that matched the filter. The caller has already copied the message to offset
+   * `at` in `target`. Returns the copy's end offset.
    */
   deliverHit(target: Uint8Array, at: number): number {
     const end = at + this.hitBytes;
@@ -295,7 +311,10 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
     return end;
   }
 
-  /** Copies the matching messages to offset `at` in `target` and delivers them. `target` must have `hitBytes` free. */
+  /**
+   * Copies the messages that matched the filter to offset `at` in `target` and delivers them. The caller must provide
+   * enough space.
+   */
   deliverHits(buffer: Uint8Array, target: Uint8Array, at: number): void {
     const { breaks, hits, hitBytes, line } = this;
     let from = this.firstHit;
@@ -308,7 +327,8 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
     target.set(buffer.subarray(from, this.hitEnd), to);
     const end = at + hitBytes;
     for (let each = at; each < end; each += readU32(target, each)) writeU32(target, each + OFFSET.line, line);
-    // Drop the array instead of reusing it, because 10,000 lanes with one match each do not need it.
+    // Drop the array instead of reusing it, to save memory. With thousands of filters, most match only one message per
+    // batch and need no array.
     this.breaks = undefined;
     this.hitBytes = 0;
     this.hits = 0;

@@ -1,10 +1,13 @@
 import type { Peer } from '../peers/peer.js';
 import type { StreamMember } from './member.js';
 
-/** List size from which members are looked up in a map instead of by linear search. */
+/** Number of subscribers from which lookups use a map instead of a linear search. */
 const INDEX_FROM = 16;
 
-/** The members of a lane. Used when the lane has several members or a return handler that reads the list. */
+/**
+ * A list of subscribers that share a stream and delivery options. Allocated only if there are several subscribers or a
+ * return handler reads the list.
+ */
 export class MemberList {
   readonly items: StreamMember[] = [];
   private index: Map<Peer, StreamMember> | undefined = undefined;

@@ -8,22 +8,28 @@ import type { Overflow } from '../table/service.js';
 import { DeliveryCounter } from './delivery-counter.js';
 import type { Lane } from './lane.js';
 
-/** Load penalty for a throttled member. Exceeds any real load, so that groups choose throttled members last. */
+/**
+ * Load penalty for a throttled subscriber. Exceeds any real load, so that subscriber groups choose throttled
+ * subscribers last.
+ */
 const SLOW_LOAD = 2 ** 50;
 
-/** A session's membership in a lane, shared by one or more identical requests of that session. */
+/** A session's subscription to a stream. Identical requests from the same session share one subscription. */
 export class StreamMember implements LaneMember, Subscriber {
-  /** Index in the lane's member list, or -1 after the member has left. */
+  /** Index in the list of subscribers with the same delivery options, or -1 after unsubscribing. */
   index = -1;
   /** True once the client has cancelled the subscription. No further messages are sent. */
   left = false;
-  /** Counts deliveries in lanes with a filter or return handler, where sequence numbers do not reveal the count. */
+  /**
+   * Counts deliveries if the subscription has a filter or return handler, because sequence numbers then do not reveal
+   * the count.
+   */
   counter: DeliveryCounter | undefined = undefined;
   /** Number of dropped responses that have not been reported in a GAP yet. */
   unreported = 0;
-  /** The member's newest outbox entry, which links to its older entries. */
+  /** The subscriber's newest entry in the send buffer, which links to its older entries. */
   newestEntry: OutboxEntry | undefined = undefined;
-  /** ID of the first request, or 0. Stored inline because most members have only one request. */
+  /** ID of the first request, or 0. Stored inline because most subscriptions have only one request. */
   private first: number;
   /** Start position of the first request. Undefined once the request has been accepted. */
   private start: payload.Start | undefined = undefined;
@@ -44,7 +50,7 @@ export class StreamMember implements LaneMember, Subscriber {
     if (lane.counts) this.counter = new DeliveryCounter(lane.stream.sequence + 1);
   }
 
-  /** Adds a request to the member. Pass `start` only if the request has not been accepted yet. */
+  /** Adds an identical request to this subscription. Pass `start` only if the request has not been accepted yet. */
   addRequest(request: number, start: payload.Start | undefined): void {
     if (this.first === 0) {
       this.first = request;
@@ -55,7 +61,7 @@ export class StreamMember implements LaneMember, Subscriber {
     }
   }
 
-  /** Removes a request. Returns true if the member has other requests. */
+  /** Removes a request. Returns true if other requests still use this subscription. */
   removeRequest(request: number): boolean {
     if (this.first === request) {
       this.first = 0;
@@ -126,7 +132,10 @@ export class StreamMember implements LaneMember, Subscriber {
     stream.leave(this);
   }
 
-  /** Whether any request of the member has been accepted, so that the client knows the lane's line ID. */
+  /**
+   * Whether any request of this subscription has been accepted. Until then, the client cannot match messages to the
+   * subscription.
+   */
   get answered(): boolean {
     if (this.first !== 0 && this.start === undefined) return true;
     for (const start of this.others?.values() ?? []) if (start === undefined) return true;
@@ -137,12 +146,13 @@ export class StreamMember implements LaneMember, Subscriber {
     const { session, outbox, slow } = this.peer;
     const own = slow?.get(this);
     if (own !== undefined) return SLOW_LOAD + own.port.held + own.outbox.bytes;
-    // A closing session has an empty outbox, but must not be chosen as the least loaded member.
+    // Report infinite load for a closing session. Its send buffer is empty, so a subscriber group would otherwise
+    // prefer it.
     return outbox.ending ? Number.POSITIVE_INFINITY : session.outstanding + outbox.bytes;
   }
 
   send(buffer: Uint8Array, start: number, end: number, count: number): void {
-    // A return handler may still hold a reference to a member that has left.
+    // Ignore responses for a subscriber that has left. A return handler may still hold a reference to it.
     if (this.index < 0) return;
     const { counter } = this;
     if (counter !== undefined) {
@@ -156,7 +166,7 @@ export class StreamMember implements LaneMember, Subscriber {
     this.sendDirect(buffer, start, end, count);
   }
 
-  /** Sends only the responses that arrived after the member joined. The snapshot covers the earlier responses. */
+  /** Sends only the responses that arrived after the subscriber joined. The snapshot covers the earlier responses. */
   private sendNewer(counter: DeliveryCounter, buffer: Uint8Array, start: number, end: number): void {
     for (let at = start; at < end; ) {
       const next = at + readU32(buffer, at);
@@ -175,7 +185,8 @@ export class StreamMember implements LaneMember, Subscriber {
   keepCounting(): boolean {
     const { counter, lane } = this;
     if (counter === undefined || !this.takesPositions || !this.answered) return false;
-    // This method is called once per request of the member.
+    // The subscription may already be marked as disconnected, because this method is called once for each of its
+    // requests.
     if (counter.disconnected) return true;
     counter.disconnected = true;
     lane.stream.left(this);
@@ -191,7 +202,7 @@ export class StreamMember implements LaneMember, Subscriber {
     this.counter = counter;
   }
 
-  /** Sends responses without checking whether they predate the member. */
+  /** Sends responses without checking whether the subscriber's snapshot already covered them. */
   sendDirect(buffer: Uint8Array, start: number, end: number, count: number): void {
     this.countSent(count, end - start);
     this.peer.outboxOf(this).deliver(this, buffer, start, end, count);
@@ -206,22 +217,25 @@ export class StreamMember implements LaneMember, Subscriber {
     totals.deliveredBytes += bytes;
   }
 
-  /** Sends a control message in order with the member's responses. Control messages are never dropped. */
+  /** Sends a control message in order with the subscriber's responses. Control messages are never dropped. */
   sendControl(message: Uint8Array): void {
     this.peer.outboxOf(this).sendControl(this, message);
   }
 
-  /** Sends the reply to a request. The reply waits only for earlier messages to this member. */
+  /** Sends the reply to a request. The reply waits only for earlier messages to this subscriber. */
   sendAnswer(header: Header, written: payload.Written): void {
     this.peer.outboxOf(this).sendAnswer(this, header, written);
   }
 
-  /** Sends a snapshot. Live responses for the member are queued until the snapshot is complete. */
+  /** Sends a snapshot. Live responses for the subscriber are queued until the snapshot is complete. */
   sendSnapshot(snapshot: Snapshot): void {
     this.peer.outboxOf(this).sendSnapshot(this, snapshot);
   }
 
-  /** Records that a buffered response was conflated. The client never sees that response, so it is not a delivery. */
+  /**
+   * Records that a buffered response was replaced by a newer one. The client never sees the replaced response, so the
+   * delivery count is decremented.
+   */
   conflate(): void {
     if (this.counter !== undefined) this.counter.count--;
     this.lane.stream.service.totals.conflated++;
@@ -233,7 +247,8 @@ export class StreamMember implements LaneMember, Subscriber {
   }
 
   /**
-   * Sends a POSITION message. Returns false, without sending, if responses covered by the position are still buffered.
+   * Tells the client where to resume after a reconnect. Returns false and sends nothing if earlier responses are still
+   * buffered.
    */
   notifyPosition(header: Header): boolean {
     const { session } = this.peer;
@@ -251,8 +266,8 @@ export class StreamMember implements LaneMember, Subscriber {
   }
 
   /**
-   * Sends a GAP for dropped responses. If nothing else is buffered (`isAll`), also sends POSITION, so that the client
-   * does not request the dropped responses again after a reconnect.
+   * Tells the client that responses were dropped. If nothing else is buffered (`isAll`), also advances the client's
+   * resume position, so that it does not request those responses again after a reconnect.
    */
   sendGap(missed: Missed, isAll: boolean): void {
     this.unreported -= missed.count;

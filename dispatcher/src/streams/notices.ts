@@ -4,8 +4,8 @@ import type { StreamMember } from './member.js';
 import type { Stream } from './stream.js';
 
 /**
- * Interval for checking pending streams, in ms. A stream is skipped in its first interval, so a provider that connects
- * just after its subscribers triggers no NOTICE.
+ * Interval for warning subscribers about requests that have no provider, in ms. A new request is skipped once, so that
+ * a provider that connects just after its subscribers causes no warning.
  */
 const PERIOD = 400;
 /** Maximum number of streams checked per event-loop iteration. */

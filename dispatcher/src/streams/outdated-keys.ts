@@ -1,7 +1,7 @@
 import { Timer, type TimerOwner } from '@trunkline/proto';
 import type { Stream } from './stream.js';
 
-/** Outdated keys are deleted after the provider has resent none of them for this long, in ms. */
+/** Time to wait for a restarted provider to resend more keys before the remaining retained keys are deleted, in ms. */
 const SETTLED_AFTER = 200;
 
 /**
@@ -15,7 +15,10 @@ export class OutdatedKeys implements TimerOwner {
 
   constructor(private readonly stream: Stream) {}
 
-  /** Called when the provider of the given generation has sent its complete initial state. */
+  /**
+   * Called when a provider has sent its complete initial state. `generation` identifies the subscription at that
+   * provider.
+   */
   loaded(generation: number): void {
     this.generation = generation;
     this.left = this.count(false);
@@ -36,7 +39,8 @@ export class OutdatedKeys implements TimerOwner {
   }
 
   onTimer(): void {
-    // Another provider has taken over and has not finished sending its initial state.
+    // Keep the keys if another provider has taken over, because that provider has not finished sending its initial
+    // state.
     if (this.stream.generation !== this.generation) return;
     const left = this.count(false);
     if (left < this.left) {

@@ -10,7 +10,10 @@ export interface Placement {
   isHere(code: number, params: string): boolean;
   /** Whether the provider is the link to another node. */
   isRemote(provider: Provider | undefined): boolean;
-  /** Returns the link to the owner node: empty if the owner is unreachable, undefined if this node owns the stream. */
+  /**
+   * Returns the link to the node that owns the stream. Returns an empty list if the owner is unreachable, and undefined
+   * if this node is the owner.
+   */
   remoteProviders(stream: Stream): readonly Provider[] | undefined;
   /** Moves the stream's upstream subscription to its current owner. This may close the stream. */
   follow(stream: Stream): void;
@@ -21,11 +24,11 @@ export interface Placement {
 
 /** The part of a stream's state that exists only in a cluster. */
 export interface StreamClusterState {
-  /** The members of the stream that are other nodes rather than clients. */
+  /** The other cluster nodes that are subscribed to the stream. */
   readonly nodes: readonly StreamMember[];
   /** Number of sequence numbers that were skipped, for example when the owner changed. */
   readonly skipped: number;
-  /** Records that a member joined (1) or left (-1). Returns true if the member is another node. */
+  /** Records that a subscriber joined (1) or left (-1). Returns true if the subscriber is another cluster node. */
   countMember(member: StreamMember, change: 1 | -1): boolean;
 }
 
@@ -34,11 +37,14 @@ export interface SharedHistory {
   /** Returns the stream's epoch. The bytes are valid until the next call. */
   epochOf(stream: Pick<Stream, 'code' | 'params'>): Uint8Array;
   isEpochOf(stream: Pick<Stream, 'code' | 'params'>, epoch: Uint8Array): boolean;
-  /** Whether two sequence numbers come from different owners, in which case their difference is not a message count. */
+  /**
+   * Whether two sequence numbers were assigned by different owner nodes. If so, their difference is not a message
+   * count.
+   */
   isOtherTerm(one: number, other: number): boolean;
   closed(stream: Stream): void;
   /** Records that a subscriber resumes at `sequence`, which may be ahead of this node. */
   reached(stream: Stream, sequence: number): void;
-  /** Returns the highest sequence number passed to `reached`, or 0. */
+  /** Returns the highest sequence number at which a subscriber has resumed ahead of this node, or 0. */
   furthest(stream: Stream): number;
 }

@@ -1,7 +1,10 @@
 import { Timer, type TimerOwner, Type } from '@trunkline/proto';
 import type { SpecialLanes } from './special-lanes.js';
 
-/** Delay between a response and the POSITION message that covers it, in ms. Later responses share that message. */
+/**
+ * Delay after a response before subscribers are sent their resume position, in ms. One POSITION message covers all
+ * responses in that time.
+ */
 const PAUSE = 100;
 /** Additional delay per subscriber, in ms. Limits a stream to 5,000 POSITION messages per second. */
 const PAUSE_EACH = 0.2;

@@ -13,7 +13,10 @@ import type { Placement } from './placement.js';
 import { Service, type ServiceOwner } from './services.js';
 import { Stream } from './stream.js';
 
-/** The effect of a reload on services and streams. The counts are final only after the bulk task has finished. */
+/**
+ * The effect of a reload on services and streams. Streams are updated in time slices, so the counts are final only
+ * after that work has finished.
+ */
 export interface AppliedChange {
   readonly removed: readonly string[];
   /** Number of streams that ended because their service was removed. */
@@ -158,8 +161,8 @@ export class Registry implements ServiceOwner {
     this.core.bulkTasks.each(this.streamsIn(codes, ranges), (stream) => {
       const upstream = stream.upstreamOf(provider);
       if (upstream === undefined) return;
-      // A static provider keeps the stream, because it may offer the code again. A dynamic provider keeps the stream if
-      // another of its offers covers the code.
+      // A stream stays with a configured (static) provider, which may offer the service code again. It stays with any
+      // other provider only if another offer of that provider covers the code.
       if (!stream.service.serves(stream.code, provider)) stream.upstreamLost(upstream, 'provider withdrew');
       else if (provider.address !== undefined) upstream.notProvided();
     });

@@ -1,11 +1,12 @@
 import { Flag, OFFSET, readU32, readU53 } from '@trunkline/proto';
 
-/** A retained response: a node in the history's linked list, which is ordered by sequence number. */
+/** A response that is retained for late subscribers. Retained responses form a linked list in sequence order. */
 export class RetainedResponse {
   older: RetainedResponse | undefined = undefined;
   newer: RetainedResponse | undefined = undefined;
   /**
-   * Serial number of the newest reader that still needs this evicted response, or -1 while the response is retained.
+   * Serial number of the newest snapshot reader that needs this response after its eviction. The value is -1 until the
+   * response is evicted.
    */
   lastReader = -1;
 

@@ -33,7 +33,10 @@ export class ServiceTotals {
   becameStale = 0;
   readonly streams: Record<StreamStatus, number> = { pending: 0, live: 0, stale: 0 };
   readonly upstreams = noUpstreams();
-  /** Upstream subscriptions at other cluster nodes. Counted separately so that the totals of all nodes add up. */
+  /**
+   * Subscriptions at other cluster nodes. Counted separately from subscriptions at providers, so that cluster-wide
+   * totals count nothing twice.
+   */
   readonly atNodes = noUpstreams();
   /**
    * Total duration of finished stale periods, in ms. `staleSince` sums the start times of the ongoing stale periods.

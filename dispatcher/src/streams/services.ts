@@ -22,9 +22,12 @@ export interface ServiceOwner {
   readonly placement: Placement | undefined;
   /** Called after a stream has closed. */
   streamClosed(stream: Stream): void;
-  /** Called when a pending stream has no provider, or gains a provider after its subscribers were sent a NOTICE. */
+  /**
+   * Called when subscribers that wait for a stream may need a notice, because the stream has no provider or has just
+   * found one.
+   */
   streamWaits(stream: Stream): void;
-  /** Receives a run of responses from a recorded service. */
+  /** Receives consecutive responses from a service that is recorded into a queue or exchange. */
   record(stream: Stream, buffer: Uint8Array, start: number, end: number): void;
 }
 
@@ -86,7 +89,8 @@ export class Service {
   }
 
   /**
-   * The cluster placement of the service's streams. Undefined when standalone, or if each node subscribes separately.
+   * Assigns the service's streams to cluster nodes. Undefined in a standalone dispatcher, or if each node subscribes at
+   * providers itself.
    */
   get placement(): Placement | undefined {
     return this.definition.upstream === 'each' ? undefined : this.owner.placement;

@@ -18,7 +18,8 @@ export function sendSnapshot(stream: Stream, member: StreamMember, request: numb
   const live = start.from === payload.StartFrom.LIVE;
   const shared = isShared(member);
   const history = live || shared ? undefined : stream.history;
-  // A request without an epoch refers to the current epoch.
+  // A request for earlier responses that names no epoch (the ID of the stream's sequence numbering) is assumed to mean
+  // the current epoch.
   const known = start.epoch.length === 0 ? !live : sameBytes(start.epoch, epoch);
   const resuming = known && (start.from === payload.StartFrom.AFTER || (live && exact));
   const after = resuming ? start.sequence : 0;
@@ -47,7 +48,8 @@ export function sendSnapshot(stream: Stream, member: StreamMember, request: numb
     sendHistoryGap(member, { ...NOWHERE, request: named });
   }
   if (history === undefined) return;
-  // A delivery count means that the subscriber was in this lane before and may have responses beyond its position.
+  // A resuming subscriber with conflation may already have responses newer than its resume position. Send only the
+  // newest response per key, so that no value goes backwards.
   const newest = resuming && lane.replaces && (start.count ?? 0) > 0 ? newestOf(lane, history, after) : undefined;
   member.sendSnapshot(new StreamSnapshot(member, history.read(after, after > 0), request, late, newest));
 }
@@ -63,8 +65,8 @@ function sendHistoryGap(member: StreamMember, gap: Omit<payload.Gap, 'reason'>):
 }
 
 /**
- * Counts the responses that a resuming subscriber has irrecoverably missed. Excludes responses that were filtered out,
- * sent to other group members, or conflated.
+ * Counts the responses that a resuming subscriber has missed and that can no longer be replayed. Responses that were
+ * filtered out, conflated or sent to other subscribers of its group do not count.
  */
 function countLost(
   { lane, counter }: StreamMember,
@@ -76,7 +78,7 @@ function countLost(
   const replaces = history?.keep.mode === 'lastPerKey';
   if (counter === undefined) return replaces ? UNKNOWN : lost;
   const missed = counter.since(count);
-  // In a group with other members, the responses went to those members and were not lost.
+  // If the subscriber's group has other members, the responses went to those members and were not lost.
   if (missed === undefined) return shared ? 0 : UNKNOWN;
   if (history === undefined || missed === 0) return missed;
   if (replaces || lane.delaysResponses) return UNKNOWN;
@@ -87,7 +89,9 @@ function countLost(
   return Math.max(0, missed - kept);
 }
 
-/** Whether the member is in a group that has other connected members. Such a member receives no snapshot. */
+/**
+ * Whether the subscriber is in a group that has other connected subscribers. Such a subscriber receives no snapshot.
+ */
 function isShared(member: StreamMember): boolean {
   const { lane } = member;
   if (!lane.isGroup) return false;
@@ -114,7 +118,10 @@ function newestOf(lane: Lane, history: History, after: number): ReadonlySet<numb
 /** The snapshot of retained responses for one request. */
 export class StreamSnapshot implements Snapshot {
   line: number;
-  /** The generation and sequence number sent in ACCEPTED, which SNAPSHOT_END must repeat. */
+  /**
+   * The stream's generation and sequence number when the request was accepted. The message that ends the snapshot must
+   * repeat both.
+   */
   private readonly generation: number;
   private readonly sequence: number;
   private readonly position: number;
@@ -126,9 +133,14 @@ export class StreamSnapshot implements Snapshot {
     private member: StreamMember,
     private readonly reader: HistoryReader,
     readonly request: number,
-    /** Whether to send POSITION after the snapshot, because delayed older responses may still follow. */
+    /**
+     * Whether to send the resume position after the snapshot. This is needed if older, delayed responses may still
+     * follow.
+     */
     private readonly late: boolean,
-    /** Sequence numbers of the responses to send. If omitted, all responses that match the lane's filter are sent. */
+    /**
+     * Sequence numbers of the responses to send. If omitted, all responses that match the subscriber's filter are sent.
+     */
     private readonly only?: ReadonlySet<number>,
   ) {
     const { lane } = member;
@@ -138,7 +150,7 @@ export class StreamSnapshot implements Snapshot {
     this.position = late ? lane.findPosition() : 0;
   }
 
-  /** Continues the snapshot for another member, after the request was moved to a dedicated lane. */
+  /** Continues the snapshot after a slow request was split off into a subscription of its own. */
   reassign(member: StreamMember): this {
     this.member = member;
     this.line = member.lane.line;
@@ -174,7 +186,10 @@ export class StreamSnapshot implements Snapshot {
     return this.gap({ ...missed, reason: 'overflow' });
   }
 
-  /** Encodes a GAP that applies only to this request, not to other requests in the same lane. */
+  /**
+   * Encodes a notice of missed responses (GAP) that applies only to this request, even if identical requests share the
+   * subscription.
+   */
   private gap(gap: Omit<payload.Gap, 'request'>): Uint8Array {
     const { line, member } = this;
     const request = member.takesPositions ? this.request : 0;

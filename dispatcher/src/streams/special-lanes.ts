@@ -7,24 +7,27 @@ import { Positions } from './positions.js';
 import type { Stream } from './stream.js';
 
 /**
- * Size of the shared buffers for per-lane copies, equal to the maximum batch size. Copies are adjacent, so a session
- * with many lanes can send them as one range.
+ * Size of the shared buffers into which filtered responses are copied, equal to the maximum batch size. The copies are
+ * adjacent, so a session with many filters can send them in one piece.
  */
 const CHUNK_BYTES = 256 * 1024;
 
 /** Reusable filter input for the message being matched. One instance suffices because matching is synchronous. */
 const input = new MessageInput();
 
-/** The lanes of a stream that have a filter or a return handler other than `broadcast`. */
+/**
+ * A stream's subscribers that have a filter or a return handler other than `broadcast`, grouped into lanes by those
+ * options.
+ */
 export class SpecialLanes {
   private readonly byKey = new Map<string, SpecialLane>();
   private filtered: FilterIndex<SpecialLane> | undefined = undefined;
   private readonly unfiltered = new Set<SpecialLane>();
-  /** Lanes that matched at least one message of the current run. */
+  /** The lanes (subscribers that share a filter) that matched at least one message of the current batch. */
   private readonly touched: SpecialLane[] = [];
-  /** Total size of the copies needed for the current run, in bytes. */
+  /** Total size of the filtered copies needed for the current batch, in bytes. */
   private hitBytes = 0;
-  /** True if, in the current run, each lane matched at most one message and each message matched at most one lane. */
+  /** True if filters and messages matched one-to-one in the current batch, which allows faster copying. */
   private single = true;
   private readonly positions = new Positions(this);
   private at = 0;
@@ -54,9 +57,9 @@ export class SpecialLanes {
   }
 
   /**
-   * Returns the lane for the options, creating it if necessary. Takes ownership of the filter reference, and releases
-   * it if the lane already exists or creation fails.
-   * @throws TrunklineError HANDLER_FAILED if the return handler fails to open the lane.
+   * Returns the lane (the subscribers with equal options) for the given options, creating it if necessary. Takes
+   * ownership of the filter reference, and releases it if no lane is created.
+   * @throws TrunklineError HANDLER_FAILED if the return handler fails to initialize.
    */
   get(options: LaneOptions): SpecialLane {
     const key = laneKey(options);
@@ -90,14 +93,17 @@ export class SpecialLanes {
     }
   }
 
-  /** Detaches the remaining members when the stream closes. These belong to lost sessions. */
+  /**
+   * Removes the remaining subscribers when the stream closes. Only subscribers of lost sessions can remain at that
+   * point.
+   */
   close(): void {
     for (const lane of [...this.byKey.values()]) {
       for (const member of [...lane.members]) member.peer.detach(member);
     }
   }
 
-  /** Removes a closed lane. */
+  /** Removes a lane (the subscribers with equal options) after it has closed, and releases its filter. */
   remove(lane: SpecialLane): void {
     const { core } = this.stream;
     const { filter } = lane.options;
@@ -113,7 +119,7 @@ export class SpecialLanes {
     core.filters.release(filter);
   }
 
-  /** Delivers a run of messages that carry the stream's line ID to all matching lanes. */
+  /** Runs the filters on consecutive responses and delivers each response to the matching subscribers. */
   deliver(buffer: Uint8Array, start: number, end: number, count: number): void {
     if (this.byKey.size === 0) return;
     if (!this.positions.due) this.positions.start();
@@ -140,7 +146,9 @@ export class SpecialLanes {
   }
 }
 
-/** Delivers exactly one message to each lane. Adjacent messages are copied in one operation. */
+/**
+ * Fast path for delivery when each filter matched exactly one message. Adjacent messages are copied in one operation.
+ */
 function deliverEach(core: Core, touched: readonly SpecialLane[], buffer: Uint8Array, bytes: number): void {
   let left = bytes;
   let target: Uint8Array = NOTHING;
@@ -164,7 +172,7 @@ function deliverEach(core: Core, touched: readonly SpecialLane[], buffer: Uint8A
   }
 }
 
-/** Delivers any number of matching messages to each lane. */
+/** Copies and delivers the matching messages for each filter, however many matched. */
 function deliverAll(core: Core, touched: readonly SpecialLane[], buffer: Uint8Array, bytes: number): void {
   let left = bytes;
   let target: Uint8Array = NOTHING;

@@ -16,7 +16,8 @@ export type Missing = '' | 'NOT_PROVIDED' | 'TIMEOUT';
 export type StreamStatus = 'pending' | 'live' | 'stale';
 
 /**
- * Linger time after the last other node unsubscribes, in ms. Avoids resubscribing at the provider after a link failure.
+ * How long a stream stays open after the last other cluster node unsubscribes, in ms. The delay avoids resubscribing at
+ * the provider after a brief link failure.
  */
 const NODE_LINGER = 10_000;
 
@@ -29,7 +30,10 @@ class StreamExtras {
   special: SpecialLanes | undefined = undefined;
   lingerTimer: Timer | undefined = undefined;
   outdatedKeys: OutdatedKeys | undefined = undefined;
-  /** Value of `messagesIn` when the last STATUS was sent, or -1 if a subscriber has joined since. */
+  /**
+   * Number of responses received when the stream's status was last sent, used to skip duplicate STATUS messages. -1 if
+   * a subscriber has joined since.
+   */
   statusAt = -1;
   cluster: StreamClusterState | undefined = undefined;
 }
@@ -41,9 +45,12 @@ export class Stream implements TimerOwner, UpstreamOwner {
   /** Time of the last status change, in whole ms, because V8 stores small integers without a heap allocation. */
   since: number;
   reason = '';
-  /** Sequence number of the last response. Numbering continues across generations. */
+  /**
+   * Sequence number of the last response. The numbering continues when the stream is resubscribed or fails over to
+   * another provider.
+   */
   sequence = 0;
-  /** Generation of the upstream subscription that most recently became live. */
+  /** ID (generation) of the upstream subscription that most recently became live. */
   generation = 0;
   messagesOut = 0;
   members = 0;
@@ -51,7 +58,9 @@ export class Stream implements TimerOwner, UpstreamOwner {
   /** Head of the linked list of upstream subscriptions. Most streams have exactly one. */
   private upstream: Upstream | undefined = undefined;
   private readonly serial: number;
-  /** The lane for subscribers with no filter and the `broadcast` return handler. Uses the stream's line ID. */
+  /**
+   * The subscribers that have no filter and receive every response. They share the provider's messages without a copy.
+   */
   private plain: Lane | undefined = undefined;
   private extras: StreamExtras | undefined = undefined;
 
@@ -72,7 +81,10 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return this.service.core;
   }
 
-  /** The epoch to which the stream's sequence numbers belong. The bytes are valid until any epoch is read again. */
+  /**
+   * ID of the stream's sequence numbering. Sequence numbers are comparable only within one epoch. The bytes are in a
+   * shared buffer and are valid until any stream's epoch is read.
+   */
   get epoch(): Uint8Array {
     return this.service.placement?.history.epochOf(this) ?? this.core.epoch(this.serial);
   }
@@ -106,7 +118,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return this.extras?.cluster;
   }
 
-  /** Number of members, not counting other cluster nodes. */
+  /** Number of subscribers, not counting other cluster nodes. */
   get subscribers(): number {
     return this.members - (this.extras?.cluster?.nodes.length ?? 0);
   }
@@ -117,7 +129,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   // ---- Lanes and members ----
 
-  /** Returns the existing lane for the options, if any. */
+  /** Returns the lane (the subscribers with equal options) for the given options, if one exists. */
   findLane(options: LaneOptions): Lane | undefined {
     return isPlain(options) ? this.plain : this.laneByKey(laneKey(options));
   }
@@ -127,9 +139,9 @@ export class Stream implements TimerOwner, UpstreamOwner {
   }
 
   /**
-   * Returns the lane for the options, creating it if necessary. Takes ownership of the filter reference, and releases
-   * it if the lane already exists or creation fails.
-   * @throws TrunklineError HANDLER_FAILED if the return handler fails to open the lane.
+   * Returns the lane (the subscribers with equal options) for the given options, creating it if necessary. Takes
+   * ownership of the filter reference, and releases it if no lane is created.
+   * @throws TrunklineError HANDLER_FAILED if the return handler fails to initialize.
    */
   lane(options: LaneOptions): Lane {
     if (isPlain(options)) {
@@ -156,7 +168,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     if (this.extras?.lingerTimer?.active) this.core.context.timers.stop(this.extras.lingerTimer);
   }
 
-  /** Updates the member counts. Returns true if the member is another cluster node rather than a subscriber. */
+  /** Updates the subscriber counts. Returns true if the subscriber is another cluster node rather than a client. */
   private count(member: StreamMember, change: 1 | -1): boolean {
     this.members += change;
     if (this.cluster?.countMember(member, change)) return true;
@@ -164,21 +176,28 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return false;
   }
 
-  /** Removes a member. The `linger` period starts when the last member leaves (protocol rule 8). */
+  /**
+   * Removes a subscriber. After the last subscriber leaves, the stream stays open for the service's `linger` time
+   * (protocol rule 8).
+   */
   leave(member: StreamMember): void {
     const { lane } = member;
-    // A member from a lost session may already have been removed when the stream closed.
+    // A subscriber from a lost session may already have been removed when the stream closed.
     if (member.index < 0) return;
     lane.remove(member);
     if (lane.size === 0) this.closeLane(lane);
     if (member.counter?.disconnected !== true) this.left(member);
   }
 
-  /** Decrements the member count. Closes the stream or starts the `linger` timer if no member remains. */
+  /**
+   * Decrements the subscriber count. If no subscriber remains, closes the stream now or after the service's `linger`
+   * time.
+   */
   left(member: StreamMember): void {
     const remote = this.count(member, -1);
     if (this.members > 0 || this.pinned) return;
-    // Linger longer after a node leaves, because its subscribers may be reconnecting through another node.
+    // Keep the stream open longer after a cluster node unsubscribes, because that node's clients may be reconnecting
+    // through another node.
     const linger = Math.max(this.service.definition.linger, remote && this.served ? NODE_LINGER : 0);
     if (linger === 0 || this.status === 'pending') {
       this.close();
@@ -195,7 +214,10 @@ export class Stream implements TimerOwner, UpstreamOwner {
     else this.extras!.special!.remove(lane as SpecialLane);
   }
 
-  /** Closes the stream when `linger` expires. Runs as a bulk task, because many streams can expire at once. */
+  /**
+   * Closes a stream that has had no subscribers for the `linger` time. The work is time-sliced, because many streams
+   * can expire at once.
+   */
   onTimer(): void {
     this.core.bulkTasks.after(() => {
       if (this.members === 0 && !this.pinned && !this.extras!.lingerTimer!.active) this.close();
@@ -208,7 +230,9 @@ export class Stream implements TimerOwner, UpstreamOwner {
     if (this.members === 0) this.close();
   }
 
-  /** Accepts one request of a member and sends its snapshot (protocol rules 2 and 9). */
+  /**
+   * Accepts one request of a subscriber and sends the retained responses that it asked for (protocol rules 2 and 9).
+   */
   answer(member: StreamMember, request: number, start: payload.Start): void {
     this.core.counters.accepted++;
     if (this.extras !== undefined) this.extras.statusAt = -1;
@@ -218,7 +242,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
   // ---- Upstream subscriptions ----
 
   /**
-   * Subscribes at the chosen providers, or marks the stream as waiting for a provider. `without` is the last resort.
+   * Subscribes at the chosen providers, or marks the stream as waiting for a provider. The provider passed as `without`
+   * is used only if no other is available.
    */
   assign(without?: Provider): void {
     for (const provider of this.service.placement?.remoteProviders(this) ?? this.service.choose(this, without)) {
@@ -237,8 +262,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
   }
 
   /**
-   * The reason to report for pending requests: NOT_PROVIDED if there is no provider, or TIMEOUT if a provider has
-   * connected since that notice and has not answered. A provider that is merely slow is not reported.
+   * The reason to report to subscribers whose requests are still pending. NOT_PROVIDED means that there is no provider.
+   * TIMEOUT means that a provider has connected since then but has not answered.
    */
   get missing(): Missing {
     if (this.status !== 'pending' || this.members === 0) return '';
@@ -295,11 +320,15 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.setStatus('live', '');
     this.generation = upstream.generation;
     if (first) this.answerPending();
-    // A STATUS message marks the start of each new generation (protocol rule 7).
+    // Send STATUS whenever the responses start coming from a new upstream subscription, so that subscribers can detect
+    // the switch (protocol rule 7).
     else if (boundary || wasStale) this.sendStatus(boundary ? 'new generation' : 'provider answers');
   }
 
-  /** Sends a generation boundary (protocol rule 7) when a relay reports a new generation or the owner node changes. */
+  /**
+   * Tells subscribers that the stream's source has changed, after a resubscription at an upstream dispatcher or a
+   * change of owner node (protocol rule 7).
+   */
   markBoundary(): void {
     if (this.status !== 'live' || !this.hasLiveUpstream || this.extras?.statusAt === this.messagesIn) return;
     this.sendStatus('new generation');
@@ -369,7 +398,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
   }
 
   /**
-   * Handles the end of an upstream subscription. The last one, or a final response, ends the stream (protocol rule 10).
+   * Handles the end of an upstream subscription. The stream ends too if no other upstream subscription remains or the
+   * provider sent a final response (protocol rule 10).
    */
   upstreamEnded(upstream: Upstream, ending: Ending, final = false): void {
     this.leaveUpstream(upstream, false);
@@ -378,7 +408,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   // ---- Responses ----
 
-  /** Receives a run of responses from a provider, writes their sequence numbers in place, and delivers them. */
+  /** Receives consecutive responses from a provider, writes their sequence numbers in place, and delivers them. */
   receive(buffer: Uint8Array, start: number, end: number, count: number): void {
     for (let at = start; at < end; at += readU32(buffer, at)) writeU53(buffer, at + OFFSET.sequence, ++this.sequence);
     const { totals, definition, owner } = this.service;
@@ -388,13 +418,14 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.deliver(buffer, start, end, count);
   }
 
-  /** Retains a run of numbered responses for late subscribers and delivers it to all lanes. */
+  /** Retains numbered responses for late subscribers and delivers them to all current subscribers. */
   deliver(buffer: Uint8Array, start: number, end: number, count: number): void {
     if (this.history !== undefined) {
       const forgotten = this.history.add(buffer, start, end);
       if (forgotten > 0) this.service.keysForgotten(this, forgotten);
     }
-    // A relay sends its snapshot while the stream is still pending. Subscribers later read it from the history.
+    // Do not deliver yet: an upstream dispatcher sends its snapshot before local subscribers are accepted. They later
+    // get those responses from the retained set.
     if (this.status === 'pending') return;
     this.plain?.deliver(buffer, start, end, count);
     this.extras?.special?.deliver(buffer, start, end, count);
@@ -414,7 +445,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.service.totals.forgotten += count;
     for (const lane of this.allLanes()) {
       lane.flush();
-      // For a filtered lane, the number of lost responses that would have matched is unknown.
+      // For subscribers with a filter, report the count as unknown (0), because the lost responses might not have
+      // matched.
       const gap = { count: lane.consecutive ? count : 0, first, last, reason: 'history' };
       const message = singleMessage({ type: Type.GAP, code, line: lane.line }, payload.gap.encode(gap));
       for (const member of lane.members) {
@@ -425,8 +457,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
   }
 
   /**
-   * Called when the provider has sent its complete initial state. Retained keys from earlier generations are then
-   * deleted, unless several providers serve the stream at once.
+   * Called when the provider has sent its complete initial state. Retained keys that the provider did not send again
+   * are then deleted, unless several providers serve the stream at once.
    */
   upstreamLoaded({ generation }: Upstream): void {
     if (this.history === undefined || this.service.sendHandler.joins || generation !== this.generation) return;
@@ -444,7 +476,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
       const message = this.endMessage(lane, ending);
       for (const member of [...lane.members]) this.remove(member, ending, message);
     }
-    // Close explicitly, because a stream without members would otherwise linger.
+    // Close the stream now. Otherwise it would stay open without subscribers for the `linger` time.
     this.close();
   }
 
@@ -465,7 +497,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     member.peer.detach(member);
   }
 
-  /** Closes the stream, releasing its line ID and its upstream subscriptions (protocol rule 12). */
+  /** Closes the stream and its upstream subscriptions, and frees the stream's ID for reuse (protocol rule 12). */
   close(): void {
     if (this.core.lines.get(this.line) !== this) return;
     this.core.lines.release(this.line);

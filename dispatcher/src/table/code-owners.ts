@@ -4,7 +4,8 @@ import type { Configuration } from './configuration.js';
 import type { ServiceDefinition } from './service.js';
 
 /**
- * The queue or service that owns a service code. Queues, single codes and narrower ranges take precedence over a range.
+ * The queue or service that owns a service code. If several match, a queue or a single code wins over a range, and a
+ * narrower range wins over a wider one.
  */
 export type CodeOwner =
   | { readonly kind: 'queue'; readonly queue: Declaration }
@@ -56,7 +57,8 @@ export class CodeOwners {
       const { code } = queue;
       const service = live.get(code);
       if (service !== undefined) return [clash(queue, `the live service ${JSON.stringify(service.name)}`)];
-      // A configured queue takes over an operator's queue if both use the same kind of storage.
+      // A queue in the configuration replaces a queue that an operator declared with the same code, provided that both
+      // use the same kind of storage.
       const other = configured.get(code);
       const takesOver = queue.by === 'admin' && other?.options.storage === queue.options.storage;
       return other === undefined || takesOver ? [] : [clash(queue, textOf(other))];

@@ -5,7 +5,7 @@ import type { ServiceDefinition } from './service.js';
 
 /** @internal */
 export interface ConfiguredQueue extends QueueDeclaration {
-  /** The cluster node that stores the queue. Defaults to the cluster's home node. */
+  /** The cluster node that stores the queue. Defaults to the node named by `cluster.home`. */
   readonly home?: string;
 }
 
@@ -73,7 +73,7 @@ export interface ClusterDefinition {
     | undefined;
   /** The node that runs the AMQP broker and stores all queues that do not name another node. */
   readonly home: string | undefined;
-  /** Number of NATS servers that replicate the leases. */
+  /** Number of NATS servers that replicate the cluster's membership records (leases). */
   readonly replicas: number;
   /** Address at which other nodes can connect to this node directly, bypassing NATS. */
   readonly address: string | undefined;

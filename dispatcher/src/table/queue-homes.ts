@@ -27,7 +27,7 @@ export class QueueHomes {
     return this.configured.has(code);
   }
 
-  /** Whether any queue in both assignments has moved to a different node. */
+  /** Whether any queue is assigned to a different node than in the previous configuration. */
   movesFrom(before: QueueHomes): boolean {
     return [...this.configured].some(([code, home]) => before.has(code) && before.of(code) !== home);
   }

@@ -1,19 +1,27 @@
 import type { ClusterOptions } from '../ports.js';
 
-/** Fraction of the lease and grace periods after which a node fences itself. The margin allows for clock drift. */
+/**
+ * A node stops serving streams after this fraction of its lease duration or grace period. Stopping early allows for
+ * clock drift between nodes.
+ */
 const FENCE_FRACTION = 0.8;
 
 /**
- * Decides whether this node is fenced because other nodes may consider it dead. A fenced node owns no streams. With
- * `alone: "keep"`, an unreachable lease store is not enough to fence the node.
+ * Decides whether this node must stop serving streams (be fenced) because other nodes may consider it dead. With the
+ * setting `alone: "keep"`, the node keeps serving while the lease store is unreachable.
  */
 export class Fence {
   /** Send time of the last confirmed lease renewal, in ms. */
   private renewedAt = Number.NEGATIVE_INFINITY;
   private disconnectedAt: number | undefined = undefined;
-  /** Reconnect time after a long outage. Only a renewal sent after this time proves that the node was not evicted. */
+  /**
+   * Time at which this node reconnected to the lease store after a long outage. The node may have been evicted, so it
+   * waits for a lease renewal sent after this time.
+   */
   private reconnectedAt: number | undefined = undefined;
-  /** Time of the last tick, in ms. `wokeAt` is the time at which the process last resumed after a pause. */
+  /**
+   * Time of the last timer tick, in ms. `wokeAt` is the time at which the process last resumed after being suspended.
+   */
   private lastTickAt: number;
   private wokeAt = Number.NEGATIVE_INFINITY;
 
@@ -24,7 +32,9 @@ export class Fence {
     this.lastTickAt = now;
   }
 
-  /** Records that the process is running. Returns true if the process was paused for long since the previous tick. */
+  /**
+   * Records a timer tick. Returns true if the previous tick was so long ago that the process must have been suspended.
+   */
   tick(now: number): boolean {
     const paused = this.wasPaused(now);
     if (paused) this.wokeAt = now;
@@ -61,13 +71,15 @@ export class Fence {
   }
 
   /**
-   * Whether this node is fenced. Evaluated on every call, so a process that resumes after a pause is fenced at once.
+   * Whether this node must stop serving streams. The result is never cached, so it is correct immediately after the
+   * process resumes from a suspension.
    */
   isFenced(now: number): boolean {
     const { alone, grace } = this.cluster;
     const isExpired = this.isExpired(now);
     if (alone === 'stop') return isExpired || this.reconnectedAt !== undefined || this.isPartitioned(now);
-    // An unreachable lease store does not fence the node. A paused process does, because other nodes kept running.
+    // With `alone: "keep"`, an expired lease stops this node only if the process was suspended. The other nodes kept
+    // running and may have taken over its streams.
     return isExpired && (this.wasPaused(now) || now - this.wokeAt < grace);
   }
 }

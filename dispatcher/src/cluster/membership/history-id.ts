@@ -1,11 +1,12 @@
 import type { Lease } from '../ports.js';
 
-/** Suffix that marks a history ID as proposed but not yet committed. */
+/** Suffix that marks the cluster's random ID as a proposal from a node that is still joining. */
 const PROPOSED = '?';
 
 /**
- * The random ID that all nodes use as the prefix of stream epochs. The first node of an empty cluster chooses the ID
- * and later nodes adopt it. If several nodes start together, the lease that was written first wins.
+ * The random ID that all nodes of a cluster share. It is the prefix of every stream epoch (the ID of a stream's
+ * sequence numbering). The first node chooses the ID and later nodes adopt it. If several nodes start together, the ID
+ * in the earliest lease wins.
  */
 export class HistoryId {
   onRenamed: () => void = () => {};
@@ -14,12 +15,12 @@ export class HistoryId {
   /** @param name The ID to propose if this node is the first: 8 bytes in hexadecimal. */
   constructor(public name: string) {}
 
-  /** The history ID as written in this node's lease. */
+  /** The cluster's random ID in the form that this node writes to its lease. */
   get text(): string {
     return this.isFixed ? this.name : this.name + PROPOSED;
   }
 
-  /** Adopts the history ID from the leases of other nodes. Does nothing once this node has joined. */
+  /** Adopts the cluster's random ID from the leases of other nodes. Does nothing once this node has joined. */
   learn(others: Iterable<{ readonly lease: Lease; readonly revision: number }>): void {
     if (this.isFixed) return;
     let first: string | undefined;
@@ -36,12 +37,15 @@ export class HistoryId {
     this.onRenamed();
   }
 
-  /** Fixes the history ID once this node has joined the cluster. */
+  /** Makes the cluster's random ID final once this node has joined. */
   commit(): void {
     this.isFixed = true;
   }
 
-  /** Unfixes the history ID before a rejoin, because the cluster may have restarted with a new ID in the meantime. */
+  /**
+   * Allows the cluster's random ID to change again before this node rejoins. The cluster may have restarted with a new
+   * ID in the meantime.
+   */
   invalidate(): void {
     this.isFixed = false;
   }

@@ -4,7 +4,7 @@ import type { ClusterOptions, Lease } from '../ports.js';
 export interface KnownNode {
   readonly lease: Lease;
   readonly revision: number;
-  /** Time at which this incarnation of the node was first seen, in ms. */
+  /** Time at which the node was first seen after it last joined the cluster, in ms. */
   readonly since: number;
   /** Time at which the node's last lease renewal was received, in ms. */
   receivedAt: number;
@@ -84,7 +84,9 @@ export class KnownNodes {
     if (now - known.absentSince >= grace) this.remove(known);
   }
 
-  /** Evicts nodes whose lease has expired. This node, identified by the incarnation `own`, is skipped. */
+  /**
+   * Evicts the other nodes whose lease has expired. `own` is the membership ID of this node, which never evicts itself.
+   */
   tick(own: string): void {
     const now = this.now();
     for (const known of this.nodes.values()) {

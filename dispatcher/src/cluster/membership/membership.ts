@@ -30,17 +30,20 @@ export interface MembershipOptions {
   readonly log: Log;
   readonly describe: () => SelfDescription;
   /**
-   * Called with a change counter when stream ownership changes. The callback must release the streams that this node no
-   * longer owns, then pass the counter to `confirmRelease`.
+   * Called when streams are reassigned between nodes. The callback must unsubscribe from providers for the streams that
+   * this node no longer owns, then pass `change` to `confirmRelease`.
    */
   readonly onOwners: (change: number) => void;
-  /** Called when other nodes have released streams, so that this node can request those streams from providers. */
+  /**
+   * Called when other nodes have unsubscribed from the providers of reassigned streams. This node can then subscribe as
+   * the new owner.
+   */
   readonly onReleased: () => void;
 }
 
 /**
  * This node's view of the cluster membership. Decides which node owns a stream, when a new owner may subscribe at a
- * provider, and whether this node is fenced.
+ * provider, and whether this node must stop serving because its lease may have expired.
  */
 export class Membership implements LeaseEvents, TimerOwner {
   state: MembershipState = 'joining';
@@ -52,10 +55,16 @@ export class Membership implements LeaseEvents, TimerOwner {
   private readonly own: OwnLease;
   private readonly fence: Fence;
   private readonly past: PastOwners;
-  /** Latest revision of the lease store. `acted` is the revision up to which this node has released lost streams. */
+  /**
+   * Version number of the latest change in the lease store. `acted` is the latest version for which this node has
+   * finished handing over streams.
+   */
   private revision = 0;
   private acted = 0;
-  /** Number of ownership changes. `pending` is true until this node has acted on the latest change. */
+  /**
+   * Number of times that streams were reassigned between nodes. `pending` is true until this node has finished the
+   * latest handover.
+   */
   private changes = 0;
   private pending = false;
   /** Whether all existing leases have been loaded. */
@@ -64,7 +73,10 @@ export class Membership implements LeaseEvents, TimerOwner {
   /** Whether another process holds a lease under this node's name. */
   private displaced = false;
   private wasFenced = false;
-  /** Revision at which this node gave up its share in order to leave. `leavesUntil` is the handover deadline. */
+  /**
+   * Version of the lease store at which this node announced that it is leaving. `leavesUntil` is the deadline for
+   * handing over its streams.
+   */
   private leavingSince = Number.POSITIVE_INFINITY;
   private leavesUntil = Number.POSITIVE_INFINITY;
   private onLeft: () => void = () => {};
@@ -122,17 +134,20 @@ export class Membership implements LeaseEvents, TimerOwner {
     return this.fence.isExpired(this.now());
   }
 
-  /** Whether a previous owner node may still hold an upstream subscription for the stream. */
+  /** Whether the stream's previous owner node may still be subscribed at a provider. */
   mayBeHeld(code: number, params: string): boolean {
     return this.past.waiting && this.past.mayBeHeld(code, params);
   }
 
-  /** Whether a node has yet to release the streams that it lost in the latest membership change. */
+  /** Whether a node is still handing over streams that the latest membership change assigned to other nodes. */
   isBehind(lease: Lease): boolean {
     return lease.acted < this.past.newest;
   }
 
-  /** Confirms that this node has released all streams that it lost up to and including the given change. */
+  /**
+   * Confirms that this node has unsubscribed from all streams that the given change, or an earlier change, assigned to
+   * other nodes.
+   */
   confirmRelease(change: number): void {
     if (!this.pending || change < this.changes) return;
     this.pending = false;
@@ -141,14 +156,17 @@ export class Membership implements LeaseEvents, TimerOwner {
     else this.own.write();
   }
 
-  /** Publishes a higher term in the lease, so that the next owner of a stream starts at higher sequence numbers. */
+  /**
+   * Raises the term (the counter of membership changes) in this node's lease, so that the next owner of a stream starts
+   * at higher sequence numbers.
+   */
   raiseTerm(term: number): void {
     if (term <= this.term) return;
     this.term = term;
     this.own.write();
   }
 
-  /** Rewrites the lease after this node's description has changed. */
+  /** Rewrites this node's lease after its served service codes or its forwarding table have changed. */
   rewriteLease(): void {
     this.own.write();
   }
@@ -201,7 +219,7 @@ export class Membership implements LeaseEvents, TimerOwner {
     return new OwnerTable([...this.nodes.all()].map(({ lease }) => lease));
   }
 
-  /** Called when another node reports in its lease that it has released streams. */
+  /** Called when another node reports in its lease that it has finished handing over streams. */
   private released(): void {
     if (!this.past.waiting) return;
     this.past.forget();
@@ -236,8 +254,8 @@ export class Membership implements LeaseEvents, TimerOwner {
   }
 
   /**
-   * Prepares to rejoin. All streams are released before the new lease is written, because no other node waits for the
-   * old incarnation.
+   * Prepares to rejoin the cluster. This node stops serving all streams before it writes a new lease, because the other
+   * nodes do not wait for a handover from an evicted node.
    */
   private rejoin(): void {
     this.own.end();
@@ -267,11 +285,11 @@ export class Membership implements LeaseEvents, TimerOwner {
     this.complete = false;
     this.nodes.clear();
     this.own.received(0, false);
-    // The lease store may have been recreated, in which case revisions restart at 1.
+    // The lease store may have been recreated, in which case its version numbers restart at 1.
     this.revision = 0;
     this.acted = 0;
     if (this.state === 'leaving') this.finishLeaving();
-    // Missed changes may have moved streams to another node and back, so release everything.
+    // Stop serving all streams, because the missed lease changes may have moved streams to another node and back.
     this.rejoin();
     this.ownersChanged();
   }

@@ -20,9 +20,9 @@ export class OwnLease {
   /** Random ID of the current membership. Empty if the node neither holds nor requests a lease. */
   incarnation = '';
   share = 0;
-  /** Latest revision of the lease. */
+  /** Latest version number of this node's lease in the lease store. */
   private revision = 0;
-  /** Latest revision at which the store reported a write or removal of this lease. */
+  /** Version number of the latest write or removal of this lease that the lease store has reported. */
   private receivedRevision = 0;
   private writing = false;
   private changed = false;
@@ -38,7 +38,10 @@ export class OwnLease {
     private readonly progress: () => NodeProgress,
   ) {}
 
-  /** Requests a lease for a new incarnation. If `alone` is true, the node takes its full share at once. */
+  /**
+   * Requests a new lease in order to join the cluster. If `alone` is true, no other node is active and this node skips
+   * the gradual ramp-up of its streams.
+   */
   begin(incarnation: string, alone: boolean): void {
     this.incarnation = incarnation;
     this.share = alone ? WHOLE_SHARE : 1;
@@ -47,7 +50,7 @@ export class OwnLease {
     this.write();
   }
 
-  /** Called when the store reports the first lease of this incarnation. */
+  /** Called when the lease store confirms this node's first lease after joining. */
   joined(): void {
     this.fence.renewed(this.begunAt);
   }
@@ -77,7 +80,10 @@ export class OwnLease {
     this.revision = exists ? Math.max(this.revision, revision) : 0;
   }
 
-  /** Renews the lease when due. The share grows only if `isSettled`: all nodes have acted on earlier changes. */
+  /**
+   * Renews the lease when due. A newly joined node also takes on more streams, but only if all earlier handovers have
+   * finished (`isSettled`).
+   */
   tick(isSettled: boolean): void {
     if (this.incarnation === '') return;
     if (this.share > 0 && this.share < WHOLE_SHARE && isSettled && this.now() >= this.nextStep) {
@@ -109,7 +115,8 @@ export class OwnLease {
 
   private written(revision: number, sentAt: number, incarnation: string): void {
     this.writing = false;
-    // The store may already have reported a later removal of the lease.
+    // Ignore the result of this write if the lease store has already reported a later change, such as the removal of
+    // the lease.
     if (revision > this.receivedRevision) this.revision = Math.max(this.revision, revision);
     if (incarnation === this.incarnation) this.fence.renewed(sentAt);
     if (this.changed) this.write();

@@ -6,7 +6,7 @@ export const WHOLE_SHARE = 8;
 /** The lease fields that determine stream ownership. */
 export type Candidate = Pick<Lease, 'node' | 'incarnation' | 'share' | 'codes'>;
 
-/** Whether two leases belong to the same incarnation and result in the same stream ownership. */
+/** Whether two leases describe the same cluster member with the same assignment of streams. */
 export function isSameMember(one: Candidate | undefined, other: Candidate | undefined): boolean {
   if (one === undefined || other === undefined) return one === other;
   const { incarnation, share, codes } = one;
@@ -33,7 +33,9 @@ function mix(hash: number): number {
  */
 export class OwnerTable {
   private readonly members: readonly { readonly candidate: Candidate; readonly hash: number }[];
-  /** Caches the last result of `serving`, because consecutive lookups usually have the same service code. */
+  /**
+   * Cache of the nodes that serve the most recently used service code. Consecutive lookups usually have the same code.
+   */
   private lastCode = -1;
   private lastServing: OwnerTable['members'] = [];
   /** Caches the last owner lookup, because the same stream is looked up several times in a row. */
@@ -66,7 +68,8 @@ export class OwnerTable {
     let max = -1;
     for (const { candidate, hash } of serving) {
       const score = mix(request ^ hash);
-      // Streams outside a joining node's current share go to other nodes, if there are any.
+      // A node that is still ramping up accepts only a fraction of its streams. The remaining streams go to other
+      // nodes, if there are any.
       const isTaken = mix(score) % WHOLE_SHARE < candidate.share;
       const rank = isTaken ? score + 2 ** 32 : score;
       if (rank <= max) continue;

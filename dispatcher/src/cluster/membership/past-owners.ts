@@ -7,25 +7,30 @@ import type { Candidate, OwnerTable } from './owner-table.js';
 const MAX_CHANGES = 64;
 
 /**
- * Tracks which nodes may still hold streams that they used to own. A new owner subscribes at a provider only after the
- * previous owner has released the stream, so a provider never serves a stream twice.
+ * Tracks which nodes may still be subscribed to streams that they used to own. A new owner node subscribes at a
+ * provider only after the previous owner has unsubscribed, so a provider never serves a stream twice.
  */
 export class PastOwners {
-  /** The owner tables that some node may still be using, oldest first. The last table is current. */
+  /**
+   * The assignments of streams to nodes that may still be in use, oldest first. The last assignment is the current one.
+   */
   private changes: { readonly revision: number; readonly table: OwnerTable }[] = [];
   /**
-   * Until all other nodes have acted on this revision, previous owners are unknown and any node may hold any stream.
+   * Lease store version that all other nodes must process before this node may subscribe at providers. Set when the
+   * previous owners of streams are unknown, and 0 otherwise.
    */
   private unknownUntil = 0;
 
   constructor(
     private readonly self: string,
-    /** Returns the revision that a node has acted on, or Infinity if the node is gone and so holds no streams. */
+    /**
+     * Returns the latest lease store version that a node has processed, or Infinity if the node has left the cluster.
+     */
     private readonly actedOn: (member: Candidate) => number,
     private readonly others: () => Iterable<Candidate>,
   ) {}
 
-  /** Whether any node may still hold streams that it no longer owns. */
+  /** Whether any node may still be subscribed to streams that it no longer owns. */
   get waiting(): boolean {
     return this.changes.length > 1 || this.unknownUntil > 0;
   }
@@ -34,7 +39,7 @@ export class PastOwners {
     return this.changes.at(-1)?.table;
   }
 
-  /** Revision of the latest ownership change. */
+  /** Lease store version at which streams were last reassigned between nodes. */
   get newest(): number {
     return this.changes.at(-1)?.revision ?? 0;
   }
@@ -55,7 +60,7 @@ export class PastOwners {
     this.forget();
   }
 
-  /** Discards the ownership changes that all nodes have acted on. */
+  /** Discards old assignments of streams to nodes once all nodes have finished the handover. */
   forget(): void {
     if (this.unknownUntil > 0 && !this.isBehind(this.unknownUntil)) this.unknownUntil = 0;
     while (this.changes.length > 1 && !this.isBehind(this.changes[1]!.revision)) this.changes.shift();
@@ -66,7 +71,7 @@ export class PastOwners {
     return false;
   }
 
-  /** Whether another node may still hold an upstream subscription for the stream. */
+  /** Whether another node may still be subscribed to the stream at a provider. */
   mayBeHeld(code: number, params: string): boolean {
     if (this.unknownUntil > 0) return true;
     for (let index = 0; index + 1 < this.changes.length; index++) {

@@ -31,7 +31,10 @@ export class ServedCodes {
   constructor(
     private readonly log: Log,
     private readonly now: () => number,
-    /** Delay before other nodes take over a service, in ms. Allows for provider restarts, which affect every node. */
+    /**
+     * Time that a service's providers may be unreachable before other nodes take over the service, in ms. The delay
+     * avoids a takeover during a provider restart.
+     */
     private readonly patience: number,
   ) {}
 
@@ -44,11 +47,12 @@ export class ServedCodes {
     const unreachable: ServedRange[] = [];
     for (const service of services) {
       if (service.isCutOff) {
-        // A service that never connected to a provider gets no grace period on this node.
+        // If this node has never reached a provider of the service, other nodes may take over the service without
+        // delay.
         const since = cutOff.get(service) ?? (connected.has(service) ? this.now() : Number.NEGATIVE_INFINITY);
         this.cutOff.set(service, since);
         const { from } = service.definition;
-        // A provider that no node can reach may only be busy, so its streams stay where they are.
+        // Hand the service over only if another node can reach a provider. Otherwise the provider may just be busy.
         const isReached = others.some(({ codes, silent }) => spans(codes, from) && !spans(silent, from));
         if (this.now() - since >= this.patience && isReached) continue;
         unreachable.push(service.definition);

@@ -24,13 +24,14 @@ export function parseMetadata(reply: string): MessageMetadata | undefined {
 export type WatchAction = 'report' | 'ignore' | 'resume' | 'restart';
 
 /**
- * Tracks the read position in a key-value bucket, so that each change is reported once and in order. The watch resumes
- * after a missed delivery, and restarts from scratch if a revision is no longer stored.
+ * Tracks the read position in a NATS key-value bucket, so that each change is reported once and in order. After a
+ * missed delivery, the watch resumes from that position. If the missed change is no longer stored, the watch reloads
+ * the whole bucket.
  */
 export class BucketWatch {
-  /** Last revision reported, or 0 before the first entry. */
+  /** Revision number of the last NATS key-value entry reported, or 0 before the first entry. */
   revision = 0;
-  /** Whether the initial contents of the bucket have been reported. */
+  /** Whether all entries that were in the NATS key-value bucket at the start of the watch have been reported. */
   complete = false;
   private consumer = '';
   private delivery = 0;

@@ -18,7 +18,7 @@ export interface NatsTls {
   readonly keyFile?: string | undefined;
 }
 
-/** Handles NATS messages whose subject has a given kind token. `rest` is the part of the subject after that token. */
+/** Handles one kind of NATS message, with subjects of the form `trunkline.<cluster>.<node>.<kind>.<rest>`. */
 export type NatsReceiver = (rest: string, message: Msg) => void;
 
 /** A component that is notified when the NATS connection goes up or down. */
@@ -159,7 +159,7 @@ export class NatsConnection {
       maxReconnectAttempts: -1,
       reconnectTimeWait: RECONNECT_DELAY_MS,
       ignoreAuthErrorAbort: true,
-      // The file is reread on every connection, because credentials are rotated before they expire.
+      // The credentials file is reread on every connection, because credentials are rotated before they expire.
       ...(credentialsFile && { authenticator: credsAuthenticator(() => readFileSync(credentialsFile)) }),
       ...(user === undefined ? {} : { user, pass: pass ?? '' }),
       ...(token === undefined ? {} : { token }),

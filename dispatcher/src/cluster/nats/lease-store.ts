@@ -6,28 +6,39 @@ import type { Lease, LeaseEvents, LeaseStore } from '../ports.js';
 import { BucketWatch, parseMetadata } from './bucket-watch.js';
 import type { NatsConnection } from './connection.js';
 
-/** Timeout for a write to the bucket, in ms. */
+/** Timeout for a write to the NATS key-value bucket that stores the leases, in ms. */
 const TIMEOUT = 1000;
-/** The watch restarts if it does not report a confirmed write within this time, in ms. */
+/**
+ * Maximum time for a lease write to show up in the NATS key-value watch, in ms. After that time, the watch is
+ * restarted.
+ */
 const ECHO = 1000;
-/** Initial backoff before restarting a failed watch, in ms. */
+/** Initial backoff before restarting a failed NATS key-value watch, in ms. */
 const INITIAL_BACKOFF_MS = 100;
 const MAX_BACKOFF_MS = 5000;
-/** After failing for this long, a NATS server is considered partitioned, in ms. A leader election takes less time. */
+/**
+ * Time for which operations on a NATS server must keep failing before this node tries another server, in ms. The value
+ * is longer than a JetStream leader election.
+ */
 const SERVER_CUT_OFF = 10_000;
-/** Interval between pings to other nodes, in ms. The shorter interval applies while a node is absent. */
+/**
+ * Interval between pings to other nodes, in ms. The shorter interval applies while any node is disconnected from NATS.
+ */
 const PING = 250;
 const PING_ABSENT = 100;
-/** Inactivity timeout after which NATS deletes the watch's consumer, in nanoseconds. */
+/** Inactivity timeout after which NATS deletes the JetStream consumer that watches the leases, in nanoseconds. */
 const CONSUMER_INACTIVITY_NS = 30_000_000_000;
-/** Revisions retained per lease, so that a node can catch up after a short outage. 64 is the maximum for a bucket. */
+/**
+ * Number of past values that the NATS key-value store keeps for each lease, so that a node can catch up after a short
+ * outage. NATS allows at most 64.
+ */
 const HISTORY = 64;
 const OPERATION = 'KV-Operation';
 const NOTHING = new Uint8Array(0);
 
 /**
- * Stores leases in a JetStream key-value bucket with one key per node (`nats kv ls trunkline_<cluster>`). Bucket
- * revisions order the changes of all nodes, and every write is a compare-and-set on the previous revision.
+ * Stores leases in a NATS key-value bucket with one key per node (`nats kv ls trunkline_<cluster>`). NATS numbers all
+ * changes to the bucket, so every node sees the same order. Every write is a compare-and-set.
  */
 export class NatsLeaseStore implements LeaseStore {
   private events: LeaseEvents | undefined = undefined;
@@ -35,7 +46,10 @@ export class NatsLeaseStore implements LeaseStore {
   private writer: JetStreamClient | undefined = undefined;
   private manager: JetStreamManager | undefined = undefined;
   private readonly watch = new BucketWatch();
-  /** Revision of the delete marker of each removed lease. Recreating the lease must name this revision. */
+  /**
+   * Revision number of the NATS delete marker of each removed lease. The compare-and-set write that recreates the lease
+   * needs this number.
+   */
   private readonly removals = new Map<string, number>();
   private readonly nodes = new Set<string>();
   private readonly absent = new Set<string>();
@@ -91,7 +105,7 @@ export class NatsLeaseStore implements LeaseStore {
 
   // ---- Watching ----
 
-  /** Starts watching the bucket, or resumes after the last revision received. */
+  /** Starts watching the NATS key-value bucket for lease changes, or resumes after the last change received. */
   private async read(): Promise<void> {
     this.forgetReader();
     const { client, reader } = this;
@@ -138,7 +152,7 @@ export class NatsLeaseStore implements LeaseStore {
     };
   }
 
-  /** Restarts the watch with exponential backoff. */
+  /** Restarts the NATS key-value watch with exponential backoff. */
   private restartWatch(reason: string): void {
     if (this.closed || this.retryTimer !== undefined) return;
     if (reason !== this.lastError) this.log.warn({ bucket: this.stream, reason }, 'restarting the lease watch');
@@ -163,7 +177,10 @@ export class NatsLeaseStore implements LeaseStore {
     this.reader++;
   }
 
-  /** Opens the bucket, creating it if necessary. `last` in the result is the bucket's latest revision. */
+  /**
+   * Opens the NATS key-value bucket, creating it if necessary. Also returns the revision number of the bucket's latest
+   * change.
+   */
   private async openBucket(client: NatsClient): Promise<{ manager: JetStreamManager; last: number }> {
     const { jetstreamManager } = await import('@nats-io/jetstream');
     const manager = await jetstreamManager(client, { timeout: TIMEOUT * 2, checkAPI: false });
@@ -243,7 +260,7 @@ export class NatsLeaseStore implements LeaseStore {
     this.events?.onComplete();
   }
 
-  /** Discards all known leases, so that the next watch loads the bucket from scratch. */
+  /** Discards all known leases, so that the next watch reloads every lease from NATS. */
   private reset(): void {
     this.watch.forget();
     this.removals.clear();
@@ -276,14 +293,18 @@ export class NatsLeaseStore implements LeaseStore {
       return seq;
     } catch (error) {
       const found = /wrong last sequence: (\d+)/.exec((error as Error).message);
-      // A higher revision should soon arrive through the watch. A lower revision means that the bucket was recreated.
+      // After a compare-and-set conflict, NATS reports the key's current revision. If that revision is newer than
+      // expected, wait for the watch to deliver it. If it is older, the bucket was recreated, so restart the watch.
       if (found !== null && Number(found[1]) >= lastSubjectSequence) this.expect(Number(found[1]));
       else if (this.client === client) this.restartWatch((error as Error).message);
       throw error;
     }
   }
 
-  /** Restarts the watch if `revision` does not arrive in time. A watch can stall silently after a server restart. */
+  /**
+   * Restarts the NATS key-value watch unless it delivers the given revision in time. A watch can stall silently after a
+   * server restart.
+   */
   private expect(revision: number): void {
     if (revision <= this.watch.revision || this.echoTimer !== undefined) return;
     this.echoTimer = setTimeout(() => {

@@ -15,7 +15,10 @@ const MAX_BACKOFF_MS = 2000;
 /** A link to another node over NATS. A lost message breaks the link, as it would break a socket. */
 export class NatsLink implements Link {
   readonly label: string;
-  /** Subject suffix of this link's incoming messages: the peer's name, the peer's end (`d` or `a`) and the link ID. */
+  /**
+   * Subject suffix of this link's incoming messages. It consists of the peer's name, `d` if the peer dialed or `a` if
+   * it accepted, and the link ID.
+   */
   readonly key: string;
   private readonly subject: string;
   private readonly reply: string;

@@ -19,19 +19,22 @@ import { RemotePublishers, sendAgain, unavailableMessage } from './remote-publis
 const MIN_WINDOW = 1024;
 
 /**
- * Proxy session for one client at the home node, which stores the client's queues. The session uses the client's
- * instance ID, so the home node recognizes a client that reconnects through any node. Each proxy has separate credit,
- * so a slow client does not block other clients.
+ * Proxies one client to the node that stores the client's queues (the home node). The session uses the client's
+ * instance ID, so the home node recognizes a client that reconnects through any node. Each proxy has its own flow
+ * control, so a slow client does not block other clients.
  */
 export class HomeSession implements NodeSessionEvents {
   readonly publishers: RemotePublishers;
   private readonly home: NodeSession;
-  /** Consumers by their request ID at the home node. `lines` indexes them by their line ID at the home node. */
+  /**
+   * Proxied consumers, keyed by their request ID at the node that stores the queue. `lines` keys the same consumers by
+   * the ID in that node's message headers.
+   */
   private readonly consumers = new Map<number, RemoteConsumer>();
   private readonly lines = new Map<number, RemoteConsumer>();
   /** Deliveries that are waiting for credit from the client. */
   private readonly waiting = new SendQueue();
-  /** Bytes received from the home node for which credit has not been returned yet. */
+  /** Bytes received from the node that stores the queues, for which flow-control credit has not been returned yet. */
   private owed = 0;
   private paused = false;
 
@@ -41,7 +44,8 @@ export class HomeSession implements NodeSessionEvents {
     node: string,
   ) {
     const { session, core } = peer;
-    // Use half of the client's window, so that deliveries in flight still fit when the client has used the other half.
+    // Give the node that stores the queues half of the client's flow-control window. Deliveries in flight then still
+    // fit when other traffic has used the other half.
     const half = Math.floor(Math.min(session.peerWindow, core.context.limits.receiveWindow) / 2);
     this.home = new NodeSession(network, node, this, {
       instance: session.peer.instance,
@@ -81,8 +85,8 @@ export class HomeSession implements NodeSessionEvents {
   }
 
   /**
-   * Forwards buffered deliveries to the client and returns credit to the home node. Like a local queue, a remote queue
-   * uses at most half of the client's window.
+   * Forwards buffered deliveries to the client and returns flow-control credit to the node that stores the queue. Like
+   * a local queue, a remote queue uses at most half of the client's receive window.
    */
   wake(): void {
     const { session, core } = this.peer;
@@ -97,7 +101,7 @@ export class HomeSession implements NodeSessionEvents {
     } else session.awaitHalf();
   }
 
-  /** @param lost True if the client's session ended without BYE. */
+  /** @param lost True if the client's session ended abruptly, without a BYE message. */
   close(lost: boolean): void {
     this.home.close(lost ? 'SESSION_LOST' : 'CLOSED');
   }
@@ -177,7 +181,8 @@ export class HomeSession implements NodeSessionEvents {
       const settled = type === Type.SETTLED ? home.decode(payload.settled, message, 0) : undefined;
       if (settled !== undefined) consumer.answered(settled);
       if (type === Type.END) consumer.forget();
-      // Send ahead of buffered deliveries, because a handler may await this reply before it accepts the next message.
+      // Send this reply ahead of buffered deliveries, because the client's handler may wait for the reply before it
+      // accepts the next message.
       session.sendEncoded(message);
       return;
     }

@@ -5,16 +5,22 @@ import type { NodeSession } from '../rpc/node-session.js';
 
 const OPEN = { room: 0, held: 0, open: true };
 
-/** Proxy for a consumer whose queue is stored on another node. The home node holds all delivery state. */
+/** Proxy for a consumer whose queue is stored on another node. That node holds all delivery state. */
 export class RemoteConsumer extends ReaderFlow implements QueueReader {
   /**
-   * Line ID used with the client. Also serves as the request ID at the home node, because the client may reuse its own
-   * request ID before the home node has replied.
+   * ID that identifies this consumer in message headers sent to the client. The ID is also the request ID at the node
+   * that stores the queue, because the client may reuse its own request ID before that node has replied.
    */
   readonly line: number;
-  /** The consumer's line ID at the home node, or 0 until the home node accepts the request. */
+  /**
+   * ID that identifies this consumer in message headers from the node that stores the queue. 0 until that node accepts
+   * the request.
+   */
   homeLine = 0;
-  /** Number of unacknowledged deliveries. Graceful shutdown waits for these and for `unanswered` acknowledgements. */
+  /**
+   * Number of unacknowledged deliveries. `unanswered` counts acknowledgements that await confirmation. A graceful
+   * shutdown waits for both counts to reach zero.
+   */
   private unsettled = 0;
   private unanswered = 0;
   private wanted: Omit<payload.Flow, 'request'> = OPEN;
@@ -39,7 +45,7 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
     return this.unsettled + this.unanswered;
   }
 
-  /** Sends the consumer's REQUEST to the home node, if connected. */
+  /** Sends the consumer's REQUEST to the node that stores the queue, if that node is connected. */
   sendRequest(): void {
     const bytes = payload.request.encode({ ...this.fields, request: this.line });
     this.home.session?.send({ type: Type.REQUEST, code: this.code }, bytes);
@@ -53,8 +59,8 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
   }
 
   /**
-   * Pauses deliveries at the home node while the client is not reading. Otherwise buffered messages would reach their
-   * acknowledgement timeout before the client sees them.
+   * Asks the node that stores the queue to pause deliveries while the client is not reading. Otherwise buffered
+   * messages would reach their acknowledgement timeout before the client sees them.
    */
   pause(paused: boolean): void {
     if (this.paused === paused) return;
@@ -67,7 +73,7 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
     this.home.session?.send({ type: Type.FLOW, code: this.code }, payload.flow.encode(flow));
   }
 
-  /** Forwards ACK, NACK or EXTEND to the home node. */
+  /** Forwards ACK, NACK or EXTEND to the node that stores the queue. */
   settle(type: number, { call, ranges }: payload.Settle, batch: Uint8Array, at: number): void {
     if (call !== 0) this.unanswered++;
     if (type !== Type.EXTEND) this.markSettled(ranges);
@@ -97,7 +103,8 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
   wake(): void {}
 
   /**
-   * Removes the consumer. A lost consumer sends no CANCEL, so the home node counts its deliveries as failed attempts.
+   * Removes the consumer. If the client's session was lost, no CANCEL is forwarded, so the node that stores the queue
+   * counts the unacknowledged deliveries as failed attempts.
    */
   leave(lost: boolean): void {
     const bytes = payload.cancel.encode({ request: this.line });

@@ -2,18 +2,21 @@ import { OFFSET, payload, readU32, Type } from '@trunkline/proto';
 import type { Peer } from '../../peers/peer.js';
 import type { NodeSession } from '../rpc/node-session.js';
 
-/** Maximum number of (queue, publisher) pairs per session and home node. A session that exceeds the limit is closed. */
+/**
+ * Maximum number of (queue, publisher) pairs that one session may forward to one other node. A session that exceeds the
+ * limit is closed.
+ */
 const MAX_PUBLISHERS = 65_536;
 
 interface RemotePublisher {
   readonly code: number;
   readonly line: number;
   /**
-   * `missed` means that some messages may not have reached the home node. `asked` means that AGAIN was sent to request
-   * a resend. Until the publisher answers AGAIN, its messages are dropped to preserve ordering.
+   * `missed` means that some messages may not have reached the node that stores the queue. `asked` means that the
+   * publisher was asked to resend them. In both states, new messages are dropped to preserve ordering.
    */
   state: 'passing' | 'missed' | 'asked';
-  /** Whether the publisher has been notified that the home node is unavailable. */
+  /** Whether the publisher has been notified that the node that stores the queue is unavailable. */
   notified: boolean;
 }
 
@@ -29,7 +32,7 @@ export class RemotePublishers {
     private readonly home: NodeSession,
   ) {}
 
-  /** @param bytes A run of messages from one publisher to one queue. */
+  /** @param bytes Consecutive messages from one publisher to one queue. */
   publish(bytes: Uint8Array, count: number): void {
     const { session } = this.peer;
     const publisher = this.find(readU32(bytes, OFFSET.code), readU32(bytes, OFFSET.line));
@@ -74,7 +77,10 @@ export class RemotePublishers {
     }
   }
 
-  /** Handles the publisher's reply to AGAIN, after which the publisher resends all unconfirmed messages. */
+  /**
+   * Resumes forwarding once the publisher has confirmed a resend request (AGAIN). The publisher then resends all
+   * unconfirmed messages.
+   */
   again(code: number, line: number): void {
     const publisher = this.publishers.get(`${code} ${line}`);
     if (publisher?.state === 'asked') publisher.state = 'passing';

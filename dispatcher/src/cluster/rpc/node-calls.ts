@@ -55,7 +55,8 @@ export class NodeCalls {
   }
 
   /**
-   * Handles CALL. The caller's credit is withheld until the reply is sent, which limits the number of pending calls.
+   * Handles an RPC call from another node. The caller's flow-control credit is withheld until the reply is sent, which
+   * limits the number of pending calls.
    */
   async receive(session: Session, message: Uint8Array): Promise<void> {
     const sequence = readU53(message, OFFSET.sequence);

@@ -17,7 +17,10 @@ import { type QueuedRun, SendQueue } from './send-queue.js';
 
 /** Interval for polling the route to the node while there is no session, in ms. */
 const ROUTE_POLL_MS = 100;
-/** Timeouts after which a node is considered unavailable, in ms: without a route, and with a route but no session. */
+/**
+ * Timeouts after which another node is considered unavailable, in ms. The first applies while the node has no known
+ * address, and the second while a session is being opened.
+ */
 const NO_ROUTE_TIMEOUT_MS = 1000;
 const NO_SESSION_TIMEOUT_MS = 5000;
 
@@ -72,7 +75,7 @@ export class NodeSession implements TimerOwner {
     this.context = {
       ...context,
       identity: { ...context.identity, ...identity },
-      // Treat an unresponsive node as dead, not as busy.
+      // Close the session as soon as the node stops responding, without the extra time that a busy client gets.
       limits: { ...context.limits, patience: 0, ...limits },
     };
     this.began = context.clock.now();

@@ -9,7 +9,10 @@ export interface QueuedRun {
   readonly done?: () => void;
 }
 
-/** FIFO of messages that wait for a session's credit. Callers limit its size by withholding credit until `done`. */
+/**
+ * FIFO of messages that wait for a session's flow-control credit. Callers keep the FIFO small by applying backpressure
+ * to the source until the messages are sent.
+ */
 export class SendQueue {
   private readonly runs = new Fifo<QueuedRun>();
 

@@ -8,7 +8,10 @@ const WINDOW = 1024 * 1024;
 const PIECE = 64 * 1024;
 
 export interface TunnelEvents {
-  /** Receives tunnel data. Return false for backpressure: at most one more window arrives until `resume` is called. */
+  /**
+   * Receives tunnel data. Return false to apply backpressure. At most one more receive window of data then arrives
+   * before `resume` is called.
+   */
   onBytes(bytes: Uint8Array): boolean;
   /** Called when the other node is shutting down and requests a graceful close of the connection. */
   onStop(): void;

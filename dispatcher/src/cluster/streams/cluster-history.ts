@@ -9,11 +9,15 @@ import { clustered, isOtherTerm, TERM } from './clustered-stream.js';
 import { NodeRelay } from './node-relay.js';
 
 /**
- * A sequence number more than this many terms ahead is ignored as invalid, because adopting it could exhaust the terms.
+ * Limit on how far ahead of the cluster a reported sequence number may be, in blocks of 2^32 numbers (terms). A higher
+ * number is ignored, because adopting it could exhaust the sequence numbers.
  */
 const MAX_TERMS_AHEAD = 10_000;
 
-/** Keeps stream epochs and sequence numbers identical on all nodes and never decreasing (PROTOCOL.md M-134). */
+/**
+ * Ensures that a stream has the same epoch and sequence numbers on all nodes, and that the sequence numbers never
+ * decrease (PROTOCOL.md M-134).
+ */
 export class ClusterHistory implements SharedHistory {
   readonly isOtherTerm = isOtherTerm;
   /** Streams that this node owns and requests from providers. */
@@ -66,7 +70,8 @@ export class ClusterHistory implements SharedHistory {
   }
 
   /**
-   * Records a sequence number that a subscriber has seen. After a partition, the owner must continue above both sides.
+   * Records a sequence number that a subscriber has seen. After a network partition, the stream's owner node must
+   * continue above the numbers used on either side.
    */
   reached(stream: Stream, sequence: number): void {
     if (sequence <= stream.sequence) return;
@@ -84,7 +89,7 @@ export class ClusterHistory implements SharedHistory {
     }
   }
 
-  /** Adopts a new history ID because the cluster restarted while this node was not a member. */
+  /** Adopts the cluster's new random ID. The ID changes if the cluster restarted while this node was disconnected. */
   private renamed(): void {
     this.endOutdated();
     this.highest = 0;
@@ -92,7 +97,8 @@ export class ClusterHistory implements SharedHistory {
   }
 
   /**
-   * Closes streams of the old epoch and disconnects their subscribers, which only learn a new epoch by reconnecting.
+   * Closes the streams that were numbered before the cluster restarted and disconnects their subscribers. A subscriber
+   * must reconnect to learn that the numbering has restarted.
    */
   private endOutdated(): void {
     const outdated = [...this.registry.allStreams()].filter(

@@ -7,18 +7,24 @@ import type { Stream } from '../../streams/stream.js';
 import { isNode } from '../node-credentials.js';
 import { GroupShares } from './group-shares.js';
 
-/** Size of the range of sequence numbers that each new owner starts, so that they never decrease across owners. */
+/**
+ * Size of a block of sequence numbers. Each new owner node of a stream starts a higher block, so sequence numbers never
+ * decrease.
+ */
 export const TERM = 2 ** 32;
 
-/** Whether two sequence numbers come from different owners. */
+/** Whether two sequence numbers of a stream were assigned by different owner nodes. */
 export const isOtherTerm = (one: number, other: number): boolean => Math.floor(one / TERM) !== Math.floor(other / TERM);
 
-/** Returns the cluster state of a stream whose service has a placement. */
+/** Returns the cluster state of a stream. The stream's service must be distributed across the cluster. */
 export const clustered = (stream: Stream): ClusteredStream => stream.cluster as ClusteredStream;
 
 const NO_NODES: readonly StreamMember[] = [];
 
-/** The cluster state of one stream: the nodes subscribed to it, its group shares and its owner's sequence numbers. */
+/**
+ * The cluster state of one stream. Tracks the subscribed nodes, the division of responses within subscriber groups, and
+ * the owner node's sequence numbers.
+ */
 export class ClusteredStream implements StreamClusterState {
   nodes = NO_NODES;
   skipped = 0;
@@ -41,12 +47,18 @@ export class ClusteredStream implements StreamClusterState {
     return true;
   }
 
-  /** Called when the stream is requested again: from another node through `upstream`, or else from a provider. */
+  /**
+   * Called after the stream's owner node has changed. `upstream` is the subscription at the new owner, or undefined if
+   * this node is the owner.
+   */
   ownerChanged(upstream?: Upstream): void {
     this.groupShares?.begin(upstream);
   }
 
-  /** Advances the stream to at least the owner's `sequence`. `count` responses arrived with that sequence number. */
+  /**
+   * Advances the stream to a sequence number assigned by the owner node. `count` is the number of responses actually
+   * received. The rest of the distance counts as skipped.
+   */
   reach(sequence: number, count = 0): void {
     const { stream } = this;
     if (sequence > stream.sequence && isOtherTerm(stream.sequence, sequence)) stream.markBoundary();
@@ -55,7 +67,10 @@ export class ClusteredStream implements StreamClusterState {
     stream.sequence += distance;
   }
 
-  /** Continues the stream after `sequence`. Earlier responses that this node lacks count as no longer retained. */
+  /**
+   * Skips ahead to `sequence`. Subscribers that ask this node for the skipped responses are told that they are no
+   * longer retained.
+   */
   skipTo(sequence: number): void {
     const { stream } = this;
     if (sequence <= stream.sequence) return;
@@ -63,13 +78,14 @@ export class ClusteredStream implements StreamClusterState {
     if (stream.history !== undefined) stream.history.dropped = sequence;
   }
 
-  /** Delivers a run of responses that the owner node has already numbered, counted and recorded. */
+  /** Delivers consecutive responses that the owner node has already numbered, counted and recorded. */
   receive(buffer: Uint8Array, start: number, end: number, count: number): void {
     let last = start;
     for (let at = start; at < end; at += readU32(buffer, at)) last = at;
     const sequence = readU53(buffer, last + OFFSET.sequence);
     if (isOtherTerm(readU53(buffer, start + OFFSET.sequence), sequence)) {
-      // A snapshot can span two owners. Deliver it message by message to mark the boundary in the right place.
+      // A snapshot can contain responses from two successive owner nodes. Deliver the responses one by one, so that the
+      // owner change is reported at the right position.
       for (let at = start; at < end; at += readU32(buffer, at)) this.receive(buffer, at, at + readU32(buffer, at), 1);
       return;
     }

@@ -8,16 +8,16 @@ import { NodeProvider } from './node-provider.js';
 import type { NodeRelay } from './node-relay.js';
 
 /**
- * Divides a stream's responses among subscriber groups that span several nodes. Every node receives all responses. The
- * owner node collects the member counts and assigns each node a share, in order with the responses, so that each
- * response reaches exactly one group member.
+ * Load-balances a stream's responses within subscriber groups that span several nodes. Every node receives all
+ * responses but delivers only its share, so each response reaches exactly one group member. The stream's owner node
+ * computes the shares from the member counts and sends them in order with the responses.
  */
 export class GroupShares {
-  /** Number of group members on each other node, by lane key. Used only on the owner node. */
+  /** Number of members that each subscriber group has on each other node. Used only on the stream's owner node. */
   private readonly counts = new Map<string, Map<StreamMember, number>>();
   /**
-   * This node's share of each group. Groups without local members are included, so that a new member receives nothing
-   * until the owner node has counted it.
+   * The share of the responses that this node delivers to each subscriber group. Groups without local members are
+   * included, so that a new member receives nothing until the stream's owner node has counted it.
    */
   private readonly own = new Map<string, GroupShare>();
 
@@ -31,7 +31,10 @@ export class GroupShares {
     this.upstream = stream.upstreams.find(({ provider }) => provider instanceof NodeProvider);
   }
 
-  /** Discards all shares and reports the member counts again after the stream's owner has changed. */
+  /**
+   * Restarts the load balancing of subscriber groups after the stream's owner node has changed, and reports the member
+   * counts to the new owner.
+   */
   begin(upstream: Upstream | undefined): void {
     this.upstream = upstream;
     this.own.clear();
@@ -40,7 +43,7 @@ export class GroupShares {
     for (const key of this.counts.keys()) this.divide(key);
   }
 
-  /** Updates the shares after a local group member has joined or left. */
+  /** Rebalances a subscriber group across nodes after a local member has joined or left. */
   membersChanged(lane: SpecialLane): void {
     const { upstream } = this;
     lane.share = this.own.get(lane.key);
@@ -48,7 +51,10 @@ export class GroupShares {
     else (upstream.provider.relay as NodeRelay).sendMemberCount(upstream, lane.key, presentIn(lane));
   }
 
-  /** Applies the share of a group that the owner node has assigned to this node. */
+  /**
+   * Sets the share of the responses that this node delivers to a subscriber group, as assigned by the stream's owner
+   * node.
+   */
   take(key: string, share: GroupShare): void {
     if (share.all === share.members) this.own.delete(key);
     else this.own.set(key, share);

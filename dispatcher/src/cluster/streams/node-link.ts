@@ -35,7 +35,7 @@ export class NodeLink {
     const { core, messages, routing, self } = linking;
     const { identity, limits } = core.context;
     const name = `node ${lease.node}`;
-    // Treat an unresponsive node as dead, not as busy.
+    // Close the session as soon as the node stops responding, without the extra time that a busy client gets.
     this.context = {
       ...core.context,
       identity: { ...identity, name: `node ${self}` },

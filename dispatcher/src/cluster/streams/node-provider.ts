@@ -2,7 +2,10 @@ import { Provider } from '../../providers/provider.js';
 
 /** Another node of the cluster, acting as the provider of the requests that it owns. */
 export class NodeProvider extends Provider {
-  /** Subscriptions at other nodes are counted separately, so that the totals of all nodes add up. */
+  /**
+   * Counts subscriptions at other nodes separately from subscriptions at providers, so that cluster-wide totals count
+   * nothing twice.
+   */
   override countsIn<Counts>(totals: { readonly atNodes: Counts }): Counts {
     return totals.atNodes;
   }

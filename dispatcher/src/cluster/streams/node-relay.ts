@@ -15,13 +15,17 @@ export class NodeRelay extends Relay {
   }
 
   /**
-   * Subscribers' overflow policies apply on this node. The owner node must not conflate or disconnect the shared link.
+   * Chooses an overflow policy for the link to the owner node that neither conflates responses nor disconnects. Each
+   * subscriber's own policy is applied on this node.
    */
   protected override overflowOf(allowed: readonly string[]): string {
     return allowed.includes('block') ? 'block' : 'dropOldest';
   }
 
-  /** A new owner node accepts a request before it has a provider, so its ACCEPTED must not make a stale stream live. */
+  /**
+   * Keeps a stale stream stale when a new owner node accepts the request, because the owner accepts before it has a
+   * provider.
+   */
   protected override staysStale({ stale, stream }: NodeRequest): boolean {
     return stale && stream.status === 'stale';
   }
@@ -33,7 +37,10 @@ export class NodeRelay extends Relay {
     this.sendPosition(upstream);
   }
 
-  /** Reports the highest sequence number seen by local subscribers to the owner, because they discard lower numbers. */
+  /**
+   * Tells the stream's owner node the highest sequence number that local subscribers have seen. The owner must continue
+   * above that number, or the subscribers would discard its responses.
+   */
   sendPosition(upstream: Upstream): void {
     const stream = upstream.stream as Stream;
     const sequence = stream.service.placement?.history.furthest(stream) ?? 0;
@@ -57,8 +64,8 @@ export class NodeRelay extends Relay {
   }
 
   /**
-   * Returns credit immediately, because all services share the link. A blocking subscriber pauses only its own stream,
-   * with FLOW.
+   * Forwards responses and returns their flow-control credit immediately, because all services share the link between
+   * two nodes. A slow subscriber with the `block` policy pauses only its own stream, with a FLOW message.
    */
   protected override pass(
     session: Session,
@@ -75,7 +82,10 @@ export class NodeRelay extends Relay {
   }
 }
 
-/** A subscription at the owner node. The position is the stream's own sequence number, which the owner assigns. */
+/**
+ * This node's subscription to a stream at the owner node. The local stream uses the sequence numbers that the owner
+ * assigns.
+ */
 class NodeRequest extends RelayRequest {
   readonly state: ClusteredStream;
   private held = 0;
@@ -117,7 +127,8 @@ class NodeRequest extends RelayRequest {
   override begin({ snapshot, status }: payload.KeyedAccepted, joined: number): boolean {
     this.reading = snapshot;
     this.stale = status === 'stale';
-    // Pending subscribers are accepted next, so the stream must be at the owner's position first.
+    // Move the stream to the owner node's sequence number now, because waiting subscribers are about to be told their
+    // start position.
     if (!snapshot && this.stream.status === 'pending') this.state.skipTo(joined);
     return false;
   }

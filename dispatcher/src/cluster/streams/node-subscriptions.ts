@@ -8,7 +8,10 @@ import { NOT_OWNER } from './owner-change.js';
 
 /** Another node's subscription to a stream that this node owns. */
 class NodeMember extends StreamMember {
-  /** Deliveries are counted on the node that serves the subscribers, so that the totals of all nodes add up. */
+  /**
+   * Does nothing. Deliveries are counted on the node that serves the subscribers, so that cluster-wide totals count
+   * nothing twice.
+   */
   override countSent(): void {}
 }
 
@@ -18,7 +21,8 @@ export const nodeAdmission: Admission = {
 
   admit(_peer, service, code, fields) {
     const { placement } = service;
-    // Only the owner serves other nodes, and only from providers, so requests cannot loop.
+    // Only a stream's owner node accepts requests from other nodes, and it never forwards them to a third node.
+    // Requests therefore cannot loop.
     if (placement?.isHere(code, fields.key) !== true) {
       throw new TrunklineError(NOT_OWNER.code, NOT_OWNER.message, { retryable: true });
     }

@@ -3,10 +3,10 @@ import type { Placement } from '../../streams/placement.js';
 import type { Stream } from '../../streams/stream.js';
 import { clustered } from './clustered-stream.js';
 
-/** Sent to a node that requests a stream from a node that does not own it. */
+/** Error returned to a node that requests a stream from the wrong owner node. */
 export const NOT_OWNER: Ending = { code: 'NOT_PROVIDED', message: 'another node owns the request', retryable: true };
 
-/** Closes the upstream subscriptions of a stream that do not lead to its current owner, and subscribes at the owner. */
+/** Moves a stream to its current owner node: closes outdated upstream subscriptions and subscribes at the new owner. */
 export function followOwner(stream: Stream, placement: Placement): void {
   const isHere = placement.isHere(stream.code, stream.params);
   const owner = isHere ? [] : (placement.remoteProviders(stream) ?? []);

@@ -38,7 +38,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   private readonly links = new Map<string, NodeLink>();
   /** Live streams that their new owner has not accepted yet, with the time of the owner change, oldest first. */
   private readonly unanswered = new Map<Stream, number>();
-  /** Fires when the oldest stream in `unanswered` is due to become stale. */
+  /** Timer that marks streams as stale if their new owner node has not accepted them in time. */
   private readonly staleTimer = new Timer(this);
   private readonly cancels: PendingCancels;
   /** Periodically refreshes the served codes and the node links. */
@@ -149,7 +149,8 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
       this.history.take(stream);
       return undefined;
     }
-    // The stream has not been moved to its new owner yet. Subscribing now would send duplicates to other nodes.
+    // Wait until other nodes have stopped receiving this stream from this node. Subscribing at the new owner now would
+    // send them duplicates.
     if (clustered(stream).nodes.length > 0) return NO_PROVIDERS;
     this.history.giveUp(stream);
     const provider = owner === undefined ? undefined : this.links.get(owner)?.provider;
@@ -170,7 +171,8 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     const { bulkTasks } = this.core;
     bulkTasks.each(this.registry.allStreams(), (stream) => this.follow(stream));
     bulkTasks.after(() => this.cancels.wait(this.sessions.providers, () => this.membership.confirmRelease(change)));
-    // Other nodes do not wait for a node without a lease, so release all streams synchronously.
+    // Without a valid lease, stop serving all streams synchronously, because other nodes take them over without
+    // waiting.
     if (!this.membership.mayOwn) bulkTasks.runUntil(() => false);
   }
 
@@ -206,7 +208,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     this.expireUnanswered();
   }
 
-  /** Retries the streams that were waiting for their previous owner to release them. */
+  /** Retries the streams that were waiting for their previous owner node to unsubscribe from the provider. */
   private released(): void {
     for (const { relay, provider } of this.links.values()) {
       if (!relay.hasRefused) continue;
@@ -256,7 +258,9 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     });
   }
 
-  /** Loop detection is not needed between nodes, because a node serves other nodes only from providers. */
+  /**
+   * Does nothing. Requests cannot loop between nodes, because an owner node never forwards a request to a third node.
+   */
   received(): void {}
 
   refusalOf(): undefined {

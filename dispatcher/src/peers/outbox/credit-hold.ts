@@ -4,9 +4,9 @@ import type { Session } from '@trunkline/proto';
 export type CreditTaker = Pick<Session, 'consume'>;
 
 /**
- * Applies backpressure to a provider by withholding the credit for a run of responses. The credit is returned once the
- * run has been sent to all subscribers with overflow `block` and stored by any recording queue. Control messages need
- * no credit, so this cannot deadlock.
+ * Applies backpressure to a provider by withholding the flow-control credit for a batch of responses. The credit is
+ * returned once the batch has been sent to all subscribers with the `block` policy and stored by any recording queue.
+ * Control messages need no credit, so this cannot deadlock.
  */
 export class CreditHold {
   private references = 0;
@@ -23,7 +23,8 @@ export class CreditHold {
   }
 
   /**
-   * Called after the run was handed to all subscribers. Returns the credit now, or when the last reference is released.
+   * Called after the responses were handed to all subscribers. Returns the provider's credit now, or once the last
+   * blocking subscriber or queue is done.
    */
   settle(bytes: number): void {
     if (this.references === 0) this.session.consume(bytes);

@@ -7,8 +7,8 @@ import { compactEntries, type OutboxEntry } from './outbox-entry.js';
 const SWEEP_FROM = 256;
 
 /**
- * The FIFO storage of an outbox. Sweeps discarded entries, and copies waiting entries out of large buffers, so that
- * memory use stays proportional to the backlog.
+ * The FIFO behind a session's send buffer (outbox). Removes discarded entries and copies waiting entries out of large
+ * buffers, so that memory use stays proportional to the backlog.
  */
 export abstract class EntryQueue implements Flushable {
   private entries: OutboxEntry[] = [];
@@ -19,11 +19,11 @@ export abstract class EntryQueue implements Flushable {
   private discardedCount = 0;
   /** Index at which the search for a droppable entry starts. */
   private firstDroppable = 0;
-  /** Index of the first entry that may still reference a large buffer, or -1 if there is none. */
+  /** Index of the first entry that may still pin a large receive buffer in memory, or -1 if there is none. */
   private firstRecent = -1;
   /**
    * Buffer pool, used only while the subscriber is stalled. The pool is abandoned as soon as a response is sent,
-   * because the transport may still be reading from a slab.
+   * because the transport may still be reading from a pooled buffer.
    */
   protected slabs: Slabs | undefined = undefined;
 
@@ -51,17 +51,17 @@ export abstract class EntryQueue implements Flushable {
     this.entries.push(entry);
   }
 
-  /** Returns the next entry to send. Requires `congested` to be true. */
+  /** Returns the next entry to send. The caller must check that an entry is waiting. */
   protected peek(): OutboxEntry {
     return this.entries[this.next]!;
   }
 
-  /** Advances past the next entry, which was sent or is left to the snapshot queue. */
+  /** Advances past the next entry, which was either sent or will be sent after its subscriber's snapshot. */
   protected pass(): void {
     this.next++;
   }
 
-  /** Advances past all entries, leaving them to the snapshot queue. */
+  /** Advances past all entries. Each of them will be sent after its subscriber's snapshot. */
   protected passAll(): void {
     this.next = this.entries.length;
   }
@@ -95,17 +95,23 @@ export abstract class EntryQueue implements Flushable {
     this.discardedCount--;
   }
 
-  /** Schedules the newest entry to be copied out of its buffer if that buffer is mostly unused. */
+  /** Schedules a check of whether the newest entry pins a mostly unused buffer. If so, the entry is copied out. */
   protected reviewNewest(): void {
     this.reviewFrom(this.entries.length - 1);
   }
 
-  /** Schedules a memory check of all entries, which may share buffers with entries that were discarded. */
+  /**
+   * Schedules a check for entries that pin mostly unused buffers, which happens when neighbouring entries were
+   * discarded.
+   */
   protected reviewAll(): void {
     this.reviewFrom(this.head);
   }
 
-  /** Schedules a memory check of the entries from index `from`, at the end of the event-loop iteration. */
+  /**
+   * Schedules a check for entries that pin mostly unused buffers, starting at index `from`. The check runs at the end
+   * of the event-loop iteration.
+   */
   private reviewFrom(from: number): void {
     if (this.firstRecent < 0) this.core.context.flusher.add(this);
     this.firstRecent = this.firstRecent < 0 ? from : Math.min(this.firstRecent, from);

@@ -7,14 +7,17 @@ export const NOTHING = new Uint8Array(0);
 /** Memory that even a small received batch may pin, in bytes. The ZeroMQ library receives into 8 KiB blocks. */
 const RECEIVE_BLOCK = 16 * 1024;
 
-/** An outbox entry: a run of responses waiting for credit, or a control message (`count` 0) queued after such a run. */
+/**
+ * An entry in a session's send buffer. Holds either consecutive responses that wait for flow-control credit, or one
+ * control message (`count` 0) queued behind them.
+ */
 export class OutboxEntry {
   /** Whether the entry was sent, dropped, or replaced by a newer entry with the same key. */
   discarded = false;
   /** Links in the list of entries for the same subscriber. */
   older: OutboxEntry | undefined = undefined;
   newer: OutboxEntry | undefined = undefined;
-  /** The slab that holds the entry's bytes, if any. */
+  /** The pooled buffer that holds the entry's bytes, if any. */
   private slab: Slab | undefined = undefined;
 
   constructor(
@@ -83,8 +86,8 @@ export class OutboxEntry {
 }
 
 /**
- * Marks the position of dropped responses in the outbox. The GAP is sent in order, so it does not affect earlier
- * responses or requests that are accepted later.
+ * Placeholder for dropped responses in a session's send buffer. The client is told about the loss at this position, in
+ * order with the other messages.
  */
 export class GapEntry extends OutboxEntry {
   constructor(
@@ -101,7 +104,7 @@ export class GapEntry extends OutboxEntry {
     return gap;
   }
 
-  /** Adds a run of `count` dropped responses to the gap. */
+  /** Adds `count` consecutive dropped responses to the gap. */
   add(buffer: Uint8Array, start: number, end: number, count: number): void {
     const { missed } = this;
     const first = readU53(buffer, start + OFFSET.sequence);

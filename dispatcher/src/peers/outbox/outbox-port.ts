@@ -1,6 +1,8 @@
 import type { Header, payload, Session } from '@trunkline/proto';
 
-/** The destination of an outbox: a session, or a session throttled for one slow subscriber. */
+/**
+ * The destination of a send buffer. This is either a session or a throttled view of a session for one slow subscriber.
+ */
 export type OutboxPort = Pick<
   Session,
   | 'state'
@@ -19,13 +21,13 @@ export type OutboxPort = Pick<
  * stays available to the client's other subscriptions.
  */
 export class SlowPort implements OutboxPort {
-  /** Bytes that may still be sent. The last run sent can make the value negative. */
+  /** Bytes that may still be sent. The value can become negative, because a batch is sent whole. */
   bytes = 0;
-  /** Bytes that the client's handlers were still processing at the last FLOW. */
+  /** Bytes that the client's handlers were still processing, according to its last flow-control message. */
   held = 0;
   /** Total bytes of data messages sent through this port. */
   dataOut = 0;
-  /** Upper limit on `dataOut` for each throttled request, by request ID. */
+  /** For each throttled request ID, the total number of bytes sent at which sending must pause. */
   private readonly limits = new Map<number, number>();
 
   constructor(private readonly session: Session) {}

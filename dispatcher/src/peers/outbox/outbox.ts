@@ -9,9 +9,12 @@ import type { Missed, Recipient } from './recipient.js';
 import { isStatusOrEnd, SnapshotEntry, type SnapshotOutbox, SnapshotQueue } from './snapshot-queue.js';
 import type { Snapshot } from './snapshot-source.js';
 
-/** A subscriber counts as stalled once this multiple of the outbox limit has been dropped since the last send. */
+/**
+ * A subscriber counts as stalled once this multiple of the send buffer's size has been dropped since the last send. Its
+ * responses are then kept in pooled buffers.
+ */
 const STALLED = 16;
-/** The slab size for a stalled subscriber is the outbox limit divided by this number. */
+/** The size of a pooled buffer for a stalled subscriber is the send buffer's size limit divided by this number. */
 const SLABS = 4;
 
 /** Supplies the size limit of an outbox, in bytes. */
@@ -31,9 +34,9 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
   waitingSince = 0;
   /** Size of the buffered control messages, in bytes. Included in `bytes`. */
   controlBytes = 0;
-  /** Buffered bytes with overflow `block` for which no provider credit is withheld. */
+  /** Bytes buffered for subscribers with the `block` policy that apply no backpressure to a provider. */
   private unheldBytes = 0;
-  /** Buffered bytes for which provider credit is withheld. */
+  /** Buffered bytes that apply backpressure to a provider until they are sent. */
   heldBytes = 0;
   /** True once the session has closed or is about to be disconnected. The outbox then discards new messages. */
   ending = false;
@@ -42,7 +45,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
   private readonly snapshots: SnapshotQueue;
   /** Alternates on each drain, so that snapshots and buffered responses share the credit fairly. */
   private snapshotsFirst = false;
-  /** Bytes discarded for cancelled subscriptions since the last memory check of all entries. */
+  /** Bytes discarded for cancelled subscriptions since the last check for entries that pin mostly unused buffers. */
   private forgottenBytes = 0;
   /** Buffered entries with overflow `latest`, by subscriber and message key. */
   private readonly latest = new Map<Recipient, Map<string, OutboxEntry>>();
@@ -52,7 +55,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
   constructor(
     private readonly session: OutboxPort,
     core: Core,
-    /** Returns the credit hold for the run being delivered, creating it if necessary. */
+    /** Returns the handle that applies backpressure to the provider of the responses being delivered. */
     private readonly currentHold: () => CreditHold | undefined,
     private readonly bound: OutboxLimit = core,
     /** Called when a subscriber has received its snapshot and all messages queued after the snapshot. */
@@ -85,7 +88,9 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     this.queue(member, buffer, start, end, count);
   }
 
-  /** Delivers a large run message by message. A message above the peer's size limit is reported as a gap. */
+  /**
+   * Delivers a large batch message by message. A message above the peer's size limit is skipped and reported as missed.
+   */
   private deliverFitting(member: Recipient, buffer: Uint8Array, start: number, end: number): void {
     for (let at = start; at < end; ) {
       const next = at + readU32(buffer, at);
@@ -160,8 +165,8 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
   }
 
   /**
-   * Queues a run and withholds its provider's credit. Runs sent from a return handler's timer have no provider to slow
-   * down, so exceeding the outbox limit with such runs disconnects the session.
+   * Buffers responses and applies backpressure to their provider. Responses sent from a return handler's timer have no
+   * provider to slow down, so the session is disconnected if they overflow the buffer.
    */
   private pushBlocking(member: Recipient, buffer: Uint8Array, start: number, end: number, count: number): void {
     const hold = this.currentHold();
@@ -232,7 +237,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     this.discard(entry);
   }
 
-  /** Drops an incoming run, and queues a GAP after the subscriber's buffered messages. */
+  /** Drops incoming responses, and queues a notice of the loss (GAP) after the subscriber's buffered messages. */
   private miss(member: Recipient, buffer: Uint8Array, start: number, end: number, count: number): void {
     member.miss(count);
     const { newestEntry } = member;
@@ -251,7 +256,8 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
   }
 
   /**
-   * Queues a run without copying it. A run that is still buffered after this event-loop iteration may be copied then.
+   * Buffers responses without copying them. They may be copied later if they are still buffered at the end of this
+   * event-loop iteration.
    */
   private enqueue(
     member: Recipient,
@@ -273,7 +279,8 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     if (!this.waiting) this.waitingSince = this.core.roughNow();
     this.append(entry, this.snapshots.has(entry.member));
     this.account(entry, entry.bytes);
-    // The count in ACCEPTED includes the responses queued before it, so later responses must not replace those.
+    // Stop conflating the responses queued before an ACCEPTED message, because its delivery count already includes
+    // them.
     if (entry.isAnswer) this.latest.delete(entry.member);
   }
 
@@ -284,7 +291,9 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     else if (member.overflow === 'block') this.unheldBytes += bytes;
   }
 
-  /** Removes an entry and releases its buffer and credit hold. The array slot is reclaimed later. */
+  /**
+   * Removes an entry, frees its buffer and ends its backpressure on the provider. The array slot is reclaimed later.
+   */
   discard(entry: OutboxEntry): void {
     const { member, key } = entry;
     this.remove(entry);
@@ -372,7 +381,8 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
       }
       const { start, end, isInSlab, hold } = entry;
       const buffer = isInSlab ? entry.buffer.slice(start, end) : entry.buffer;
-      // Retain the hold for the other outbox before `discard` releases it here.
+      // Take another reference before discarding the entry, so that backpressure on the provider continues while the
+      // entry moves to the other buffer.
       hold?.retain();
       this.discard(entry);
       other.adopt(entry, buffer, isInSlab ? 0 : start);

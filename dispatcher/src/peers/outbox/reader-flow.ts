@@ -4,7 +4,7 @@ import type { payload } from '@trunkline/proto';
 export class ReaderFlow {
   /** Bytes that may still be sent to the consumer. */
   private allowance = Number.POSITIVE_INFINITY;
-  /** Bytes that the client's handlers were still processing at the last FLOW. */
+  /** Bytes that the client's handlers were still processing, according to its last flow-control message. */
   held = 0;
   /** Time at which throttling started, in ms. Undefined if the consumer is not throttled. */
   since: number | undefined = undefined;

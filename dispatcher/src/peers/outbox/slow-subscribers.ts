@@ -14,12 +14,15 @@ interface SlowSubscriber {
 }
 
 /**
- * Throttles a session's slow subscribers so that they do not delay its other subscriptions. Each slow subscriber gets a
- * dedicated outbox. These outboxes share one additional `session.outbox` limit in equal parts.
+ * Throttles a session's slow subscribers so that they do not delay its other subscriptions. Each slow subscriber gets
+ * its own send buffer. Together, these buffers may use as much memory as the session's main buffer (`session.outbox`).
  */
 export class SlowSubscribers implements OutboxLimit {
   private readonly subscribers = new Map<Subscriber, SlowSubscriber>();
-  /** Divisor of the shared outbox limit. A power of two, so that the cost of trimming all outboxes is amortized. */
+  /**
+   * Number of equal parts into which the buffer space for slow subscribers is divided. A power of two, so that the
+   * buffers rarely need resizing.
+   */
   private parts = 1;
 
   constructor(
@@ -45,7 +48,10 @@ export class SlowSubscribers implements OutboxLimit {
     return false;
   }
 
-  /** Returns the earlier of `since` and the start of the oldest backlog of a slow subscriber. */
+  /**
+   * Returns the time at which the session's oldest backlog began, including the backlogs of slow subscribers. `since`
+   * is that time for the main send buffer.
+   */
   waitingSince(since: number | undefined): number | undefined {
     let first = since;
     for (const { outbox } of this.subscribers.values()) {
@@ -63,7 +69,8 @@ export class SlowSubscribers implements OutboxLimit {
   }
 
   /**
-   * Applies a FLOW limit to a subscriber. On the first limit, the subscriber's backlog moves out of the `main` outbox.
+   * Applies a client's flow-control limit to one subscriber. The first limit moves the subscriber's backlog from the
+   * session's main send buffer to its own buffer.
    */
   flow(subscriber: Subscriber, { request, room, held, open }: payload.Flow, main: Outbox): void {
     let slow = this.subscribers.get(subscriber);
@@ -108,7 +115,7 @@ export class SlowSubscribers implements OutboxLimit {
     this.review(subscriber, slow);
   }
 
-  /** Stops throttling a subscriber that has neither a limit nor a backlog. */
+  /** Stops throttling a subscriber once the client has lifted its limit and its backlog is empty. */
   private review(subscriber: Subscriber, { port, outbox }: SlowSubscriber): void {
     if (port.bytes === Number.POSITIVE_INFINITY && !outbox.waiting) this.remove(subscriber);
   }
@@ -118,7 +125,10 @@ export class SlowSubscribers implements OutboxLimit {
     for (const [subscriber, slow] of this.subscribers) this.drainOne(subscriber, slow);
   }
 
-  /** Lifts the limit when the subscriber's stream ends, so that the backlog is sent before the line ID is reused. */
+  /**
+   * Stops throttling when the subscriber's stream ends, so that the backlog is sent before another stream reuses the ID
+   * in its headers.
+   */
   ended(subscriber: Subscriber): void {
     const slow = this.subscribers.get(subscriber);
     if (slow === undefined) return;

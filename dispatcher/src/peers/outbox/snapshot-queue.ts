@@ -21,7 +21,8 @@ export class SnapshotEntry extends OutboxEntry {
     member: Recipient,
     public snapshot: Snapshot,
     /**
-     * The latest STATUS or END that arrived during the snapshot while no other message was queued for the subscriber.
+     * The latest STATUS or END message to send after the snapshot. Used only while no other message is queued for the
+     * subscriber.
      */
     public status: Uint8Array | undefined = undefined,
   ) {
@@ -53,8 +54,8 @@ export interface SnapshotOutbox {
 }
 
 /**
- * Sends a session's snapshots round-robin, so that a large snapshot does not delay small ones. Responses are read
- * directly from the stream's history, so unsent responses use no extra memory.
+ * Sends a session's snapshots round-robin, so that a large snapshot does not delay small ones. Snapshots are read
+ * directly from the stream's retained responses, so unsent responses use no extra memory.
  */
 export class SnapshotQueue implements Resumable {
   private readonly waiting = new Fifo<SnapshotEntry>();

@@ -1,6 +1,6 @@
 /** The retained responses for a new subscriber. The outbox reads them oldest first, as the session's credit allows. */
 export interface Snapshot {
-  /** Line ID to write into the snapshot's messages. */
+  /** Subscription ID (line ID) to write into the headers of the snapshot's messages. */
   readonly line: number;
   /** True once all responses have been read. */
   readonly isOver: boolean;

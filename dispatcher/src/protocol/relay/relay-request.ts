@@ -8,14 +8,17 @@ const { KEPT, LIVE, AFTER } = payload.StartFrom;
 /** A subscription at an upstream dispatcher, with its position in that dispatcher's stream. */
 export class RelayRequest {
   readonly id: number;
-  /** Line ID at the upstream dispatcher, or 0 until the request is accepted. */
+  /**
+   * ID that identifies this subscription in the upstream dispatcher's message headers. 0 until the request is accepted.
+   */
   line = 0;
-  /** The epoch to which `sequence` refers. Empty if unknown. */
+  /** ID of the upstream stream's sequence numbering. Empty if unknown. */
   epoch = '';
   /** Sequence number up to which all responses have been received. */
   sequence = 0;
   /**
-   * Delivery count of the last response, if the upstream dispatcher counts deliveries (PROTOCOL.md §18.4), or else 0.
+   * Number of responses delivered so far, as counted by the upstream dispatcher (PROTOCOL.md §18.4). 0 if that
+   * dispatcher does not count them.
    */
   private count = 0;
   /** Whether the upstream dispatcher is still sending its snapshot. */
@@ -25,7 +28,7 @@ export class RelayRequest {
   /** True after a failover from another provider, when an unknown number of responses may have been missed. */
   private mayHaveMissed = false;
 
-  /** The local stream generation to which the position belongs. */
+  /** ID of the local upstream subscription that received the responses up to the saved position. */
   generation: number;
 
   constructor(readonly upstream: Upstream) {
@@ -48,16 +51,21 @@ export class RelayRequest {
       return { from: AFTER, sequence, epoch: keyBytes(epoch), count };
     }
     const { mode } = this.upstream.stream.service.definition.keep;
-    // A snapshot of latest values is safe to fetch again, but a ring of events would produce duplicates.
+    // Fetching the retained responses again is safe if they are latest values. Retained events would be delivered
+    // twice.
     const isState = mode === 'last' || mode === 'lastPerKey';
     this.mayHaveMissed = !isNew && !isState;
     return { from: isState || (isNew && mode === 'ring') ? KEPT : LIVE, sequence: 0, epoch: NO_EPOCH, count: 0 };
   }
 
-  /** Handles ACCEPTED. Returns true if responses may have been lost without a GAP. */
+  /**
+   * Handles the upstream dispatcher's acceptance of the request. Returns true if responses may have been lost without
+   * being reported.
+   */
   begin({ epoch, snapshot, status, count }: payload.KeyedAccepted, joined: number): boolean {
     const isOther = this.epoch !== '' && this.epoch !== epoch;
-    // An epoch change loses nothing if neither epoch has had a response.
+    // If the upstream stream has restarted its numbering, assume that responses were lost, unless it had none before or
+    // after the restart.
     const isLost = this.mayHaveMissed || (isOther && this.sequence + joined > 0);
     if (isOther) this.sequence = 0;
     this.generation = this.id;

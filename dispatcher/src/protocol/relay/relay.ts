@@ -37,11 +37,17 @@ export interface RelayRouting {
  */
 export class Relay implements RelayPort {
   protected peer: Peer | undefined = undefined;
-  /** Active requests by request ID, which is the generation of the upstream subscription. */
+  /**
+   * Active requests at the upstream dispatcher, by request ID. The request ID equals the local subscription's
+   * generation number.
+   */
   protected readonly requests = new IdMap<RelayRequest>();
-  /** Active requests by their line ID at the upstream dispatcher. */
+  /** Active requests, keyed by the ID that the upstream dispatcher puts in their message headers. */
   private readonly lines = new IdMap<RelayRequest>();
-  /** True if the other node refused a request with NOT_PROVIDED, so a retry is due after ownership changes. */
+  /**
+   * True if the other cluster node refused a request with NOT_PROVIDED. Such requests are retried after streams have
+   * been handed over.
+   */
   hasRefused = false;
   /** The last position of each stream, used to resume after a reconnect. */
   private positions = new WeakMap<object, RelayRequest>();
@@ -113,8 +119,8 @@ export class Relay implements RelayPort {
   }
 
   /**
-   * Returns the saved position, unless another provider has served the stream since and resuming would cause
-   * duplicates.
+   * Returns the position at which to resume the stream. Returns undefined if another provider has served the stream in
+   * the meantime, because resuming would cause duplicates.
    */
   private takePosition({ stream }: Upstream): RelayRequest | undefined {
     const place = this.positions.get(stream);
@@ -222,8 +228,8 @@ export class Relay implements RelayPort {
     request.line = line;
     this.lines.set(line, request);
     const hasLost = request.begin(answer, readU53(batch, at + OFFSET.sequence));
-    // Pending subscribers are accepted once the snapshot is complete. Existing subscribers receive it as live
-    // responses.
+    // New subscribers are accepted only once the upstream snapshot is complete. Existing subscribers receive the
+    // snapshot as live responses.
     if (!waits && !this.staysStale(request)) upstream.answerReceived(session.lastReceived);
     if (hasLost && !isNew) stream?.upstreamMissed(0);
     if (request.stale && !waits) upstream.sourceLost(SOURCE_SILENT);
@@ -282,7 +288,7 @@ export class Relay implements RelayPort {
     }
     request.received(readU53(batch, last + OFFSET.sequence), count);
     if (request.reading) batch[start + OFFSET.flags] = flags & ~Flag.SNAPSHOT;
-    // A snapshot from another cluster node also starts the new generation.
+    // When a new owner node sends a snapshot, its first response already marks the subscription as live.
     if (!request.reading || this.staysStale(request)) upstream.answerReceived(session.lastReceived);
     this.pass(session, request, batch, start, end, count);
   }

@@ -7,7 +7,10 @@ const RETRY_DELAY = 1000;
 
 export interface LoadHandlers<Result> {
   loaded(result: Result): void;
-  /** Returns true if the caller skipped the damaged messages. Otherwise the read is retried after a delay. */
+  /**
+   * Handles a failed read from the store. Return true after skipping the damaged messages, or false to retry the read
+   * after a delay.
+   */
   failed(damage: ReturnType<typeof damageOf>, error: unknown): boolean;
 }
 

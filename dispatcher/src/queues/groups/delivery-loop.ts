@@ -18,7 +18,7 @@ const TOO_LARGE_RETRY = 1000;
 /** A message that is too large for every consumer of the group is dead-lettered after this time, in ms. */
 const TOO_LARGE_LIMIT = 60_000;
 
-/** A member's pending request for a single message, as with AMQP `basic.get`. */
+/** A consumer's pending request for a single message, as with AMQP `basic.get`. */
 interface SingleTake {
   readonly member: Member;
   readonly done: (found: boolean) => void;
@@ -26,9 +26,9 @@ interface SingleTake {
   settled: boolean;
 }
 
-/** Delivers a consumer group's messages to its members. */
+/** Delivers a consumer group's messages to its consumers. */
 export class DeliveryLoop {
-  /** The time since which a pending message has been too large for every member, or undefined. */
+  /** Time since which the next message has exceeded the size limit of every consumer in the group, or undefined. */
   tooLargeSince: number | undefined = undefined;
   private readonly reader: GroupReader;
   private running = false;
@@ -73,7 +73,7 @@ export class DeliveryLoop {
     return group.states.readyCount > 0 ? this.redeliver(member) : this.deliverNew(member);
   }
 
-  /** Requests a single message for a member, ahead of deliveries to other members. */
+  /** Requests a single message for a consumer, ahead of deliveries to the other consumers in the group. */
   take(member: Member, done: (found: boolean) => void): void {
     const take = { member, done, settled: false };
     this.takes.push(take);
@@ -83,14 +83,14 @@ export class DeliveryLoop {
     });
   }
 
-  /** Discards the single-message requests of a member that has left, without answering them. */
+  /** Discards the pending single-message fetches of a consumer that has left the group, without answering them. */
   forget(member: Member): void {
     if (this.takes.length > 0) this.takes = this.takes.filter((take) => take.member !== member);
   }
 
   /**
-   * Expires the first undelivered message, or sets a timer for its expiry. Used while no member has capacity. Returns
-   * true if more work may be possible.
+   * Expires the first undelivered message, or sets a timer for its expiry. Used while no consumer can accept messages.
+   * Returns true if the delivery loop should continue.
    */
   private expireHead(): boolean {
     const { group, head } = this;
@@ -120,7 +120,7 @@ export class DeliveryLoop {
     return true;
   }
 
-  /** Returns the number of messages to deliver to the member in this batch. */
+  /** Returns the number of messages to deliver to the consumer in this batch. */
   private share(member: Member, available: number): number {
     return this.takes.length > 0 ? 1 : this.choice.share(member, available);
   }
@@ -195,7 +195,10 @@ export class DeliveryLoop {
     this.deferOrSettle(chunk, at, sequence, true);
   }
 
-  /** Settles, delays or expires a message that cannot be delivered now. `fresh` is true if it was never delivered. */
+  /**
+   * Skips, delays or expires a message that cannot be delivered now. `fresh` is true if the message was never
+   * delivered.
+   */
   private deferOrSettle({ bytes }: CachedChunk, at: number, sequence: number, fresh: boolean): void {
     const { group } = this;
     if (!this.isWanted(bytes, at, sequence)) {
@@ -209,8 +212,8 @@ export class DeliveryLoop {
   }
 
   /**
-   * Delivers a message that is too large for the chosen member to another member. If no member can take the message, it
-   * is delayed so that later messages are not blocked.
+   * Redirects a message that exceeds the chosen consumer's size limit to another consumer. If no consumer can take the
+   * message, it is delayed so that later messages are not blocked.
    */
   private deliverLarge(chunk: CachedChunk, at: number, { first, count, fresh }: ReadyRun): void {
     const { group } = this;
@@ -295,7 +298,8 @@ export class DeliveryLoop {
     if (!member.noAck) member.inFlight.add(first, last, deadline);
     member.delivered += count;
     group.arm(deadline);
-    // The group's stored record lists the messages that handlers have started, so it must be rewritten.
+    // Schedule a write of the consumer group's state, because the stored state lists the messages that handlers have
+    // started.
     group.changed(false);
     const take = this.takes[0]?.member === member ? this.takes.shift() : undefined;
     if (take === undefined) this.choice.served();

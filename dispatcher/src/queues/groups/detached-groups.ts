@@ -1,8 +1,11 @@
 import type { Group } from './group.js';
 
-/** How long a private group is kept after its consumer disconnects, in ms. */
+/** How long the state of a consumer without a group name is kept after the consumer disconnects, in ms. */
 const KEEP_FOR = 60_000;
-/** Maximum number of detached groups per queue. Above the limit, the oldest detached group is closed. */
+/**
+ * Maximum number of disconnected consumers per queue whose state is kept. Above the limit, the oldest state is
+ * discarded.
+ */
 const MAX_DETACHED = 10_000;
 
 interface DetachedGroup {
@@ -11,11 +14,11 @@ interface DetachedGroup {
 }
 
 /**
- * Keeps the private groups of consumers that lost their session. A reconnecting consumer resumes its group with the
- * delivery counts, dead letters and losses intact.
+ * Keeps the state of disconnected consumers that named no group. Each such consumer has a private group, which it
+ * resumes after a reconnect with its delivery counts intact.
  */
 export class DetachedGroups {
-  /** Detached groups by consumer ID, oldest first. */
+  /** Saved states of disconnected consumers, by consumer ID, oldest first. */
   private readonly groups = new Map<string, DetachedGroup>();
 
   constructor(
@@ -35,7 +38,10 @@ export class DetachedGroups {
     this.endOld();
   }
 
-  /** Removes and returns the group of a consumer that has reconnected. */
+  /**
+   * Returns the state that was saved when a consumer disconnected, so that the consumer can resume. The saved entry is
+   * removed.
+   */
   take(consumer: string): Group | undefined {
     const found = this.groups.get(consumer);
     this.groups.delete(consumer);
@@ -54,7 +60,10 @@ export class DetachedGroups {
     }
   }
 
-  /** Closes expired groups. No timer is needed, because an expired group has no effect until the next publish. */
+  /**
+   * Discards the saved state of consumers that did not reconnect in time. No timer is needed, because leftover state
+   * has no effect until the next publish.
+   */
   endOld(): void {
     for (const [consumer, { group, until }] of this.groups) {
       if (until > this.now()) return;

@@ -1,4 +1,4 @@
-/** Number of stale heap entries tolerated, beyond twice the valid entries, before the heap is rebuilt. */
+/** The heap is rebuilt when its length exceeds twice the number of valid entries by this amount. */
 const MAX_STALE = 1024;
 
 /** Min-heap of delayed messages, ordered by due time. Uses typed arrays, so a million entries take 16 MB. */

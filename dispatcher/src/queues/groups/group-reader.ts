@@ -4,22 +4,23 @@ import type { Group } from './group.js';
 
 /** Reads a consumer group's messages from the queue's cache, or from the store if the group is lagging. */
 export class GroupReader {
-  /** Chunks read from the store for this group because they are not in the queue's cache. */
+  /** Chunks of messages that were read from the store for this consumer group after a cache miss. */
   private fetched: readonly CachedChunk[] = [];
-  /** Position of the next unread message, while its chunk is in memory. */
+  /** Location of the next unread message, while that message is in memory. */
   private cursor: { chunk: CachedChunk; sequence: number; at: number } | undefined = undefined;
   private readonly loader: ChunkLoader;
 
   constructor(
     private readonly group: Group,
-    /** Called when a chunk has been loaded or found to be damaged. */
+    /** Called when a chunk of messages has been loaded from the store or found to be damaged. */
     resume: () => void,
   ) {
     this.loader = new ChunkLoader(group.queue, resume);
   }
 
   /**
-   * Returns the chunk that holds a message if it is in memory. Otherwise starts loading it and later calls `resume`.
+   * Returns the in-memory chunk that holds a message. On a cache miss, starts loading the chunk from the store and
+   * returns undefined.
    */
   chunkAt(sequence: number): CachedChunk | undefined {
     const { cursor } = this;
@@ -40,21 +41,26 @@ export class GroupReader {
     return chunk.offsetOf(sequence);
   }
 
-  /** Moves the read position to message `sequence`, which starts at offset `at` if it lies in `chunk`. */
+  /**
+   * Moves the read position to the message with the given sequence number. `at` is the message's byte offset, if the
+   * message is in `chunk`.
+   */
   advance(chunk: CachedChunk, sequence: number, at: number): void {
     this.group.advanceTo(sequence);
     if (sequence <= chunk.last) this.cursor = { chunk, sequence, at };
     else this.release(chunk);
   }
 
-  /** Releases a fully read chunk, so that a group that has caught up holds no chunks in memory. */
+  /**
+   * Drops the reference to a fully read chunk, so that a consumer group that has caught up holds no messages in memory.
+   */
   private release({ last }: CachedChunk): void {
     this.cursor = undefined;
     const newest = this.fetched[this.fetched.length - 1];
     if (newest !== undefined && newest.last <= last) this.fetched = [];
   }
 
-  /** Releases the chunks read from the store while the group is idle. */
+  /** Frees the messages that were read ahead from the store. Called while the consumer group is idle. */
   releaseFetched(): void {
     if (this.fetched.length === 0) return;
     this.fetched = [];

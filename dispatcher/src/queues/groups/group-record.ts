@@ -2,17 +2,20 @@ import type { Range } from '../ranges.js';
 import { RecordReader, RecordWriter } from '../storage/record-bytes.js';
 import { MessageStates } from './message-states.js';
 
-/** Messages that were dropped before a group received them and have not been reported to a member yet. */
+/**
+ * Messages that the queue dropped before a consumer group received them. The loss has not been reported to a consumer
+ * yet.
+ */
 export interface LostMessages {
   readonly count: number;
   readonly first: number;
   readonly last: number;
 }
 
-/** The stored record of a consumer group. Per-message states are stored separately, in pages. */
+/** The stored state of a consumer group. The states of individual messages are stored in separate records. */
 export interface GroupHead {
   readonly filter: string;
-  /** Sequence number up to which all messages are settled. */
+  /** Sequence number up to which the consumer group has finished with every message. */
   readonly position: number;
   /** Sequence number of the first message that the group has not read. */
   readonly next: number;
@@ -22,7 +25,8 @@ export interface GroupHead {
   readonly begun: readonly Range[];
   readonly lost: LostMessages;
   /**
-   * Whether the group had members, in which case delayed messages may have been delivered since the record was written.
+   * Whether the group had consumers when the record was written. If so, delayed messages may have been delivered since
+   * then.
    */
   readonly active: boolean;
   /** Whether an operator has paused the group. */
@@ -60,16 +64,19 @@ export function encodeGroup({ filter, position, next, reserved, begun, lost, act
     last = range.last;
   }
   writer.integer(active ? 1 : 0);
-  // Write the flag only when set, so that the record otherwise matches older versions, which ignore the flag.
+  // Write the `paused` flag only when it is set, so that other records stay identical to the older format.
   if (paused) writer.integer(1);
   return writer.finish();
 }
 
-/** The per-message state that a version 1 group record holds instead of pages. */
+/** The states of individual messages, which format version 1 stores inside the consumer group's record. */
 export interface FirstFormat {
-  /** Settled messages above the group's position. */
+  /** Messages that the consumer group finished out of order, ahead of older unfinished messages. */
   readonly settled: readonly Range[];
-  /** Delivery counts by sequence number. A message up to `reserved` without an entry counts as delivered once. */
+  /**
+   * Delivery counts by sequence number. A message that may have been delivered and has no entry counts as delivered
+   * once.
+   */
   readonly counts: ReadonlyMap<number, number>;
   /** Due times of messages that a consumer rejected with a delay, by sequence number. */
   readonly delays: ReadonlyMap<number, number>;
@@ -161,7 +168,8 @@ export function applyFirstFormat(
     if (states.isSettled(sequence)) continue;
     const count = counts.get(sequence) ?? once;
     if (count > 0) states.setCount(sequence, count);
-    // A count of 0 marks a message published with a delay. Make it due now, and the delivery loop reads the real delay.
+    // A delivery count of 0 marks a message that was published with a delay. Make the message due now, so that the
+    // delivery loop reads the real delay from the message itself.
     const due = delays.get(sequence) ?? (counts.get(sequence) === 0 ? 1 : undefined);
     if (due !== undefined) states.delay(sequence, due, count === 0);
   }

@@ -1,5 +1,6 @@
 /**
- * Delivery options of a consumer group. Rules are not stored, so the group's owner must set them after each restart.
+ * Delivery options of a consumer group. These options are not stored, so the code that uses the group must set them
+ * after each restart.
  * @internal
  */
 export interface GroupRules {

@@ -3,11 +3,20 @@ import type { Group } from './group.js';
 import { encodeGroup } from './group-record.js';
 import type { PageRecords } from './message-states.js';
 
-/** A group's record reserves this many undelivered messages, plus twice the sum of its members' windows. */
+/**
+ * Minimum number of messages that a consumer group marks as possibly delivered in advance, so that deliveries need not
+ * wait for a disk write. Twice the consumers' prefetch limits are added.
+ */
 const RESERVE_AHEAD = 1024;
-/** Cap on a member's window when computing the reservation. A member with a larger window waits for later commits. */
+/**
+ * Cap on the prefetch limit that counts when messages are marked as possibly delivered in advance. A consumer with a
+ * larger limit waits for later commits.
+ */
 const MAX_RESERVED_WINDOW = 8192;
-/** Maximum number of ranges of started messages in a group's record. */
+/**
+ * Maximum number of sequence number ranges with which a consumer group's stored state lists the messages that handlers
+ * are processing.
+ */
 const MAX_BEGUN = 1024;
 
 /** A group's records for one commit, with callbacks for the commit's success or failure. */
@@ -18,17 +27,26 @@ export interface GroupCommit {
   failed(): void;
 }
 
-/** Persists a consumer group's state, and limits deliveries to the messages that the stored state allows. */
+/**
+ * Persists a consumer group's state. A message may be delivered only after the stored state marks it as possibly
+ * delivered.
+ */
 export class GroupStorage {
   /**
    * Whether the group exists in the store. Consumers are not accepted before that, because a crash would lose the
    * group.
    */
   hasGroup: boolean;
-  /** Highest sequence number reserved by the last stored record. `reservations` holds those of in-flight commits. */
+  /**
+   * Highest sequence number that the stored state marks as possibly delivered. `reservations` holds the same value for
+   * each unfinished commit.
+   */
   private storedReservation: number;
   private readonly reservations: number[] = [];
-  /** Whether the last stored record marks the group as having members. `activities` covers in-flight commits. */
+  /**
+   * Whether the stored state says that the group has consumers. `activities` holds the same flag for each unfinished
+   * commit.
+   */
   private storedActive = false;
   private readonly activities: boolean[] = [];
   /** Callbacks to run once the group's current state has been stored. */
@@ -44,8 +62,8 @@ export class GroupStorage {
   }
 
   /**
-   * The highest sequence number that may be delivered. Every record that could survive a crash must reserve the
-   * message, so that it is flagged as redelivered after a restart.
+   * The highest sequence number that may be delivered now. The stored state must first mark a message as possibly
+   * delivered, so that the message is flagged as redelivered after a crash.
    */
   get reserved(): number {
     if (!this.group.durable) return Number.POSITIVE_INFINITY;
@@ -55,8 +73,8 @@ export class GroupStorage {
   }
 
   /**
-   * Whether a delayed message that was never delivered may be delivered now. Every record that could survive a crash
-   * must mark the group as having members, so that the message is flagged as redelivered after a restart.
+   * Whether delayed messages may get their first delivery now. The stored state must first say that the group has
+   * consumers, so that those messages are flagged as redelivered after a crash.
    */
   get mayDeliverFresh(): boolean {
     return !this.group.durable || (this.storedActive && !this.activities.includes(false));
@@ -125,8 +143,8 @@ export class GroupStorage {
   }
 
   /**
-   * Computes the highest sequence number that the next record reserves. A group without members reserves nothing extra,
-   * so after a graceful shutdown no message is wrongly flagged as redelivered.
+   * Computes the highest sequence number that the next commit marks as possibly delivered. A group without consumers
+   * marks nothing in advance, so no message is wrongly flagged as redelivered after a graceful shutdown.
    */
   private reservation(): number {
     const { members, next, queue } = this.group;

@@ -16,13 +16,13 @@ import { ReadyMessages } from './ready-messages.js';
 /** Maximum number of delayed messages released per timer event, so that other work is not starved. */
 const MAX_DUE_AT_ONCE = 4096;
 /**
- * A consumer group: consumers that share one read position in a queue. Each message is either unread (from `next` on),
- * in flight to a member, or in one of the states tracked by `states`.
+ * A consumer group: consumers that share one read position in a queue. Each message is unread, in flight to a consumer,
+ * waiting (for redelivery, a delay or dead-lettering), or settled (finished).
  * @internal
  */
 export class Group extends DeprecatedGroup implements TimerOwner {
   readonly states: MessageStates;
-  /** The group's members, sorted by descending priority. */
+  /** The group's consumers, sorted by descending priority. */
   readonly members: Member[] = [];
   readonly deadLetterer: DeadLetterer;
   readonly readyMessages = new ReadyMessages(this);
@@ -38,7 +38,9 @@ export class Group extends DeprecatedGroup implements TimerOwner {
 
   constructor(
     readonly queue: Queue,
-    /** The group's name. Empty for a private group, which has one member and is never stored. */
+    /**
+     * The group's name. Empty for the private group of a consumer that named no group. Private groups are never stored.
+     */
     readonly name: string,
     private currentFilter: MessageFilter | undefined,
     { next, reserved, lost, states, paused = false }: GroupState,
@@ -67,12 +69,15 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     return this.currentRules;
   }
 
-  /** Messages that were dropped while the group had no members. The next members receive a gap for them. */
+  /**
+   * Messages that the queue dropped while the group had no consumers. The loss is reported to the next consumers that
+   * join.
+   */
   get lost(): LostMessages {
     return this.unreported;
   }
 
-  /** Whether an operator has paused deliveries. Members can still acknowledge messages in flight. */
+  /** Whether an operator has paused deliveries. Consumers can still acknowledge messages in flight. */
   get paused(): boolean {
     return this.isPaused;
   }
@@ -93,7 +98,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     return this.totals.expired;
   }
 
-  /** The time since which a pending message has been too large for every member, or undefined. */
+  /** Time since which the next message has exceeded the size limit of every consumer in the group, or undefined. */
   get tooLargeSince(): number | undefined {
     return this.deliveryLoop.tooLargeSince;
   }
@@ -102,7 +107,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     return this.name !== '' && this.queue.durable;
   }
 
-  /** Sequence number up to which all messages are settled. Never decreases. */
+  /** Sequence number up to which the group has finished with every message. Never decreases. */
   get position(): number {
     return this.states.position;
   }
@@ -113,7 +118,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     return sum;
   }
 
-  /** Number of push consumers, excluding members that only fetch single messages. */
+  /** Number of push consumers. Consumers that only fetch single messages are not counted. */
   get consumerCount(): number {
     let count = 0;
     for (const { window } of this.members) if (window > 0) count++;
@@ -126,7 +131,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     return queue.last - next + 1 - queue.removed.countIn(next, queue.last);
   }
 
-  /** Number of messages that are neither in flight nor settled. */
+  /** Number of messages that still await delivery, redelivery or dead-lettering. */
   get waitingCount(): number {
     return this.unreadCount + this.states.waitingCount;
   }
@@ -145,7 +150,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     this.nextUnread = sequence;
   }
 
-  /** Replaces the rules, using the defaults for omitted ones, and resumes delivery. */
+  /** Replaces the group's delivery options and resumes delivery. Omitted options get their defaults. */
   setRules(rules: Partial<GroupRules>): void {
     this.currentRules = { ...groupDefaults, ...rules };
     this.pump();
@@ -168,7 +173,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
 
   // ---- Members ----
 
-  /** Adds a member. Deliveries begin when the caller invokes the member's `start`. */
+  /** Adds a consumer to the group. Deliveries begin when the caller invokes `start` on the result. */
   join(port: MemberPort | FirstMemberPort, terms: MemberTerms | number): Member {
     const member = new Member(this, currentPort(port), typeof terms === 'number' ? { window: terms } : terms);
     const { members } = this;
@@ -178,7 +183,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     return member;
   }
 
-  /** Reports to the members any messages that were dropped while the group had no members. */
+  /** Tells the group's consumers about messages that the queue dropped while the group had no consumers. */
   notifyLost(): void {
     const { count, first, last } = this.lost;
     if (count === 0) return;
@@ -187,7 +192,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     this.changed();
   }
 
-  /** Removes a member and immediately requeues its in-flight messages for the other members. */
+  /** Removes a consumer from the group and immediately requeues its unacknowledged messages for the other consumers. */
   leave(member: Member, lost = true): void {
     const at = this.members.indexOf(member);
     if (at < 0) return;
@@ -216,7 +221,10 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     return true;
   }
 
-  /** Delivers one message to a member regardless of its window. `done` receives whether a message was available. */
+  /**
+   * Delivers one message to a consumer regardless of its prefetch limit. The callback is told whether a message was
+   * available.
+   */
   takeOne(member: Member, done: (found: boolean) => void): void {
     this.deliveryLoop.take(member, done);
     this.pump();
@@ -224,7 +232,10 @@ export class Group extends DeprecatedGroup implements TimerOwner {
 
   // ---- Message outcomes ----
 
-  /** Marks messages as settled. The change becomes durable when the group's record is next stored. */
+  /**
+   * Marks messages as finished, so that the group never delivers them again. The change becomes durable with the
+   * group's next commit.
+   */
   settle(first: number, last: number): void {
     const before = this.states.position;
     this.states.settle(first, last);
@@ -234,8 +245,8 @@ export class Group extends DeprecatedGroup implements TimerOwner {
   }
 
   /**
-   * Requeues messages that were rejected, timed out or held by a member that left. They are redelivered ahead of new
-   * messages after `delay` ms, or dead-lettered once they reach `maxDeliveries`.
+   * Requeues messages after a negative acknowledgement, a timeout or a consumer's departure. They are redelivered ahead
+   * of new messages after `delay` ms, or dead-lettered once they reach `maxDeliveries`.
    * @param counted True if a handler had started on the messages, so the delivery counts as an attempt.
    */
   requeue(parts: readonly Range[], delay: number, reason: string, counted = true): void {
@@ -300,7 +311,10 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     else this.deadLetterer.add(sequence, this.states.countOf(sequence), 'expired');
   }
 
-  /** Settles a message after it was stored in the dead letter queue, or dropped for lack of one. */
+  /**
+   * Marks a failed message as finished, after it was stored in the dead letter queue or dropped because no such queue
+   * is configured.
+   */
   finishDeadLetter(sequence: number): void {
     this.countDeadLetters(1);
     // A consumer without a group tracks its own position, so it must learn that the message will not be redelivered.
@@ -323,7 +337,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     return count;
   }
 
-  /** Settles a range of messages that the queue has dropped or cannot read, and reports the loss to the members. */
+  /** Skips messages that the queue has dropped or cannot read, and reports the loss to the group's consumers. */
   skipTo(from: number, to: number, reason: string): void {
     const { states } = this;
     const start = Math.max(from, states.position + 1);
@@ -379,7 +393,9 @@ export class Group extends DeprecatedGroup implements TimerOwner {
 
   // ---- Persistence ----
 
-  /** Schedules a write of the group's record. A write that is not `urgent` may wait for another commit. */
+  /**
+   * Schedules a write of the group's state to the store. A write that is not `urgent` may wait to join another commit.
+   */
   changed(urgent = true): void {
     if (this.durable && !this.closed) this.queue.host.groupChanged(this, urgent);
   }
@@ -390,7 +406,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     this.deadLetterer.close();
   }
 
-  /** Closes the group. The caller is responsible for notifying the members. */
+  /** Closes the group. The caller is responsible for notifying the group's consumers. */
   close(): void {
     this.isClosed = true;
     this.stopTimers();

@@ -1,30 +1,36 @@
 import type { Range } from '../ranges.js';
 import { RunList } from '../run-list.js';
 
-/** Messages with consecutive sequence numbers that were delivered consecutively to one member. */
+/** Messages with consecutive sequence numbers that were delivered consecutively to one consumer. */
 interface DeliveredRun extends Range {
   first: number;
   last: number;
-  /** Delivery number of the first message. Each member's deliveries are numbered from 1. */
+  /** Delivery number of the first message. The deliveries to each consumer are numbered from 1. */
   number: number;
   /** Acknowledgement deadline of the messages. Infinity until a handler starts on them. */
   deadline: number;
 }
 
-/** Messages reclaimed from a member. Only `begun` messages, which a handler had started, count as delivery attempts. */
+/**
+ * Unacknowledged messages taken back from a consumer. A delivery counts as a failed attempt only if a handler had
+ * started on the message.
+ */
 export interface Reclaimed {
   readonly begun: readonly Range[];
   readonly buffered: readonly Range[];
 }
 
-/** Above this many runs in flight, deadlines are not reset when the consumer reports that a handler has started. */
+/**
+ * Limit on the number of in-flight message ranges for which acknowledgement timeouts are restarted when a handler
+ * starts. Above the limit, the original deadlines stay.
+ */
 const MAX_RESTARTED = 256;
 
 const NOTHING: Reclaimed = Object.freeze({ begun: [], buffered: [] });
 
 /**
- * Tracks one member's unacknowledged messages. The earliest deliveries are being handled and have a deadline. The rest
- * are buffered at the consumer in delivery order.
+ * Tracks one consumer's unacknowledged messages. The earliest deliveries are being handled and have an acknowledgement
+ * deadline. The rest wait in the consumer's buffer, in delivery order.
  */
 export class InFlight {
   /** Messages that a handler has started or is about to start, ordered by sequence number. */
@@ -40,11 +46,14 @@ export class InFlight {
   private reported: number;
   /** Number of handlers that may still be working on messages that have timed out. */
   private late = 0;
-  /** Time at which the buffered messages of a stuck consumer are reclaimed, in ms. */
+  /** Time at which prefetched messages are taken back from a consumer whose handlers have all timed out, in ms. */
   private bufferedDeadline = Number.POSITIVE_INFINITY;
 
   constructor(
-    /** Number of messages that the consumer handles concurrently. If 0 (unknown), every delivery counts as started. */
+    /**
+     * Number of messages that the consumer handles concurrently. If 0 (unknown), the acknowledgement timeout of every
+     * message starts on delivery.
+     */
     private readonly concurrency = 0,
   ) {
     this.reported = concurrency === 0 ? Number.POSITIVE_INFINITY : 0;
@@ -83,7 +92,7 @@ export class InFlight {
     }
   }
 
-  /** Records the consumer's report that handlers have started its first `number` deliveries. */
+  /** Records the consumer's report of how many of its deliveries have been passed to a handler. */
   begin(number: number, deadline: number): void {
     // A consumer that starts another message has at least one handler that is not stuck.
     if (number > this.reported) {
@@ -96,7 +105,10 @@ export class InFlight {
     this.beginNext(deadline);
   }
 
-  /** Resets the deadlines of newly reported messages, because a handler may start later than the dispatcher assumed. */
+  /**
+   * Restarts the acknowledgement timeout of messages that the consumer has just reported as started. A handler may
+   * start later than the dispatcher assumed.
+   */
   private restart(number: number, deadline: number): void {
     const restarted: Range[] = [];
     for (const run of this.begun) {
@@ -134,7 +146,8 @@ export class InFlight {
    */
   take(first: number, last: number, received: number, deadline: number): Range[] {
     const taken = this.takeRuns(first, last, received, deadline);
-    // A settlement that matches nothing means that a timed-out handler has finished.
+    // An acknowledgement that matches no in-flight message means that a timed-out handler has finished and is free
+    // again.
     if (taken.length === 0 && this.late > 0) this.late--;
     this.beginNext(deadline);
     return taken;
@@ -184,7 +197,10 @@ export class InFlight {
     return taken;
   }
 
-  /** Handlers start in delivery order, so settling a message implies that all earlier deliveries have been started. */
+  /**
+   * Starts the acknowledgement timeout of all deliveries that precede an acknowledged message. Handlers start in
+   * delivery order, so those deliveries must have reached a handler.
+   */
   private beginWith(first: number, last: number, received: number, deadline: number): void {
     let number = 0;
     for (const run of this.buffered) {
@@ -194,7 +210,8 @@ export class InFlight {
   }
 
   /**
-   * Removes the messages whose deadline has passed. If there are any, the consumer's buffered messages are removed too.
+   * Removes and returns the messages whose acknowledgement timeout has expired. After a timeout, the messages that wait
+   * in the consumer's buffer are taken back too.
    */
   takeDue(now: number): Reclaimed {
     const due = [...this.begun].filter(({ deadline }) => deadline <= now);
@@ -209,14 +226,20 @@ export class InFlight {
     return this.reclaim(due, this.reported);
   }
 
-  /** Removes all messages. If the consumer was `lost`, messages that a handler could have started count as started. */
+  /**
+   * Takes back all unacknowledged messages. If the consumer disconnected abruptly, every message that a handler could
+   * have started counts as a failed delivery attempt.
+   */
   takeAll(lost: boolean): Reclaimed {
     const begun = this.begun.takeAll();
     this.begunCount = 0;
     return this.reclaim(begun, lost ? Number.POSITIVE_INFINITY : this.reported);
   }
 
-  /** Reclaims the given runs and all buffered messages. Deliveries up to number `last` count as started. */
+  /**
+   * Takes back the given messages and all messages in the consumer's buffer. Deliveries numbered up to `last` count as
+   * failed attempts.
+   */
   private reclaim(runs: readonly DeliveredRun[], last: number): Reclaimed {
     const { buffered } = this;
     this.buffered = [];
@@ -242,7 +265,7 @@ export class InFlight {
   }
 }
 
-/** Returns the parts of the runs with a delivery number up to `delivery`. */
+/** Returns the sequence number ranges of the messages whose delivery number is at most `delivery`. */
 function begunOf(runs: readonly DeliveredRun[], delivery: number): readonly Range[] {
   if (delivery === Number.POSITIVE_INFINITY) return runs;
   const begun: Range[] = [];
@@ -253,7 +276,7 @@ function begunOf(runs: readonly DeliveredRun[], delivery: number): readonly Rang
   return begun;
 }
 
-/** Returns the parts of the runs with a delivery number above `delivery`. */
+/** Returns the sequence number ranges of the messages whose delivery number is above `delivery`. */
 function restOf(runs: readonly DeliveredRun[], delivery: number): readonly Range[] {
   const rest: Range[] = [];
   for (const { first, last, number } of runs) {

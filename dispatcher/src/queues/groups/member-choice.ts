@@ -1,12 +1,12 @@
 import type { Group } from './group.js';
 import type { Member } from './member.js';
 
-/** Batch size per member while several members have capacity. */
+/** Maximum number of messages delivered to one consumer at a time while other consumers also have capacity. */
 const MAX_BATCH = 64;
 
-/** Load balancer of a consumer group: chooses the member for the next delivery and the batch size. */
+/** Load balancer of a consumer group. Chooses the consumer and the batch size for the next delivery. */
 export class MemberChoice {
-  /** Index of the member at which the round-robin search starts. */
+  /** Index of the consumer at which the round-robin search starts. */
   private turn = 0;
   private chosen = 0;
 
@@ -16,12 +16,15 @@ export class MemberChoice {
     return this.group.rules.deal === 'turns' ? this.roundRobin() : this.leastLoaded();
   }
 
-  /** Advances the round-robin position after a delivery to the chosen member. */
+  /** Advances the round-robin position after a delivery to the chosen consumer. */
   served(): void {
     this.turn = this.chosen + 1;
   }
 
-  /** Returns the available member with the fewest unacknowledged messages. A stuck member is the last resort. */
+  /**
+   * Returns the available consumer with the fewest unacknowledged messages. A consumer whose handlers have all timed
+   * out is the last resort.
+   */
   private leastLoaded(): Member | undefined {
     const { members } = this.group;
     let best: Member | undefined;
@@ -36,7 +39,10 @@ export class MemberChoice {
     return best;
   }
 
-  /** Returns the next available member in round-robin order, among the highest priority that has capacity. */
+  /**
+   * Returns the next available consumer in round-robin order. Lower priorities are used only if all higher priorities
+   * are at capacity.
+   */
   private roundRobin(): Member | undefined {
     const { members } = this.group;
     for (let from = 0, to = 0; from < members.length; from = to) {
@@ -52,7 +58,7 @@ export class MemberChoice {
     return undefined;
   }
 
-  /** Returns the index after the last member with the same priority as the member at `from`. */
+  /** Returns the index after the last consumer that has the same priority as the consumer at index `from`. */
   private endOfPriority(from: number): number {
     const { members } = this.group;
     const { priority } = members[from]!;
@@ -62,7 +68,7 @@ export class MemberChoice {
     return to;
   }
 
-  /** Returns how many of the `available` new messages to deliver to the member before choosing again. */
+  /** Returns how many new messages to deliver to a consumer before the load balancer chooses again. */
   share(member: Member, available: number): number {
     if (this.group.rules.deal === 'turns') return this.isAlone(member) ? member.room : 1;
     let others = 0;
@@ -79,16 +85,16 @@ export class MemberChoice {
     return Math.min(room, Math.max(slice, load - inFlight.size));
   }
 
-  /** Returns how many messages to redeliver to the member before choosing again. */
+  /** Returns how many messages to redeliver to a consumer before the load balancer chooses again. */
   redeliveryShare(member: Member): number {
     return this.group.rules.deal === 'turns' ? this.share(member, 1) : Math.min(member.room, MAX_BATCH);
   }
 
-  /** Whether no other member with the same priority has capacity. */
+  /** Whether this consumer is the only one of its priority that can accept messages. */
   private isAlone({ priority }: Member): boolean {
     const { members } = this.group;
     const { chosen } = this;
-    // Start with the next member in round-robin order, which is the most likely to have capacity.
+    // Start with the next consumer in round-robin order, which is the most likely to have capacity.
     for (let step = 1; step < members.length; step++) {
       const other = members[(chosen + step) % members.length]!;
       if (other.priority === priority && other.room > 0) return false;

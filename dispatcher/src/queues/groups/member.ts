@@ -10,14 +10,15 @@ import { InFlight } from './in-flight.js';
 export interface DeliveryTerms {
   /** Number of messages in the batch. */
   readonly count: number;
-  /** Delivery count, including this delivery. Deliveries that no handler started are not counted. */
+  /** Delivery count, including this delivery. An earlier delivery counts only if the message reached a handler. */
   readonly delivery: number;
   /** Whether the messages may have been delivered before. */
   readonly redelivered: boolean;
 }
 
 /**
- * The receiving end of a group member. Methods are called synchronously and must not throw.
+ * The interface through which a consumer group sends messages to one consumer. Methods are called synchronously and
+ * must not throw.
  * @internal
  */
 export interface MemberPort {
@@ -29,9 +30,9 @@ export interface MemberPort {
   readonly maxMessage: number;
   /** Delivers consecutive stored messages. The receiver must not modify `bytes`. */
   deliver(bytes: Uint8Array, start: number, end: number, terms: DeliveryTerms): void;
-  /** Reports that messages were taken away from the member for redelivery, for example after a timeout. */
+  /** Reports that messages were taken back from the consumer for redelivery, for example after a timeout. */
   recall(ranges: readonly Range[]): void;
-  /** Reports that `count` messages in the range were dropped before any member of the group received them. */
+  /** Reports that the queue dropped `count` messages in the range before any consumer of the group received them. */
   lost(count: number, first: number, last: number, reason: string): void;
   /** Reports that the queue or group no longer exists. No further messages follow. */
   ended(reason: string): void;
@@ -43,16 +44,15 @@ export interface MemberPort {
  */
 export interface MemberTerms {
   /**
-   * Maximum number of unacknowledged messages. With 0, the member receives only messages that it fetches one by one.
+   * Maximum number of unacknowledged messages. With 0, the consumer receives only messages that it fetches one by one.
    */
   readonly window: number;
   /**
-   * Priority in round-robin mode (default 0). A member receives messages only when higher priorities have no capacity.
+   * Consumer priority in round-robin mode (default 0). A consumer receives messages only when all consumers with a
+   * higher priority are at capacity.
    */
   readonly priority?: number;
-  /**
-   * Whether messages are settled on delivery. The member then sends no acknowledgements, and its window never fills.
-   */
+  /** Whether messages are acknowledged automatically on delivery, in which case the prefetch limit is never reached. */
   readonly noAck?: boolean;
   /** Number of messages that the consumer handles concurrently. If 0 (unknown), every delivery counts as an attempt. */
   readonly concurrency?: number;
@@ -100,8 +100,8 @@ export class Member extends DeprecatedMember {
   }
 
   /**
-   * Number of messages that can be delivered to the member now. A stuck member gets one message as a probe, because a
-   * consumer with manual acknowledgements may have free handlers despite its overdue messages.
+   * Number of messages that the consumer can accept now. A consumer whose handlers have all timed out still gets one
+   * message, to test whether it has a free handler.
    */
   get room(): number {
     const { size, bufferedCount, isStuck } = this.inFlight;
@@ -130,8 +130,8 @@ export class Member extends DeprecatedMember {
   }
 
   /**
-   * Acknowledges messages and calls `done` once the acknowledgement is stored. `done` receives the ranges that were not
-   * in flight to this member, such as late or duplicate acknowledgements. The other ranges still succeed.
+   * Acknowledges messages and calls `done` once the acknowledgement is stored. Ranges that this consumer does not hold,
+   * as with a late or duplicate acknowledgement, are passed to `done` as failed. The other ranges still succeed.
    */
   ack(ranges: readonly Range[], done: (failed: readonly Range[]) => void): void {
     const { group } = this;
@@ -144,7 +144,10 @@ export class Member extends DeprecatedMember {
     group.pump();
   }
 
-  /** Acknowledges messages without waiting for the store. Returns the ranges that were not in flight to the member. */
+  /**
+   * Acknowledges messages without waiting for the store. Returns the ranges that failed because this consumer does not
+   * hold those messages.
+   */
   ackSoon(ranges: readonly Range[]): readonly Range[] {
     const { failed } = this.settle(ranges);
     this.group.pump();
@@ -157,14 +160,17 @@ export class Member extends DeprecatedMember {
     return taken;
   }
 
-  /** Settles messages and counts them as acknowledged. */
+  /** Marks messages as finished and counts them as acknowledged in the statistics. */
   settled(first: number, last: number): void {
     this.group.settle(first, last);
     this.acked += last - first + 1;
     this.group.queue.counters.acknowledged += last - first + 1;
   }
 
-  /** Requeues messages for redelivery after `delay` ms. Returns the ranges that were not in flight to the member. */
+  /**
+   * Requeues messages for redelivery after `delay` ms. Returns the ranges that failed because this consumer does not
+   * hold those messages.
+   */
   nack(ranges: readonly Range[], delay: number, reason: string): readonly Range[] {
     const taken = this.take(ranges);
     this.group.requeue(taken.parts, delay, reason || 'rejected');
@@ -172,7 +178,10 @@ export class Member extends DeprecatedMember {
     return taken.failed;
   }
 
-  /** Dead-letters messages without redelivering them. Returns the ranges that were not in flight to the member. */
+  /**
+   * Moves messages to the dead letter queue without further delivery attempts. Returns the ranges that failed because
+   * this consumer does not hold those messages.
+   */
   reject(ranges: readonly Range[]): readonly Range[] {
     const taken = this.take(ranges);
     this.group.reject(taken.parts, 'rejected', 1);
@@ -181,22 +190,22 @@ export class Member extends DeprecatedMember {
   }
 
   /**
-   * Fetches one message regardless of the member's window. Calls `done(true)` after the delivery, or `done(false)` if
-   * no message is ready once all earlier publishes have been stored.
+   * Fetches one message regardless of the prefetch limit. Calls `done(true)` after the delivery, or `done(false)` if no
+   * message is ready once all earlier publishes have been stored.
    */
   takeOne(done: (found: boolean) => void): void {
     this.group.takeOne(this, done);
   }
 
-  /** Stops deliveries to the member. Its in-flight messages stay assigned to it until it leaves. */
+  /** Stops deliveries to the consumer. The consumer keeps its unacknowledged messages until it leaves the group. */
   retire(): void {
     this.window = 0;
     this.group.pump();
   }
 
   /**
-   * Sets the acknowledgement deadline of messages to `time` ms from now, or to the queue's `ackTimeout` if `time` is 0.
-   * Returns the ranges that were not in flight to the member.
+   * Sets the acknowledgement deadline of messages to `time` ms from now. A `time` of 0 means the queue's `ackTimeout`.
+   * Returns the ranges that failed because this consumer does not hold those messages.
    */
   extend(ranges: readonly Range[], time: number): readonly Range[] {
     const { queue } = this.group;
@@ -222,7 +231,8 @@ export class Member extends DeprecatedMember {
       }
       if (next <= last) failed.push({ first: next, last });
     }
-    // Settling may have started the acknowledgement timeout of buffered messages.
+    // Update the timer, because an acknowledgement frees a handler and so can start the timeout of the next buffered
+    // message.
     group.arm(Math.min(deadline, extended ?? deadline));
     return { parts, failed };
   }

@@ -1,13 +1,13 @@
 import { TrunklineError } from '@trunkline/proto';
 import { RecordReader, RecordWriter } from '../storage/record-bytes.js';
 
-/** Number of consecutive messages whose states share one page. */
+/** Number of consecutive messages whose delivery states are stored together in one block (a page). */
 export const PAGE_MESSAGES = 2048;
 export const pageOf = (sequence: number): number => Math.floor(sequence / PAGE_MESSAGES);
 
 /** The states of a message within a consumer group. */
 export const State = {
-  /** Unread or in flight. After a restart, open messages that had been read are redelivered. */
+  /** The message is unread or awaits acknowledgement. Unacknowledged messages are redelivered after a restart. */
   OPEN: 0,
   SETTLED: 1,
   /** Waiting for redelivery, which takes priority over new messages. */
@@ -15,18 +15,24 @@ export const State = {
   DELAYED: 3,
   /** Waiting to be moved to the dead letter queue. */
   DEAD: 4,
-  /** Dead letter in an in-flight commit. The page written by the same commit records the message as settled. */
+  /**
+   * The message is being written to the dead letter queue. The same commit marks it as finished in its original queue,
+   * so the move is atomic.
+   */
   MOVING: 5,
 } as const;
 
-/** State flag for a message that was read but never delivered. */
+/**
+ * State flag for a message that the consumer group has read from the queue but never delivered, such as a delayed
+ * message.
+ */
 const FRESH = 8;
 const STATE = 7;
 const STATES = 6;
 
 const ALL_SETTLED = new Uint8Array(PAGE_MESSAGES).fill(State.SETTLED);
 
-/** Flags in a page record that mark a run as having a delivery count or a due time. */
+/** Flags in the run-length encoding of message states. They indicate that a delivery count or a due time follows. */
 const HAS_COUNT = 16;
 const HAS_DUE = 32;
 
@@ -35,7 +41,7 @@ export class MessagePage {
   /** Number of messages in each state. */
   readonly stateCounts = new Uint16Array(STATES);
   private states = new Uint8Array(PAGE_MESSAGES);
-  /** Failed delivery attempts per message. Allocated lazily, like `dues`. */
+  /** Failed delivery attempts per message. The array is allocated on first use. */
   private counts: Uint32Array | undefined = undefined;
   private dues: Float64Array | undefined = undefined;
 
@@ -77,7 +83,10 @@ export class MessagePage {
     this.dues[offset] = due;
   }
 
-  /** Whether all messages in the page are settled. If so, the page's arrays are released. */
+  /**
+   * Whether the consumer group has finished with all messages in this block. If so, the getter also frees the block's
+   * arrays.
+   */
   get isSettled(): boolean {
     if (this.stateCounts[State.SETTLED] !== PAGE_MESSAGES) return false;
     this.states = ALL_SETTLED;
@@ -86,7 +95,7 @@ export class MessagePage {
     return true;
   }
 
-  /** Returns the offset of the first unsettled message at or after `offset`, or `PAGE_MESSAGES` if there is none. */
+  /** Returns the index of the first unfinished message at or after `offset`, or the block size if there is none. */
   firstOpen(offset: number): number {
     if (this.isSettled) return PAGE_MESSAGES;
     let next = offset;
@@ -94,7 +103,10 @@ export class MessagePage {
     return next;
   }
 
-  /** Returns the end of the run of messages with the same state and count that starts at `offset`, at most `end`. */
+  /**
+   * Returns the index of the first message after `offset` that has a different state or delivery count. The search
+   * stops at `end`.
+   */
   endOfRun(offset: number, end: number): number {
     const { states, counts } = this;
     const state = states[offset];
@@ -104,7 +116,7 @@ export class MessagePage {
     return next;
   }
 
-  /** Run-length encodes the page from `offset` on. Returns undefined if there is nothing to store. */
+  /** Run-length encodes the message states from index `offset` on. Returns undefined if there is nothing to store. */
   encode(offset: number): Uint8Array | undefined {
     const writer = new RecordWriter().integer(1).integer(offset);
     let last = 0;
@@ -169,6 +181,9 @@ export class MessagePage {
   }
 }
 
-/** Shared instance for fully settled pages. Many such pages pile up after a message that is delayed for days. */
+/**
+ * Shared instance that stands in for every block of finished messages, to save memory. Many such blocks pile up behind
+ * a message that is delayed for days.
+ */
 export const SETTLED_PAGE = new MessagePage();
 for (let offset = 0; offset < PAGE_MESSAGES; offset++) SETTLED_PAGE.set(offset, State.SETTLED);

@@ -12,29 +12,29 @@ export interface ReadyRun {
   readonly fresh: boolean;
 }
 
-/** Encoded records of changed pages, by page index. Null means that the record is to be deleted. */
+/** Changed blocks of message states, encoded for the store and keyed by block index. Null deletes the stored block. */
 export type PageRecords = ReadonlyMap<number, Uint8Array | null>;
 
 /**
- * Tracks the states of the messages above a consumer group's position. States are stored in pages, which exist only for
- * messages that are neither unread nor in flight. A commit writes only the changed pages, so its cost does not depend
- * on the size of the backlog.
+ * Tracks the delivery state of each message in a consumer group's backlog. States are stored in fixed-size blocks
+ * (pages), which are created only when needed. A commit writes only the changed pages, so its cost does not depend on
+ * the size of the backlog.
  */
 export class MessageStates {
   private readonly pages = new Map<number, MessagePage>();
   private readonly dues = new DueIndex((sequence, due) => this.isDelayedUntil(sequence, due));
-  /** Number of messages in each state. The entries for settled and open messages are not meaningful. */
+  /** Number of messages in each state. Only the entries for ready, delayed and dead-lettered messages are accurate. */
   private readonly stateCounts = new Float64Array(6);
-  /** Lowest page index that may contain a ready message. */
+  /** Index of the first block of message states that may contain a message ready for redelivery. */
   private readyFrom = Number.POSITIVE_INFINITY;
   private lastPage = -1;
-  /** Pages that have changed since the last commit. */
+  /** Blocks of message states that have changed since the last commit. */
   private changed = new Set<number>();
-  /** Pages that have a record in the store or in an in-flight commit. */
+  /** Blocks of message states that are in the store or in an unfinished commit. */
   private readonly stored = new Set<number>();
 
   constructor(
-    /** Sequence number up to which all messages are settled. Never decreases. */
+    /** Sequence number up to which the consumer group has finished with every message. Never decreases. */
     public position: number,
   ) {}
 
@@ -46,7 +46,7 @@ export class MessageStates {
     return this.stateCounts[State.DELAYED]!;
   }
 
-  /** Number of messages that were read and are neither in flight nor settled. */
+  /** Number of messages that are waiting for redelivery, for a delay to end, or for the dead letter queue. */
   get waitingCount(): number {
     return this.readyCount + this.delayedCount + this.stateCounts[State.DEAD]! + this.stateCounts[State.MOVING]!;
   }
@@ -70,7 +70,7 @@ export class MessageStates {
     return this.pages.get(pageOf(sequence))!.dueOf(sequence % PAGE_MESSAGES) === due;
   }
 
-  /** Counts the unsettled messages in a range. */
+  /** Counts the messages in a range that the consumer group has not finished with. */
   countOpen(first: number, last: number): number {
     let count = 0;
     for (let next = Math.max(first, this.position + 1); next <= last; ) {
@@ -93,7 +93,8 @@ export class MessageStates {
     let page = this.pages.get(index);
     if (page !== undefined) return page;
     page = new MessagePage();
-    // Mark the messages at or below the group's position as settled in the new page.
+    // The new block of states may begin with messages that the consumer group has already finished. Mark those messages
+    // as settled.
     const settled = this.position + 1 - index * PAGE_MESSAGES;
     for (let offset = 0; offset < settled; offset++) page.set(offset, State.SETTLED);
     this.pages.set(index, page);
@@ -113,7 +114,10 @@ export class MessageStates {
     return this.pages.get(pageOf(sequence))?.isFresh(sequence % PAGE_MESSAGES) ?? false;
   }
 
-  /** Settles messages, and advances the position past all consecutive settled messages. */
+  /**
+   * Marks messages as finished, and advances the consumer group's position to just before the oldest unfinished
+   * message.
+   */
   settle(first: number, last: number): void {
     const from = Math.max(first, this.position + 1);
     if (from > last) return;
@@ -132,7 +136,8 @@ export class MessageStates {
           const state = page.stateOf(each % PAGE_MESSAGES);
           if (state === State.SETTLED) continue;
           this.put(each, State.SETTLED);
-          // No rewrite is needed for messages below the new position, or for dead letters already stored as settled.
+          // Skip the disk write if the store already shows the message as finished, through the group's position or a
+          // dead letter commit.
           if (!existing && state !== State.MOVING) this.changed.add(index);
         }
         if (page.isSettled) this.pages.set(index, SETTLED_PAGE);
@@ -155,7 +160,7 @@ export class MessageStates {
     this.dropPages(before, pageOf(this.position + 1));
   }
 
-  /** Drops the pages that lie entirely below the position. */
+  /** Drops the blocks of message states that the consumer group's position has moved past. */
   private dropPages(from: number, to: number): void {
     if (this.pages.size + this.stored.size === 0) return;
     const existing = to - from > this.pages.size + this.stored.size;
@@ -173,7 +178,9 @@ export class MessageStates {
     else this.changed.delete(index);
   }
 
-  /** Marks unsettled messages as ready for redelivery. If `counted` is true, increments their failed delivery count. */
+  /**
+   * Marks unfinished messages as ready for redelivery. If `counted` is true, increments their failed delivery count.
+   */
   requeue(first: number, last: number, counted: boolean): void {
     for (let next = Math.max(first, this.position + 1); next <= last; next++) {
       if (this.isSettled(next)) continue;
@@ -214,7 +221,7 @@ export class MessageStates {
     return ended;
   }
 
-  /** Returns the first run of up to `max` messages that are ready for redelivery. */
+  /** Returns the first range of up to `max` consecutive messages that are ready for redelivery. */
   firstReady(max: number): ReadyRun | undefined {
     if (this.readyCount === 0) return undefined;
     for (let index = Math.max(this.readyFrom, pageOf(this.position + 1)); index <= this.lastPage; index++) {
@@ -263,7 +270,7 @@ export class MessageStates {
 
   // ---- Persistence ----
 
-  /** Encodes the pages that have changed since the last call. */
+  /** Encodes the blocks of message states that have changed since the last call. */
   takeChanges(): PageRecords {
     const records = new Map<number, Uint8Array | null>();
     for (const index of this.changed) {
@@ -278,7 +285,7 @@ export class MessageStates {
     return records;
   }
 
-  /** Marks pages as changed again after their commit failed. */
+  /** Marks blocks of message states as changed again after their commit failed, so that the next commit writes them. */
   notStored(records: PageRecords): void {
     for (const index of records.keys()) {
       this.changed.add(index);
@@ -286,14 +293,14 @@ export class MessageStates {
     }
   }
 
-  /** Returns the indexes of the pages that may have a record in the store. */
+  /** Returns the indexes of the blocks of message states that may exist in the store. */
   storedPages(): Iterable<number> {
     return this.stored;
   }
 
   /**
-   * Loads a page from the store. States above `last` are reset, because the queue has lost those messages. A message
-   * that was never delivered counts as possibly delivered if it was due by the time `delivered`.
+   * Loads a block of message states from the store. States above sequence number `last` are reset, because the queue
+   * has lost those messages. A delayed message that was due by the time `delivered` will be flagged as redelivered.
    */
   restorePage(index: number, page: MessagePage, last: number, delivered: number): void {
     this.stored.add(index);
@@ -322,8 +329,8 @@ export class MessageStates {
   }
 
   /**
-   * Finishes restoring by requeuing every message that was read but not settled. The messages in `begun` had been
-   * started by a handler, so their last delivery counts as a failed attempt.
+   * Completes recovery after a restart by requeuing every unacknowledged message. `begun` lists the messages that had
+   * reached a handler, whose last delivery counts as a failed attempt.
    */
   restored(next: number, begun: readonly Range[]): void {
     this.moveTo(this.position);

@@ -2,7 +2,10 @@ import type { Range } from '../ranges.js';
 import type { Group } from './group.js';
 import { ReadyBytes } from './ready-bytes.js';
 
-/** Length limits stop dead-lettering while this many dead letters are pending. */
+/**
+ * A queue's length limit stops moving messages to the dead letter queue while this many messages are already waiting to
+ * be moved.
+ */
 const MAX_DEAD = 10_000;
 
 /** Enforces the length limits on a group's ready messages, and reports when the backlog becomes empty. */
@@ -13,7 +16,7 @@ export class ReadyMessages {
 
   constructor(private readonly group: Group) {}
 
-  /** Applies the limits and invokes the rule callbacks. Called after each delivery round. */
+  /** Enforces the queue length limits and invokes the consumer group's callbacks. Called after each delivery round. */
   check(): void {
     const { group } = this;
     const { maxReady, maxReadyBytes, drained, checked } = group.rules;

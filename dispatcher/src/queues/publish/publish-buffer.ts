@@ -35,7 +35,10 @@ export class PublishBuffer {
   /** Total number of accepted messages. `answered` counts those that have since been stored or rejected. */
   private taken = 0;
   private answered = 0;
-  /** Callbacks of `whenSettled`, each with the number of accepted messages that it waits for. */
+  /**
+   * Callbacks that wait for earlier publishes to be stored or rejected, each with the number of messages that it waits
+   * for.
+   */
   private readonly waiting = new Fifo<{ readonly taken: number; readonly done: () => void }>();
 
   constructor(private readonly queue: Queue) {}
@@ -62,8 +65,8 @@ export class PublishBuffer {
   }
 
   /**
-   * Publishes consecutive messages with publish numbers starting at `number`. A duplicate is confirmed with its
-   * original sequence number and not stored again. The caller must not modify the buffer afterwards.
+   * Publishes consecutive messages, which the publisher has numbered from `number` on. A duplicate is confirmed with
+   * its original sequence number and not stored again. The caller must not modify the buffer afterwards.
    */
   publish(
     publisher: Publisher,
@@ -141,7 +144,7 @@ export class PublishBuffer {
     this.queue.host.queueChanged(this.queue, true);
   }
 
-  /** Accepts a run message by message, because part of the run may still fit in the queue. */
+  /** Accepts a batch message by message, because part of the batch may still fit in the queue. */
   private acceptEach(
     publisher: Publisher | undefined,
     buffer: Uint8Array,
@@ -169,7 +172,7 @@ export class PublishBuffer {
       const refusal = queue.host.refusal();
       if (refusal !== undefined) return refusal;
     }
-    // Rejecting the run makes the caller retry message by message, so that only an oversized message fails.
+    // Rejecting the whole batch makes the caller retry message by message, so that only an oversized message fails.
     if (bytes > maxMessage) return QUEUE_FULL;
     if (full === 'dropOldest') return undefined;
     if (this.fits(bytes, count, maxMessages, maxBytes)) return undefined;
@@ -229,7 +232,8 @@ export class PublishBuffer {
 
   private takePending(budget: CommitBudget): Run[] {
     const { maxBytes } = this.queue.options;
-    // Use small chunks for a small queue, so that dropping the oldest chunk does not empty the queue.
+    // Store a small queue in small chunks. The size limit drops a whole chunk at a time, and a large chunk would empty
+    // the queue.
     let space = maxBytes > 0 ? Math.min(budget.bytes, Math.ceil(maxBytes / 8)) : budget.bytes;
     let taken = 0;
     while (taken < this.pending.length) {

@@ -1,38 +1,55 @@
 import { RecordReader, RecordWriter } from '../storage/record-bytes.js';
 
-/** Consecutive publish numbers whose messages have consecutive sequences. */
+/** Messages that are consecutive both in the publisher's numbering and in the queue's sequence numbers. */
 interface PublishedRange {
   number: number;
   count: number;
   sequence: number;
 }
 
-/** Maximum number of ranges of publish numbers remembered per publisher. The oldest range is evicted first. */
+/**
+ * Maximum number of message ranges that a queue remembers per publisher for deduplication. The oldest range is evicted
+ * first.
+ */
 export const PUBLISHER_RANGES = 1024;
-/** Maximum number of ranges in the record that is rewritten on every commit. Older ranges move to a second record. */
+/**
+ * Maximum number of deduplication ranges that are rewritten on every commit. Older ranges move to a second, rarely
+ * written record.
+ */
 const MAX_NEWER = 64;
-/** Number of ranges that stay in the frequently written record, because the newest ranges can still change. */
+/**
+ * Number of deduplication ranges that stay in the frequently written record, because the newest ranges can still
+ * change.
+ */
 const MIN_NEWER = 8;
 
-/** The two stored records of a publisher. `newer` is rewritten on each commit and `older` only occasionally. */
+/**
+ * A publisher's deduplication state, split into two store records. `newer` is rewritten on each commit and `older` only
+ * occasionally.
+ */
 export interface PublisherRecords {
   readonly newer: Uint8Array;
-  /** Undefined if the stored `older` record is still current. */
+  /** The record with the older deduplication ranges, or undefined if the stored copy is still current. */
   readonly older: Uint8Array | undefined;
 }
 
-/** Maps a publisher's stored publish numbers to queue sequence numbers, for deduplication. */
+/**
+ * Maps the numbers that a publisher gave its messages (publish numbers) to queue sequence numbers, for deduplication.
+ */
 export class PublishedRanges {
-  /** Publish numbers up to this value are forgotten unless `ranges` lists them. */
+  /**
+   * Highest publisher-assigned message number that was evicted from the deduplication state. Lower numbers are known
+   * only if a remaining range covers them.
+   */
   private floor = 0;
-  /** The stored ranges, sorted by publish number. */
+  /** The ranges of stored messages, sorted by the publisher's message number. */
   private ranges: PublishedRange[] = [];
-  /** Number of leading ranges that the stored `older` record covers. */
+  /** Number of leading deduplication ranges that are stored in the rarely written record. */
   private older = 0;
-  /** Whether the store may contain an `older` record for this publisher. */
+  /** Whether the store may contain a second record with this publisher's older deduplication ranges. */
   hasOlder = false;
 
-  /** The highest known publish number. */
+  /** The highest publisher-assigned message number that is known. */
   get last(): number {
     return endOf(this.ranges, this.floor);
   }
@@ -41,7 +58,10 @@ export class PublishedRanges {
     return this.ranges.reduce((last, { sequence, count }) => Math.max(last, sequence + count - 1), 0);
   }
 
-  /** Returns the sequence number for a publish number, or undefined if that message was never stored. */
+  /**
+   * Returns the queue sequence number for a publisher-assigned message number, or undefined if that message was never
+   * stored.
+   */
   find(number: number): number | 'forgotten' | undefined {
     const { ranges } = this;
     for (let index = ranges.length - 1; index >= 0; index--) {
@@ -73,7 +93,8 @@ export class PublishedRanges {
   private forgetOldest(): void {
     while (this.ranges.length > PUBLISHER_RANGES) {
       const { number, count } = this.ranges.shift()!;
-      // The evicted range can lie below the floor, because a rejected message may be stored later on a retry.
+      // Take the maximum, because ranges can be evicted out of order: a rejected message may be stored later on a
+      // retry.
       this.floor = Math.max(this.floor, number + count - 1);
       if (this.older > 0) this.older--;
     }
@@ -125,7 +146,7 @@ export class PublishedRanges {
     return { newer: encode(before.number + before.count - 1, newer), older };
   }
 
-  /** Invalidates the `older` record after a failed commit. */
+  /** Forces a rewrite of the older deduplication ranges after a failed commit. */
   notStored(): void {
     this.older = 0;
   }
@@ -155,13 +176,13 @@ export class PublishedRanges {
   }
 
   /**
-   * Prepends the ranges from the `older` record.
+   * Loads the publisher's older deduplication ranges from their separate store record.
    * @throws TrunklineError STORE_DAMAGED if the record is malformed.
    */
   restoreOlder(record: Uint8Array): void {
     this.hasOlder = true;
     const { floor, ranges } = PublishedRanges.decode(record);
-    // Ignore an obsolete `older` record, which does not end where the `newer` record begins.
+    // Ignore the record of older ranges if it does not end where the newer ranges begin, because it is then obsolete.
     if (ranges.length === 0 || endOf(ranges, 0) !== this.floor) return;
     this.floor = floor;
     this.older = ranges.length;
@@ -170,7 +191,7 @@ export class PublishedRanges {
   }
 }
 
-/** Returns the highest publish number in the ranges, or `floor` if that is higher. */
+/** Returns the highest publisher-assigned message number in the ranges, or `floor` if that is higher. */
 function endOf(ranges: readonly PublishedRange[], floor: number): number {
   const last = ranges[ranges.length - 1];
   return last === undefined ? floor : Math.max(floor, last.number + last.count - 1);

@@ -8,8 +8,8 @@ import { PublishedRanges } from './published-ranges.js';
  */
 export interface Confirm {
   /**
-   * Called when internally published messages enter a commit, before `stored` or `refused`. Records changed during this
-   * call are written in the same commit.
+   * Called when messages that the dispatcher itself published are added to a commit. Any state that the callback
+   * changes is stored atomically with those messages.
    */
   assigned?(): void;
   stored(number: number, count: number, sequence: number): void;
@@ -25,7 +25,7 @@ export interface PublishRefusal {
 }
 
 /**
- * A run of unstored messages from one publisher, with consecutive publish numbers.
+ * Consecutive messages from one publisher that have not been stored yet.
  * @internal
  */
 export interface Run {
@@ -33,7 +33,7 @@ export interface Run {
   readonly buffer: Uint8Array;
   readonly start: number;
   readonly end: number;
-  /** Publish number of the first message. */
+  /** Number that the publisher gave the first message. */
   readonly number: number;
   readonly count: number;
   confirm: Confirm;
@@ -42,12 +42,12 @@ export interface Run {
 }
 
 /**
- * A queue's deduplication state for one publisher. Records which recent publish numbers were stored, and under which
- * sequence numbers, so that a resent message is stored only once.
+ * A queue's deduplication state for one publisher. Remembers which of the publisher's recent messages were stored, and
+ * under which sequence numbers, so that a resent message is stored only once.
  * @internal
  */
 export class Publisher extends DeprecatedPublisher {
-  /** The highest publish number received. */
+  /** The highest message number received from the publisher. */
   last: number;
   private readonly pending = new Set<Run>();
 
@@ -69,7 +69,10 @@ export class Publisher extends DeprecatedPublisher {
     this.last = Math.max(this.last, run.number + run.count - 1);
   }
 
-  /** Returns the pending run or the sequence number for a publish number. Undefined if the message was never stored. */
+  /**
+   * Looks up a message by the publisher's number. Returns its pending batch if it awaits storage, its sequence number
+   * if it is stored, or undefined if it is new.
+   */
   find(number: number): Run | number | 'forgotten' | undefined {
     for (const run of this.pending) if (number >= run.number && number < run.number + run.count) return run;
     return this.ranges.find(number);

@@ -14,7 +14,7 @@ export class SharedConfirm implements Confirm {
   constructor(
     /** Number of queues that have not answered yet. */
     private unanswered: number,
-    /** Publish number of the first message. */
+    /** Number that the publisher gave the first message. */
     private readonly number: number,
     private readonly count: number,
     private readonly confirm: Confirm,
@@ -23,7 +23,8 @@ export class SharedConfirm implements Confirm {
   }
 
   /**
-   * Forwards `assigned` after the last queue, so that records changed by the callback are never stored before a copy.
+   * Notifies the caller once every target queue has added the messages to a commit. The caller's own state is therefore
+   * never stored ahead of a copy of the messages.
    */
   assigned(): void {
     if (--this.unassigned === 0) this.confirm.assigned?.();

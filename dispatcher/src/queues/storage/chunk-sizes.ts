@@ -3,19 +3,25 @@ import type { Range } from '../ranges.js';
 interface SizedPart {
   readonly first: number;
   readonly last: number;
-  /** Bytes of this part that are still stored. */
+  /** Bytes of this message range that are still stored. */
   readonly bytes: number;
-  /** Bytes of this part that have been deleted. */
+  /** Bytes of this message range that have been deleted. */
   readonly freed: number;
-  /** Whether the part covers several chunks whose boundaries are unknown. */
+  /** Whether this message range spans several stored chunks whose boundaries are unknown. */
   readonly coarse: boolean;
 }
 
-/** Above this many parts, adjacent parts are merged in pairs. Chunk boundaries are lost, but the total stays exact. */
+/**
+ * Maximum number of message ranges whose sizes are tracked. Above the limit, adjacent ranges are merged in pairs. The
+ * total size stays exact.
+ */
 const MAX_PARTS = 4096;
-/** A part with unknown chunk boundaries is trimmed in steps of this many messages. */
+/** Number of oldest messages to delete at a time when the boundaries of the stored chunks are unknown. */
 const COARSE_STEP = 1024;
-/** A part with unknown chunk boundaries is freed in pieces of this many messages. */
+/**
+ * Number of messages to delete at a time from the middle of a queue when the boundaries of the stored chunks are
+ * unknown.
+ */
 const COARSE_PIECE = 4096;
 
 /** Tracks the sizes of a queue's stored chunks, oldest first, and their total. */
@@ -32,7 +38,7 @@ export class ChunkSizes {
     if (this.parts.length > MAX_PARTS) this.join();
   }
 
-  /** Merges all parts in pairs, which keeps the amortized cost of an append constant. */
+  /** Merges adjacent message ranges in pairs, which keeps the amortized cost of an append constant. */
   private join(): void {
     const joined: SizedPart[] = [];
     for (let index = 0; index < this.parts.length; index += 2) {
@@ -48,7 +54,7 @@ export class ChunkSizes {
     this.parts = joined;
   }
 
-  /** The sequence number up to which dropping the oldest chunk deletes. Undefined if no other chunk would remain. */
+  /** The last sequence number of the oldest stored chunk. Undefined if deleting that chunk would empty the queue. */
   get oldestEnd(): number | undefined {
     const oldest = this.parts[0];
     if (oldest === undefined) return undefined;
@@ -56,14 +62,17 @@ export class ChunkSizes {
     return this.parts.length > 1 ? oldest.last : undefined;
   }
 
-  /** Whether the store could delete at least one chunk if the messages up to `floor` were trimmed. */
+  /** Whether deleting the messages up to sequence number `floor` would free at least one whole chunk in the store. */
   isWorthTrimming(floor: number): boolean {
     const oldest = this.parts[0];
     if (oldest === undefined || floor < oldest.first) return false;
     return oldest.last <= floor || (oldest.coarse && floor - oldest.first + 1 >= COARSE_STEP);
   }
 
-  /** Returns the unit of deletion that contains a message: its chunk, or a fixed-size piece of a merged part. */
+  /**
+   * Returns the range of messages that must be deleted together with the given message. This is the message's chunk, or
+   * a fixed-size range if the chunk boundaries are unknown.
+   */
   pieceOf(sequence: number): Range | undefined {
     const part = this.parts[this.find(sequence)];
     if (part === undefined || part.first > sequence) return undefined;
@@ -72,7 +81,7 @@ export class ChunkSizes {
     return { first: Math.max(part.first, start), last: Math.min(part.last, start + COARSE_PIECE - 1) };
   }
 
-  /** Returns the index of the first part that ends at or above the given sequence number. */
+  /** Returns the index of the first tracked message range that ends at or above the given sequence number. */
   private find(sequence: number): number {
     let low = 0;
     let high = this.parts.length;
@@ -84,7 +93,10 @@ export class ChunkSizes {
     return low;
   }
 
-  /** Records that a range returned by `pieceOf` has been deleted. */
+  /**
+   * Updates the sizes after a range of messages has been deleted from the middle of the queue. The range must come from
+   * `pieceOf`.
+   */
   free({ first, last }: Range): void {
     const index = this.find(first);
     const part = this.parts[index]!;
@@ -104,7 +116,7 @@ export class ChunkSizes {
     if (gone > 0) this.parts.splice(0, gone);
     const oldest = this.parts[0];
     if (oldest === undefined || !oldest.coarse || floor < oldest.first) return;
-    // Assume that all messages in the part have the same size, because the chunk boundaries are unknown.
+    // The sizes of the individual chunks in this range are unknown, so assume that all its messages have the same size.
     const share = (floor - oldest.first + 1) / (oldest.last - oldest.first + 1);
     const bytes = Math.floor(oldest.bytes * share);
     const freed = Math.floor(oldest.freed * share);

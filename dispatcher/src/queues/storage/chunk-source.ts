@@ -70,9 +70,7 @@ export class ChunkSource {
     return undefined;
   }
 
-  /**
-   * Returns the queue time at which the oldest readable message was stored, or undefined if there is no such message.
-   */
+  /** Returns the time at which the oldest readable message was stored, or undefined if there is no such message. */
   async oldest(): Promise<number | undefined> {
     const chunk = await this.loadOldest();
     if (chunk === undefined) return undefined;

@@ -27,7 +27,7 @@ export function groupRecord(id: number, name: string): string {
   return `group/${id}/${name}`;
 }
 
-/** Returns the store key for one page of a queue's removed messages. */
+/** Returns the store key for one block of a queue's list of removed messages. */
 export function removedRecord(id: number, page: number): string {
   return `removed/${id}/${page}`;
 }
@@ -41,7 +41,7 @@ export function publisherRecord(id: number, publisher: string): string {
   return `publisher/${id}/${publisher}`;
 }
 
-/** Returns the store key for a publisher's older ranges of publish numbers. */
+/** Returns the store key for the older part of a publisher's deduplication state. */
 export function publishedRecord(id: number, publisher: string): string {
   return `published/${id}/${publisher}`;
 }
@@ -88,7 +88,9 @@ export class Committer implements Flushable {
   private readonly groups = new Set<Group>();
   private publishers = new Map<Publisher, Queue>();
   private records = new Map<string, Uint8Array | null>();
-  /** The latest version of each record from failed commits. Rewritten unless a newer version is pending. */
+  /**
+   * Records from failed commits. The next commit writes them again, unless a newer version of the record is pending.
+   */
   private readonly failedRecords = new Map<string, Uint8Array | null>();
   private drops: number[] = [];
   private done: ((error?: TrunklineError) => void)[] = [];
@@ -97,7 +99,10 @@ export class Committer implements Flushable {
   private inFlight = 0;
   /** The error of a failed commit. No new commit starts until the other in-flight commits have finished too. */
   private failed: TrunklineError | undefined = undefined;
-  /** Whether all commits are suspended until the next retry, including commits without messages. */
+  /**
+   * True while a store failure suspends all commits until the next retry. Otherwise commits that contain no messages
+   * are still attempted.
+   */
   private blocked = false;
   /** Error code of the last logged failure. Suppresses repeated log lines until the store recovers. */
   private loggedFailure: string | undefined = undefined;
@@ -267,7 +272,8 @@ export class Committer implements Flushable {
       if (queue.pending.hasRecord) this.changedRecords.push(queue);
       if (batch === undefined) continue;
       batches.push(batch);
-      // Store the groups' records in the same commit, because a message is delivered only once a record reserves it.
+      // Include the consumer groups in the same commit. A message can be delivered only after the group's stored state
+      // marks it as possibly delivered.
       for (const group of queue.groups.values()) if (group.members.length > 0) this.groups.add(group);
     }
     // Move queues with remaining messages to the end, so that no queue is starved.
@@ -302,7 +308,8 @@ export class Committer implements Flushable {
   private commitStored({ batches, groups, done }: InFlightCommit): void {
     this.inFlight--;
     if (batches.length > 0) this.storeRecovered();
-    // Update the groups first. Otherwise they would see unreserved messages and request another commit.
+    // Tell the consumer groups about the commit before delivering the new messages. Otherwise the groups would request
+    // an unnecessary second commit.
     for (const commit of groups.values()) commit.flushed();
     for (const batch of batches) batch.queue.stored(batch);
     for (const notify of done) notify();

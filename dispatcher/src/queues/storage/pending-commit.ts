@@ -1,4 +1,7 @@
-/** Messages to delete from the store: `trim` deletes up to the queue's floor, `drop` deletes all of them. */
+/**
+ * Messages to delete from the store. `trim` deletes the oldest messages that the queue has discarded, and `drop`
+ * deletes all messages.
+ */
 export type Deletion = 'trim' | 'drop';
 
 /** The changes of one queue, other than new messages, that the next commit must write. */
@@ -12,7 +15,9 @@ export class PendingCommit {
     return this.record;
   }
 
-  /** The deletion to perform, if any. A drop includes a trim. */
+  /**
+   * The pending deletion of stored messages, if any. Deleting all messages takes precedence over deleting the oldest.
+   */
   get deletion(): Deletion | undefined {
     return this.drop ? 'drop' : this.trim ? 'trim' : undefined;
   }

@@ -4,11 +4,11 @@ import { Ranges } from '../ranges.js';
 import { RecordReader, RecordWriter } from './record-bytes.js';
 
 /**
- * The set of messages removed from the middle of a queue. Each range is stored in the record of the page in which it
- * starts, so a change rewrites only one or two small records.
+ * The set of messages removed from the middle of a queue. The set is stored as one record per block of sequence numbers
+ * (page), so a change rewrites only one or two small records.
  */
 export class RemovedMessages extends Ranges {
-  /** Pages whose records must be rewritten. */
+  /** Blocks of sequence numbers whose store records must be rewritten. */
   private readonly changed = new Set<number>();
 
   constructor(private readonly durable: boolean) {
@@ -27,19 +27,19 @@ export class RemovedMessages extends Ranges {
     this.changing(last + 1, last + 1);
   }
 
-  /** Marks as changed the start page of every range that overlaps the given range. */
+  /** Schedules a rewrite of the store records that hold the removed ranges overlapping the given range. */
   private changing(first: number, last: number): void {
     if (!this.durable) return;
     for (const range of this.overlapping(first, last)) this.changed.add(pageOf(range.first));
   }
 
-  /** Yields the records of the pages that changed since the last call. A `null` record means that the page is empty. */
+  /** Yields the store records that changed since the last call. A `null` record is empty and must be deleted. */
   *takeChanges(): Generator<readonly [page: number, record: Uint8Array | null]> {
     for (const page of this.changed) yield [page, this.encode(page)];
     this.changed.clear();
   }
 
-  /** Returns the indexes of the pages that may have a record in the store. */
+  /** Returns the indexes of the blocks of sequence numbers that may have a record in the store. */
   storedPages(): Set<number> {
     const pages = new Set(this.changed);
     for (const { first } of this) pages.add(pageOf(first));
@@ -61,7 +61,7 @@ export class RemovedMessages extends Ranges {
   }
 
   /**
-   * Loads one page's record.
+   * Loads one store record of removed messages.
    * @throws TrunklineError STORE_DAMAGED if the record is malformed.
    */
   restore(page: number, record: Uint8Array): void {

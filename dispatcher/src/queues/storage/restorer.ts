@@ -116,7 +116,8 @@ export class Restorer {
       const forgot = ranges.forgetAbove(queue.last);
       const publisher = new Publisher(id, ranges);
       queue.publishBuffer.publishers.set(id, publisher);
-      // Store the truncated ranges, because the lost sequence numbers will be reused for other messages.
+      // Save the publisher's truncated deduplication state, because the sequence numbers of lost messages will be
+      // reused.
       if (forgot) this.host.publisherChanged(queue, publisher);
     }
     const pages = this.readPages(queue.id, groups);
@@ -146,7 +147,7 @@ export class Restorer {
     return publishers;
   }
 
-  /** Decodes the state pages of a queue's groups, keyed by group name. */
+  /** Decodes the stored message states of a queue's consumer groups, keyed by group name. */
   private readPages(queue: number, groups: ReadonlyMap<string, unknown>): Map<string, [number, MessagePage][]> {
     const read = new Map<string, [number, MessagePage][]>();
     for (const [place, bytes, key] of this.recordsOf('page', queue)) {
@@ -165,8 +166,8 @@ export class Restorer {
   }
 
   /**
-   * Restores a group's state, truncated to the end of its queue. If the queue's tail was lost, new messages reuse those
-   * sequence numbers and must not count as settled or delivered.
+   * Restores a consumer group's state and discards any part beyond the end of the queue. If the queue's newest messages
+   * were lost, new messages reuse their sequence numbers and must not inherit their state.
    */
   private stateOf(
     { id, last, options }: Queue,
@@ -185,7 +186,8 @@ export class Restorer {
     const states = new MessageStates(Math.min(head.position, last));
     const delivered = head.active ? this.host.time() : Number.NEGATIVE_INFINITY;
     for (const [index, page] of pages) states.restorePage(index, page, last, delivered);
-    // With `maxDeliveries: 1`, assume no delivery, so that a possibly undelivered message is not dead-lettered.
+    // With `maxDeliveries: 1`, treat a message that may have been delivered as undelivered. Otherwise it could be
+    // dead-lettered without ever reaching a consumer.
     if (firstFormat !== undefined) applyFirstFormat(states, firstFormat, reserved, options.maxDeliveries === 1 ? 0 : 1);
     states.restored(next, head.begun);
     return { next, reserved, lost, states, paused };

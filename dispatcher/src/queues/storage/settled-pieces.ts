@@ -2,10 +2,13 @@ import { Timer } from '@trunkline/proto';
 import type { Queue } from '../queue.js';
 import type { Range } from '../ranges.js';
 
-/** Delay before deleting settled chunks from the middle of a queue, in ms. */
+/** Delay before deleting fully consumed messages from the middle of a queue, in ms. */
 const FREE_AFTER = 100;
 
-/** Frees chunks in the middle of a queue once all groups have settled them, even though older messages remain. */
+/**
+ * Deletes messages from the middle of a queue once all consumer groups have finished with them, even though older
+ * messages remain.
+ */
 export class SettledPieces {
   /** Candidate ranges for deletion, keyed by their first sequence number. */
   private readonly pieces = new Map<number, Range>();
@@ -15,7 +18,7 @@ export class SettledPieces {
 
   constructor(private readonly queue: Queue) {}
 
-  /** Records that a group has settled messages ahead of older unsettled messages. */
+  /** Records that a consumer group has finished messages out of order, which makes them candidates for deletion. */
   add(first: number, last: number): void {
     if (this.queue.options.retain > 0 || this.queue.groups.size === 0) return;
     for (const sequence of first === last ? [first] : [first, last]) {
@@ -25,12 +28,13 @@ export class SettledPieces {
     if (this.pieces.size > 0 && !this.timer.active) this.queue.timers.start(this.timer, FREE_AFTER);
   }
 
-  /** Deletes the candidate ranges that all groups have settled. */
+  /** Deletes the candidate ranges that all consumer groups have finished with. */
   private free(): void {
     const { queue } = this;
     let freed = false;
     for (const piece of [...this.pieces.values()]) {
-      // Keep the newest chunk, because the store checks that the next chunk continues it.
+      // Keep the queue's newest chunk, because the store uses it to check that the next chunk has the right sequence
+      // numbers.
       if (piece.last >= queue.last) continue;
       this.pieces.delete(piece.first);
       if (piece.first <= queue.floor || !this.isSettledByAll(piece)) continue;
@@ -38,7 +42,7 @@ export class SettledPieces {
       freed = true;
       queue.removed.add(piece.first, piece.last);
       queue.chunkSizes.free(piece);
-      // Free the whole merged range, so that a chunk that spans this piece and a freed neighbour is deleted too.
+      // Include adjacent ranges that were removed earlier, so that a chunk that spans both ranges is deleted too.
       const hole = queue.removed.rangeOf(piece.first)!;
       queue.chunks.cache.free(hole);
       if (queue.durable) this.due.push(hole);

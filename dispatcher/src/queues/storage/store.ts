@@ -34,8 +34,8 @@ export interface Commit {
   /** IDs of the queues whose chunks are all deleted. */
   readonly drop: readonly number[];
   /**
-   * Deletes the chunks that lie entirely within a range. A queue's newest chunk is kept, because the next chunk must
-   * continue it.
+   * Deletes the chunks that lie entirely within a range. A queue's newest chunk is always kept, because it determines
+   * the next sequence number.
    */
   readonly free?: readonly { readonly queue: number; readonly first: number; readonly last: number }[];
 }
@@ -81,8 +81,8 @@ export interface StoreContents {
   /** The queues that have chunks and are readable and writable. */
   readonly queues: readonly StoredQueue[];
   /**
-   * The damaged parts of the store. A queue listed here but not in `queues` accepts no new chunks until it is dropped.
-   * Its undamaged chunks remain readable.
+   * The damaged parts of the store. A damaged queue that is missing from `queues` accepts no new chunks until all its
+   * chunks are deleted. Its undamaged chunks remain readable.
    */
   readonly damages: readonly Damage[];
 }

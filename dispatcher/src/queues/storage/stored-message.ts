@@ -16,8 +16,8 @@ import {
 } from '@trunkline/proto';
 
 /*
- * A message is stored as the RESPONSE that consumers receive, including its sequence number. The line ID and generation
- * are set only on delivery, so in the store these two u32 header fields hold the time of storage, in ms of queue time.
+ * A message is stored in the wire format that consumers receive, including its sequence number. Two u32 header fields
+ * (line ID and generation) are needed only on delivery, so the store reuses them for the time of storage, in ms.
  */
 
 /**
@@ -62,14 +62,14 @@ export function isTimed(bytes: Uint8Array, at: number): boolean {
   return (bytes[at + OFFSET.flags]! & Flag.TIMED) !== 0;
 }
 
-/** Returns a message's due time and expiry time in queue time. `messageTtl` is the queue's default TTL. */
+/** Returns the times at which a message becomes deliverable and expires. `messageTtl` is the queue's default TTL. */
 export function timesOf(bytes: Uint8Array, at: number, messageTtl: number): { due: number; expires: number } {
   const { ttlMs = Number.POSITIVE_INFINITY, delayMs = 0 } = (isTimed(bytes, at) && metaOf(bytes, at)) || NO_META;
   const time = storedAt(bytes, at);
   return { due: time + delayMs, expires: time + Math.min(ttlMs, messageTtl || Number.POSITIVE_INFINITY) };
 }
 
-/** Decodes a message's meta. Returns undefined if the meta is malformed. */
+/** Decodes a message's metadata. Returns undefined if the metadata is malformed. */
 export function metaOf(bytes: Uint8Array, at: number): Meta | undefined {
   try {
     return decodeMeta(bytes, metaStart(bytes, at), bodyStart(bytes, at));
@@ -149,8 +149,8 @@ export function deliveryCopy(
 }
 
 /**
- * Copies a message with additional attributes, for publishing to another queue. If the combined meta would be too
- * large, the message's original meta is dropped.
+ * Copies a message with additional attributes, for publishing to another queue. If the combined metadata would be too
+ * large, the message's original metadata is dropped.
  */
 export function withAttributes(bytes: Uint8Array, at: number, attrs: Meta['attrs']): Uint8Array {
   const { ttlMs: _ttl, delayMs: _delay, ...meta } = metaOf(bytes, at) ?? NO_META;
