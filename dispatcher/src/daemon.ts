@@ -151,7 +151,8 @@ export class Daemon extends DeprecatedDaemon {
       if (this.stopped !== undefined) throw new TrunklineError('SHUTTING_DOWN', 'the dispatcher is stopping');
       this.checkModules(configuration);
       this.checkKeys(configuration);
-      // Install the new keys first, because the reload may connect to an address that needs them.
+      // Install the new CURVE encryption keys before reloading, because the reload may connect to an address that needs
+      // them.
       const curve = curveOf(keptCurve(this.dispatcher.configuration.curve, configuration.curve), configuration);
       if (curve !== undefined) this.transport.setCurve(curve);
       const report = this.dispatcher.reload(configuration, this.handlers);

@@ -1,5 +1,6 @@
-// Names from earlier releases, kept so that existing applications still compile and run. Each base class adds the old
-// members of the class that extends it. Trunkline itself uses none of them. CHANGELOG.md lists what has no replacement.
+// Deprecated names from earlier releases, kept so that existing applications still compile and run. The old members of
+// a class are defined here, in a base class that it extends. Trunkline itself uses none of them. CHANGELOG.md lists
+// what has no replacement.
 
 import type { Authenticator } from './access/authenticator.js';
 import type { ReloadReport } from './admin/context.js';

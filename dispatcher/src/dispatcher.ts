@@ -329,8 +329,8 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     this.peerTable.closed(peer, reason);
     this.clustering.closed(peer, reason.code === 'SESSION_LOST');
     const { provider } = peer;
-    // Skip a session that never became the provider's active session, as when a static provider reconnected only
-    // briefly.
+    // Ignore the close of a session that is not the provider's active session. This happens if a static provider
+    // reconnects and immediately disconnects again.
     if (provider?.session !== session) return;
     this.providerSessions.down(provider, reason.code === 'SESSION_LOST' ? 'provider lost' : 'provider left');
   }

@@ -125,7 +125,7 @@ export class Reloader {
 }
 
 /**
- * Returns the new configuration with the running values of all settings that need a restart. Every later reload
+ * Returns the new configuration, except that settings that need a restart keep their current values. Every later reload
  * therefore reports those settings as changed again.
  */
 function withRestartSettings(next: Configuration, running: Configuration): Configuration {

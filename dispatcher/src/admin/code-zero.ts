@@ -44,8 +44,8 @@ export function answerAdmin(admin: Admin, peer: Peer, batch: Uint8Array, at: num
     admin
       .ask(caller, params)
       .then((text) => {
-        // Check the flow-control credit again, since other responses may have used it up. An action has already taken
-        // effect, so its result is always sent.
+        // Before replying with a view, check the flow-control credit again, because other responses may have used it
+        // up. The result of an action is always sent, because the action has already taken effect.
         if (isView(params)) checkCredit(peer, request);
         reply(peer, request, encoder.encode(text));
       })
@@ -81,7 +81,8 @@ function checkCredit(peer: Peer, request: number): void {
 /** @throws TrunklineError MESSAGE_TOO_LARGE */
 function reply(peer: Peer, request: number, body: Uint8Array): void {
   checkLength(peer, body);
-  // The response header needs an unused line ID. No further messages follow, so the ID is not registered for routing.
+  // The response header needs an unused subscription ID (line ID). The ID is not registered for routing, because no
+  // further messages will use it.
   const line = peer.core.lines.reserve();
   accept(peer, request, line);
   respond(peer, line, 1, Flag.FINAL | Flag.JSON, body);

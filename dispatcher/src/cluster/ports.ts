@@ -111,8 +111,8 @@ export interface NodeState {
   /** Address used for the session with the node. Empty if there is no session, and for the local node. */
   readonly address: string;
   /**
-   * Number of subscriptions that the local node has opened at this node. The local node's own entry counts its
-   * subscriptions at providers.
+   * Number of subscriptions that the local node has opened at the node described here. If that is the local node
+   * itself, the number of its subscriptions at providers.
    */
   readonly upstreams: number;
   /** Whether the node is still handing over streams that the latest membership change assigned to other nodes. */

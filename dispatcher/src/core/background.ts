@@ -6,12 +6,12 @@ export const BACKGROUND_TURN = 0.2;
 export const BACKGROUND_SLICE = 0.025;
 /** Pause between two rounds of background work, in ms. This is the minimum delay of an event-loop timer. */
 const PAUSE = 1;
-/**
- * Longest delay between rounds of background work that is normal for an idle process, in ms. A longer delay indicates
- * foreground load.
- */
+/** If a round of background work waits longer than this for its turn, the process is considered busy. In ms. */
 const MAX_IDLE_PAUSE_MS = 5;
-/** Under foreground load, a background slice grows to this fraction of the time it waited, up to a maximum. */
+/**
+ * While the process is busy, a slice of background work may run for this fraction of the time that it waited, up to
+ * `MAX_BACKGROUND_SLICE`.
+ */
 const SHARE = BACKGROUND_TURN / PAUSE;
 export const MAX_BACKGROUND_SLICE = 8;
 /** Maximum number of items processed between two clock reads. `STRIDE_TIME` is the target interval, in ms. */

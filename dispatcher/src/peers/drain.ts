@@ -5,8 +5,8 @@ import type { Peer } from './peer.js';
 /** Interval for polling whether work is still in flight, in ms. */
 const POLL_MS = 10;
 /**
- * Final fraction of the graceful shutdown timeout. During that time, providers are disconnected even if they have
- * unanswered requests.
+ * In this last fraction of the graceful shutdown timeout, providers are disconnected even if they have unanswered
+ * requests.
  */
 const LAST_PART = 0.1;
 /**

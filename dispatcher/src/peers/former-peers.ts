@@ -43,8 +43,8 @@ export class FormerPeers implements TimerOwner {
   /** Returns the client's previous session, if it is still remembered. */
   before({ id, session }: Peer): Peer | undefined {
     const found = session.previous.length === 0 ? undefined : this.byNonce.get(paramsKey(session.previous));
-    // Accept only an older session as the predecessor, so that a client cannot create a cycle by forging session
-    // nonces.
+    // A session's predecessor must be older than the session. Otherwise a client could forge session nonces to make the
+    // chain of predecessors circular.
     return found !== undefined && found.id < id ? found : undefined;
   }
 
@@ -70,7 +70,8 @@ export class FormerPeers implements TimerOwner {
         this.forget(peer);
         return;
       }
-      // A session without subscriptions is remembered too, because it links to the session before it.
+      // Remember a lost session even if it has no subscriptions, because the client's earlier sessions are found
+      // through it.
       this.lost.add({ peer, requests: requests + 1, until: context.clock.now() + RETENTION_MS });
       this.requests += requests + 1;
       this.review();
@@ -90,7 +91,7 @@ export class FormerPeers implements TimerOwner {
     const { clock, timers } = this.core.context;
     for (const lost of this.lost) {
       const left = lost.until - clock.now();
-      // A session is no longer needed once its streams have ended or the client has resumed its subscriptions.
+      // A lost session can be forgotten once its streams have ended or the client has resumed its subscriptions.
       const needed = lost.peer.requests.size > 0 || hasUnreported(lost.peer);
       if (needed && left > 0 && this.requests <= MAX_REQUESTS) {
         if (!this.timer.active) timers.start(this.timer, Math.min(left, EXPIRY_INTERVAL_MS));

@@ -77,8 +77,9 @@ export class ClientAdmission implements Admission {
   }
 
   /**
-   * Frees subscriber slots by finishing the cleanup of closed sessions, so that a reconnecting client is not refused
-   * because of its previous session. This is a separate method because its closure would slow down every request.
+   * Finishes the cleanup of closed sessions until the service is below its subscriber limit. Otherwise a reconnecting
+   * client could be refused because its previous session still counts. This is a separate method because allocating its
+   * closure in the caller would slow down every request.
    */
   private reclaimSubscriber(service: Service): boolean {
     const hasCapacity = () => service.subscribers < service.definition.limits.maxSubscribers;

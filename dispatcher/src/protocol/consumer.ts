@@ -36,9 +36,9 @@ export class Consumer implements MemberPort, QueueReader {
   }
 
   /**
-   * Number of messages that can be delivered now, which is either unlimited or 0. Buffered stream responses go first.
-   * Queues use at most half of the session's flow-control credit, because a handler may need a service response before
-   * it acknowledges.
+   * Number of messages that can be delivered to the consumer now: unlimited or 0. Buffered responses of live services
+   * are sent first. Queue deliveries use at most half of the session's flow-control credit, because a message handler
+   * may need a response from a service before it can acknowledge.
    */
   get room(): number {
     const { session, outbox, core } = this.peer;

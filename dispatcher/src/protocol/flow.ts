@@ -38,7 +38,7 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
   // Add the copied backlog to the new subscription's delivery count, so that gaps are still reported exactly
   // (PROTOCOL.md §18.4).
   if (counter !== undefined) counter.count += liveCount(waiting);
-  // Pause the new subscription until the caller applies the client's actual flow-control limit.
+  // Start the new subscription paused. The caller then applies the flow-control limit that the client asked for.
   peer.flow({ request, room: 0, held: 0, open: false });
   for (const entry of waiting) {
     if (entry instanceof SnapshotEntry) {
@@ -52,7 +52,8 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
       continue;
     }
     const { buffer, start, end, count } = entry;
-    // Do not copy buffered ACCEPTED messages, because they answer requests that stay in the original subscription.
+    // Do not copy buffered ACCEPTED messages to the new subscription, because they answer requests that stay in the
+    // original one.
     if (count === 0 && buffer[start + OFFSET.type] === Type.ACCEPTED) continue;
     const copy = copyForLane(buffer.subarray(start, end), lane);
     if (count === 0) dedicated.sendControl(copy);
@@ -109,7 +110,7 @@ function firstSequence(entry: OutboxEntry): number {
   return entry instanceof GapEntry ? entry.missed.first : readU53(entry.buffer, entry.start + OFFSET.sequence);
 }
 
-/** Counts the live responses in the entries, including dropped responses. */
+/** Counts the responses in the given outbox entries, including dropped responses but not snapshots. */
 function liveCount(entries: readonly OutboxEntry[]): number {
   return entries.reduce((sum, entry) => sum + (entry instanceof GapEntry ? entry.missed.count : entry.count), 0);
 }

@@ -32,7 +32,8 @@ export class OfferMessages {
     if (this.core.stopping || peer.session.state !== 'open') return;
     const { codes, ranges } = offer;
     const provider = peer.provider ?? new Provider(this.core, `session:${peer.id}`, peer.name);
-    // The forwarding table defines the codes of a static provider. Its OFFER only signals that its handlers are ready.
+    // Do not register the codes in a static provider's OFFER, because the configuration defines its codes. The OFFER
+    // only signals that the provider's handlers are ready.
     if (provider.address === undefined && !this.registry.offers.add(provider, codes, ranges)) {
       this.refuseOffer(peer);
       return;

@@ -84,7 +84,8 @@ export class ProviderMessages {
     const generation = readU32(batch, at + OFFSET.generation);
     const owner = this.core.lines.get(line);
     const stream = owner instanceof Stream && owner.line === line ? owner : undefined;
-    // A static provider can reconnect before the upstream subscriptions of its previous session have been closed.
+    // Check that this session is the provider's active session. After a static provider reconnects, the subscriptions
+    // of its previous session may not have been closed yet.
     const provider = peer.provider?.session === peer.session ? peer.provider : undefined;
     const upstream = provider && stream?.upstreamOf(provider);
     if (upstream?.generation === generation) return upstream;

@@ -90,7 +90,8 @@ export class ProviderSessions {
         const peer = session.owner as Peer;
         peer.provider = provider;
         relay?.opened(peer);
-        // The provider stays down until the upstream subscriptions of its previous session have been closed.
+        // Treat the reconnected provider as down until the upstream subscriptions of its previous session have been
+        // closed.
         this.core.bulkTasks.after(() => {
           if (session.state !== 'open') return;
           this.up(provider, session);

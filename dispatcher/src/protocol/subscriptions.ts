@@ -79,9 +79,9 @@ export class Subscriptions {
     this.enter(peer, service, code, fields, admission);
   }
 
-  // The next two methods free capacity by finishing the cleanup of closed sessions and streams, so that a reconnecting
-  // client is not refused because of its previous session. They are separate methods because their closures would slow
-  // down every request.
+  // The next two methods finish the cleanup of closed sessions and streams until a limit is no longer reached.
+  // Otherwise a reconnecting client could be refused because its previous session still counts. They are separate
+  // methods because allocating their closures in the caller would slow down every request.
 
   private reclaimStream(service: Service): boolean {
     const { maxStreams } = service.definition.limits;
@@ -107,8 +107,8 @@ export class Subscriptions {
     const clash = other !== undefined && other.overflow !== overflow;
     const isGroup = service.returnHandler(options.returnHandler)?.snapshots === false;
     if (clash && isGroup) {
-      // Refuse the request, because a separate subscription would form a second subscriber group and each response
-      // would be delivered twice.
+      // The session is already in this subscriber group with another overflow policy, so refuse the request. A separate
+      // subscription would form a second group, and each response would be delivered twice.
       if (options.filter) this.core.filters.release(options.filter);
       const message = `the session is already in group ${options.group} with overflow ${other.overflow}`;
       throw new TrunklineError('OVERFLOW_NOT_ALLOWED', message);
@@ -117,8 +117,8 @@ export class Subscriptions {
     if (service.placement !== undefined && start.sequence > stream.sequence && sameBytes(start.epoch, stream.epoch)) {
       service.placement.history.reached(stream, start.sequence);
     }
-    // A new stream that another cluster node owns is counted in that node's statistics, because only the owner knows
-    // whether the stream already exists.
+    // Count a new stream only if this node owns it. For a stream owned by another cluster node, only that node knows
+    // whether the stream is really new.
     if (stream.members > 0 || stream.served) service.totals.shared++;
     else if (service.placement?.isHere(code, fields.key) !== false) service.totals.opened++;
     // Do not join a throttled subscription of the same session, which would slow down the new request.
@@ -139,7 +139,10 @@ export class Subscriptions {
     else if (stream.lastNotice !== '') this.registry.notices.join(stream, member, request);
   }
 
-  /** Carries the delivery count over from the client's previous session, which may still appear to be open. */
+  /**
+   * Carries a subscription's delivery count over from the client's previous session, even if the dispatcher has not yet
+   * noticed that the previous session is lost.
+   */
   private follow(member: StreamMember): void {
     const { peer, lane } = member;
     for (const former of this.formerPeers.allBefore(peer)) {
@@ -161,8 +164,8 @@ export class Subscriptions {
   }
 
   private stream(service: Service, code: number, params: string, options: LaneOptions): Stream {
-    // If an ownership change is still being applied, move this stream to its new owner node first. Otherwise the
-    // subscriber could receive responses that it already has.
+    // If streams are still being reassigned between nodes, move this stream to its new owner node before adding the
+    // subscriber. Otherwise the subscriber could receive duplicate responses.
     if (service.placement !== undefined && this.core.bulkTasks.behind) {
       const late = this.registry.find(code, params);
       if (late !== undefined) service.placement.follow(late);

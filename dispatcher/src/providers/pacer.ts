@@ -17,8 +17,8 @@ const SLOW = 1 / 2;
 /** A request is overdue after this multiple of `resendAfter` without a reply. */
 const OVERDUE = 2;
 /**
- * Each overdue request raises the provider's limit on unanswered requests by this amount. With 1, thousands of stuck
- * requests would block other requests for minutes.
+ * Each overdue request raises the provider's limit on unanswered requests by this amount. If the amount were 1,
+ * thousands of stuck requests would block other requests for minutes.
  */
 const OVERDUE_ALLOWANCE = 2;
 

@@ -75,7 +75,10 @@ export type UpstreamCounts = Record<UpstreamState, number>;
 /** Sentinel for the send time of a request, used while an upstream subscription has no unanswered request. */
 export const NOT_PENDING = -1;
 
-/** Maximum encoding overhead on top of the params in a REQUEST to a provider or to a relay, in bytes. */
+/**
+ * Maximum number of bytes that a REQUEST needs in addition to its params, when sent to a provider or to an upstream
+ * dispatcher.
+ */
 const PARAMS_OVERHEAD = 6;
 const RELAY_OVERHEAD = 128;
 
@@ -151,7 +154,8 @@ export class Upstream extends Timer {
 
   private sendRequest(): void {
     if (this.obstacle !== undefined) {
-      // Refuse the request from a timer, because the stream is still constructing this upstream subscription.
+      // Report the refusal later, from a timer, because the stream has not finished creating this upstream
+      // subscription.
       this.core.context.timers.start(this, 0);
       return;
     }
@@ -244,7 +248,8 @@ export class Upstream extends Timer {
   }
 
   onTimer(): void {
-    // Do nothing during shutdown, or if the provider is down and a bulk task is about to close this subscription.
+    // Do nothing during shutdown or while the provider is down. The subscriptions of a provider that is down are about
+    // to be closed.
     if (!this.provider.up || this.core.stopping) return;
     if (this.state === 'requested') this.resend();
     else if (this.state === 'waiting') this.enqueueAgain();
@@ -286,7 +291,8 @@ export class Upstream extends Timer {
       return;
     }
     timers.start(this, probeAfter);
-    // Received batches are still waiting to be processed, so the stream may not be idle.
+    // Do not probe while received batches are waiting to be processed, because they may contain responses for this
+    // stream.
     if (this.provider.session?.behind) return;
     // The previous probe went unanswered.
     if (this.attempts > 0) {

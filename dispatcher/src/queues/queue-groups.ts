@@ -87,7 +87,7 @@ export class QueueGroups {
   open(name: string, filter: MessageFilter | undefined, after: number): Group {
     const { queue } = this;
     const position = Math.min(queue.last, Math.max(queue.floor, after));
-    // If the requested start has already been deleted, report the missing messages as a gap.
+    // If the consumer asked to start at a message that has been deleted, report the missing messages as a gap.
     const lost = after < queue.floor ? { count: queue.floor - after, first: after + 1, last: queue.floor } : undefined;
     return this.add(name, filter, newGroup(position, lost));
   }
@@ -173,8 +173,8 @@ export class QueueGroups {
 
   /** Returns the sequence number up to which all groups have consumed the queue. */
   consumedUpTo(): number {
-    // Without a named consumer group, keep all messages for future groups. Consumers that named no group never cause
-    // deletion on their own.
+    // If the queue has no named consumer group, keep all messages for future groups. Messages are never deleted just
+    // because consumers without a group have read them.
     return this.named.size === 0 ? this.queue.floor : Math.min(this.minPosition, this.queue.last);
   }
 

@@ -2,8 +2,8 @@ import type { Clock, Log, Uptime } from '@trunkline/proto';
 import { RecordReader, RecordWriter } from './storage/record-bytes.js';
 
 /**
- * Minimum interval at which the queue clock is saved to the store, in ms. A restart advances the clock by at least this
- * much.
+ * Minimum interval between saves of the queue clock (the clock for delays and TTLs), in ms. After a restart, the clock
+ * continues at least this far ahead of its saved value.
  */
 const STEP = 1000;
 /** Shortest system suspend that is detected, in ms. Some systems report their uptime only in whole seconds. */

@@ -39,7 +39,10 @@ export function adoptService(stream: Stream, service: Service, rehandled: Readon
   return outdated.length > 0;
 }
 
-/** Closes all upstream subscriptions except the current one, because the new send handler uses a single provider. */
+/**
+ * Closes all of a stream's upstream subscriptions except the current one. Used when a reload changes the service's
+ * routing policy (send handler) to one that uses a single provider.
+ */
 function keepOneUpstream(stream: Stream): void {
   const { upstreams } = stream;
   const current = upstreams.find(({ generation }) => generation === stream.generation) ?? upstreams[0];

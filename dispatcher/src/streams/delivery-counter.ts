@@ -3,15 +3,17 @@ export class DeliveryCounter {
   /** Running count of the responses sent to the subscriber, including the initial offset. */
   count: number;
   /**
-   * The stream's sequence number when the subscriber joined. Delayed responses up to this number are skipped, because
-   * the snapshot covers them (protocol rule 9). The value is -1 before joining, and 0 if the subscription never delays
-   * responses.
+   * The stream's sequence number when the subscriber joined. Delayed responses up to this number are not sent, because
+   * the subscriber's snapshot covers them (protocol rule 9). The value is -1 until the subscriber joins, and 0 if the
+   * subscription never delays responses.
    */
   joinedAt = -1;
   /** True while the session is lost. Responses are then counted but not sent. */
   disconnected = false;
 
-  /** @param base Initial count, higher than any count that earlier counters of the stream can have reached. */
+  /**
+   * @param base Initial count. It must exceed every count that an earlier counter of the same stream may have reached.
+   */
   constructor(private readonly base: number) {
     this.count = base;
   }

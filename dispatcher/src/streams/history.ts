@@ -252,7 +252,7 @@ class LastPerKeyHistory extends History {
         if (forget) this.forget(response);
       }
     }
-    // The set of retained keys is complete again if no key was evicted since the provider began resending its state.
+    // If no key was evicted since the provider began resending its state, no retained key is missing any more.
     if (forget && this.evictedAt < first) this.evictedAt = 0;
     return count;
   }

@@ -10,8 +10,8 @@ export interface LaneOptions extends ReturnOptions {
   readonly filter: Filter | undefined;
   readonly returnHandler: string;
   /**
-   * Extra key that keeps subscriptions with equal options apart, for example to throttle only one of them. Usually
-   * empty.
+   * Distinguishes subscriptions with equal options that must be served separately, for example because only one of them
+   * is slow. Usually empty.
    */
   readonly variant: string;
 }

@@ -9,8 +9,8 @@ import { DeliveryCounter } from './delivery-counter.js';
 import type { Lane } from './lane.js';
 
 /**
- * Load penalty for a throttled subscriber. Exceeds any real load, so that subscriber groups choose throttled
- * subscribers last.
+ * Added to the load of a subscriber whose client has asked for slower delivery. The value exceeds any real load, so
+ * that load balancing chooses such a subscriber last.
  */
 const SLOW_LOAD = 2 ** 50;
 
@@ -21,8 +21,8 @@ export class StreamMember implements LaneMember, Subscriber {
   /** True once the client has cancelled the subscription. No further messages are sent. */
   left = false;
   /**
-   * Counts deliveries if the subscription has a filter or return handler, because sequence numbers then do not reveal
-   * the count.
+   * Counts the responses delivered to a subscription that has a filter or a delivery policy (return handler). Such a
+   * subscription can skip responses, so the count cannot be derived from sequence numbers.
    */
   counter: DeliveryCounter | undefined = undefined;
   /** Number of dropped responses that have not been reported in a GAP yet. */
@@ -33,7 +33,10 @@ export class StreamMember implements LaneMember, Subscriber {
   private first: number;
   /** Start position of the first request. Undefined once the request has been accepted. */
   private start: payload.Start | undefined = undefined;
-  /** Additional request IDs, each with its start position until the request is accepted. */
+  /**
+   * The IDs of further requests that share this subscription. Each ID maps to the request's start position until the
+   * request is accepted.
+   */
   private others: Map<number, payload.Start | undefined> | undefined = undefined;
 
   constructor(
@@ -146,8 +149,8 @@ export class StreamMember implements LaneMember, Subscriber {
     const { session, outbox, slow } = this.peer;
     const own = slow?.get(this);
     if (own !== undefined) return SLOW_LOAD + own.port.held + own.outbox.bytes;
-    // Report infinite load for a closing session. Its send buffer is empty, so a subscriber group would otherwise
-    // prefer it.
+    // Report infinite load for a closing session. Otherwise load balancing would prefer the session, because its send
+    // buffer is empty.
     return outbox.ending ? Number.POSITIVE_INFINITY : session.outstanding + outbox.bytes;
   }
 
@@ -185,8 +188,8 @@ export class StreamMember implements LaneMember, Subscriber {
   keepCounting(): boolean {
     const { counter, lane } = this;
     if (counter === undefined || !this.takesPositions || !this.answered) return false;
-    // The subscription may already be marked as disconnected, because this method is called once for each of its
-    // requests.
+    // This method is called once for each request of the subscription, so an earlier call may already have marked the
+    // subscription as disconnected.
     if (counter.disconnected) return true;
     counter.disconnected = true;
     lane.stream.left(this);
@@ -202,7 +205,7 @@ export class StreamMember implements LaneMember, Subscriber {
     this.counter = counter;
   }
 
-  /** Sends responses without checking whether the subscriber's snapshot already covered them. */
+  /** Sends responses to the subscriber, without skipping those that its snapshot already contained. */
   sendDirect(buffer: Uint8Array, start: number, end: number, count: number): void {
     this.countSent(count, end - start);
     this.peer.outboxOf(this).deliver(this, buffer, start, end, count);

@@ -4,8 +4,8 @@ import type { StreamMember } from './member.js';
 import type { Stream } from './stream.js';
 
 /**
- * Interval for warning subscribers about requests that have no provider, in ms. A new request is skipped once, so that
- * a provider that connects just after its subscribers causes no warning.
+ * Interval between checks for requests that have no provider, in ms. The first check skips a new request, so
+ * subscribers get no warning if the provider connects just after them.
  */
 const PERIOD = 400;
 /** Maximum number of streams checked per event-loop iteration. */
@@ -17,13 +17,13 @@ const MAX_NUMBERS = 2048;
 type WaitingRequests = Map<number, number[]>;
 
 /**
- * Sends NOTICE for requests that are pending because their service has no provider, or because the provider that then
- * connected has not answered (PROTOCOL.md §18.1). Notices are batched per session and service code, so 100,000 pending
- * requests need only a few messages and one timer.
+ * Sends NOTICE to tell subscribers why their requests are pending (PROTOCOL.md §18.1). Either the service has no
+ * provider, or a provider has since connected but has not answered. Notices are batched per session and service code,
+ * so 100,000 pending requests need only a few messages and one timer.
  */
 export class Notices implements TimerOwner {
   private readonly waiting = new Fifo<Stream>();
-  /** Number of queued streams that have already waited for a full interval. */
+  /** Number of streams in `waiting` that have waited for a full notice interval and are due to be checked. */
   private due = 0;
   private readonly timer = new Timer(this);
 

@@ -5,8 +5,8 @@ import type { Stream } from './stream.js';
 const SETTLED_AFTER = 200;
 
 /**
- * Deletes retained keys that a restarted provider did not send again. Deletion starts after the provider reports that
- * its initial state is complete, plus a quiet period for keys that are still in flight.
+ * Deletes retained keys that a restarted provider did not send again. The deletion waits until the provider has
+ * reported its initial state as complete and no more keys have arrived for a while.
  */
 export class OutdatedKeys implements TimerOwner {
   private readonly timer = new Timer(this);
@@ -39,7 +39,7 @@ export class OutdatedKeys implements TimerOwner {
   }
 
   onTimer(): void {
-    // Keep the keys if another provider has taken over, because that provider has not finished sending its initial
+    // Do not delete retained keys after a failover, because the new provider has not finished sending its initial
     // state.
     if (this.stream.generation !== this.generation) return;
     const left = this.count(false);

@@ -26,7 +26,7 @@ export interface Placement {
 export interface StreamClusterState {
   /** The other cluster nodes that are subscribed to the stream. */
   readonly nodes: readonly StreamMember[];
-  /** Number of sequence numbers that were skipped, for example when the owner changed. */
+  /** Number of sequence numbers that the stream has skipped, for example when it moved to another owner node. */
   readonly skipped: number;
   /** Records that a subscriber joined (1) or left (-1). Returns true if the subscriber is another cluster node. */
   countMember(member: StreamMember, change: 1 | -1): boolean;

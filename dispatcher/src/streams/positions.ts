@@ -6,7 +6,10 @@ import type { SpecialLanes } from './special-lanes.js';
  * responses in that time.
  */
 const PAUSE = 100;
-/** Additional delay per subscriber, in ms. Limits a stream to 5,000 POSITION messages per second. */
+/**
+ * Delay added between rounds of POSITION messages for each subscriber notified, in ms. This limits a stream to 5,000
+ * POSITION messages per second.
+ */
 const PAUSE_EACH = 0.2;
 /** Delay before retrying subscribers that could not be sent their position, in ms. */
 const RETRY = 1000;
@@ -17,7 +20,7 @@ const RETRY = 1000;
  */
 export class Positions implements TimerOwner {
   private readonly timer = new Timer(this);
-  /** Number of subscribers notified in the previous round. */
+  /** Number of subscribers that were sent their resume position in the previous round of POSITION messages. */
   private notified = 0;
 
   constructor(private readonly lanes: SpecialLanes) {}

@@ -161,8 +161,8 @@ export class Registry implements ServiceOwner {
     this.core.bulkTasks.each(this.streamsIn(codes, ranges), (stream) => {
       const upstream = stream.upstreamOf(provider);
       if (upstream === undefined) return;
-      // A stream stays with a configured (static) provider, which may offer the service code again. It stays with any
-      // other provider only if another offer of that provider covers the code.
+      // After a withdrawal, a static provider keeps its streams, because it may offer the service code again. A dynamic
+      // provider keeps a stream only if one of its remaining offers covers the code.
       if (!stream.service.serves(stream.code, provider)) stream.upstreamLost(upstream, 'provider withdrew');
       else if (provider.address !== undefined) upstream.notProvided();
     });

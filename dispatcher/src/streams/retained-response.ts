@@ -5,8 +5,8 @@ export class RetainedResponse {
   older: RetainedResponse | undefined = undefined;
   newer: RetainedResponse | undefined = undefined;
   /**
-   * Serial number of the newest snapshot reader that needs this response after its eviction. The value is -1 until the
-   * response is evicted.
+   * Serial number of the newest snapshot reader that still needs this evicted response, or -1 if the response has not
+   * been evicted.
    */
   lastReader = -1;
 

@@ -48,8 +48,8 @@ export function sendSnapshot(stream: Stream, member: StreamMember, request: numb
     sendHistoryGap(member, { ...NOWHERE, request: named });
   }
   if (history === undefined) return;
-  // A resuming subscriber with conflation may already have responses newer than its resume position. Send only the
-  // newest response per key, so that no value goes backwards.
+  // With conflation, a resuming subscriber may already have received responses beyond its resume position. Replay only
+  // the newest response per key, so that the subscriber never gets an older value after a newer one.
   const newest = resuming && lane.replaces && (start.count ?? 0) > 0 ? newestOf(lane, history, after) : undefined;
   member.sendSnapshot(new StreamSnapshot(member, history.read(after, after > 0), request, late, newest));
 }
@@ -90,7 +90,8 @@ function countLost(
 }
 
 /**
- * Whether the subscriber is in a group that has other connected subscribers. Such a subscriber receives no snapshot.
+ * Whether the subscriber belongs to a subscriber group in which others are connected. Such a subscriber receives no
+ * snapshot of retained responses.
  */
 function isShared(member: StreamMember): boolean {
   const { lane } = member;
@@ -119,8 +120,8 @@ function newestOf(lane: Lane, history: History, after: number): ReadonlySet<numb
 export class StreamSnapshot implements Snapshot {
   line: number;
   /**
-   * The stream's generation and sequence number when the request was accepted. The message that ends the snapshot must
-   * repeat both.
+   * The ID of the upstream subscription (generation) and the stream's sequence number at the time the request was
+   * accepted. SNAPSHOT_END must carry the same values.
    */
   private readonly generation: number;
   private readonly sequence: number;
@@ -134,8 +135,8 @@ export class StreamSnapshot implements Snapshot {
     private readonly reader: HistoryReader,
     readonly request: number,
     /**
-     * Whether to send the resume position after the snapshot. This is needed if older, delayed responses may still
-     * follow.
+     * Whether to tell the subscriber its resume position after the snapshot. Needed if delayed responses with lower
+     * sequence numbers may still follow the snapshot.
      */
     private readonly late: boolean,
     /**
@@ -150,7 +151,10 @@ export class StreamSnapshot implements Snapshot {
     this.position = late ? lane.findPosition() : 0;
   }
 
-  /** Continues the snapshot after a slow request was split off into a subscription of its own. */
+  /**
+   * Sends the rest of the snapshot to another subscription. Used when a request with slow handlers is moved to a
+   * subscription of its own.
+   */
   reassign(member: StreamMember): this {
     this.member = member;
     this.line = member.lane.line;

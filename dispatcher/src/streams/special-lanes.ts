@@ -27,7 +27,10 @@ export class SpecialLanes {
   private readonly touched: SpecialLane[] = [];
   /** Total size of the filtered copies needed for the current batch, in bytes. */
   private hitBytes = 0;
-  /** True if filters and messages matched one-to-one in the current batch, which allows faster copying. */
+  /**
+   * True if, in the current batch, each filter matched at most one message and each message at most one filter. Copying
+   * is faster in that case.
+   */
   private single = true;
   private readonly positions = new Positions(this);
   private at = 0;

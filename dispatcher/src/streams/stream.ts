@@ -31,8 +31,8 @@ class StreamExtras {
   lingerTimer: Timer | undefined = undefined;
   outdatedKeys: OutdatedKeys | undefined = undefined;
   /**
-   * Number of responses received when the stream's status was last sent, used to skip duplicate STATUS messages. -1 if
-   * a subscriber has joined since.
+   * The stream's response count when STATUS was last sent, used to avoid sending the same STATUS twice. Reset to -1
+   * when a subscriber joins.
    */
   statusAt = -1;
   cluster: StreamClusterState | undefined = undefined;
@@ -424,8 +424,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
       const forgotten = this.history.add(buffer, start, end);
       if (forgotten > 0) this.service.keysForgotten(this, forgotten);
     }
-    // Do not deliver yet: an upstream dispatcher sends its snapshot before local subscribers are accepted. They later
-    // get those responses from the retained set.
+    // While the stream is pending, only retain the responses. They are the snapshot from an upstream dispatcher, and
+    // local subscribers receive the retained copies once their requests are accepted.
     if (this.status === 'pending') return;
     this.plain?.deliver(buffer, start, end, count);
     this.extras?.special?.deliver(buffer, start, end, count);

@@ -7,7 +7,9 @@ import type { Configuration } from './configuration.js';
 export class QueueHomes {
   /** The node that runs the AMQP broker and stores queues declared at run time. Undefined if that is the local node. */
   readonly main: string | undefined = undefined;
-  /** Canonical form of the assignment, equal on all nodes whose configurations agree. */
+  /**
+   * The assignment of queues to nodes as a canonical string, which is equal on all nodes whose configurations agree.
+   */
   readonly text: string;
   /** Names of all other nodes that store queues. */
   readonly others: ReadonlySet<string>;

@@ -105,7 +105,7 @@ export interface ListPart {
   readonly items: string[];
   /** The sort value of each row. */
   readonly values: unknown[];
-  /** Cursor positions: element `n` is the position from which to continue after taking the first `n` rows. */
+  /** Paging positions. If the caller uses only the first `n` rows, the next page starts at `places[n]`. */
   readonly places: number[];
   readonly total: number;
   readonly more: boolean;

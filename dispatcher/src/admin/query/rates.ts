@@ -14,8 +14,8 @@ const BLOCK_MASK = 2 ** BLOCK_BITS - 1;
 const FIRST_COUNTER = 2;
 const NO_OWNER = 0;
 /**
- * Returns the ID stored in a row's record, which reveals when another row has reused the record. Rows with non-numeric
- * keys all get 1, because their records are cleared before reuse.
+ * Returns the owner ID to store in a row's rate record. The ID shows whether the record has since been reused for
+ * another row. Rows with non-numeric keys all get ID 1, because their records are cleared before reuse.
  */
 const ownerOf = (key: unknown): number => (typeof key === 'number' ? key : 1);
 

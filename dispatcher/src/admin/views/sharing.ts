@@ -116,7 +116,8 @@ export async function sharingOf(
       const { name, streams, values } = member!;
       return { name, streams: streams.length, values: values.size, upstreams, saved };
     }),
-    // Correlated fields, such as a user ID and a session ID, only save subscriptions when omitted together.
+    // Report a pair of params fields if omitting both lets far more requests share a subscription than omitting any one
+    // field. This happens with correlated fields, such as a user ID and a session ID.
     ...(two !== undefined && two.saved > 2 * (single[0]?.saved ?? 0)
       ? { together: { names: two.members.map(({ name }) => name), upstreams: two.upstreams, saved: two.saved } }
       : {}),

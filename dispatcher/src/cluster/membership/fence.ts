@@ -78,8 +78,8 @@ export class Fence {
     const { alone, grace } = this.cluster;
     const isExpired = this.isExpired(now);
     if (alone === 'stop') return isExpired || this.reconnectedAt !== undefined || this.isPartitioned(now);
-    // With `alone: "keep"`, an expired lease stops this node only if the process was suspended. The other nodes kept
-    // running and may have taken over its streams.
+    // With the setting `alone: "keep"`, this node keeps serving after its lease has expired, unless the process was
+    // suspended. During a suspension, the other nodes may have taken over its streams.
     return isExpired && (this.wasPaused(now) || now - this.wokeAt < grace);
   }
 }

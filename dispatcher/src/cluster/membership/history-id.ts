@@ -1,6 +1,6 @@
 import type { Lease } from '../ports.js';
 
-/** Suffix that marks the cluster's random ID as a proposal from a node that is still joining. */
+/** Suffix that a joining node appends to the cluster's random ID to show that the ID is only a proposal. */
 const PROPOSED = '?';
 
 /**

@@ -78,7 +78,8 @@ export class KnownNodes {
     if (known === undefined) return;
     const { grace } = this.cluster;
     const now = this.now();
-    // A long gap between two reports means that the node reconnected in between.
+    // If the node has not been reported as disconnected for a while, it must have reconnected in between, so restart
+    // its grace period.
     if (known.absentSince === undefined || now - known.absentAt > grace / 2) known.absentSince = now;
     known.absentAt = now;
     if (now - known.absentSince >= grace) this.remove(known);

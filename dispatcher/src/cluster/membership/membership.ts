@@ -157,8 +157,8 @@ export class Membership implements LeaseEvents, TimerOwner {
   }
 
   /**
-   * Raises the term (the counter of membership changes) in this node's lease, so that the next owner of a stream starts
-   * at higher sequence numbers.
+   * Raises the counter of membership changes (the term) in this node's lease. The term forms the high part of sequence
+   * numbers, so the next owner node of a stream starts at higher numbers.
    */
   raiseTerm(term: number): void {
     if (term <= this.term) return;
@@ -289,7 +289,8 @@ export class Membership implements LeaseEvents, TimerOwner {
     this.revision = 0;
     this.acted = 0;
     if (this.state === 'leaving') this.finishLeaving();
-    // Stop serving all streams, because the missed lease changes may have moved streams to another node and back.
+    // Leave and rejoin the cluster, which stops serving all streams. While this node was missing lease changes, its
+    // streams may have moved to another node and back.
     this.rejoin();
     this.ownersChanged();
   }

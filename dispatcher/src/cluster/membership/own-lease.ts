@@ -81,8 +81,8 @@ export class OwnLease {
   }
 
   /**
-   * Renews the lease when due. A newly joined node also takes on more streams, but only if all earlier handovers have
-   * finished (`isSettled`).
+   * Renews this node's lease when due. If the node has joined recently, also raises its share of the streams, provided
+   * that all earlier handovers have finished (`isSettled`).
    */
   tick(isSettled: boolean): void {
     if (this.incarnation === '') return;

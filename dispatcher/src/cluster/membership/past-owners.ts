@@ -16,8 +16,8 @@ export class PastOwners {
    */
   private changes: { readonly revision: number; readonly table: OwnerTable }[] = [];
   /**
-   * Lease store version that all other nodes must process before this node may subscribe at providers. Set when the
-   * previous owners of streams are unknown, and 0 otherwise.
+   * If the previous owners of streams are unknown, this node subscribes at providers only after all other nodes have
+   * processed this version of the lease store. 0 if the previous owners are known.
    */
   private unknownUntil = 0;
 

@@ -52,7 +52,8 @@ export class ServedCodes {
         const since = cutOff.get(service) ?? (connected.has(service) ? this.now() : Number.NEGATIVE_INFINITY);
         this.cutOff.set(service, since);
         const { from } = service.definition;
-        // Hand the service over only if another node can reach a provider. Otherwise the provider may just be busy.
+        // Let other nodes take over the service only if one of them can reach a provider. If none can, the provider may
+        // just be busy.
         const isReached = others.some(({ codes, silent }) => spans(codes, from) && !spans(silent, from));
         if (this.now() - since >= this.patience && isReached) continue;
         unreachable.push(service.definition);

@@ -8,10 +8,7 @@ import type { NatsConnection } from './connection.js';
 
 /** Timeout for a write to the NATS key-value bucket that stores the leases, in ms. */
 const TIMEOUT = 1000;
-/**
- * Maximum time for a lease write to show up in the NATS key-value watch, in ms. After that time, the watch is
- * restarted.
- */
+/** If a lease write does not show up in the NATS key-value watch within this time, the watch is restarted. In ms. */
 const ECHO = 1000;
 /** Initial backoff before restarting a failed NATS key-value watch, in ms. */
 const INITIAL_BACKOFF_MS = 100;
@@ -21,9 +18,7 @@ const MAX_BACKOFF_MS = 5000;
  * is longer than a JetStream leader election.
  */
 const SERVER_CUT_OFF = 10_000;
-/**
- * Interval between pings to other nodes, in ms. The shorter interval applies while any node is disconnected from NATS.
- */
+/** Intervals between pings to other nodes, in ms. `PING_ABSENT` applies while any node is disconnected from NATS. */
 const PING = 250;
 const PING_ABSENT = 100;
 /** Inactivity timeout after which NATS deletes the JetStream consumer that watches the leases, in nanoseconds. */

@@ -27,8 +27,8 @@ export class HomeSession implements NodeSessionEvents {
   readonly publishers: RemotePublishers;
   private readonly home: NodeSession;
   /**
-   * Proxied consumers, keyed by their request ID at the node that stores the queue. `lines` keys the same consumers by
-   * the ID in that node's message headers.
+   * Consumers of remote queues, keyed by the request ID used at the node that stores the queue. `lines` holds the same
+   * consumers, keyed by the ID in that node's message headers.
    */
   private readonly consumers = new Map<number, RemoteConsumer>();
   private readonly lines = new Map<number, RemoteConsumer>();
@@ -44,8 +44,8 @@ export class HomeSession implements NodeSessionEvents {
     node: string,
   ) {
     const { session, core } = peer;
-    // Give the node that stores the queues half of the client's flow-control window. Deliveries in flight then still
-    // fit when other traffic has used the other half.
+    // Let the node that stores the queues send at most half of the client's flow-control window. Queue deliveries in
+    // flight then still fit if other traffic has used the other half.
     const half = Math.floor(Math.min(session.peerWindow, core.context.limits.receiveWindow) / 2);
     this.home = new NodeSession(network, node, this, {
       instance: session.peer.instance,

@@ -8,8 +8,9 @@ const OPEN = { room: 0, held: 0, open: true };
 /** Proxy for a consumer whose queue is stored on another node. That node holds all delivery state. */
 export class RemoteConsumer extends ReaderFlow implements QueueReader {
   /**
-   * ID that identifies this consumer in message headers sent to the client. The ID is also the request ID at the node
-   * that stores the queue, because the client may reuse its own request ID before that node has replied.
+   * ID that identifies this consumer in message headers sent to the client. It also serves as the request ID at the
+   * node that stores the queue. The client's own request ID is unsuitable there, because the client may reuse it before
+   * that node has replied.
    */
   readonly line: number;
   /**

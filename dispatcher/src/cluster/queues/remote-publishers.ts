@@ -12,8 +12,9 @@ interface RemotePublisher {
   readonly code: number;
   readonly line: number;
   /**
-   * `missed` means that some messages may not have reached the node that stores the queue. `asked` means that the
-   * publisher was asked to resend them. In both states, new messages are dropped to preserve ordering.
+   * Forwarding state of the publisher. In `missed`, some messages may not have reached the node that stores the queue.
+   * In `asked`, the publisher has been asked to resend them. In these two states, new messages are dropped to preserve
+   * ordering.
    */
   state: 'passing' | 'missed' | 'asked';
   /** Whether the publisher has been notified that the node that stores the queue is unavailable. */
@@ -78,8 +79,8 @@ export class RemotePublishers {
   }
 
   /**
-   * Resumes forwarding once the publisher has confirmed a resend request (AGAIN). The publisher then resends all
-   * unconfirmed messages.
+   * Resumes forwarding a publisher's messages after the publisher has confirmed the request to resend (AGAIN). The
+   * publisher then resends all its unconfirmed messages.
    */
   again(code: number, line: number): void {
     const publisher = this.publishers.get(`${code} ${line}`);

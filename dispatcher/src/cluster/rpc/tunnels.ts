@@ -9,8 +9,8 @@ const PIECE = 64 * 1024;
 
 export interface TunnelEvents {
   /**
-   * Receives tunnel data. Return false to apply backpressure. At most one more receive window of data then arrives
-   * before `resume` is called.
+   * Receives tunnel data. Return false to apply backpressure. The sender then sends at most one more receive window of
+   * data until `resume` is called.
    */
   onBytes(bytes: Uint8Array): boolean;
   /** Called when the other node is shutting down and requests a graceful close of the connection. */

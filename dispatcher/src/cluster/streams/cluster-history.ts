@@ -9,8 +9,8 @@ import { clustered, isOtherTerm, TERM } from './clustered-stream.js';
 import { NodeRelay } from './node-relay.js';
 
 /**
- * Limit on how far ahead of the cluster a reported sequence number may be, in blocks of 2^32 numbers (terms). A higher
- * number is ignored, because adopting it could exhaust the sequence numbers.
+ * A sequence number reported by a subscriber is ignored if it is more than this many blocks of 2^32 numbers (terms)
+ * ahead of the cluster. Adopting such a number could exhaust the sequence numbers.
  */
 const MAX_TERMS_AHEAD = 10_000;
 

@@ -56,8 +56,8 @@ export class ClusteredStream implements StreamClusterState {
   }
 
   /**
-   * Advances the stream to a sequence number assigned by the owner node. `count` is the number of responses actually
-   * received. The rest of the distance counts as skipped.
+   * Advances the stream to a sequence number assigned by the owner node. `count` is the number of responses received.
+   * Any other sequence numbers in between count as skipped.
    */
   reach(sequence: number, count = 0): void {
     const { stream } = this;
@@ -68,8 +68,8 @@ export class ClusteredStream implements StreamClusterState {
   }
 
   /**
-   * Skips ahead to `sequence`. Subscribers that ask this node for the skipped responses are told that they are no
-   * longer retained.
+   * Advances the stream's sequence number to `sequence`. Subscribers that ask this node for the skipped responses are
+   * told that those responses are no longer retained.
    */
   skipTo(sequence: number): void {
     const { stream } = this;

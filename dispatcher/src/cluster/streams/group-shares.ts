@@ -16,8 +16,8 @@ export class GroupShares {
   /** Number of members that each subscriber group has on each other node. Used only on the stream's owner node. */
   private readonly counts = new Map<string, Map<StreamMember, number>>();
   /**
-   * The share of the responses that this node delivers to each subscriber group. Groups without local members are
-   * included, so that a new member receives nothing until the stream's owner node has counted it.
+   * For each subscriber group, the share of the responses that this node delivers. A group without local members has an
+   * entry too, so that a new member receives nothing until the stream's owner node has assigned it a share.
    */
   private readonly own = new Map<string, GroupShare>();
 

@@ -15,16 +15,16 @@ export class NodeRelay extends Relay {
   }
 
   /**
-   * Chooses an overflow policy for the link to the owner node that neither conflates responses nor disconnects. Each
-   * subscriber's own policy is applied on this node.
+   * Chooses the overflow policy for this node's subscription at the stream's owner node. The policy must not conflate
+   * responses or disconnect, because this node applies each subscriber's own policy.
    */
   protected override overflowOf(allowed: readonly string[]): string {
     return allowed.includes('block') ? 'block' : 'dropOldest';
   }
 
   /**
-   * Keeps a stale stream stale when a new owner node accepts the request, because the owner accepts before it has a
-   * provider.
+   * A stale stream does not become live just because its new owner node accepts the request. The owner accepts requests
+   * even before it has a provider.
    */
   protected override staysStale({ stale, stream }: NodeRequest): boolean {
     return stale && stream.status === 'stale';
@@ -127,8 +127,8 @@ class NodeRequest extends RelayRequest {
   override begin({ snapshot, status }: payload.KeyedAccepted, joined: number): boolean {
     this.reading = snapshot;
     this.stale = status === 'stale';
-    // Move the stream to the owner node's sequence number now, because waiting subscribers are about to be told their
-    // start position.
+    // Waiting subscribers are about to be told their start position, so first advance the local stream to the sequence
+    // number that the stream's owner node reported.
     if (!snapshot && this.stream.status === 'pending') this.state.skipTo(joined);
     return false;
   }
@@ -141,9 +141,11 @@ class NodeRequest extends RelayRequest {
     const { stream } = this;
     if (last <= stream.sequence) return;
     if (count > 0 && !isOtherTerm(stream.sequence, last)) stream.upstreamMissed(count, last);
-    // The number of responses lost between two owners is unknown. Subscribers are notified of the owner change instead.
+    // If the stream moved to another owner node, the number of lost responses is unknown. Subscribers are then notified
+    // of the owner change instead of a count.
     else if (!this.reading) this.state.skipTo(last);
-    // Do not advance the stream, because the snapshot that follows may contain older responses.
+    // Do not advance the stream's sequence number, because the snapshot that follows may contain responses with lower
+    // numbers.
     else if (stream.history !== undefined) stream.history.dropped = last;
   }
 

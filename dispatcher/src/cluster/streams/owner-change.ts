@@ -14,7 +14,8 @@ export function followOwner(stream: Stream, placement: Placement): void {
     const { provider } = upstream;
     if (isHere ? placement.isRemote(provider) : !owner.includes(provider)) stream.leaveUpstream(upstream, true);
   }
-  // Other nodes must subscribe at the owner directly: a request never takes more than one hop.
+  // If this node no longer owns the stream, end the subscriptions of other nodes. They must subscribe at the new owner
+  // directly, because a request is never forwarded twice.
   if (!isHere) for (const node of clustered(stream).nodes) stream.endFor(node, NOT_OWNER);
   if (!isHere && stream.members === 0 && !stream.pinned) stream.close();
   else if (!stream.served) stream.assign();

@@ -56,12 +56,17 @@ export abstract class EntryQueue implements Flushable {
     return this.entries[this.next]!;
   }
 
-  /** Advances past the next entry, which was either sent or will be sent after its subscriber's snapshot. */
+  /**
+   * Moves the send position forward by one entry. That entry has either been sent or must wait for its subscriber's
+   * snapshot.
+   */
   protected pass(): void {
     this.next++;
   }
 
-  /** Advances past all entries. Each of them will be sent after its subscriber's snapshot. */
+  /**
+   * Moves the send position to the end of the queue. Each skipped entry is sent later, after its subscriber's snapshot.
+   */
   protected passAll(): void {
     this.next = this.entries.length;
   }

@@ -132,7 +132,8 @@ export function compactEntries(entries: readonly OutboxEntry[], from: number, me
     const { overflow } = member;
     let next = first + 1;
     let bytes = entries[first]!.bytes;
-    // With overflow `latest`, a single entry can outlive its neighbours by far, so each entry gets a separate buffer.
+    // With the overflow policy `latest`, each entry gets its own buffer, because one entry can stay queued much longer
+    // than its neighbours.
     if (overflow !== 'latest') {
       for (; next < entries.length; next++) {
         const entry = entries[next]!;

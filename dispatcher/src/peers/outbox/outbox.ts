@@ -10,11 +10,14 @@ import { isStatusOrEnd, SnapshotEntry, type SnapshotOutbox, SnapshotQueue } from
 import type { Snapshot } from './snapshot-source.js';
 
 /**
- * A subscriber counts as stalled once this multiple of the send buffer's size has been dropped since the last send. Its
- * responses are then kept in pooled buffers.
+ * A subscriber counts as stalled once the bytes dropped since the last send reach this multiple of the send buffer's
+ * size. A stalled subscriber's responses are kept in pooled buffers.
  */
 const STALLED = 16;
-/** The size of a pooled buffer for a stalled subscriber is the send buffer's size limit divided by this number. */
+/**
+ * Divisor for the size of the pooled buffers that hold a stalled subscriber's responses: size = send buffer limit /
+ * SLABS.
+ */
 const SLABS = 4;
 
 /** Supplies the size limit of an outbox, in bytes. */
@@ -43,9 +46,15 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
   /** Bytes of responses dropped during shutdown because the session had already been sent BYE. */
   lateBytes = 0;
   private readonly snapshots: SnapshotQueue;
-  /** Alternates on each drain, so that snapshots and buffered responses share the credit fairly. */
+  /**
+   * Whether snapshots are sent before buffered responses. The order alternates, so that both get a fair share of the
+   * flow-control credit.
+   */
   private snapshotsFirst = false;
-  /** Bytes discarded for cancelled subscriptions since the last check for entries that pin mostly unused buffers. */
+  /**
+   * Bytes of cancelled subscriptions discarded since the last check for large buffers that only a few small entries
+   * keep in memory.
+   */
   private forgottenBytes = 0;
   /** Buffered entries with overflow `latest`, by subscriber and message key. */
   private readonly latest = new Map<Recipient, Map<string, OutboxEntry>>();
@@ -109,7 +118,8 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
       return;
     }
     if (before instanceof SnapshotEntry && !before.isRead && isStatusOrEnd(message)) {
-      // Store the status on the snapshot entry, so that 100,000 pending snapshots do not need 100,000 more entries.
+      // Attach the status message to the subscriber's snapshot entry instead of queuing it separately. With 100,000
+      // pending snapshots, this saves 100,000 entries.
       before.status = message;
       return;
     }
@@ -279,8 +289,8 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     if (!this.waiting) this.waitingSince = this.core.roughNow();
     this.append(entry, this.snapshots.has(entry.member));
     this.account(entry, entry.bytes);
-    // Stop conflating the responses queued before an ACCEPTED message, because its delivery count already includes
-    // them.
+    // Responses queued before an ACCEPTED message must no longer be replaced by newer ones, because the delivery count
+    // in that message already includes them.
     if (entry.isAnswer) this.latest.delete(entry.member);
   }
 
@@ -370,7 +380,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
         const { isRead, status } = entry;
         const snapshot = entry.take();
         this.discard(entry);
-        // An unfinished snapshot resumes when the other outbox is drained. A finished snapshot needs no entry.
+        // Move an unfinished snapshot to the other outbox, which sends the rest. A finished snapshot need not be moved.
         if (!isRead) other.push(new SnapshotEntry(member, snapshot, status));
         continue;
       }
@@ -381,8 +391,8 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
       }
       const { start, end, isInSlab, hold } = entry;
       const buffer = isInSlab ? entry.buffer.slice(start, end) : entry.buffer;
-      // Take another reference before discarding the entry, so that backpressure on the provider continues while the
-      // entry moves to the other buffer.
+      // Retain the hold on the provider's flow-control credit before discarding the entry, so that backpressure
+      // continues while the entry moves to the other buffer.
       hold?.retain();
       this.discard(entry);
       other.adopt(entry, buffer, isInSlab ? 0 : start);

@@ -20,8 +20,8 @@ interface SlowSubscriber {
 export class SlowSubscribers implements OutboxLimit {
   private readonly subscribers = new Map<Subscriber, SlowSubscriber>();
   /**
-   * Number of equal parts into which the buffer space for slow subscribers is divided. A power of two, so that the
-   * buffers rarely need resizing.
+   * The buffer space for slow subscribers is divided into this many equal parts. The number is a power of two, so that
+   * the buffers rarely need resizing.
    */
   private parts = 1;
 

@@ -21,8 +21,8 @@ export class SnapshotEntry extends OutboxEntry {
     member: Recipient,
     public snapshot: Snapshot,
     /**
-     * The latest STATUS or END message to send after the snapshot. Used only while no other message is queued for the
-     * subscriber.
+     * The latest STATUS or END message, to be sent after the snapshot. The message is kept here only if no other
+     * message is queued for the subscriber.
      */
     public status: Uint8Array | undefined = undefined,
   ) {
@@ -59,7 +59,10 @@ export interface SnapshotOutbox {
  */
 export class SnapshotQueue implements Resumable {
   private readonly waiting = new Fifo<SnapshotEntry>();
-  /** Subscribers with a snapshot in progress. This queue sends all of their buffered messages. */
+  /**
+   * Subscribers with a snapshot in progress. `SnapshotQueue` sends not only their snapshots but also their other
+   * buffered messages.
+   */
   private readonly readers = new Set<Recipient>();
   private untilClock = CLOCK_EVERY;
 
@@ -89,7 +92,8 @@ export class SnapshotQueue implements Resumable {
       this.serve(0);
       return;
     }
-    // A snapshot whose responses are all filtered out can finish without credit.
+    // Try to send even without flow-control credit, because a snapshot needs none if the filter rejects all its
+    // responses.
     const until = this.core.now() + MAX_SLICE_MS;
     while (this.send(entry, Number.POSITIVE_INFINITY) && !entry.discarded) if (this.core.now() >= until) return;
   }
@@ -144,7 +148,8 @@ export class SnapshotQueue implements Resumable {
       const hasCredit = this.read(first, minCredit);
       if (!first.isRead) return hasCredit;
     }
-    // The snapshot entry stays in the list until the messages queued after it have been sent too.
+    // Send the messages that were queued behind the snapshot. The snapshot's entry stays in the list until they have
+    // all been sent.
     for (let entry = first.newer; entry !== undefined; entry = first.newer) {
       if (entry instanceof SnapshotEntry) {
         this.outbox.discard(first);

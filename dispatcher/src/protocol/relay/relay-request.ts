@@ -51,8 +51,8 @@ export class RelayRequest {
       return { from: AFTER, sequence, epoch: keyBytes(epoch), count };
     }
     const { mode } = this.upstream.stream.service.definition.keep;
-    // Fetching the retained responses again is safe if they are latest values. Retained events would be delivered
-    // twice.
+    // When resubscribing, request the retained responses again only if they represent current state. If they are
+    // events, subscribers would receive them twice.
     const isState = mode === 'last' || mode === 'lastPerKey';
     this.mayHaveMissed = !isNew && !isState;
     return { from: isState || (isNew && mode === 'ring') ? KEPT : LIVE, sequence: 0, epoch: NO_EPOCH, count: 0 };
@@ -64,8 +64,8 @@ export class RelayRequest {
    */
   begin({ epoch, snapshot, status, count }: payload.KeyedAccepted, joined: number): boolean {
     const isOther = this.epoch !== '' && this.epoch !== epoch;
-    // If the upstream stream has restarted its numbering, assume that responses were lost, unless it had none before or
-    // after the restart.
+    // If the upstream stream has restarted its sequence numbers, assume that responses were lost. The exception is a
+    // stream that has had no responses at all, neither before nor after the restart.
     const isLost = this.mayHaveMissed || (isOther && this.sequence + joined > 0);
     if (isOther) this.sequence = 0;
     this.generation = this.id;

@@ -228,8 +228,8 @@ export class Relay implements RelayPort {
     request.line = line;
     this.lines.set(line, request);
     const hasLost = request.begin(answer, readU53(batch, at + OFFSET.sequence));
-    // New subscribers are accepted only once the upstream snapshot is complete. Existing subscribers receive the
-    // snapshot as live responses.
+    // New subscribers are accepted only after the upstream dispatcher has sent its whole snapshot. Existing subscribers
+    // receive that snapshot as ordinary responses.
     if (!waits && !this.staysStale(request)) upstream.answerReceived(session.lastReceived);
     if (hasLost && !isNew) stream?.upstreamMissed(0);
     if (request.stale && !waits) upstream.sourceLost(SOURCE_SILENT);
@@ -244,7 +244,8 @@ export class Relay implements RelayPort {
     this.forget(request);
     if (code === 'NOT_PROVIDED') this.hasRefused = true;
     if (code === 'NOT_PROVIDED' || (retryable && streamOf(upstream)?.status !== 'pending')) {
-      // Retry instead of ending an established stream. Retryable refusals are common in the burst after a restart.
+      // If the upstream dispatcher refuses a request temporarily, retry the request instead of ending an established
+      // stream. Such refusals are common in the burst of requests after a restart.
       this.savePosition(request);
       upstream.notProvided();
     } else upstream.stream.upstreamEnded(upstream, { code: knownCode(code, 'REFUSED'), message, retryable });
@@ -288,7 +289,8 @@ export class Relay implements RelayPort {
     }
     request.received(readU53(batch, last + OFFSET.sequence), count);
     if (request.reading) batch[start + OFFSET.flags] = flags & ~Flag.SNAPSHOT;
-    // When a new owner node sends a snapshot, its first response already marks the subscription as live.
+    // Treat a response as the answer to the request, unless the response is part of a snapshot. A snapshot from a new
+    // owner node counts as an answer from its first response on.
     if (!request.reading || this.staysStale(request)) upstream.answerReceived(session.lastReceived);
     this.pass(session, request, batch, start, end, count);
   }

@@ -41,8 +41,8 @@ export class DeadLetterer {
   private run(): void {
     if (this.running || this.loader.loading || this.loader.retrying || this.loader.closed) return;
     this.running = true;
-    // If the dead letter queue rejects a message, the message is added to this map again. The loop still ends, because
-    // the rejection also starts the retry timer.
+    // A message that the dead letter queue rejects is added to `waiting` again during this loop. The loop cannot run
+    // forever, because a rejection starts the retry timer, which ends the loop.
     for (const [sequence, cause] of this.waiting) {
       if (this.sending >= MAX_SENDING || (this.sending > 0 && this.sendingBytes >= MAX_SENDING_BYTES)) break;
       if (this.loader.retrying || this.loader.closed || !this.process(sequence, cause)) break;

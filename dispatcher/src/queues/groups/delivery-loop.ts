@@ -233,7 +233,8 @@ export class DeliveryLoop {
       group.queue.log.warn(fields, 'a message exceeds the maximum message size of every consumer in the group');
     }
     const waited = now - (this.tooLargeSince ?? now);
-    // Without a dead letter queue, keep retrying instead of dropping a message that no consumer has seen.
+    // If there is no dead letter queue, keep retrying the oversized message. Dead-lettering would drop a message that
+    // no consumer has seen.
     if (waited < TOO_LARGE_LIMIT || !group.queue.hasDeadLetters) {
       group.delay(first, now + TOO_LARGE_RETRY, fresh);
     } else group.deadLetterer.add(first, count, 'too large for every consumer');
@@ -250,7 +251,8 @@ export class DeliveryLoop {
       return false;
     }
     if (maxDeliveries > 0 && count >= maxDeliveries) {
-      // The delivery limit was reached before a restart, or `maxDeliveries` has been lowered.
+      // Dead-letter messages that have already reached `maxDeliveries`. This happens after a restart or after the limit
+      // has been lowered.
       group.deadLetterer.add(first, count, 'delivered too often');
       return true;
     }

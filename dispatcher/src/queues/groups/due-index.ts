@@ -1,4 +1,4 @@
-/** The heap is rebuilt when its length exceeds twice the number of valid entries by this amount. */
+/** The heap is rebuilt to remove stale entries when its length exceeds `2 * validEntries + MAX_STALE`. */
 const MAX_STALE = 1024;
 
 /** Min-heap of delayed messages, ordered by due time. Uses typed arrays, so a million entries take 16 MB. */

@@ -25,8 +25,8 @@ export interface GroupHead {
   readonly begun: readonly Range[];
   readonly lost: LostMessages;
   /**
-   * Whether the group had consumers when the record was written. If so, delayed messages may have been delivered since
-   * then.
+   * Whether the consumer group had consumers when this record was written. If so, a delayed message may have been
+   * delivered after the write.
    */
   readonly active: boolean;
   /** Whether an operator has paused the group. */

@@ -9,7 +9,10 @@ export interface GroupRules {
    * `turns` sends single messages round-robin to the highest-priority consumers that have capacity.
    */
   readonly deal: 'share' | 'turns';
-  /** Whether the first waiting message expires on a timer. Otherwise expiry is checked only on delivery. */
+  /**
+   * Whether a timer expires the message at the head of the queue. If false, a message's TTL is checked only on
+   * delivery.
+   */
   readonly expireHead: boolean;
   /** Maximum number of ready messages, or 0 for no limit. Above the limit, the oldest messages are dead-lettered. */
   readonly maxReady: number;

@@ -4,18 +4,17 @@ import { encodeGroup } from './group-record.js';
 import type { PageRecords } from './message-states.js';
 
 /**
- * Minimum number of messages that a consumer group marks as possibly delivered in advance, so that deliveries need not
- * wait for a disk write. Twice the consumers' prefetch limits are added.
+ * A consumer group marks upcoming messages as possibly delivered in the store, so that deliveries need not wait for a
+ * disk write. It marks this many messages, plus twice its consumers' prefetch limits.
  */
 const RESERVE_AHEAD = 1024;
 /**
- * Cap on the prefetch limit that counts when messages are marked as possibly delivered in advance. A consumer with a
- * larger limit waits for later commits.
+ * A consumer group saves in advance which messages it may deliver, based on its consumers' prefetch limits. This value
+ * caps the prefetch limit used in that calculation. A consumer with a larger limit waits for later commits.
  */
 const MAX_RESERVED_WINDOW = 8192;
 /**
- * Maximum number of sequence number ranges with which a consumer group's stored state lists the messages that handlers
- * are processing.
+ * A consumer group stores which messages its handlers are processing, as at most this many ranges of sequence numbers.
  */
 const MAX_BEGUN = 1024;
 
@@ -73,8 +72,8 @@ export class GroupStorage {
   }
 
   /**
-   * Whether delayed messages may get their first delivery now. The stored state must first say that the group has
-   * consumers, so that those messages are flagged as redelivered after a crash.
+   * Whether a delayed message may be delivered for the first time now. The store must first record that the group has
+   * consumers, because only then is such a message flagged as redelivered after a crash.
    */
   get mayDeliverFresh(): boolean {
     return !this.group.durable || (this.storedActive && !this.activities.includes(false));
@@ -143,8 +142,8 @@ export class GroupStorage {
   }
 
   /**
-   * Computes the highest sequence number that the next commit marks as possibly delivered. A group without consumers
-   * marks nothing in advance, so no message is wrongly flagged as redelivered after a graceful shutdown.
+   * Computes the sequence number up to which the next commit marks messages as possibly delivered. Without consumers,
+   * no undelivered messages are marked, so that none is wrongly flagged as redelivered after a graceful shutdown.
    */
   private reservation(): number {
     const { members, next, queue } = this.group;

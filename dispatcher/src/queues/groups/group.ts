@@ -317,7 +317,8 @@ export class Group extends DeprecatedGroup implements TimerOwner {
    */
   finishDeadLetter(sequence: number): void {
     this.countDeadLetters(1);
-    // A consumer without a group tracks its own position, so it must learn that the message will not be redelivered.
+    // Tell a consumer that named no group that the message was dead-lettered. Such a consumer tracks its own position,
+    // and needs to know that no redelivery will follow.
     if (this.name === '') for (const { port } of this.members) port.lost(0, sequence, sequence, 'dead letter');
     this.settle(sequence, sequence);
     this.pump();

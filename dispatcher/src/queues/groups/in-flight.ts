@@ -21,8 +21,8 @@ export interface Reclaimed {
 }
 
 /**
- * Limit on the number of in-flight message ranges for which acknowledgement timeouts are restarted when a handler
- * starts. Above the limit, the original deadlines stay.
+ * When a handler starts on a message, the message's acknowledgement timeout is restarted. Restarts are skipped while
+ * more than this many message ranges are in flight.
  */
 const MAX_RESTARTED = 256;
 
@@ -94,7 +94,7 @@ export class InFlight {
 
   /** Records the consumer's report of how many of its deliveries have been passed to a handler. */
   begin(number: number, deadline: number): void {
-    // A consumer that starts another message has at least one handler that is not stuck.
+    // If the consumer has started another message, at least one of its handlers is not stuck.
     if (number > this.reported) {
       this.late = Math.min(this.late, this.concurrency - 1);
       if (this.begun.size <= MAX_RESTARTED) this.restart(number, deadline);
@@ -237,8 +237,8 @@ export class InFlight {
   }
 
   /**
-   * Takes back the given messages and all messages in the consumer's buffer. Deliveries numbered up to `last` count as
-   * failed attempts.
+   * Takes the given messages and all prefetched messages back from the consumer. Deliveries with a delivery number up
+   * to `last` count as failed attempts.
    */
   private reclaim(runs: readonly DeliveredRun[], last: number): Reclaimed {
     const { buffered } = this;

@@ -54,7 +54,10 @@ export interface MemberTerms {
   readonly priority?: number;
   /** Whether messages are acknowledged automatically on delivery, in which case the prefetch limit is never reached. */
   readonly noAck?: boolean;
-  /** Number of messages that the consumer handles concurrently. If 0 (unknown), every delivery counts as an attempt. */
+  /**
+   * Number of messages that the consumer handles concurrently, or 0 if unknown. With 0, every delivered message is
+   * assumed to have reached a handler, and so counts as a delivery attempt.
+   */
   readonly concurrency?: number;
   /** ID of a consumer without a group, stable across sessions. Lets the consumer resume after a reconnect. */
   readonly consumer?: string;

@@ -136,8 +136,8 @@ export class MessageStates {
           const state = page.stateOf(each % PAGE_MESSAGES);
           if (state === State.SETTLED) continue;
           this.put(each, State.SETTLED);
-          // Skip the disk write if the store already shows the message as finished, through the group's position or a
-          // dead letter commit.
+          // The block of states needs no write if the store already shows the message as finished. That is the case if
+          // the group's position has passed the message, or if the message was committed to the dead letter queue.
           if (!existing && state !== State.MOVING) this.changed.add(index);
         }
         if (page.isSettled) this.pages.set(index, SETTLED_PAGE);
@@ -300,7 +300,8 @@ export class MessageStates {
 
   /**
    * Loads a block of message states from the store. States above sequence number `last` are reset, because the queue
-   * has lost those messages. A delayed message that was due by the time `delivered` will be flagged as redelivered.
+   * has lost those messages. `delivered` is a time: delayed messages that were due by then will be flagged as
+   * redelivered.
    */
   restorePage(index: number, page: MessagePage, last: number, delivered: number): void {
     this.stored.add(index);

@@ -3,8 +3,8 @@ import type { Group } from './group.js';
 import { ReadyBytes } from './ready-bytes.js';
 
 /**
- * A queue's length limit stops moving messages to the dead letter queue while this many messages are already waiting to
- * be moved.
+ * Enforcement of a queue's length limit pauses while this many messages are waiting to be moved to the dead letter
+ * queue.
  */
 const MAX_DEAD = 10_000;
 

@@ -172,7 +172,8 @@ export class PublishBuffer {
       const refusal = queue.host.refusal();
       if (refusal !== undefined) return refusal;
     }
-    // Rejecting the whole batch makes the caller retry message by message, so that only an oversized message fails.
+    // Reject a batch that is larger than the message size limit. The caller then retries each message separately, so
+    // only an oversized message fails.
     if (bytes > maxMessage) return QUEUE_FULL;
     if (full === 'dropOldest') return undefined;
     if (this.fits(bytes, count, maxMessages, maxBytes)) return undefined;
@@ -232,8 +233,8 @@ export class PublishBuffer {
 
   private takePending(budget: CommitBudget): Run[] {
     const { maxBytes } = this.queue.options;
-    // Store a small queue in small chunks. The size limit drops a whole chunk at a time, and a large chunk would empty
-    // the queue.
+    // If the queue has a small size limit, store its messages in small chunks. The limit is enforced by dropping whole
+    // chunks, so dropping a large chunk could empty the queue.
     let space = maxBytes > 0 ? Math.min(budget.bytes, Math.ceil(maxBytes / 8)) : budget.bytes;
     let taken = 0;
     while (taken < this.pending.length) {

@@ -18,8 +18,8 @@ export const PUBLISHER_RANGES = 1024;
  */
 const MAX_NEWER = 64;
 /**
- * Number of deduplication ranges that stay in the frequently written record, because the newest ranges can still
- * change.
+ * Number of a publisher's newest deduplication ranges that are never moved to its rarely written record, because they
+ * can still change.
  */
 const MIN_NEWER = 8;
 
@@ -38,13 +38,16 @@ export interface PublisherRecords {
  */
 export class PublishedRanges {
   /**
-   * Highest publisher-assigned message number that was evicted from the deduplication state. Lower numbers are known
-   * only if a remaining range covers them.
+   * The highest of the publisher's message numbers that has been evicted from the deduplication state. A lower number
+   * can be looked up only if a remaining range contains it.
    */
   private floor = 0;
   /** The ranges of stored messages, sorted by the publisher's message number. */
   private ranges: PublishedRange[] = [];
-  /** Number of leading deduplication ranges that are stored in the rarely written record. */
+  /**
+   * Number of deduplication ranges, counted from the oldest, that are stored in the publisher's second, rarely written
+   * record.
+   */
   private older = 0;
   /** Whether the store may contain a second record with this publisher's older deduplication ranges. */
   hasOlder = false;
@@ -93,7 +96,7 @@ export class PublishedRanges {
   private forgetOldest(): void {
     while (this.ranges.length > PUBLISHER_RANGES) {
       const { number, count } = this.ranges.shift()!;
-      // Take the maximum, because ranges can be evicted out of order: a rejected message may be stored later on a
+      // Never lower `floor`. Ranges can be evicted out of order, because a rejected message may be stored later on a
       // retry.
       this.floor = Math.max(this.floor, number + count - 1);
       if (this.older > 0) this.older--;
@@ -182,7 +185,8 @@ export class PublishedRanges {
   restoreOlder(record: Uint8Array): void {
     this.hasOlder = true;
     const { floor, ranges } = PublishedRanges.decode(record);
-    // Ignore the record of older ranges if it does not end where the newer ranges begin, because it is then obsolete.
+    // The stored record of older deduplication ranges must end where the newer ranges begin. Otherwise the record is
+    // obsolete and is ignored.
     if (ranges.length === 0 || endOf(ranges, 0) !== this.floor) return;
     this.floor = floor;
     this.older = ranges.length;
@@ -202,7 +206,8 @@ function encode(floor: number, ranges: readonly PublishedRange[]): Uint8Array {
   let number = floor;
   let sequence = 0;
   for (const range of ranges) {
-    // The delta can be negative, because a rejected and retried message is stored after its successors.
+    // The difference between sequence numbers can be negative, because a message that was rejected and retried is
+    // stored after messages that were published later.
     const back = range.sequence < sequence ? 1 : 0;
     writer.integer(range.number - number).integer(range.count * 2 + back);
     writer.integer(back ? sequence - range.sequence : range.sequence - sequence);

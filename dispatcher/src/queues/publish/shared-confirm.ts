@@ -1,8 +1,8 @@
 import type { Confirm, PublishRefusal } from './publisher.js';
 
 /**
- * Combines the confirmations of several queues for the same messages. Once all queues have answered, each message is
- * confirmed with sequence number 0, or rejected if any queue rejected it.
+ * Combines the confirmations for messages that were published to several queues. Once all queues have answered, a
+ * message is rejected if any queue rejected it. Otherwise it is confirmed, with sequence number 0.
  * @internal
  */
 export class SharedConfirm implements Confirm {
@@ -23,8 +23,8 @@ export class SharedConfirm implements Confirm {
   }
 
   /**
-   * Notifies the caller once every target queue has added the messages to a commit. The caller's own state is therefore
-   * never stored ahead of a copy of the messages.
+   * Notifies the caller once the last target queue has added the messages to a commit. State that the caller then
+   * writes cannot reach the disk before all copies of the messages.
    */
   assigned(): void {
     if (--this.unassigned === 0) this.confirm.assigned?.();

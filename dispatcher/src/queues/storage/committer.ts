@@ -100,8 +100,8 @@ export class Committer implements Flushable {
   /** The error of a failed commit. No new commit starts until the other in-flight commits have finished too. */
   private failed: TrunklineError | undefined = undefined;
   /**
-   * True while a store failure suspends all commits until the next retry. Otherwise commits that contain no messages
-   * are still attempted.
+   * True if a store failure has suspended all commits until the next retry. If false, commits without messages are
+   * attempted even while the store is failing.
    */
   private blocked = false;
   /** Error code of the last logged failure. Suppresses repeated log lines until the store recovers. */
@@ -207,7 +207,8 @@ export class Committer implements Flushable {
   private hasWork(): boolean {
     if (this.options.store === undefined) return false;
     const { queues, groups, records, drops, done } = this;
-    // Clear the flag when idle, so that the next non-urgent change starts the lazy commit timer.
+    // Clear `urgent` when there is nothing to commit, so that the next non-urgent change starts the timer for a delayed
+    // commit.
     if (queues.size + groups.size + records.size + drops.length + done.length === 0) this.urgent = false;
     return this.urgent;
   }
@@ -266,7 +267,8 @@ export class Committer implements Flushable {
       if (!queue.durable) continue;
       if (budget.bytes <= 0 || budget.messages <= 0) break;
       this.queues.delete(queue);
-      // A commit applies deletions after appends, so a queue that is being emptied must not append in the same commit.
+      // If all of a queue's messages are about to be deleted, leave its new messages for a later commit. A commit
+      // applies deletions after appends, so it would delete the new messages too.
       const batch = queue.pending.deletion === 'drop' ? undefined : queue.publishBuffer.takeBatch(budget);
       if (queue.publishBuffer.hasPending) more.push(queue);
       if (queue.pending.hasRecord) this.changedRecords.push(queue);

@@ -42,7 +42,8 @@ export class SettledPieces {
       freed = true;
       queue.removed.add(piece.first, piece.last);
       queue.chunkSizes.free(piece);
-      // Include adjacent ranges that were removed earlier, so that a chunk that spans both ranges is deleted too.
+      // Extend the range to include adjacent messages that were removed earlier, so that a stored chunk that spans the
+      // old and new removals is deleted too.
       const hole = queue.removed.rangeOf(piece.first)!;
       queue.chunks.cache.free(hole);
       if (queue.durable) this.due.push(hole);

@@ -157,13 +157,13 @@ export class StoreDatabase {
       written ||= value !== null;
     }
     for (const { queue, upTo } of trim) this.queues.trim(queue, upTo, later);
-    // When a commit is retried after a full disk or a corrupt page, skip these optional deletions, which could fail
-    // again.
+    // Skip these optional deletions when retrying a commit that failed on a full disk or a corrupt page, because they
+    // could make it fail again.
     if (!later) for (const { queue, first, last } of free) this.queues.free(queue, first, last);
     for (const queue of drop) this.queues.drop(queue);
     if (this.format < FORMAT) this.raiseFormat();
-    // The latest commit number is normally recovered from the rows that the commit wrote. If there may be no such row,
-    // store the number in the meta table.
+    // At startup, the latest commit number is normally read from the rows that the commit wrote. This commit may have
+    // left no such row, so store its number in the meta table.
     if (!written) this.writeNumber.run(BigInt(no));
   }
 
@@ -189,7 +189,8 @@ export class StoreDatabase {
       return;
     }
     let failure = error;
-    // The retry avoids the corrupt page: new messages go to another table, and trimmed rows are only marked as deleted.
+    // Retry the commit in a way that avoids the corrupt page: write new messages to another table, and mark rows as
+    // deleted instead of removing them.
     for (let retry = 0; retry < CORRUPT_RETRIES && isCorrupt(failure); retry++) {
       try {
         this.transactions.run(() => this.apply(commit, true));

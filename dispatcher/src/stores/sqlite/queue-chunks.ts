@@ -9,8 +9,9 @@ import type { TablePool } from './table-pool.js';
 import type { Transactions } from './transactions.js';
 
 /**
- * Number of empty queues whose table space is released at once. Releasing is delayed because an empty queue usually
- * refills. Until then, the queue slows down startup and can be affected by corruption in its table.
+ * The table space of empty queues is released in batches of this many queues, not immediately, because an empty queue
+ * usually refills. Until its space is released, a queue slows down startup and can be affected by corruption in its
+ * table.
  */
 const EMPTY_BATCH = 256;
 const NONE: readonly Segment[] = [];
@@ -193,8 +194,8 @@ export class QueueChunks {
     const newest = segments.at(-1);
     checkChunk(chunk, newest?.end);
     if (newest !== undefined) {
-      // Append to the current key range if possible. A queue that restarts at a lower sequence number needs a new
-      // range, or reads could return old rows that await deletion.
+      // Append to the queue's current range of row keys if possible. If the queue has restarted at a lower sequence
+      // number, use a new range. Otherwise reads could return old rows that have not been deleted yet.
       if (this.tables.accepts(newest.table) && first > newest.base) return newest;
       if (newest.end === undefined) this.remove(newest);
       else this.seal(newest, newest.end);

@@ -38,8 +38,8 @@ export class Segment implements Place {
   /** Corruption found when the segment was loaded. */
   damage: Damage | undefined = undefined;
   /**
-   * Running byte totals of the queue at its first remaining message and after its last. Their difference is the stored
-   * size.
+   * Total bytes ever appended to the queue, measured before the first remaining message (`start`) and after the last
+   * message (`done`). The difference is the stored size.
    */
   private start = 0;
   private done = 0;
@@ -209,7 +209,8 @@ export class Segment implements Place {
    */
   read(from: number, maxBytes: number): Chunk[] {
     const chunks: Chunk[] = [];
-    // Stop at the queue's last message. Searching further could hit a corrupt page of another queue and blame this one.
+    // Do not search past this queue's last message. The search could hit a corrupt page of another queue, and this
+    // queue would be reported as damaged.
     const end = this.end ?? this.damage?.last ?? 0;
     let size = 0;
     try {

@@ -76,8 +76,8 @@ export class TablePool {
     for (const table of this.tables.values()) {
       const slots = this.slotsOf(table);
       const pooled = this.pool.size < POOL_TABLES || slots.size > (slots.has(0) ? 1 : 0);
-      // Look for rows left by deleted queues. Old per-queue tables that are in use cannot have any, so skipping them
-      // saves a prepared statement each.
+      // Look for rows that deleted queues left behind. Skip old single-queue tables whose queue still exists: they
+      // cannot contain such rows, and checking each would cost a prepared statement.
       if (pooled || slots.size === 0) abandoned.push(...this.claimAbandoned(table));
       if (table.damaged) continue;
       if (pooled) this.pool.add(table);
