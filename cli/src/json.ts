@@ -88,7 +88,7 @@ export function fieldText(object: string, name: string): string | undefined {
     const char = object[at]!;
     if (char === '"') {
       const end = endOfString(object, at);
-      // The first string of each field is its name.
+      // In a JSON object, the first string of each top-level field is the field's name.
       if (depth === 1 && member === undefined) member = JSON.parse(object.slice(at, end + 1));
       at = end;
     } else if (char === '{' || char === '[') depth++;

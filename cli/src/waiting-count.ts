@@ -32,7 +32,8 @@ export class WaitingCount {
       const group = queue?.groups.find(({ name }) => name === this.group);
       this.count = group?.waiting ?? (queue && Math.max(0, queue.last - this.position()));
     } catch {
-      // Omit the backlog from the progress line. The consumer reports connection errors itself.
+      // If polling fails, show no message count in the progress line. Print no error, because the consumer already
+      // reports connection errors.
       this.count = undefined;
     }
     if (!this.stopped) this.timer = setTimeout(() => void this.poll(), POLL_MS);

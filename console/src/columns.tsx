@@ -76,7 +76,8 @@ export function streamAddress({
   node,
 }: Pick<StreamRow, 'code' | 'params' | 'line' | 'node'>): string {
   try {
-    // Large integers would be rounded by `JSON.parse` and then identify a different stream.
+    // Do not put params with very large integers in the URL. `JSON.parse` would round the integers, and the params
+    // would then identify a different stream.
     if (params !== '' && /\d{16}/.test(params)) throw new RangeError();
     if (params !== '') JSON.parse(params);
     if (params.length > 2000) throw new RangeError();

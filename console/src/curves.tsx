@@ -5,7 +5,7 @@ interface CurvesProps {
   /** The element that contains the boxes to connect. Each box carries its name in a `data-end` attribute. */
   readonly within: { readonly current: HTMLElement | null };
   readonly links: readonly (readonly [from: string, to: string])[];
-  /** Arbitrary string that describes the layout. The curves are redrawn whenever the string changes. */
+  /** A string that changes whenever the layout of the boxes changes. A new value makes the connector curves redraw. */
   readonly shape?: string;
 }
 

@@ -183,7 +183,8 @@ function openTarget(fd: number): LogTarget {
       const flags = constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY;
       return { fd: openSync(`/proc/self/fd/${fd}`, flags), blocking: false };
     } catch {
-      // Reopening fails on systems other than Linux, and for a pipe owned by another user.
+      // Fall back to `process.stderr`. Reopening the descriptor fails on systems other than Linux, and for a pipe owned
+      // by another user.
     }
   }
   return { fd: process.stderr.fd, blocking: kind.isCharacterDevice() };

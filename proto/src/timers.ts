@@ -65,7 +65,10 @@ const SLOTS = 1 << DIGIT_BITS;
 const HALF_LEVELS = 6;
 const HALF = 2 ** (HALF_LEVELS * DIGIT_BITS);
 const LEVELS = 11;
-/** Index of the extra slot for timers that are started during `advance` and are already due. */
+/**
+ * Index of an extra slot of the timing wheel. It holds timers that a callback starts during `advance` and that are due
+ * immediately.
+ */
 const FRESH = LEVELS * SLOTS;
 
 const noOwner: TimerOwner = { onTimer() {} };
@@ -83,7 +86,10 @@ export class Timers {
   readonly #heads: Timer[] = [];
   /** Bitmap of the non-empty slots on each level. */
   readonly #occupied = new Int32Array(LEVELS + 1);
-  /** Lower bound on the ticks in each slot. It is exact unless the slot's earliest timer was stopped. */
+  /**
+   * For each slot of the timing wheel, the tick at which its earliest timer is due. If that timer was stopped, the
+   * value is only a lower bound.
+   */
   readonly #earliest = new Float64Array(FRESH + 1);
   /** Low 30 bits of the cursor, which is the current tick of the timing wheel. All earlier timers have fired. */
   #cursorLow = 0;

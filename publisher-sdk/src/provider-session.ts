@@ -95,8 +95,8 @@ export class ProviderSession {
   }
 
   /**
-   * Tells the dispatcher that the provider has sent a value for every key of the stream, so that the dispatcher can
-   * discard any other retained keys.
+   * Tells the dispatcher that the provider has sent a response for every message key of the stream. The dispatcher can
+   * then discard the responses that it retains for any other keys.
    */
   loaded({ code, line, generation }: ProviderSubscription): void {
     if (!this.session.peerFeatures.includes('keys')) return;
@@ -130,8 +130,8 @@ export class ProviderSession {
   write(type: number, about: Addressed, flags: number, body: unknown, meta: Partial<Meta>): boolean {
     const { session, header } = this;
     if (session.credit <= 0) {
-      // Try to reserve zero bytes, only so that the session notices the lack of credit and calls `onCredit` when more
-      // arrives.
+      // A failed reservation makes the session call `onCredit` when more flow-control credit arrives. Reserve zero
+      // bytes just to request that call.
       session.reserveData(0);
       return false;
     }
@@ -139,7 +139,8 @@ export class ProviderSession {
     this.fit(length);
     const at = session.reserveData(length);
     if (at < 0) return false;
-    // Fill the shared header only after encoding, because encoding can run application code that sends another message.
+    // Fill the reusable header object only after encoding the message. Encoding can run application code that sends
+    // another message and overwrites the header.
     header.type = type;
     header.flags = flags | encoder.flags;
     header.code = about.code;
@@ -256,7 +257,7 @@ export class ProviderSession {
       this.side.known(message);
       return true;
     }
-    // Pass on the text of a DISCONNECTED notice unchanged, because it is about delayed publishes and not about unrouted
+    // Add the "not routed" prefix to every notice except DISCONNECTED, which is about delayed publishes instead of
     // service codes.
     const text = code === 'DISCONNECTED' ? message : `offered but not routed: ${message}`;
     this.side.waiting({ code: knownCode(code, 'UNKNOWN_SERVICE'), message: text });
@@ -290,7 +291,10 @@ export class ProviderSession {
     this.side.counted(code, -1);
   }
 
-  /** Remembers a subscription that the provider ended, so that a late REQUEST does not restart it. */
+  /**
+   * Remembers a subscription that the provider ended, so that a REQUEST that was already in flight does not restart the
+   * subscription.
+   */
   remember({ line, generation }: ProviderSubscription): void {
     this.ended.delete(line);
     this.ended.set(line, generation);

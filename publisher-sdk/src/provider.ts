@@ -375,8 +375,8 @@ export class Provider implements AsyncDisposable {
 
   private credit(session: Session): void {
     const shared = this.sessions.get(session)?.onCredit() ?? false;
-    // If subscriptions are also waiting for flow-control credit, let publishes use only half of it, so that responses
-    // are not starved.
+    // If responses are waiting for flow-control credit too, let publishes use only half of the credit, so that the
+    // responses are not starved.
     this.publishing.onCredit(session, shared ? session.credit / 2 : 0);
   }
 
@@ -430,7 +430,8 @@ export class Provider implements AsyncDisposable {
    */
   close(): Promise<void> {
     if (this.closing === undefined) {
-      // Assign the promise before closing starts, because a listener may call `close` again.
+      // Assign `closing` before any cleanup starts, because an event listener may call `close` again during the
+      // cleanup.
       let done: () => void = () => {};
       this.closing = new Promise((resolve) => {
         done = resolve;

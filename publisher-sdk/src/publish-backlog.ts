@@ -22,7 +22,10 @@ export interface UnconfirmedPublish {
  */
 export class Backlog {
   private readonly entries = new Fifo<UnconfirmedPublish>();
-  /** Publisher-assigned number of the oldest message in the backlog. */
+  /**
+   * The number that the publisher gave to the oldest unconfirmed message. A publisher numbers its messages to each
+   * queue consecutively.
+   */
   first = 1;
   /** Publisher-assigned number of the next message to send in the current session. */
   next = 1;

@@ -48,7 +48,10 @@ export class Batch {
 
   constructor(
     private readonly messages: readonly PublishMessage[],
-    /** Time at which the messages that are still waiting for room in the publish backlog time out. */
+    /**
+     * Deadline for this `publishMany` call's messages to enter the publish backlog. Messages that are still waiting
+     * then time out.
+     */
     readonly deadline: number,
     private readonly take: Take,
     private readonly done: () => void,

@@ -31,8 +31,8 @@ export const MAX_UNCONFIRMED_BYTES = 64 * 1024 * 1024;
 const SLAB_BYTES = 65_536;
 
 /**
- * For every `OPEN_PER_MS` unconfirmed messages, publish timeouts may be detected one millisecond later. This limits the
- * time spent scanning for timeouts.
+ * Slows the scan for timed-out publishes when many are unconfirmed, to limit its cost. The scan may be delayed by one
+ * millisecond for every `OPEN_PER_MS` unconfirmed messages.
  */
 const OPEN_PER_MS = 1000;
 
@@ -151,8 +151,8 @@ export class Publishing {
   }
 
   /**
-   * Whether `publish` can accept a message. It cannot while the backlog is full or `publishMany` messages are waiting
-   * for room.
+   * Whether `publish` can accept a message. False while the backlog of unconfirmed messages is full, or while messages
+   * from `publishMany` are waiting to enter the backlog.
    */
   private get hasCapacity(): boolean {
     return !this.isFull && this.batches.size === 0;
@@ -296,7 +296,8 @@ export class Publishing {
   onCredit(session: Session, keep = 0): void {
     if (this.session !== session || !this.waiting) return;
     this.sendAll(keep);
-    // Publish with any leftover credit in a microtask, after the waiting subscriptions have had a chance to use it.
+    // Some flow-control credit was reserved for responses. In a microtask, after the waiting subscriptions have sent
+    // theirs, use whatever is left for publishes.
     if (this.waiting && keep > 0) Promise.resolve().then(() => this.onCredit(session));
   }
 
@@ -304,7 +305,7 @@ export class Publishing {
     this.waiting = false;
     for (const backlog of [...this.backlogs.values()]) {
       if (this.session === undefined || this.send(backlog, keep)) continue;
-      // Move this backlog to the end of the order, so that a busy queue cannot starve the others.
+      // Move this queue's backlog to the end of the sending order, so that a busy queue cannot starve the others.
       this.backlogs.delete(backlog.code);
       this.backlogs.set(backlog.code, backlog);
       return;
@@ -328,8 +329,8 @@ export class Publishing {
             ),
           );
         } else if (session.credit <= keep) {
-          // Try to reserve zero bytes, only so that the session notices the lack of credit and calls `onCredit` when
-          // more arrives.
+          // A failed reservation makes the session call `onCredit` when more flow-control credit arrives. Reserve zero
+          // bytes just to request that call.
           if (session.credit <= 0) session.reserveData(0);
           this.waiting = true;
           return false;

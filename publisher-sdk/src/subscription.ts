@@ -126,8 +126,8 @@ export class ProviderSubscription implements Subscription {
   /** Whether the handler has sent a response with a key. */
   private keyed = false;
   /**
-   * Whether backpressure dropped a response and the handler has not called `drained` to retry. If so, the dispatcher
-   * may be missing some keys.
+   * Whether a response was dropped because of backpressure, and the handler has not called `drained` to retry. If so,
+   * the dispatcher may lack the responses for some message keys.
    */
   private dropped = false;
 

@@ -135,8 +135,8 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
   }
 
   /**
-   * Counters for tests and monitoring: active subscriptions, distinct line IDs (identical subscriptions share one),
-   * pending requests and pending sends. All are zero on an idle client.
+   * Counters for tests and monitoring: active subscriptions, distinct subscriptions (`lines`, which counts identical
+   * subscriptions once), pending requests and pending sends. All are zero on an idle client.
    */
   get counts(): { subscriptions: number; lines: number; calls: number; sends: number } {
     return {
@@ -306,8 +306,9 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
     this.#window?.close();
     clients.delete(this.connection);
     this.#consumers.flush();
-    // On a normal close, detach from the connection before ending the subscriptions, so that one BYE replaces a CANCEL
-    // per subscription. After a failure, the connection is already closing, so detach in a microtask.
+    // On a normal close, detach from the connection before ending the subscriptions. The dispatcher then gets one BYE
+    // message instead of one CANCEL per subscription. After a failure, the connection is already closing, so detach
+    // later, in a microtask.
     const removed = failed
       ? Promise.resolve().then(() => this.connection.removeRole(this.#role))
       : this.connection.removeRole(this.#role);

@@ -9,9 +9,9 @@ interface NextWaiter<Item> {
 /** The subscription or consumer that feeds a `MessageIterator`. */
 export interface LoopSource<Item> {
   /**
-   * Whether a message is acknowledged once the loop has finished with it. If true, a message counts as finished only at
-   * a later `next()` call. If false, it also counts as finished when the following message is yielded, which returns
-   * its flow-control credit sooner.
+   * Whether a message is acknowledged once the `for await` loop has finished with it. If true, only a later `next()`
+   * call marks the message as finished. If false, yielding the following message does so too, which returns the
+   * flow-control credit sooner.
    */
   readonly acknowledges: boolean;
   /**
@@ -21,7 +21,7 @@ export interface LoopSource<Item> {
   take(message: Item): boolean;
   /** Called when the loop has finished a message. `left` is true if the loop exited while processing the message. */
   done(message: Item, left: boolean): void;
-  /** Called when the loop exits. */
+  /** Called when a `for await` loop exits. */
   leave(loop: MessageIterator<Item>): Promise<void>;
 }
 

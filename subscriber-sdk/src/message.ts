@@ -1,8 +1,8 @@
 import { DataMessage, Flag } from '@trunkline/proto';
 
 /**
- * Special reference count for a message whose flow-control credit has been returned. The value is so far below 0 that
- * later references cannot cause the credit to be returned twice.
+ * Reference count given to a message once its flow-control credit has been returned. The large negative value keeps the
+ * count from reaching 0 again, which would return the credit twice.
  */
 const SPENT = -(2 ** 30);
 
@@ -22,7 +22,10 @@ const BODY = Symbol('body');
  */
 export let hold: (message: Message) => void;
 export let release: (message: Message) => void;
-/** Sets the object that receives the message's flow-control credit once the message has been processed. */
+/**
+ * Sets the object to notify once the message has been processed, so that the object can return the message's
+ * flow-control credit.
+ */
 export let charge: (message: Message, sink: CreditSink) => void;
 /**
  * Decrements the message's reference count after delivery. Returns true if the count reached zero, in which case the
@@ -38,8 +41,8 @@ export let settle: (message: Message) => boolean;
 export class Message extends DataMessage {
   private [CREDIT_SINK]: CreditSink;
   /**
-   * Number of references that keep the message's flow-control credit from being returned. It starts at 1 for the
-   * delivery in progress.
+   * Reference count of the message, initially 1 for the delivery in progress. The message's flow-control credit is
+   * returned when the count reaches 0.
    */
   private [REFERENCES] = 1;
 
@@ -93,7 +96,7 @@ class CopiedMessage extends Message {
 
 const NO_CREDIT: CreditSink = { consume() {} };
 
-/** Returns an independent copy of a message that holds no flow-control credit. */
+/** Returns an independent copy of a message. Keeping the copy does not count against the session's receive window. */
 export function separate({ batch, at }: Pick<Message, 'batch' | 'at'>): Message {
   return new CopiedMessage(NO_CREDIT, batch, at);
 }

@@ -3,7 +3,7 @@ import type { Consumer } from './consumers/consumer.js';
 import type { CreditSink } from './message.js';
 import type { Subscription } from './subscriptions/subscription.js';
 
-/** The subscription or consumer that owns a share of the receive window. */
+/** A subscription or consumer whose unprocessed messages take up part of the session's receive window. */
 interface WindowUser {
   readonly code: number;
   readonly request: number;
@@ -24,22 +24,23 @@ export interface SlowEvent {
 /** Interval between checks for slow subscriptions while much of the receive window is held, in milliseconds. */
 const REVIEW_INTERVAL = 100;
 /**
- * A slow subscription stops being throttled after this many consecutive checks at which it has no unprocessed messages.
+ * Throttling of a slow subscription ends once this many consecutive periodic checks find that it has no unprocessed
+ * messages.
  */
 const IDLE_REVIEWS = 3;
 /**
- * Fraction of the receive window. While unprocessed messages take up more than this, each periodic check throttles
- * subscriptions that have had a backlog since the previous check.
+ * Threshold for throttling slow subscriptions, as a fraction of the receive window. While unprocessed messages exceed
+ * it, a periodic check throttles the subscriptions that have had a backlog since the previous check.
  */
 const SOFT_LIMIT = 1 / 4;
 /**
- * Fraction of the receive window. When unprocessed messages take up more than this, the subscriptions with the largest
- * backlogs are throttled immediately, so that they cannot block the others.
+ * Threshold for immediate throttling, as a fraction of the receive window. When unprocessed messages exceed it, the
+ * subscriptions with the largest backlogs are throttled at once, so that they cannot block the others.
  */
 const HARD_LIMIT = 1 / 2;
 /**
- * Maximum amount that slow subscriptions may buffer beyond the session's receive window, in multiples of that window.
- * Above this limit, backpressure affects all subscriptions.
+ * Limit on the data that slow subscriptions may buffer in addition to the session's receive window, as a multiple of
+ * the window size. Above this limit, backpressure affects all subscriptions of the session.
  */
 const MAX_LENT_WINDOWS = 16;
 
@@ -101,7 +102,7 @@ export class WindowShare implements CreditSink {
     if (this.held === 0) this.wasIdle = true;
     if (!this.isSlow) return;
     this.renewAllowance();
-    // The handlers have caught up, so schedule a check of whether throttling can end.
+    // If this throttled subscription has no unprocessed messages left, schedule a check of whether throttling can end.
     if (this.held === 0) this.window.watch();
   }
 
@@ -113,7 +114,10 @@ export class WindowShare implements CreditSink {
     if (this.isExcluded) this.lend();
   }
 
-  /** Counts received bytes against the amount that the dispatcher may send to a throttled subscription. */
+  /**
+   * Records bytes received for a throttled subscription. The dispatcher may send such a subscription only a limited
+   * number of bytes.
+   */
   arrived(bytes: number): void {
     if (!this.isSlow) return;
     this.received += bytes;
@@ -127,8 +131,8 @@ export class WindowShare implements CreditSink {
   private lend(): void {
     const { window } = this;
     const bytes = Math.min(this.held - this.lent, window.maxLent - window.lent);
-    // Keep the credit if the dispatcher cannot throttle a single subscription. It would only spend the credit on more
-    // messages for the slow subscription.
+    // Do not return a slow subscription's flow-control credit early if the dispatcher cannot throttle that
+    // subscription. The dispatcher would use the credit to send it even more messages.
     if (bytes <= 0 || (this.isSlow && !window.canPause)) return;
     this.lent += bytes;
     window.lent += bytes;
@@ -143,8 +147,8 @@ export class WindowShare implements CreditSink {
     this.window.slowCount++;
     this.allowance = 0;
     this.received = 0;
-    // Ask the dispatcher to throttle this subscription before returning the credit, so that the credit is spent on
-    // other subscriptions.
+    // Ask the dispatcher to throttle this subscription before returning its flow-control credit. The dispatcher then
+    // uses that credit for other subscriptions.
     this.sendFlow(false);
     this.lend();
   }
@@ -163,8 +167,9 @@ export class WindowShare implements CreditSink {
   }
 
   /**
-   * Lets the dispatcher send more to a throttled subscription. This happens once half of the previously allowed bytes
-   * have arrived and the backlog is down to half of the subscription's quota.
+   * Grants a throttled subscription a new allowance, which is the number of bytes that the dispatcher may send it. Does
+   * so only when half of the previous allowance has arrived and the subscription's backlog is at most half of its
+   * maximum.
    */
   private renewAllowance(): void {
     const { quota } = this.window;
@@ -244,8 +249,8 @@ export class SharedWindow implements TimerOwner {
   }
 
   /**
-   * Maximum backlog of one throttled subscription, in bytes. The quotas of all throttled subscriptions add up to at
-   * most one receive window.
+   * Maximum backlog of one throttled subscription, in bytes. These limits add up to at most one receive window across
+   * all throttled subscriptions.
    */
   get quota(): number {
     return this.context.limits.receiveWindow / Math.max(2, this.slowCount);
@@ -256,7 +261,8 @@ export class SharedWindow implements TimerOwner {
   }
 
   grow(share: WindowShare, bytes: number): void {
-    // Start tracking a subscription when it goes from having no unprocessed messages to having some.
+    // If these are the subscription's only unprocessed bytes, add it to the subscriptions that are checked for
+    // slowness.
     if (share.held === bytes) this.shares.add(share);
     this.held += bytes;
     if (!this.isMoreThan(SOFT_LIMIT)) return;
@@ -309,7 +315,8 @@ export class SharedWindow implements TimerOwner {
   }
 
   /**
-   * Throttles subscriptions, largest backlog first, until the others take up only a small part of the receive window.
+   * Throttles subscriptions, largest backlog first, until the unthrottled ones take up only a small part of the receive
+   * window.
    */
   private throttle(shares: WindowShare[]): void {
     shares.sort((one, other) => other.held - one.held);

@@ -74,8 +74,8 @@ class Reader {
       group: this.group,
       filter: input.text('filter'),
       window,
-      // Let all messages in the window be handled concurrently, because each handler waits for a write that covers many
-      // messages.
+      // Handle all prefetched messages concurrently. Each handler waits until its output is written, and one write can
+      // then cover many messages.
       concurrency: window,
       start: startOf(input.text('start')),
     };
@@ -203,8 +203,8 @@ class Reader {
   }
 
   /**
-   * Resolves when the current output has been written. Never resolves if the write fails, so the message returns to the
-   * group.
+   * Resolves when the current output has been written. If the write fails, the promise never resolves, so the message
+   * stays unacknowledged and is redelivered to the consumer group.
    */
   private whenWritten(): Promise<void> {
     const write = stdout.written();
@@ -217,8 +217,8 @@ class Reader {
 
   private async last(message: QueueMessage): Promise<void> {
     await this.whenWritten();
-    // Wait one event-loop iteration, so that the last message is acknowledged after all earlier ones. Its confirmation
-    // then shows that it is safe to exit.
+    // Wait one event-loop iteration, so that the last message is acknowledged after all earlier ones. Once the
+    // dispatcher confirms that last acknowledgement, the command can exit safely.
     await nextTurn();
     await message.ack().catch((error: TrunklineError) => printError(`message ${message.sequence}: ${error.message}`));
     this.watch.finish(Exit.OK);

@@ -120,8 +120,8 @@ class LinePublisher {
     });
     const size = fileSize(0);
     const off = onSignal((signal) => {
-      // Wait one event-loop iteration before stopping, to find out whether the input pipe has unread data. An input
-      // file counts as incomplete unless it was read to the end.
+      // Wait one event-loop iteration before stopping, which reveals whether an input pipe still has unread data. If
+      // the input is a file, it counts as fully published only if it was read to the end.
       setImmediate(() => {
         this.interruption = signal;
         this.caughtUp &&= this.ended || size === undefined;
@@ -203,8 +203,8 @@ class LinePublisher {
         for (const line of this.split(this.text.push(chunk))) {
           if (!this.hasCapacity) await this.waitForCapacity();
           if (this.stopped) return;
-          // If the line was not sent, wait for one microtask. A rejected publish can then stop the loop before the next
-          // line is sent.
+          // If the line was not sent, yield for one microtask. If its publish was rejected, the rejection can then stop
+          // this loop before the next line is sent.
           if (!this.take(line)) await undefined;
         }
         if (this.stopped) return;

@@ -172,8 +172,8 @@ class Printer {
   }
 
   private failed(code: string, message: string): void {
-    // Print the reason only if the request was not rejected, because the `error` listener has already printed a
-    // rejection.
+    // Print why the stream ended, unless the request was rejected. The `error` listener has already printed the reason
+    // for a rejection.
     if (this.accepted || this.watch.client.state === 'closed') printError(`the stream ended: ${code}: ${message}`);
     this.watch.finish(this.accepted ? Exit.FAILED : Exit.REFUSED);
   }

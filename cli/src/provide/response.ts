@@ -17,7 +17,8 @@ export function respondLine(subscription: Subscription, line: Uint8Array): boole
   try {
     return subscription.respond(line, { json: true, ...metaOf(fields) });
   } catch (error) {
-    // The fields exceed the metadata limits. Send the line without attributes, since the body contains all fields.
+    // The line's JSON fields do not fit the limits for message attributes. Send the line without attributes, since the
+    // body still contains all fields.
     if (error instanceof TrunklineError && error.code === 'META_INVALID')
       return subscription.respond(line, { json: true });
     throw error;

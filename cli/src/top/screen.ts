@@ -78,7 +78,8 @@ export class Screen {
       let text = '';
       for (let row = 0; row < Math.max(lines.length, this.shown.length); row++) {
         const line = lines[row] ?? '';
-        // Erase before writing. Erasing afterwards would remove the last character of a full-width line.
+        // Erase the terminal line before writing its text. Erasing afterwards would remove the last character of a line
+        // that fills the screen width.
         if (line !== this.shown[row]) text += `\x1b[${row + 1};1H\x1b[K${line}\x1b[0m`;
       }
       this.shown = [...lines];

@@ -114,7 +114,7 @@ export class Credentials implements CredentialTools {
         };
       } catch (error) {
         if (error instanceof errors.JWTExpired) throw new TrunklineError('UNAUTHENTICATED', 'the token has expired');
-        // The token may have been signed with another of the candidate keys.
+        // This key does not verify the token's signature, so try the next candidate key.
         if (error instanceof errors.JWSSignatureVerificationFailed || error instanceof TypeError) continue;
         throw error;
       }

@@ -8,8 +8,8 @@ import type { RuleOptions } from './rules.js';
 import { maxDuration, parseDuration } from './units.js';
 
 /**
- * Minimum duration of a node's membership lease, in heartbeat intervals. Providers need up to four intervals to drop a
- * failed node, and another node must not take over its subscriptions before then.
+ * Minimum duration of a node's cluster membership lease, in heartbeat intervals. Providers take up to four intervals to
+ * detect that a node has failed, and no other node may take over that node's subscriptions before then.
  */
 const MIN_LEASE_HEARTBEATS = 4;
 

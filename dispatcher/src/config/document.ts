@@ -133,7 +133,7 @@ export class JsonDocument {
       let start = error.offset;
       while (start > 0 && /[\w.+-]/.test(text.charAt(start - 1))) start--;
       const end = error.offset + error.length;
-      // Do not repair an unquoted key, because the intended structure is unclear.
+      // Give up repairing the JSON if the unquoted word is an object key, because the intended structure is unclear.
       if (/^\s*:/.test(text.slice(end))) return undefined;
       const filler = end - start < 2 ? '0' : '""';
       text = text.slice(0, start) + filler.padEnd(end - start) + text.slice(end);

@@ -267,7 +267,8 @@ function checkSize(document: JsonDocument, at: Path, value: unknown, minimum: nu
   const bytes = parseSize(value);
   if (bytes === undefined) return;
   if (bytes < minimum) document.report(at, `${String(value)} is too small; the minimum is ${minimum} bytes`);
-  // A plain number above the maximum is reported by the schema check.
+  // Report only oversized strings such as "8GiB" here. The schema check already reports plain numbers above the
+  // maximum.
   if (bytes > maximum && typeof value === 'string') {
     document.report(at, `${value} is too large; the maximum is ${maximum} bytes`);
   }
@@ -309,7 +310,7 @@ function checkCombinations(document: JsonDocument, service: Owner, defaults: Own
   const after = found(['resendAfter'], serviceDefaults.resendAfter);
   const cap = found(['resendCap'], serviceDefaults.resendCap);
   const [wait, max] = [parseDuration(after.value), parseDuration(cap.value)];
-  // Ignore zero durations, which the schema check already reports.
+  // Skip the comparison if either duration is zero, which the schema check already reports as an error.
   if (wait && max && max < wait) {
     document.report(
       inner(cap.at, after.at),

@@ -186,7 +186,7 @@ export const configurationSchema: Schema = {
           'Tokens that a peer may present in HELLO to authenticate. If the list is empty, no token is required.',
         type: 'array',
         uniqueItems: true,
-        // Error messages never include a writeOnly value.
+        // Options marked `writeOnly`, such as these tokens, never have their values shown in error messages.
         items: text('a string', 'A secret token that authenticates a peer.', { writeOnly: true }),
         default: [],
       },

@@ -28,8 +28,8 @@ class IndexEntry<T> {
 class Bucket<T> {
   readonly entries: IndexEntry<T>[] = [];
   /**
-   * The group's only item, if there is just one and the key or tag lookup alone decides the match. This shortcut for
-   * the common case avoids CPU cache misses.
+   * Shortcut to the item of a group that has exactly one item, whose filter tests only the key or tag. It avoids CPU
+   * cache misses in this common case.
    */
   only: T | undefined = undefined;
 

@@ -62,7 +62,8 @@ function changeCase(value: Value, budget: Budget, letters: RegExp, change: (part
 function toInt(value: Value): Value {
   const number = numeric(value);
   if (typeof number === 'bigint') return int(number);
-  // As CEL requires, the double -2^63 is out of range too, because it may be the rounded form of a smaller number.
+  // CEL requires converting the double -2^63 to an int to fail, because that double may be the rounded form of a number
+  // below the int range.
   if (typeof number === 'number') return Math.abs(number) < 2 ** 63 ? int(BigInt(Math.trunc(number))) : FAILED;
   return typeof value === 'string' && /^[+-]?\d{1,19}$/.test(value) ? int(BigInt(value.replace('+', ''))) : FAILED;
 }

@@ -104,7 +104,8 @@ function typeOf(node: ASTNode, scope: TypeScope): Type {
     case '!_':
       return expectType(node.args, ['bool'], scope, '!');
     case '-_':
-      // Accept any negated literal during type checking. The compiler rejects invalid ones later.
+      // Let a minus sign before any literal pass the type check. The compiler later rejects literals that cannot be
+      // negated.
       return isLiteral(node) ? typeOf(node.args, scope) : expectType(node.args, ['int', 'double'], scope, '-');
     case '.?':
     case '[?]':
@@ -160,7 +161,8 @@ function choiceType(yes: Type, no: Type, pos: number): Type {
 }
 
 function fieldType(container: Type, pos: number): Type {
-  // The types uint, bytes and type have no fields, but field access on them is accepted for backward compatibility.
+  // For backward compatibility, a filter that reads a field of a `uint`, `bytes` or `type` value passes the type check,
+  // although these types have no fields.
   if (['dyn', 'uint', 'bytes', 'type'].includes(container.kind)) return DYN;
   if (container.kind === 'map') return container.values ?? DYN;
   throw new FilterCompileError(`${describe(container)} has no fields`, pos);
@@ -249,7 +251,8 @@ function methodType(name: string, receiver: ASTNode, args: readonly ASTNode[], p
   if (name === 'size' && args.length === 0) return callType(name, [receiver], pos, scope);
   if (Object.hasOwn(textMethods, name) && args.length === textMethods[name]![0]) {
     const { kind } = expectType(receiver, ['string'], scope, `${name}()`);
-    // If the method is called on a value of unknown type, accept arguments of any type, for backward compatibility.
+    // For backward compatibility, do not check the argument types of a string method that is called on a value of
+    // unknown type.
     for (const text of args) kind === 'dyn' ? typeOf(text, scope) : expectType(text, ['string'], scope, `${name}()`);
     return textMethods[name]![1];
   }

@@ -52,8 +52,8 @@ export class Guards {
   check(request: IncomingMessage, shared: boolean): GuardRefusal | undefined {
     const { host, origin } = request.headers;
     if (!this.isOwn(host, request)) {
-      // With DNS rebinding, a foreign name resolves to this address. Only the Host header reveals the name that the
-      // browser used.
+      // Reject unknown host names to prevent DNS rebinding, in which an attacker's domain resolves to this listener's
+      // address. Only the Host header shows which name the browser used.
       return {
         status: 421,
         message: `host ${host ?? '(missing)'} is not allowed: add the name to "http.hosts"`,

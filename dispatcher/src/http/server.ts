@@ -141,7 +141,8 @@ export class HttpServer {
       return { status: '404 Not Found', message: `WebSocket connections must use the path ${WEB_SOCKET_PATH}` };
     }
     if (!this.subject.isReady) return { status: '503 Service Unavailable', message: 'the dispatcher is not ready' };
-    // If authentication is configured, the client presents its token later, in the HELLO message.
+    // If authentication is configured, allow remote WebSocket connections too, because the client must then
+    // authenticate in its HELLO message.
     const { tokens, access } = this.subject.configuration;
     if (isLocal(request) || tokens.length > 0 || access !== undefined) return undefined;
     return {

@@ -9,7 +9,7 @@ export interface StaticFile {
   /** Path within the `web` folder that the build creates next to the compiled dispatcher. */
   readonly name: string;
   readonly type: string;
-  /** Whether pages of any origin may load the file. Shared files contain no information about this dispatcher. */
+  /** Whether pages of any origin may load the file. Such a file contains no information about this dispatcher. */
   readonly shared: boolean;
 }
 

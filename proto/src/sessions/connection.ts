@@ -44,9 +44,9 @@ export interface ConnectionOptions {
   /** Addresses to try in order, repeating until one responds. */
   readonly addresses: readonly string[];
   /**
-   * How the addresses relate to each other, which determines the speed of failover. With `shuffled`, no address is
-   * preferred, so a slow address is skipped quickly. With `ways`, all addresses lead to the same peer. By default,
-   * failover is quick only if the peer is a cluster node.
+   * Describes the address list, which determines how quickly the connection fails over. `shuffled` means that no
+   * address is preferred, so a slow address is skipped quickly. `ways` means that all addresses lead to the same peer.
+   * By default, failover is quick only if the peer is a cluster node.
    */
   readonly order?: 'shuffled' | 'ways';
   /** Authentication token. A function is called for every new session and may be asynchronous. */
@@ -77,8 +77,8 @@ const WAITING_DELAY = 1000;
 const STABLE_AFTER = 1000;
 const SINGLE_ADDRESS_FACTOR = 5;
 /**
- * Connect timeout for a quick failover between equivalent addresses, in milliseconds. It applies once per address, and
- * later attempts get the normal timeout.
+ * Short connect timeout, in milliseconds, used when failing over to another address that is just as suitable. It
+ * applies to the first attempt at each address, and later attempts get the normal timeout.
  */
 const FAST_FAILOVER = 300;
 
@@ -228,8 +228,9 @@ export class Connection implements TimerOwner {
   }
 
   /**
-   * Starts the timeout for opening a session at the current address. With only one address, the timeout runs only while
-   * the link is up, to detect a half-open connection, because the transport itself retries a link that is down.
+   * Starts the timeout for opening a session at the current address. If there is only one address, the timeout serves
+   * only to detect a half-open connection, so it runs only while the link is up. The transport itself retries a link
+   * that is down.
    */
   private startAttempt(): void {
     if (this.single && !this.linkUp) return;
@@ -298,8 +299,8 @@ export class Connection implements TimerOwner {
     const max = (this.options.jitter ?? 100) * Math.min(32, 2 ** (this.failures - 1));
     const wait = random.next() * max;
     timers.start(this.helloTimer, wait);
-    // Add the backoff delay to the attempt timeout, which would otherwise often expire before HELLO is sent. The delays
-    // do not accumulate if the link goes up and down repeatedly.
+    // Extend the timeout of this connection attempt by the backoff delay. Otherwise the timeout would often expire
+    // before HELLO is sent. The extension does not accumulate if the link goes up and down repeatedly.
     if (!this.attemptTimer.active) return;
     timers.start(this.attemptTimer, Math.max(0, this.triedSince + this.attempt + wait - clock.now()));
   }
@@ -465,8 +466,8 @@ export class Connection implements TimerOwner {
     this.link?.close();
     this.link = undefined;
     this.session = undefined;
-    // Start releasing the transport before notifying clients and providers, so that a `close` call from their `onLost`
-    // callback waits for the release.
+    // Start closing the transport before notifying clients and providers. If their `onLost` callback calls `close`,
+    // that call then waits until the transport has closed.
     this.disposed = this.options.dispose?.() ?? Promise.resolve();
     for (const role of [...this.roles]) role.onLost(reason, true);
     this.waiting.reject(reason);

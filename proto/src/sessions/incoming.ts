@@ -6,16 +6,17 @@ import { LONGEST_TURN, type Resumable } from './turns.js';
 const BOUNDARY_FLAGS = Flag.FINAL | Flag.SNAPSHOT | Flag.SNAPSHOT_END;
 
 /**
- * Number of messages to process between two clock reads while the time per message is unknown. That is the case at the
- * start and whenever the messages switch to another subscription.
+ * Number of messages to process between checks of the elapsed time while the processing time per message is unknown. It
+ * is unknown at the start, and whenever the next messages belong to a different subscription.
  */
 const INITIAL_STRETCH = 32;
-/** Pseudo line ID (subscription number) that marks control messages, whose processing time cannot be predicted. */
+/** Placeholder used instead of a subscription's ID for control messages, whose processing time cannot be predicted. */
 const CONTROL = -1;
-/** Target time between two clock reads while messages are being processed, in milliseconds. */
+/** Target interval between checks of the elapsed time while messages are being processed, in milliseconds. */
 const STRETCH = LONGEST_TURN / 2;
 /**
- * When messages prove cheap to process, the number of messages between two clock reads grows by at most this factor.
+ * Maximum factor by which the number of messages processed between checks of the elapsed time can grow in one
+ * adjustment.
  */
 const GROWTH = 4;
 /** Memory overhead of each received batch that waits to be processed, in bytes. */
@@ -57,18 +58,18 @@ export class Incoming implements Resumable {
    */
   private readonly maxWaitingBytes: number;
 
-  /** Maximum number of messages to process before the next clock read. */
+  /** Maximum number of messages to process before checking the elapsed time again. */
   private stretch = INITIAL_STRETCH;
   /**
-   * Maximum number of messages to process before the next clock read, after the messages switch to another
-   * subscription.
+   * Maximum number of messages to process before checking the elapsed time, when the next messages belong to a
+   * different subscription than the previous ones.
    */
   private unknown = INITIAL_STRETCH;
   /** Line ID (the header field that identifies the subscription) of the last processed message. */
   private line = CONTROL;
   /**
-   * Whether messages of several subscriptions were processed since the last clock read. If so, the measured time cannot
-   * be attributed to one subscription.
+   * Whether messages of several subscriptions were processed since the elapsed time was last checked. If so, that time
+   * cannot be attributed to one subscription.
    */
   private mixed = false;
 
@@ -234,13 +235,16 @@ export class Incoming implements Resumable {
     return count;
   }
 
-  /** Adapts the number of messages between clock reads, given that `count` messages took `elapsed` milliseconds. */
+  /**
+   * Adjusts how many messages are processed before the elapsed time is checked again, given that the last `count`
+   * messages took `elapsed` milliseconds.
+   */
   private adaptStretch(elapsed: number, count: number): void {
     const fits = elapsed > 0 ? Math.max(1, Math.floor((count * STRETCH) / elapsed)) : Number.POSITIVE_INFINITY;
     if (fits < this.stretch) this.stretch = fits;
     else if (count >= this.stretch) this.stretch = Math.min(fits, this.stretch * GROWTH);
-    // Lower the limit immediately after expensive messages but raise it slowly, because cheap and expensive
-    // subscriptions may alternate.
+    // Adjust how many messages are processed between checks of the elapsed time. Lower that number immediately after
+    // slow messages, but raise it gradually, because messages for fast and slow handlers may alternate.
     if (fits < this.unknown) this.unknown = fits;
     else if (this.unknown < INITIAL_STRETCH) this.unknown++;
   }

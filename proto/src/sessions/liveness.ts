@@ -9,13 +9,16 @@ import type { SessionContext } from './session-types.js';
 const MIN_HEARTBEAT = 10;
 const MAX_LIVENESS = 2 ** 30;
 /**
- * Fraction of the heartbeat timeout. If the timeout check runs late by more than this fraction, this process was
- * probably paused and has unread input, so the peer's timeout is extended by the same fraction.
+ * Tolerance for a late heartbeat check, as a fraction of the heartbeat timeout. If the check runs later than this, the
+ * local process was probably paused and has unread input. The peer's timeout is then extended by the same fraction.
  */
 const LATE = 1 / 3;
 /** Slowest transfer rate assumed when the heartbeat timeout is extended for a large batch, in bytes per millisecond. */
 const MIN_SPEED = 256;
-/** Fraction of the `patience` timeout after which other peers stop waiting for work held by an unresponsive peer. */
+/**
+ * How long other peers are kept waiting for work that an unresponsive peer has not finished, as a fraction of
+ * `patience` (the time until that peer's session ends).
+ */
 const OTHERS_WAIT = 1 / 3;
 
 interface LivenessOwner {
@@ -42,8 +45,8 @@ export class Liveness implements TimerOwner {
   private announced = 0;
   private announcedAt = 0;
   /**
-   * Whether the unresponsive peer's process is active in another session. If so, this session is probably dead and gets
-   * no further grace period.
+   * Whether the process behind this unresponsive session is active in another session. If so, this session's connection
+   * is probably dead, and its timeout is not extended again.
    */
   private doubted = false;
   private readonly timer = new Timer(this);
@@ -97,8 +100,8 @@ export class Liveness implements TimerOwner {
   }
 
   /**
-   * Shortens the timeout of an unresponsive peer whose process is active in another session. Since the process is
-   * running, this connection is probably dead.
+   * Shortens the timeout of an unresponsive session when the same peer process is active in another session. The
+   * process is evidently running, so this session's connection is probably dead.
    */
   doubt(): void {
     if (!this.session.busy || this.doubted) return;
@@ -106,14 +109,18 @@ export class Liveness implements TimerOwner {
     this.context.timers.start(this.timer, this.allowed * LATE);
   }
 
-  /** Time left until other peers stop waiting for the work that this unresponsive peer holds, in milliseconds. */
+  /**
+   * Remaining time, in milliseconds, for which other peers are kept waiting for the work that this unresponsive peer
+   * has not finished.
+   */
   get othersWait(): number {
     const { clock, limits } = this.context;
     return Math.max(1, (limits.patience ?? 0) * OTHERS_WAIT - (clock.now() - this.session.lastReceived));
   }
 
   /**
-   * Maximum time for which other peers wait for a peer that sends heartbeats but makes no progress, in milliseconds.
+   * Maximum time, in milliseconds, for which other peers are kept waiting if this peer sends heartbeats but makes no
+   * progress with its work.
    */
   get longestWait(): number {
     return Math.max(this.allowed, (this.context.limits.patience ?? 0) * OTHERS_WAIT);

@@ -32,7 +32,7 @@ export abstract class SendingEnd extends DeprecatedSession implements Flushable 
   protected readonly outgoing: Outgoing;
   private dirty = false;
   protected exhausted = false;
-  /** Whether to call `onCredit` once more than half of the peer's window is free. */
+  /** Whether to call `onCredit` once more than half of the peer's receive window is free. */
   private awaitsHalf = false;
   protected creditLimit = 0;
   protected initialCredit = 0;
@@ -67,8 +67,8 @@ export abstract class SendingEnd extends DeprecatedSession implements Flushable 
   /** Queues an encoded message in order, without waiting for credit. */
   sendEncoded(message: Uint8Array): void {
     if (this.state !== 'open') return;
-    // Deduct a data message from the credit even though it does not wait for credit. The receiver returns credit for
-    // every data message, so the two sides would otherwise disagree.
+    // A data message sent by this method does not wait for flow-control credit, but must still be deducted from it. The
+    // receiver returns credit for every data message, so the two sides' counts would otherwise diverge.
     if (isData(message[OFFSET.type]!)) {
       this.sendData(message, 0, message.length, 1);
       return;
@@ -120,13 +120,13 @@ export abstract class SendingEnd extends DeprecatedSession implements Flushable 
 
   /** Number of data bytes sent that the peer has not consumed yet. Used to balance load within a group. */
   get outstanding(): number {
-    // Clamp to zero, because a peer may grant more credit than it has consumed.
+    // Never return a negative byte count, which could result from a peer granting more flow-control credit than it has
+    // consumed.
     return Math.max(0, this.initialCredit - this.credit - this.withheld);
   }
 
   /**
-   * Whether the peer has so much unprocessed data that it is certain to send a CREDIT message after processing the
-   * data.
+   * Whether the peer has enough unprocessed data that processing it will make the peer grant more flow-control credit.
    */
   get hasBacklog(): boolean {
     return this.outstanding >= Math.min(CREDIT_STEP, this.initialCredit / 4);
@@ -171,7 +171,7 @@ export abstract class SendingEnd extends DeprecatedSession implements Flushable 
     return this.credit > this.initialCredit / 2;
   }
 
-  /** Requests an `onCredit` call once more than half of the peer's window is free. */
+  /** Requests an `onCredit` call once more than half of the peer's receive window is free. */
   awaitHalf(): void {
     this.awaitsHalf = true;
   }

@@ -220,7 +220,7 @@ export class SessionHost implements LinkEvents, TimerOwner {
     }
     const type = batch[OFFSET.type];
     if (!valid) this.strangers++;
-    // Never reply to RESET or BYE, which could cause a loop.
+    // Never answer a RESET or BYE with a RESET, because the two sides could then reply to each other forever.
     else if (type !== Type.RESET && type !== Type.BYE) link.send(singleMessage({ type: Type.RESET }));
     link.close();
   }

@@ -306,8 +306,8 @@ export class Session extends SendingEnd implements TimerOwner {
   }
 
   /**
-   * Sends heartbeats more often than announced, so that this process can pause for almost the whole liveness timeout
-   * without losing the session.
+   * Sends heartbeats more often than the interval announced to the peer. This process can then pause for almost the
+   * peer's entire heartbeat timeout without losing the session.
    */
   beatOften(): void {
     if (this.state !== 'open') return;

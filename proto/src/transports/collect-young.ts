@@ -15,15 +15,16 @@ const MAX_NEW = 8 * MiB;
  */
 const MAX_YOUNG = 5.5 * MiB;
 /**
- * A full collection is triggered when long-lived external or heap memory has grown by this fraction of the heap size,
- * because minor collections cannot free that memory. A full collection costs more on a larger heap, so the rule applies
- * only up to `SMALL_HEAP` bytes.
+ * Thresholds for triggering a full garbage collection: the growth of long-lived external or heap memory, as a fraction
+ * of the heap size. Minor collections cannot free that memory. The thresholds apply only to heaps up to `SMALL_HEAP`
+ * bytes, because a full collection costs more on a larger heap.
  */
 const MAX_OLD = { outside: 0.1, heap: 0.1 };
 const SMALL_HEAP = 24 * MiB;
 /**
- * A heap up to this many bytes may grow by `GROWTH` percent between full collections. By default, V8 allows about 1.5
- * times the size including external memory, which causes eight full collections per second with full queues.
+ * A heap up to this many bytes may grow by `GROWTH` percent between full garbage collections. V8's default limit is
+ * about 1.5 times the heap size, including external memory. With full queues, that default causes eight full
+ * collections per second.
  */
 const GROWING_HEAP = 48 * MiB;
 const GROWTH = 300;
@@ -40,9 +41,9 @@ const MIDDLE_GROWTH = 100;
 const PERIOD = 2000;
 
 /**
- * A burst of traffic is at least `BURST` memory checks. When the process has been idle for `REST` milliseconds after a
- * burst, a small heap gets one full collection. Otherwise the idle process could keep about 50 MB of garbage
- * indefinitely.
+ * A small heap gets one full garbage collection when the process has been idle for `REST` milliseconds after heavy
+ * traffic. Traffic counts as heavy if it triggered at least `BURST` checks of memory use. Without this collection, the
+ * idle process could keep about 50 MB of garbage indefinitely.
  */
 const BURST = 64;
 const REST = 10_000;

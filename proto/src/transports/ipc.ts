@@ -131,7 +131,8 @@ async function dropStale(lock: string): Promise<boolean> {
     const aside = `${lock}.${process.pid}.${Math.random().toString(36).slice(2)}`;
     await rename(lock, aside);
     const stale = (await lstat(aside)).ino === seen.ino;
-    // If the renamed file turns out to be a fresh lock that another process just created, put that lock back.
+    // Another process may have created a new lock file between the age check and the rename. If so, put that lock file
+    // back.
     if (!stale) await link(aside, lock);
     await unlink(aside);
     return stale;

@@ -23,7 +23,7 @@ export class SocketStep {
   private readonly turn = () => {
     this.scheduled = false;
     this.end();
-    // Resume the connection that was paused first after all others, because it used most of the previous time slice.
+    // The connection that paused first used most of the previous time slice, so resume it last.
     const [first, ...others] = this.resume.splice(0);
     for (const resume of others) resume();
     first?.();

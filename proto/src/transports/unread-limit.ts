@@ -28,7 +28,8 @@ export class UnreadLimit {
     }
     const now = performance.now();
     this.fullSince ??= now;
-    // Allow a grace period, because a single large burst does not show that the peer has stopped reading.
+    // Disconnect only if the send buffer stays over the limit for a grace period, because one large burst can fill it
+    // even while the peer is reading.
     return now - this.fullSince > this.settings.unreadMs;
   }
 }

@@ -7,8 +7,8 @@ const POINT = 0x2e;
 const ZERO = 0x30;
 const NINE = 0x39;
 /**
- * Minimum length of a JSON text that is checked for consisting mainly of one long string. The check looks for a
- * quotation mark between characters 1,024 and 2,048.
+ * Minimum length of a JSON text for the fast path that handles JSON consisting mainly of one long string. To recognize
+ * such JSON, the fast path checks whether characters 1,024 to 2,048 contain a quotation mark.
  */
 const DOCUMENT_LENGTH = 4096;
 const MAX_MEMBERS = 16;
@@ -36,8 +36,8 @@ function mayHaveLongInteger(bytes: Uint8Array): boolean {
   for (let at = SAFE_DIGITS - 1; at < length; at += SAFE_DIGITS) {
     const byte = bytes[at]!;
     if (byte > NINE || byte < ZERO) continue;
-    // Skip short numbers quickly. If this digit were part of a 16-digit number, the byte 8 positions before or after it
-    // would also be a digit.
+    // Skip numbers that are too short to lose precision. In a number with 16 or more digits, every digit has another
+    // digit 8 positions before or after it.
     if (!isDigit(bytes[at - SAFE_DIGITS / 2]!) && !isDigit(bytes[at + SAFE_DIGITS / 2]!)) continue;
     let start = at;
     while (start > 0 && isDigit(bytes[start - 1]!)) start--;
@@ -90,7 +90,8 @@ export function writeJson(value: unknown): string | undefined {
   try {
     return JSON.stringify(value);
   } catch (error) {
-    // A bigint causes a TypeError, so retry with bigint support. Any other cause throws again.
+    // `JSON.stringify` throws a TypeError for a bigint, so retry with the serializer that supports bigints. If the
+    // error had another cause, the retry throws too.
     if (!(error instanceof TypeError)) throw error;
     return writeDigits(value);
   }
@@ -125,8 +126,8 @@ function writeDigits(value: unknown): string | undefined {
       found++;
       return digits;
     });
-    // If more markers were found than written, one of the value's own strings contains the marker. The loop then
-    // retries with another marker.
+    // Check that every marker in the JSON text stands for a bigint. An extra marker means that a string in the value
+    // happens to contain the marker text, so the loop retries with a different marker.
     if (found === written) return exact;
   }
 }

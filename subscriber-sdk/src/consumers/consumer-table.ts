@@ -123,7 +123,8 @@ export class ConsumerTable {
 
   /** Handles a control message. Returns false if the message is not for a consumer. */
   control(session: Session, type: number, batch: Uint8Array, at: number): boolean {
-    // Avoid decoding every control message twice in a client that has no consumers.
+    // If the client has no consumers, return before decoding. The message would otherwise be decoded twice, once here
+    // and once by its actual recipient.
     if (this.entries.size === 0 && type !== Type.SETTLED) return false;
     if (type === Type.ACCEPTED) return this.accepted(session, batch, at);
     if (type === Type.REFUSED) return this.refused(session, batch, at);
@@ -135,8 +136,8 @@ export class ConsumerTable {
       if (settled !== undefined) consumer?.settledBy(settled);
       return true;
     }
-    // Handle only GAP, END and RECALL, in which the header's line ID identifies a consumer. In other messages, such as
-    // PUBLISHED, the same number may identify a publisher.
+    // Of the remaining message types, handle only GAP, END and RECALL, whose `line` header field identifies a consumer.
+    // In other types, such as PUBLISHED, that field may hold a publisher's ID with the same value.
     if (consumer === undefined || (type !== Type.GAP && type !== Type.END && type !== Type.RECALL)) return false;
     if (type === Type.RECALL) {
       const recall = session.decode(payload.recall, batch, at);

@@ -63,8 +63,8 @@ interface ConsumerTarget {
 
 const NOTHING = new Uint8Array(0);
 /**
- * Maximum number of messages handled between two clock reads. Reading the clock costs as much as handling a small
- * message.
+ * Maximum number of messages handled between checks of the elapsed time. The time is not checked after every message,
+ * because that costs as much as handling a small message.
  */
 const MAX_UNTIMED = 8;
 
@@ -107,7 +107,7 @@ export class Consumer
    * @internal
    */
   epoch: Uint8Array = NOTHING;
-  /** Sequence after which the consumer last requested to resume. */
+  /** The sequence number that the consumer sent as its resume position in its last request. */
   private requestedAfter = 0;
   private readonly inFlight = new Set<number>();
   private wasAccepted = false;
@@ -117,7 +117,7 @@ export class Consumer
    * that pending acknowledgements can be sent.
    */
   private yielded = false;
-  /** Number of messages to handle before the next clock read. */
+  /** Number of messages to handle before checking the elapsed time again. */
   private clockInterval = 1;
   private life = 0;
   private loop: MessageIterator<QueueMessage> | undefined = undefined;
@@ -464,8 +464,8 @@ export class Consumer
     // Stop tracking the lost messages as in flight, so that the consumer does not ask for them again after a reconnect.
     for (const sequence of this.inFlight)
       if (sequence >= gap.first && sequence <= gap.last) this.inFlight.delete(sequence);
-    // Emit no `gap` event for dead-lettered messages, which the dispatcher reports as a sequence range with a count of
-    // 0.
+    // Emit no `gap` event for dead-lettered messages. The dispatcher reports them as a gap that has a sequence range
+    // but a count of 0.
     if (gap.count > 0 || gap.first === 0) this.emit('gap', gap);
   }
 

@@ -47,7 +47,7 @@ export class Settlements implements Flushable {
   private readonly waiting = new Map<number, readonly SettleWaiter[]>();
   private lastCall = 0;
   private dirty = false;
-  /** Index of the last started message, as most recently reported to the dispatcher. */
+  /** Index of the last message that a handler has started processing, as most recently reported to the dispatcher. */
   private reported = 0;
 
   constructor(

@@ -40,7 +40,10 @@ export abstract class Delivery implements LoopSource<Message> {
 
   protected abstract handlerFailed(error: unknown): void;
 
-  /** Called when the last loop has exited and the subscription has no handler or `message` listener. */
+  /**
+   * Called when nothing reads the subscription any more: its last `for await` loop has exited, and it has no handler or
+   * `message` listener.
+   */
   protected abstract abandoned(): void;
 
   private get hasConsumer(): boolean {
@@ -67,7 +70,9 @@ export abstract class Delivery implements LoopSource<Message> {
     if (this.waits) this.drain();
   }
 
-  /** Runs `event` after the buffered messages, or immediately if no delivery is pending. */
+  /**
+   * Runs the `event` callback once the buffered messages have been delivered, or immediately if no message is waiting.
+   */
   event(event: () => void): void {
     if (this.immediate) event();
     else this.push(event);
@@ -177,7 +182,8 @@ export abstract class Delivery implements LoopSource<Message> {
    */
   complete(error: TrunklineError | undefined, event: () => void): void {
     if (!this.hasConsumer) {
-      // The buffered messages may never be read, so return their credit now to avoid leaking it.
+      // The application may never read the buffered messages, so return their flow-control credit now. Otherwise the
+      // session would lose that credit permanently.
       for (const item of this.queue?.values() ?? []) if (item instanceof Message) release(item);
     }
     this.event(() => {

@@ -65,8 +65,8 @@ export class Line {
   }
 
   /**
-   * Adds the lost responses that a GAP message reports to the running response count. Lost snapshot responses are not
-   * counted.
+   * Adds the number of lost responses in a GAP message to the count of responses that the dispatcher has sent. Lost
+   * snapshot responses are not counted.
    */
   missed({ count, first, last }: payload.Gap): void {
     const joined = this.joining?.joined ?? 0;
@@ -107,18 +107,24 @@ export class SubscriptionEntry implements SubscriptionOwner {
   resume = NO_POSITION;
   /** Sequence number at which this subscription started. Earlier responses are never reported as lost. */
   private since = 0;
-  /** Sequences received beyond the resume position, for deduplication when responses can arrive out of order. */
+  /**
+   * Sequence numbers of the responses received ahead of the resume position. They are used to detect duplicates when
+   * responses can arrive out of order.
+   */
   private ahead: Set<number> | undefined = undefined;
   /**
-   * Running count of responses at the time the session was lost. The dispatcher uses it after the reconnect to compute
-   * how many were missed. 0 if unknown.
+   * Number of responses counted up to the loss of the session, or 0 if unknown. After the reconnect, the dispatcher
+   * uses this number to compute how many responses the subscription missed.
    */
   private count = 0;
   /** Last sequence of the stream when the subscription joined it. */
   joined = 0;
   /** Number of snapshot responses received since the subscription joined the stream. */
   snapshotCount = 0;
-  /** The part of the receive window held by this subscription's handlers. Created on first use. */
+  /**
+   * Tracks how much of the session's receive window this subscription's unprocessed messages take up. Created on first
+   * use.
+   */
   share: WindowShare | undefined = undefined;
 
   /** Removes the abort listener. Undefined if the subscription has no signal. */
@@ -134,7 +140,10 @@ export class SubscriptionEntry implements SubscriptionOwner {
     private readonly table: EntryOwner,
     readonly request: number,
     { code, params, terms, start }: RequestFields,
-    /** The counter of unanswered requests that includes this request. Undefined after the dispatcher's first reply. */
+    /**
+     * The counter of unanswered requests to decrement when the dispatcher first replies to this request. Undefined
+     * after that reply.
+     */
     public unanswered: RequestBatch | undefined,
   ) {
     this.code = code;
@@ -152,8 +161,8 @@ export class SubscriptionEntry implements SubscriptionOwner {
   }
 
   /**
-   * Whether responses can arrive out of order. If so, only the dispatcher knows up to which sequence delivery is
-   * complete.
+   * Whether responses can arrive out of order. If so, the client cannot tell which earlier responses are still to come,
+   * and relies on the dispatcher for its resume position.
    */
   private get late(): boolean {
     return (this.flags & EntryFlag.LATE) !== 0;
@@ -173,8 +182,8 @@ export class SubscriptionEntry implements SubscriptionOwner {
   }
 
   /**
-   * Live responses up to this sequence number are skipped, because they were meant for identical subscriptions that
-   * joined earlier. The value is 0 for a resumed subscription that may still receive delayed responses from its
+   * Sequence number up to which live responses are skipped, because they were sent for other subscriptions that made
+   * the same request earlier. It is 0 for a resumed subscription that may still receive delayed responses from its
    * previous session.
    */
   private get floor(): number {
@@ -214,7 +223,8 @@ export class SubscriptionEntry implements SubscriptionOwner {
   }
 
   ended(): void {
-    // The abort listener is removed only now, because buffered messages are still delivered after the stream has ended.
+    // Remove the abort listener here instead of when the stream ends, because the signal must still be able to stop the
+    // delivery of buffered messages.
     this.unlisten?.();
     this.unlisten = undefined;
   }
@@ -320,16 +330,16 @@ export class SubscriptionEntry implements SubscriptionOwner {
   }
 
   /**
-   * Returns the part of a reported gap that affects this subscription, or undefined if the gap affects only identical
-   * subscriptions that share its responses.
+   * Returns the part of a reported gap (a range of lost responses) that this subscription missed. Returns undefined if
+   * only other subscriptions with the same request missed the responses.
    */
   concerned(gap: payload.Gap): GapEvent | undefined {
     const { count, first, last, reason, request } = gap;
     if (request !== 0 && request !== this.request) return undefined;
     if (last === 0) return { count, first, last, reason };
     if (reason === 'history') return this.lacks(gap);
-    // Trim the gap to the responses that this subscription expected. The rest concerns identical subscriptions that
-    // joined earlier or were receiving a snapshot.
+    // Report only the lost responses that this subscription expected. The rest of the gap was meant for other
+    // subscriptions with the same request, which joined earlier or were receiving a snapshot.
     if (this.late) return last > this.floor ? { count, first, last, reason } : undefined;
     const from = Math.max(first, this.resume + 1);
     return from > last ? undefined : { count: Math.min(count, last - from + 1), first: from, last, reason };
@@ -345,8 +355,8 @@ export class SubscriptionEntry implements SubscriptionOwner {
     for (const each of this.ahead ?? []) if (each >= from && each <= last) had++;
     this.moveTo(last);
     if (had > last - from) return undefined;
-    // If the gap began before this subscription did, the number of responses that the subscription lost is known only
-    // if the whole range was lost. Otherwise the count is reported as 0 (unknown).
+    // The gap may include responses from before this subscription started. In that case, the subscription's own loss is
+    // known only if every response in the gap's range was lost. Otherwise, report a count of 0 (unknown).
     const whole = count === last - first + 1;
     return { count: from === first ? count : whole ? last - from + 1 : 0, first: from, last, reason };
   }

@@ -31,7 +31,10 @@ export class SubscriptionTable implements EntryOwner {
   private readonly lines = new IdMap<Line>();
   private session: Session | undefined = undefined;
   private window: SharedWindow | undefined = undefined;
-  /** Whether the dispatcher reports positions and gaps exactly (PROTOCOL.md §18.4). */
+  /**
+   * Whether the dispatcher supports the protocol extension that reports exact stream positions and lost responses
+   * (PROTOCOL.md §18.4).
+   */
   private exact = false;
   private lastRequest = 0;
   private wrapped = false;
@@ -66,7 +69,7 @@ export class SubscriptionTable implements EntryOwner {
   }
 
   private freeRequest(): number {
-    // Until the counter wraps around, every new ID is unused.
+    // Until the 32-bit request ID counter wraps around, there is no need to check whether the next ID is in use.
     if (!this.wrapped && this.lastRequest < 0xffffffff) return ++this.lastRequest;
     this.wrapped = true;
     do this.lastRequest = (this.lastRequest % 0xffffffff) + 1;
@@ -182,8 +185,9 @@ export class SubscriptionTable implements EntryOwner {
         if (gap.reason !== 'history') this.lines.get(readU32(batch, at + OFFSET.line))?.missed(gap);
         this.each(batch, at, (entry) => {
           const own = entry.concerned(gap);
-          // Responses lost during a reconnect must be reported exactly once. A gap with the reason `history` is that
-          // report and includes a count. If a different gap arrives first, report the loss now, without a count.
+          // Report responses lost during a reconnect exactly once. Normally the dispatcher reports them, with a count,
+          // in a gap whose reason is `history`. If a gap with another reason arrives first, report the loss now,
+          // without a count.
           if (gap.reason !== 'history') entry.reportGap();
           else if (gap.request === 0 || gap.request === entry.request) entry.gapNotified();
           if (own !== undefined && !entry.over) entry.input.gap(own);
@@ -216,7 +220,8 @@ export class SubscriptionTable implements EntryOwner {
    */
   private notice(session: Session, batch: Uint8Array, at: number): boolean {
     const notice = session.decode(payload.notice, batch, at);
-    // A NOTICE without a service code in its header is for the provider that shares this connection.
+    // Leave a NOTICE whose header has no service code to the provider that shares this connection. Such a NOTICE is not
+    // about a subscription.
     if (notice === undefined || readU32(batch, at + OFFSET.code) === 0) return notice === undefined;
     const waiting = { code: knownCode(notice.code, 'NOT_PROVIDED'), message: `waiting: ${notice.message}` };
     if (this.missing.size >= MAX_MISSING) this.missing.delete(this.missing.keys().next().value!);
@@ -267,8 +272,9 @@ export class SubscriptionTable implements EntryOwner {
     if (entry === undefined || entry.line?.id === id) return;
     const sequence = readU53(batch, at + OFFSET.sequence);
     if (entry.line !== undefined) {
-      // A second ACCEPTED with a new line ID means that the dispatcher now serves this slow subscription separately, so
-      // that it does not delay identical subscriptions.
+      // When a subscription is slow, the dispatcher stops sharing its responses with identical subscriptions, so that
+      // they are not delayed. It announces this with a second ACCEPTED, which carries a new ID for the subscription's
+      // responses.
       this.move(entry, id, sequence, answer.snapshot);
       return;
     }
@@ -285,8 +291,8 @@ export class SubscriptionTable implements EntryOwner {
   }
 
   /**
-   * Switches a subscription to a new line ID, the header number under which its responses arrive. `reading` is true if
-   * the rest of its snapshot will arrive under the new ID.
+   * Changes the ID (`line` in the message header) under which a subscription's responses arrive. `reading` is true if
+   * the rest of the subscription's snapshot will arrive under the new ID.
    */
   private move(entry: SubscriptionEntry, id: number, sequence: number, reading: boolean): void {
     const { joined, snapshotCount: keptCount } = entry;
@@ -316,8 +322,8 @@ export class SubscriptionTable implements EntryOwner {
     const answer = session.decode(payload.refused, batch, at);
     if (answer === undefined) return true;
     const entry = this.entries.get(answer.request);
-    // If this client issued the request ID, the subscription was cancelled before the refusal arrived, so ignore the
-    // refusal. Otherwise leave the message to a provider that shares the connection.
+    // Handle a refusal that matches no subscription. If this client issued the request ID, the subscription has since
+    // been cancelled, so ignore the refusal. Otherwise, leave the message to a provider that shares the connection.
     if (entry === undefined) return answer.request > 0 && answer.request <= this.lastRequest;
     this.remove(entry, false);
     const { message, retryable, position } = answer;
@@ -354,7 +360,8 @@ export class SubscriptionTable implements EntryOwner {
     const count = entries.length;
     let done = 0;
     for (let index = 0; index < count; index++) entries[index]!.reportGap();
-    // The session groups messages by generation, so the first header's value applies to all of these messages.
+    // The session passes only messages with the same `generation` header field in one call, so read the field from the
+    // first message.
     const generation = readU32(batch, start + OFFSET.generation);
     for (let at = start, next = start; at < end; at = next) {
       next = at + readU32(batch, at);

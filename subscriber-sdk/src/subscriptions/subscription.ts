@@ -127,8 +127,8 @@ export interface SubscriptionInput {
 }
 
 /**
- * Position of the last received response. These fields live on the object that delivers the messages, because updating
- * a separate object per message is slow with many subscriptions.
+ * The stream position of the last received response. It is stored on the object that delivers the messages, because
+ * updating a second object for every message is slow when there are many subscriptions.
  */
 interface Position {
   sequence: number;
@@ -173,7 +173,7 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
   /** Pending `accepted` calls. Created on first use. */
   #acceptance: Waiters | undefined;
   readonly #owner: SubscriptionOwner;
-  /** Internal state, shared with the client and the message delivery. */
+  /** Internal state of the subscription, shared with the client and with the code that delivers messages. */
   readonly #inside: SubscriptionInput & Delivery & Position;
 
   /**

@@ -21,7 +21,7 @@ export interface Task {
   onGap?(gap: GapEvent): unknown;
   /** Called once when the subscription ends. */
   onEnd?(end: EndEvent): unknown;
-  /** Called when the subscription is refused or another method of the task fails. */
+  /** Called when the subscription is refused, or when one of this object's other callbacks fails. */
   onError?(error: TrunklineError): unknown;
 }
 

@@ -243,7 +243,8 @@ export interface BrokerConsumer {
 /** Consecutive messages delivered from one queue. */
 export interface DeliveredMessages {
   /**
-   * The object to which acknowledgements for these messages are sent. Each such object has its own sequence numbers.
+   * The object that receives the acknowledgements for these messages. Sequence numbers are unique only among messages
+   * with the same origin.
    */
   readonly origin: DeliveryOrigin;
   /**

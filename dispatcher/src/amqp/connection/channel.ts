@@ -297,7 +297,8 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
   consumerCancelled({ tag }: ChannelConsumer): void {
     if (!this.consumers.delete(tag) || !this.owner.wantsCancel) return;
     this.cancelled.push(tag);
-    // If this channel is deleting the queue, `queue.delete-ok` must be sent before `basic.cancel`.
+    // Delay `basic.cancel` while the channel has a method in progress. If that method is deleting the queue,
+    // `queue.delete-ok` must be sent first.
     if (!this.busy) this.writeCancelled();
   }
 

@@ -126,7 +126,8 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
   }
 
   get ready(): boolean {
-    // Do not deliver to a closed socket, or the next consumer would see the messages marked as redelivered.
+    // Report a closed socket as not writable. Messages delivered to it would be requeued and reach the next consumer
+    // marked as redelivered.
     if (this.output.closed) return false;
     const ready = this.output.waiting < MAX_UNSENT;
     if (!ready) this.consumersWait = true;

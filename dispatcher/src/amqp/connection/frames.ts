@@ -40,7 +40,8 @@ export class FrameDecoder {
   private partLeft = 0;
   private partChannel = 0;
   /**
-   * The last part of a body frame. It may complete a message, so it is held back until the frame-end byte is verified.
+   * The last chunk of a body frame that arrives in chunks. The chunk may complete a message, so it is not passed on
+   * until the frame-end byte has been verified.
    */
   private lastPart: Uint8Array | undefined = undefined;
 

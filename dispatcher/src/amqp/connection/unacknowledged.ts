@@ -40,7 +40,10 @@ export class Unacknowledged {
   /** Ranges of deliveries, sorted by delivery tag. Fully acknowledged ranges stay in the list until it is compacted. */
   private runs: DeliveryRun[] = [];
   private head = 0;
-  /** Number of fully acknowledged delivery ranges that follow an unacknowledged one in the list. */
+  /**
+   * Number of list entries (ranges of deliveries) that are fully acknowledged but remain in the list behind an
+   * unacknowledged entry.
+   */
   private dead = 0;
   size = 0;
 

@@ -79,7 +79,8 @@ class Latest implements LaneDelivery {
     this.keys.delete(name);
     this.keys.set(name, { due: now + this.interval, pending: undefined });
     if (this.keys.size > MAX_KEYS) this.evictOldest();
-    // Start a timer to forget the message key later, since the key may never be used again.
+    // Start a timer that later discards the rate limit state of this message key, because the key may never be used
+    // again.
     if (this.wakeAt === Number.POSITIVE_INFINITY) this.wake(now + this.interval, now);
   }
 

@@ -90,7 +90,7 @@ class BrowserLink implements Link {
       socket.onmessage = ({ data }) => this.receive(data);
       socket.onclose = ({ code }) => this.ended(code);
     } catch (error) {
-      // The page's security policy may forbid the connection.
+      // Creating the WebSocket can throw, for example if the page's security policy forbids the connection.
       this.trouble = (error as Error).message;
       this.scheduleReconnect();
     }

@@ -109,9 +109,10 @@ export class ZmqOutgoingLink implements Dialled {
     const socket = new Dealer({
       ...socketOptions(settings),
       ipv6,
-      // Enable `immediate` only for polled sockets, because it discards unread messages when a connection ends (as does
-      // a reconnect interval of -1). A polled socket gets no monitor events, so it needs `immediate` to detect a
-      // connection by becoming writable, and it leaves reconnecting to ZeroMQ.
+      // Enable ZeroMQ's `immediate` option only for polled sockets. These get no monitor events, so they detect a
+      // connection by becoming writable, which requires the option. They also leave reconnecting to ZeroMQ. Other
+      // sockets avoid the option, because it discards unread messages when a connection ends (as does a reconnect
+      // interval of -1).
       immediate: settings.polled,
       reconnectInterval: settings.polled ? settings.reconnectMs : neverMs,
       reconnectMaxInterval: settings.polled ? settings.reconnectMaxMs : 0,
@@ -203,8 +204,8 @@ export class ZmqOutgoingLink implements Dialled {
   async #drain(socket: Dealer, reason: string): Promise<void> {
     this.#up = false;
     this.#draining = true;
-    // Send an empty message only to wake a pending `receive` call. The connection is down, so the message is never
-    // delivered.
+    // Send an empty message, because sending wakes a pending `receive` call on the same socket. The connection is down,
+    // so the message never reaches the peer.
     if (!this.#settings.polled) socket.send('').then(undefined, () => {});
     for (let quiet = 0; quiet < 2 && this.#socket === socket; ) {
       await nextTurn();

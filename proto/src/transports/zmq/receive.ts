@@ -56,7 +56,7 @@ export async function receiveLoop(socket: Router | Dealer, receiver: Receiver, s
     }
     // Yield to the event loop after an error, or when the limit on batches, bytes or time is reached.
     const full = step.full || failed;
-    // Flush pending output even if the receiver has closed in the meantime.
+    // Flush pending output even if the receiver was closed while it handled these batches.
     step.end();
     if (full && !receiver.ended) await nextTurn();
   }

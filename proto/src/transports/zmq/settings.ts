@@ -36,20 +36,20 @@ export function socketOptions(settings: ZmqSettings) {
     context: settings.context,
     linger: settings.lingerMs,
     sendTimeout: 0,
-    // Disable the send high-water mark, at which ZeroMQ would silently drop batches. Flow control already limits the
-    // output.
+    // Disable ZeroMQ's send high-water mark, because ZeroMQ silently drops batches when it is reached. Trunkline's own
+    // flow control already limits the output.
     sendHighWaterMark: 0,
     receiveHighWaterMark: settings.receiveBatches,
     maxMessageSize: settings.maxBatchBytes,
     handshakeInterval: 10_000,
-    // TCP keepalive closes the connection to a vanished host. Missed heartbeats end only the session, not the
-    // connection.
+    // Use TCP keepalive to close the connection to a host that has vanished. Trunkline's own heartbeat timeout ends the
+    // session but leaves the TCP connection open.
     tcpKeepalive: 1,
     tcpKeepaliveIdle: 60,
     tcpKeepaliveInterval: 15,
     tcpKeepaliveCount: 4,
-    // Keepalive does not apply while sent data is unacknowledged, and the kernel would otherwise retransmit for 15
-    // minutes.
+    // Limit TCP retransmission, which would otherwise continue for 15 minutes if the peer vanishes. TCP keepalive does
+    // not help here, because it is inactive while sent data is unacknowledged.
     tcpMaxRetransmitTimeout: 60_000,
   };
 }

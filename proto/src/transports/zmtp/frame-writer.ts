@@ -49,8 +49,8 @@ export class FrameWriter {
 
   private writeCopy(batches: readonly Uint8Array[], bytes: number): void {
     const { socket } = this;
-    // If the socket is going to queue this write, allocate a buffer of the exact size, so that the shared buffer stays
-    // available.
+    // If the socket already has unsent data, it will keep this buffer until it is written. In that case, allocate a new
+    // buffer instead of using the one that all connections share.
     const target = socket.writableLength === 0 ? scratch : Buffer.allocUnsafe(bytes);
     let at = 0;
     for (const batch of batches) {

@@ -90,7 +90,8 @@ export class FrameReader {
   /** Validates the current frame header. Returns a description of the violation, if any. */
   private fault(): string | undefined {
     if ((this.flags & ~(MORE | LONG | COMMAND)) !== 0) return 'received a frame with unknown flags';
-    // A command may arrive between the frames of a multipart message.
+    // ZMTP allows a command frame between the frames of a multipart message, so a command does not count towards that
+    // message's size.
     const isCommand = (this.flags & COMMAND) !== 0;
     if (!isCommand && !this.owner.ready) return 'the peer did not complete the handshake';
     const size = isCommand ? this.size : this.size + this.multipartBytes;

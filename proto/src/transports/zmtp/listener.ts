@@ -58,7 +58,10 @@ class ZmtpAcceptedLink implements Link {
 class ZmtpConnection implements PeerOwner {
   readonly peer: ZmtpPeer;
   link: ZmtpAcceptedLink | undefined = undefined;
-  /** Timeout that runs while the connection has no session. Retrying a rejected HELLO does not restart it. */
+  /**
+   * Timeout for the peer to open a session on this connection. It is not restarted when the peer retries a rejected
+   * HELLO.
+   */
   private limit: NodeJS.Timeout | undefined = undefined;
 
   constructor(
@@ -102,7 +105,8 @@ class ZmtpConnection implements PeerOwner {
   }
 
   onMessage(_peer: ZmtpPeer, batch: Uint8Array): void {
-    // Every batch from a peer without a session gets a reply, so disconnect a peer that does not read the replies.
+    // Disconnect a peer that has no session and does not read its replies. Every batch from such a peer gets a reply,
+    // so unread replies would pile up.
     if (this.link === undefined && this.peer.unread) {
       this.peer.refuse(UNREAD);
       return;

@@ -18,7 +18,8 @@ export class NamePattern {
     let rest = text;
     while (rest.startsWith(EXCEPT)) {
       const end = find(rest, EXCEPT.length, ')');
-      // With a top-level `|`, the lookahead applies to only one alternative and cannot be split off.
+      // Stop splitting off negative lookaheads if the pattern has a top-level `|`, because the lookahead then applies
+      // to only one alternative.
       if (end < 0 || find(rest, end + 1, '|') >= 0) break;
       excluded.push(compile(`^(?:${rest.slice(EXCEPT.length, end)})`, text));
       rest = `^${rest.slice(end + 1)}`;

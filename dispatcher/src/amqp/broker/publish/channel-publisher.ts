@@ -60,7 +60,8 @@ export class ChannelPublisher {
       const text = `user_id property set to '${userId}' but authenticated user was '${user}'`;
       throw new AmqpError('PRECONDITION_FAILED', text);
     }
-    // An expiration of 0 becomes 1 ms, so that a waiting consumer still receives the message.
+    // Raise a message TTL of 0 to 1 ms, so that a consumer that is already waiting receives the message before it
+    // expires.
     const meta = timeToLive === undefined ? undefined : encodeMeta({ ttlMs: Math.max(1, timeToLive) });
     if (replyTo === REPLY_TO) {
       if (replyQueue === undefined) throw new AmqpError('PRECONDITION_FAILED', 'fast reply consumer does not exist');

@@ -239,7 +239,8 @@ export class AmqpQueue implements QueueDestination {
     const { place, durable, autoDelete } = this;
     if (this.owner !== (given.exclusive ? connection : undefined)) throw this.locked();
     if (durable !== given.durable) throw inequivalent('durable', `'${durable}'`, `'${given.durable}'`, place);
-    // Clients cannot know the arguments of a queue from the configuration file, so any arguments are accepted.
+    // Accept any arguments when a client redeclares a queue that is defined in the configuration file, because the
+    // client cannot know the configured values.
     if (this.configured) return;
     if (autoDelete !== given.autoDelete) {
       throw inequivalent('auto_delete', `'${autoDelete}'`, `'${given.autoDelete}'`, place);

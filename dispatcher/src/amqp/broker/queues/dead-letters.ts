@@ -91,8 +91,8 @@ export class DeadLetters {
 }
 
 /**
- * Reports a dead letter as stored even if its destination queue rejects it, so that a full destination cannot stall the
- * source queue. Only store failures are passed on.
+ * Confirms a dead-lettered message even if the destination queue rejects it, so that a full destination cannot stall
+ * the source queue. A failure is reported only if the store itself fails.
  */
 class DeadLetterConfirm implements Confirm {
   constructor(private readonly confirm: Confirm) {}

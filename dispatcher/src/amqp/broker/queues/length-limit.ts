@@ -58,7 +58,7 @@ export class LengthLimit {
     for (const each of this.queue.levels) capacity -= each.readyCount + each.queue.publishBuffer.count;
     let bytes = maxLengthBytes - (maxLengthBytes < Number.POSITIVE_INFINITY ? this.bytes : 0);
     let number = messages.number;
-    /** Start offset of the consecutive accepted messages that have not been appended yet. */
+    /** Start offset of the messages that fit within the queue's limits but have not been appended to the queue yet. */
     let start = messages.start;
     let taken = 0;
     const take = (to: number) => {

@@ -62,8 +62,8 @@ export class PriorityLevel {
   private rules(): Partial<GroupRules> {
     const { owner } = this;
     const { maxLength = 0, maxLengthBytes = 0 } = owner.args;
-    // A consumer group's built-in length limits cannot span priorities or be 0. They are left unset when `LengthLimit`
-    // enforces the limits instead.
+    // Use the consumer group's built-in queue length limits only if `LengthLimit` does not enforce the limits. The
+    // built-in limits cannot be 0 or cover several message priorities.
     const bounds = owner.limit === undefined ? { maxReady: maxLength, maxReadyBytes: maxLengthBytes } : undefined;
     return {
       deal: 'turns',

@@ -89,8 +89,8 @@ export function lowerValueWins(name: string): boolean {
 
 /** Validates a queue argument set by a policy. Returns an error message, or undefined if the value is valid. */
 export function argumentError(name: string, field: FieldValue): string | undefined {
-  // Validate as if a dead letter exchange were set. A policy may supply just the routing key, and leave the exchange to
-  // the queue.
+  // Validate a policy's dead letter routing key as if a dead letter exchange were set too, because the queue's own
+  // arguments may supply the exchange.
   const args = name === 'x-dead-letter-routing-key' ? new Map([['x-dead-letter-exchange', field]]) : EMPTY_TABLE;
   return checks.get(name)?.(field, args);
 }

@@ -148,8 +148,8 @@ class LevelMember implements MemberPort, DeliveryOrigin {
     const { prefetch, priority, noAck } = consumer.terms;
     const group = level.consumers();
     this.member = group.join(this, { window: prefetch || UNLIMITED, priority, noAck });
-    // The group must persist its state before it can deliver. Request that write now, so that every priority is ready
-    // to deliver when `basic.consume` completes.
+    // A consumer group cannot deliver until its state is stored. Request that write now, so that messages of every
+    // priority can be delivered as soon as `basic.consume` completes.
     group.changed(false);
   }
 

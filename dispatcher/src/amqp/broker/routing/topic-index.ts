@@ -6,7 +6,10 @@ class TopicNode<T> {
   /** Child node for `#`, which matches zero or more words. */
   many: TopicNode<T> | undefined = undefined;
   values: Set<T> | undefined = undefined;
-  /** Search step in which this node was last reached. Ensures that the node is visited at most once per word. */
+  /**
+   * Number of the last search step that reached this trie node. It ensures that the node is visited at most once per
+   * word of the routing key.
+   */
   reached = 0;
 
   constructor(
