@@ -302,7 +302,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
   // ---- Sessions ----
 
   private credit(peer: Peer): void {
-    // Forward deliveries from other nodes first, because their acknowledgement timeout is already running.
+    // Send the deliveries from queues on other nodes first, because their acknowledgement timeout is already running.
     this.clustering.wake(peer);
     peer.drain();
     if (peer.consumers.size > 0) this.queueMessages.wake(peer);
@@ -457,8 +457,8 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
   }
 
   private async stopNow(): Promise<StopReport> {
-    // Await only if there are streams to hand over to other nodes. A standalone dispatcher must start rejecting new
-    // work synchronously.
+    // Use `await` only if there are streams to hand over to other nodes, so that a standalone dispatcher starts
+    // rejecting new work synchronously.
     const leaving = this.clustering.leave();
     if (leaving !== undefined) await leaving;
     this.core.stopping = true;

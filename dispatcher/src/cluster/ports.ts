@@ -18,8 +18,8 @@ export interface Lease {
    */
   readonly history: string;
   /**
-   * Fraction of its normal stream load that the node accepts, in eighths. The value ramps up after the node joins and
-   * is 0 while the node is leaving.
+   * How much of its normal share of the streams the node accepts, in eighths. The value rises gradually after the node
+   * joins and is 0 while the node is leaving.
    */
   readonly share: number;
   /** Service codes for which the node has providers, as ascending pairs of first and last code. */
@@ -28,7 +28,10 @@ export interface Lease {
   readonly silent: readonly number[];
   /** Addresses at which other nodes can connect to the node, in order of preference. */
   readonly addresses: readonly string[];
-  /** Token that other nodes present to authenticate. Read access to the leases therefore grants node privileges. */
+  /**
+   * Token that other nodes present to authenticate to this node. Anyone who can read the leases can therefore act as a
+   * node.
+   */
   readonly key: string;
   /** Fingerprint of the forwarding table, which should be the same on all nodes. */
   readonly table: string;

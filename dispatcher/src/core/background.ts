@@ -14,7 +14,7 @@ const MAX_IDLE_PAUSE_MS = 5;
  */
 const SHARE = BACKGROUND_TURN / PAUSE;
 export const MAX_BACKGROUND_SLICE = 8;
-/** Maximum number of items processed between two clock reads. `STRIDE_TIME` is the target interval, in ms. */
+/** Background work reads the clock at least every `MAX_STRIDE` items, and aims to read it every `STRIDE_TIME` ms. */
 const MAX_STRIDE = 64;
 const STRIDE_TIME = 0.012;
 

@@ -39,7 +39,7 @@ export class LineTable<T> {
     this.uses = uses;
   }
 
-  /** Takes the oldest free slot. Avoids `Array.shift`, which would move all other entries. */
+  /** Returns the slot that has been free the longest. Avoids `Array.shift`, which would move all other entries. */
   private takeFree(): number {
     const slot = this.free[this.firstFree++]!;
     if (this.firstFree >= CUT_FROM && this.firstFree * 2 >= this.free.length) {

@@ -55,7 +55,7 @@ export class Drain implements TimerOwner {
   /** Adds a closing session's undelivered bytes to the totals. Call once per session. */
   count(peer: Peer): void {
     const { outbox, waitingBytes, session, requests } = peer;
-    // Bytes still in the socket buffers may be lost when the connection closes.
+    // Count the bytes in the socket buffers as undelivered, because they may be lost when the connection closes.
     const taking = requests.size > 0 && session.state === 'open' && this.isReading(peer, this.core.now());
     const sent = Math.max(session.link.unsent ?? 0, taking ? session.outstanding : 0);
     const bytes = waitingBytes + outbox.lateBytes + sent;

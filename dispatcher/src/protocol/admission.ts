@@ -96,7 +96,8 @@ export class ClientAdmission implements Admission {
     }
     if (returnHandler === BROADCAST && fields.filter === '' && required === '') return PLAIN;
     const handler = service.returnHandler(returnHandler)!;
-    // Clear the options that the return handler ignores, so that equivalent subscriptions can be served together.
+    // Reset the options that the chosen delivery policy (return handler) ignores, so that subscriptions that differ
+    // only in those options can be served together.
     const options = {
       group: returnHandler === 'broadcast' || returnHandler === 'latest' ? '' : fields.group,
       rate: returnHandler === 'broadcast' || returnHandler === 'group' ? 0 : fields.rate || latestRate,

@@ -16,9 +16,9 @@ export function receiveFlow(peer: Peer, batch: Uint8Array, at: number): void {
 }
 
 /**
- * Splits a slow request off into a subscription of its own, with a copy of its backlog. Throttling then does not affect
- * identical requests of the same session. Requests in a subscriber group are not split off, because that would form a
- * second group.
+ * Moves a request with slow handlers to a subscription of its own, with a copy of its backlog. Slowing it down then
+ * does not affect identical requests of the same session. A request in a subscriber group is not moved, because that
+ * would form a second group.
  */
 function separate(peer: Peer, member: StreamMember, request: number): void {
   const { stream, options } = member.lane;

@@ -24,7 +24,7 @@ export class OfferMessages {
   offer(peer: Peer, batch: Uint8Array, at: number): void {
     if (this.core.stopping) return;
     const offer = this.readOffer(peer, batch, at);
-    // Queue the OFFER behind earlier time-sliced work, because a previous WITHDRAW may still be in progress.
+    // Handle the OFFER only after pending bulk tasks have finished, because one of them may be an earlier WITHDRAW.
     if (offer !== undefined) this.core.bulkTasks.after(() => this.takeOffer(peer, allowedOffer(peer, offer)));
   }
 

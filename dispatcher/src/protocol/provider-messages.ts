@@ -158,7 +158,7 @@ export class ProviderMessages {
     const upstream = this.find(peer, batch, at);
     const fields = upstream && peer.session.decode(payload.end, batch, at);
     if (upstream === undefined || fields === undefined) return;
-    // END also counts as the provider's reply to a request that had not been accepted yet.
+    // If the provider has not answered the request yet, its END message counts as the answer.
     upstream.answerReceived(peer.session.lastReceived);
     const { message, exit } = fields;
     // An unknown code from a newer provider must not look like a successful completion (PROTOCOL.md M-62).

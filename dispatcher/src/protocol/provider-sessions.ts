@@ -126,7 +126,8 @@ export class ProviderSessions {
   up(provider: Provider, session: Session): void {
     provider.session = session;
     this.providers.add(provider);
-    // Send heartbeats more often, so that a brief dispatcher pause does not make the provider drop all its streams.
+    // Send heartbeats to providers more often than to other peers, so that a provider does not drop all its streams
+    // when the dispatcher pauses briefly.
     session.beatOften();
     provider.starts++;
     provider.pacer.paused = this.core.stopping;
@@ -154,7 +155,7 @@ export class ProviderSessions {
     this.providers.delete(provider);
     provider.pacer.paused = true;
     provider.prober.close();
-    // During shutdown, all streams are closed together later.
+    // During shutdown, skip closing this provider's streams, because all streams are closed together later.
     if (this.core.stopping) return;
     this.core.log.warn({ provider: provider.label, streams: provider.upstreams.size, reason }, 'provider down');
     this.core.bulkTasks.each(provider.upstreams.untilEmpty(), (upstream) => {

@@ -8,7 +8,7 @@ import type { ForwardingTable } from '../table/forwarding-table.js';
 const MAX_NAMED = 5;
 
 interface Reason {
-  /** Error code of the NOTICE. Empty if the offered codes are in use. */
+  /** Error code of the NOTICE to the provider. Empty if the notice says that the offered service codes are in use. */
   readonly code: ErrorCode | '';
   readonly text: string;
 }
@@ -76,7 +76,10 @@ function useWithin({ from, to }: OfferedRange, { table }: CodeUse): Reason {
   return table.hasWithin(from, to) ? USED : UNKNOWN;
 }
 
-/** Returns an empty list of code ranges for each reason, in the order in which notices are sent. */
+/**
+ * Returns a map from each reason for notifying a provider to an empty list of code ranges. Notices are sent in the
+ * order of the map.
+ */
 function nothingFound(): Map<Reason, OfferedRange[]> {
   return new Map([UNKNOWN, QUEUE, ELSEWHERE, USED].map((reason) => [reason, []]));
 }

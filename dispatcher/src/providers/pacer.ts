@@ -43,7 +43,10 @@ export class Pacer {
   /** Time of the last reply, in ms. `newestAnswered` is the latest send time of any answered request. */
   private lastAnswer = 0;
   private newestAnswered = 0;
-  /** Number of queued requests closed since the last sweep. Some of them may already have left the queue. */
+  /**
+   * Number of requests that were cancelled while queued, since the queue was last cleaned up. Some of them may already
+   * have left the queue.
+   */
   private withdrawn = 0;
 
   constructor(private readonly core: Core) {}
@@ -90,9 +93,9 @@ export class Pacer {
   }
 
   /**
-   * Decides whether an unanswered request is stuck before it is resent. The request is stuck if later requests were
-   * answered first, or if the provider has answered nothing since the last send. Otherwise the provider is merely slow,
-   * and its request limit must not grow.
+   * Called before an unanswered request is resent, to decide whether it is stuck. It is stuck if later requests were
+   * answered first, or if the provider has answered nothing since the request was last sent. Otherwise the provider is
+   * merely slow, and its limit on unanswered requests must not be raised.
    */
   review(upstream: Upstream, now: number): void {
     const { askedAt, lastActivity, provider, stream } = upstream;
@@ -116,7 +119,10 @@ export class Pacer {
     this.advance();
   }
 
-  /** Called when an unresponsive provider recovers. Its earlier requests are assumed to be in progress, not stuck. */
+  /**
+   * Called when an unresponsive provider recovers. Its unanswered requests are then treated as still in progress rather
+   * than stuck.
+   */
   providerResumed(): void {
     this.lastAnswer = Math.ceil(this.core.now());
     this.advance();

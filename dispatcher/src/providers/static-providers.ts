@@ -32,7 +32,8 @@ export class StaticProviders {
     const named = new Set(services.flatMap(({ providers }) => (providers === 'dynamic' ? [] : providers)));
     for (const [address, entry] of this.providers) {
       if (named.has(address)) {
-        // Retry a provider that rejected the session permanently, because the reload may have changed the token.
+        // After a reload, reconnect even to a provider that rejected the session permanently, because the token may
+        // have changed.
         if (entry.connection?.state === 'closed') entry.connection = undefined;
         entry.connection ??= this.dial(entry.provider);
       } else {

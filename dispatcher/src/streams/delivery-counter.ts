@@ -1,6 +1,6 @@
 /** Counts the responses sent to one subscriber, so that gaps can be reported with exact counts (PROTOCOL.md §18.4). */
 export class DeliveryCounter {
-  /** Running count of the responses sent to the subscriber, including the initial offset. */
+  /** Number of responses sent to the subscriber, plus the counter's initial value (`base`). */
   count: number;
   /**
    * The stream's sequence number when the subscriber joined. Delayed responses up to this number are not sent, because

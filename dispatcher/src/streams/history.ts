@@ -20,7 +20,10 @@ export abstract class History {
     /** The service's retention option (`keep`) at the time this object was created. */
     readonly keep: Keep,
     readonly maxBytes: number,
-    /** Highest sequence number that was evicted without being replaced by a newer response, or 0 if there is none. */
+    /**
+     * Highest sequence number of a response that was evicted rather than replaced by a newer one, or 0 if there is
+     * none.
+     */
     public dropped: number,
   ) {}
 

@@ -197,7 +197,8 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
   firstHit = 0;
   private hitEnd = 0;
   /**
-   * Boundaries between spans of matching messages, as pairs of one span's end offset and the next span's start offset.
+   * Positions at which non-matching messages interrupt the matching ones. Each pair holds the end offset of one
+   * matching span and the start offset of the next.
    */
   private breaks: number[] | undefined = undefined;
   private hits = 0;

@@ -150,7 +150,7 @@ export class Service {
       const ready = up.filter(({ busy }) => !busy);
       if (ready.length > 0) up = ready;
     }
-    // Skip the send handler when there is no choice to make.
+    // With at most one provider available, there is no need to ask the routing policy (send handler).
     if (up.length <= 1) return up;
     const views: readonly ProviderView[] = up;
     const chosen = this.core.guard('send handler', () => this.sendHandler.choose(request, views), views.slice(0, 1));

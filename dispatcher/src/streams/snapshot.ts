@@ -18,8 +18,8 @@ export function sendSnapshot(stream: Stream, member: StreamMember, request: numb
   const live = start.from === payload.StartFrom.LIVE;
   const shared = isShared(member);
   const history = live || shared ? undefined : stream.history;
-  // A request for earlier responses that names no epoch (the ID of the stream's sequence numbering) is assumed to mean
-  // the current epoch.
+  // If a request for earlier responses names no epoch (the ID of the stream's sequence numbering), assume the current
+  // epoch.
   const known = start.epoch.length === 0 ? !live : sameBytes(start.epoch, epoch);
   const resuming = known && (start.from === payload.StartFrom.AFTER || (live && exact));
   const after = resuming ? start.sequence : 0;

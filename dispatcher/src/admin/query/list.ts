@@ -38,8 +38,8 @@ export interface List<Row> {
   key(row: Row): unknown;
   find(dispatcher: AdminContext, key: unknown): Row | undefined;
   /**
-   * Returns a small array index that is unique to the row, so that rate tracking needs no map. Intended for very long
-   * lists, and requires numeric row keys.
+   * Returns a small array index that is unique to the row, so that per-row rates can be kept in an array instead of a
+   * map. Intended for very long lists. The row keys must be numbers.
    */
   place?(row: Row): number;
   /** Names of columns whose values are only available after `read` has loaded the row. */

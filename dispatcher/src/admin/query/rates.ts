@@ -78,7 +78,7 @@ export class Rates {
       for (let index = first + FIRST_COUNTER; index < first + FIRST_COUNTER + size; index++) {
         const count = values[index - first - FIRST_COUNTER]!(row, at);
         const before = block[index]!;
-        // A counter that decreased has been reset.
+        // If a counter has decreased, assume that it was reset to 0.
         block[index + size] = (count >= before ? count - before : count) / seconds;
         block[index] = count;
       }

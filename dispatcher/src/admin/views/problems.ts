@@ -177,8 +177,8 @@ class AffectedStreams {
 }
 
 /**
- * Adds problems for streams that are stale, unanswered or without a provider. Streams received from another node are
- * listed but left out of the returned counts, because that node counts them.
+ * Adds streams that are stale, unanswered or without a provider to the problem list. A stream that another node owns is
+ * listed but not included in the returned counts, because its owner counts it.
  */
 async function addStreams(
   { core, registry }: AdminContext,

@@ -68,8 +68,8 @@ export class OwnerTable {
     let max = -1;
     for (const { candidate, hash } of serving) {
       const score = mix(request ^ hash);
-      // A node that is still ramping up accepts only a fraction of its streams. The remaining streams go to other
-      // nodes, if there are any.
+      // A node that has just joined accepts only a fraction of the streams that hash to it. The rest go to other nodes,
+      // if there are any.
       const isTaken = mix(score) % WHOLE_SHARE < candidate.share;
       const rank = isTaken ? score + 2 ** 32 : score;
       if (rank <= max) continue;

@@ -87,7 +87,10 @@ export class NodeSession implements TimerOwner {
     this.waiting.send(this.session, run);
   }
 
-  /** Whether a session is open or expected soon. Restarts the connect timeout if the node is reachable again. */
+  /**
+   * Whether a session with the other node is open or expected soon. If an unavailable node has become reachable again,
+   * also restarts the connect timeout.
+   */
   expect(): boolean {
     if (this.isUnavailable && this.network.routeTo(this.node) !== undefined) {
       this.isUnavailable = false;
@@ -143,7 +146,8 @@ export class NodeSession implements TimerOwner {
       },
       onLost: (reason) => {
         if (this.connection !== connection) return;
-        // Do not reconnect with the same token, because a restarted node has a new token.
+        // Stop this connection's automatic reconnects, which would reuse the old token. A node that has restarted has a
+        // new token.
         this.disconnect('CLOSED');
         context.timers.start(this.timer, ROUTE_POLL_MS);
         this.markUnavailable(reason);

@@ -3,7 +3,10 @@ import { Fifo, type Session } from '@trunkline/proto';
 /** Consecutive messages in one buffer that are waiting to be sent. */
 export interface QueuedRun {
   readonly bytes: Uint8Array;
-  /** Number of data messages. 0 marks a single control message, which needs no credit but stays in order. */
+  /**
+   * Number of data messages in this entry. If 0, the entry is one control message, which needs no flow-control credit
+   * but is still sent in order.
+   */
   readonly count: number;
   /** Called after the messages have been sent or dropped. */
   readonly done?: () => void;

@@ -97,8 +97,8 @@ export class ClusterHistory implements SharedHistory {
   }
 
   /**
-   * Closes the streams that were numbered before the cluster restarted and disconnects their subscribers. A subscriber
-   * must reconnect to learn that the numbering has restarted.
+   * Closes the streams whose sequence numbers date from before a cluster restart, and disconnects their subscribers.
+   * Only by reconnecting does a subscriber learn that the numbering has restarted.
    */
   private endOutdated(): void {
     const outdated = [...this.registry.allStreams()].filter(

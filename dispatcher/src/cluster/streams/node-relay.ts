@@ -64,8 +64,9 @@ export class NodeRelay extends Relay {
   }
 
   /**
-   * Forwards responses and returns their flow-control credit immediately, because all services share the link between
-   * two nodes. A slow subscriber with the `block` policy pauses only its own stream, with a FLOW message.
+   * Forwards responses from the owner node and returns their flow-control credit immediately. Withholding the credit
+   * would stall all services, which share the link between the nodes. For a slow subscriber with the `block` policy, a
+   * FLOW message pauses only the affected stream.
    */
   protected override pass(
     session: Session,

@@ -100,22 +100,22 @@ export abstract class EntryQueue implements Flushable {
     this.discardedCount--;
   }
 
-  /** Schedules a check of whether the newest entry pins a mostly unused buffer. If so, the entry is copied out. */
+  /** Schedules a check that copies the newest entry out of its buffer if the rest of that buffer is mostly unused. */
   protected reviewNewest(): void {
     this.reviewFrom(this.entries.length - 1);
   }
 
   /**
-   * Schedules a check for entries that pin mostly unused buffers, which happens when neighbouring entries were
-   * discarded.
+   * Schedules a check of all entries for small ones that keep large buffers in memory. That happens when the other
+   * entries in a buffer have been discarded.
    */
   protected reviewAll(): void {
     this.reviewFrom(this.head);
   }
 
   /**
-   * Schedules a check for entries that pin mostly unused buffers, starting at index `from`. The check runs at the end
-   * of the event-loop iteration.
+   * Schedules a check, at the end of the event-loop iteration, for small entries that keep large buffers in memory. The
+   * check starts at index `from`.
    */
   private reviewFrom(from: number): void {
     if (this.firstRecent < 0) this.core.context.flusher.add(this);

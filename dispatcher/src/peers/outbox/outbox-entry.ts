@@ -122,8 +122,8 @@ function lastSequence(buffer: Uint8Array, start: number, end: number): number {
 }
 
 /**
- * Copies entries out of buffers that they fill less than half, so that a small entry does not pin a whole received
- * batch. Adjacent entries that share a buffer also share the copy.
+ * Copies entries that use less than half of their buffer, so that a small entry does not keep a whole received batch in
+ * memory. Adjacent entries that share a buffer also share the copy.
  * @param slabs Buffer pool for droppable entries, passed while the subscriber is stalled.
  */
 export function compactEntries(entries: readonly OutboxEntry[], from: number, memory: Allocator, slabs?: Slabs): void {

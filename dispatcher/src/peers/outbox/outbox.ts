@@ -37,7 +37,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
   waitingSince = 0;
   /** Size of the buffered control messages, in bytes. Included in `bytes`. */
   controlBytes = 0;
-  /** Bytes buffered for subscribers with the `block` policy that apply no backpressure to a provider. */
+  /** Bytes buffered under the overflow policy `block` for which no provider can be slowed down. */
   private unheldBytes = 0;
   /** Buffered bytes that apply backpressure to a provider until they are sent. */
   heldBytes = 0;

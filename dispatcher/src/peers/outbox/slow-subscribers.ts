@@ -126,8 +126,8 @@ export class SlowSubscribers implements OutboxLimit {
   }
 
   /**
-   * Stops throttling when the subscriber's stream ends, so that the backlog is sent before another stream reuses the ID
-   * in its headers.
+   * Stops throttling a subscriber whose stream has ended. The backlog must be sent before the ID in its message headers
+   * is reused for another stream.
    */
   ended(subscriber: Subscriber): void {
     const slow = this.subscribers.get(subscriber);

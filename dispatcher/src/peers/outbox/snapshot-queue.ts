@@ -30,7 +30,8 @@ export class SnapshotEntry extends OutboxEntry {
   }
 
   /**
-   * Detaches the snapshot so that another entry can continue it. This entry then neither sends nor closes the snapshot.
+   * Removes and returns the snapshot, so that another outbox entry can continue sending it. This entry then neither
+   * sends nor closes the snapshot.
    */
   take(): Snapshot {
     const { snapshot } = this;
@@ -80,7 +81,10 @@ export class SnapshotQueue implements Resumable {
     return this.readers.size > 0 && this.readers.has(member);
   }
 
-  /** Adds a snapshot to the rotation. All earlier messages to its subscriber must have been sent. */
+  /**
+   * Starts sending a snapshot, in turn with the session's other snapshots. All earlier messages to its subscriber must
+   * have been sent.
+   */
   begin(entry: SnapshotEntry): void {
     this.readers.add(entry.member);
     this.waiting.push(entry);

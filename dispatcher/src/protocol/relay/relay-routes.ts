@@ -57,7 +57,7 @@ function routesThrough(
 ): CodeRoute[] {
   const found: CodeRoute[] = own.map(({ from, to }) => ({ from, to, path: dispatcher }));
   if (dispatcher === self) return found;
-  // Deduplicate, because in a loop the same route is announced repeatedly.
+  // Remove duplicate routes. If dispatchers form a loop, the same route is announced repeatedly.
   const seen = new Set<string>();
   for (const { from, to, path } of routes) {
     const whole = endAt(self, dispatcher + path);

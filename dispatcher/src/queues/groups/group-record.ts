@@ -111,7 +111,7 @@ export function decodeGroup(bytes: Uint8Array): GroupHead & { readonly firstForm
   const reserved = next - 1 + reader.integer();
   const lost = decodeLost(reader);
   const begun = decodeRanges(reader, position);
-  // The `active` and `paused` flags are optional, because early version 2 records end here.
+  // Early records of format version 2 end here, without the `active` and `paused` flags.
   const active = !reader.done && reader.integer() === 1;
   const paused = !reader.done && reader.integer() === 1;
   return { filter, position, next, reserved, begun, lost, active, paused };
@@ -143,7 +143,7 @@ function decodeFirstFormat(reader: RecordReader, position: number): FirstFormat 
     for (let index = 0; index < length; index++) counts.set(next + index, count);
   }
   const delays = new Map<number, number>();
-  // The delays are optional, because early version 1 records end here.
+  // Early records of format version 1 end here, without the list of delayed messages.
   let left = reader.done ? 0 : reader.integer();
   const earliest = left > 0 ? reader.integer() : 0;
   for (next = position; left > 0; left--) {

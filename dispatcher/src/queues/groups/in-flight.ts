@@ -106,8 +106,8 @@ export class InFlight {
   }
 
   /**
-   * Restarts the acknowledgement timeout of messages that the consumer has just reported as started. A handler may
-   * start later than the dispatcher assumed.
+   * Restarts the acknowledgement timeout of messages when the consumer reports that their handlers have started. The
+   * handlers may have started later than the dispatcher assumed.
    */
   private restart(number: number, deadline: number): void {
     const restarted: Range[] = [];
@@ -146,8 +146,8 @@ export class InFlight {
    */
   take(first: number, last: number, received: number, deadline: number): Range[] {
     const taken = this.takeRuns(first, last, received, deadline);
-    // An acknowledgement that matches no in-flight message means that a timed-out handler has finished and is free
-    // again.
+    // If an acknowledgement matches no in-flight message, it comes from a handler that had timed out. That handler is
+    // now free again.
     if (taken.length === 0 && this.late > 0) this.late--;
     this.beginNext(deadline);
     return taken;

@@ -8,7 +8,7 @@ import type { Confirm, PublishRefusal } from './publisher.js';
 export class SharedConfirm implements Confirm {
   private unassigned: number;
   private refusal: PublishRefusal | undefined = undefined;
-  /** Per-message state, created when a queue answers for only some of the messages. */
+  /** Separate confirmation state for each message. Created only if a queue confirms or rejects part of the batch. */
   private parts: SharedConfirm[] | undefined = undefined;
 
   constructor(

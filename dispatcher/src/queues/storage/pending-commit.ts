@@ -29,7 +29,10 @@ export class PendingCommit {
     if (deletion === 'drop') this.drop = true;
   }
 
-  /** Clears the changes for a commit that includes them, and returns the deletion. If the commit fails, call `add`. */
+  /**
+   * Resets the pending changes once a commit includes them, and returns the pending deletion. If that commit fails,
+   * call `add` to restore the changes.
+   */
   take(): Deletion | undefined {
     const { deletion } = this;
     this.record = false;

@@ -116,8 +116,8 @@ export class Restorer {
       const forgot = ranges.forgetAbove(queue.last);
       const publisher = new Publisher(id, ranges);
       queue.publishBuffer.publishers.set(id, publisher);
-      // Save the publisher's truncated deduplication state, because the sequence numbers of lost messages will be
-      // reused.
+      // If the queue lost its newest messages, they were also removed from the publisher's deduplication state. Save
+      // that state, because new messages will reuse their sequence numbers.
       if (forgot) this.host.publisherChanged(queue, publisher);
     }
     const pages = this.readPages(queue.id, groups);

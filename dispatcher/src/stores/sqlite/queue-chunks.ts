@@ -68,7 +68,7 @@ export class QueueChunks {
     }
     const { surplus, abandoned } = this.tables.finishLoading();
     for (const place of abandoned) this.reclaimable.add(Segment.abandoned(place));
-    // Migrate the newest table first, because dropping an older one makes SQLite relocate another table's root page.
+    // Migrate the newest table first. Dropping an older table would make SQLite move the root page of another table.
     for (const table of surplus.reverse()) this.surplus.set(table, owners.get(table));
     return { queues: [...stored.values()], damages: [...damages.values()], no };
   }
@@ -226,8 +226,8 @@ export class QueueChunks {
   }
 
   /**
-   * Registers a table range (segment) for background cleanup. A rollback does not undo the registration, so the cleanup
-   * must check that it is still needed.
+   * Registers part of a queue's storage (a segment) for background cleanup. The registration survives a rollback, so
+   * the cleanup must first check that it still has work to do.
    */
   private track(segment: Segment): void {
     if (segment.leftovers) this.reclaimable.add(segment);

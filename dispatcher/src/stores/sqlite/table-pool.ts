@@ -10,8 +10,8 @@ import type { Transactions } from './transactions.js';
  */
 const POOL_TABLES = 128;
 /**
- * Multiplier that packs a slot (key range) number and a table ID into one integer: `slot * SLOT_FACTOR + table ID`.
- * Slot 0 gives the plain table ID, which storage formats 1 to 3 used.
+ * Used to pack a table ID and the number of a key range (slot) in that table into one integer: `slot * SLOT_FACTOR +
+ * table ID`. For slot 0 the result is the plain table ID, as in storage formats 1 to 3.
  */
 const SLOT_FACTOR = 2 ** 40;
 
@@ -28,8 +28,8 @@ export class TablePool {
   private readonly tables = new Map<number, ChunkTable>();
   private readonly usedSlots = new Map<ChunkTable, Set<number>>();
   /**
-   * The shared tables that accept new messages. Per-queue tables from storage formats 1 to 3 are excluded once the pool
-   * is full.
+   * The shared tables that accept new messages. Old single-queue tables (storage formats 1 to 3) are included only
+   * until the pool is full.
    */
   private readonly pool = new Set<ChunkTable>();
   private lastId = 0;
@@ -161,7 +161,7 @@ export class TablePool {
         least = this.slotsOf(table).size;
       }
     }
-    // Damaged tables still count towards the table limit. Creating a replacement could fail, because CREATE TABLE may
+    // Damaged tables count towards the table limit and are not replaced, because CREATE TABLE could fail by trying to
     // move a corrupt page.
     return least > 0 && this.tables.size < POOL_TABLES ? undefined : best;
   }
