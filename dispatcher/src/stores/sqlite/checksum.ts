@@ -16,5 +16,6 @@ export function chunkSum(queue: number, first: number, last: number, bytes: Uint
 
 /** Checksum of a record's UTF-8 key followed by its value. */
 export function recordSum(key: Uint8Array, value: Uint8Array): number {
-  return crc32(value, crc32(key));
+  // For an empty array, `crc32` may return 0 instead of the running checksum.
+  return value.length === 0 ? crc32(key) : crc32(value, crc32(key));
 }

@@ -34,7 +34,10 @@ export function unpackRecords(batches: readonly Uint8Array[]): { records: Map<st
       const valueAt = keyAt + hexAt(batch, at);
       const end = valueAt + hexAt(batch, at + DIGITS);
       const key = text.toString('utf8', keyAt, valueAt);
-      if (crc32(new Uint8Array(buffer, byteOffset + keyAt, end - keyAt)) === hexAt(batch, at + 2 * DIGITS)) {
+      const sum = hexAt(batch, at + 2 * DIGITS);
+      // Store formats 1 to 3 wrote a checksum of 0 for a record with an empty value.
+      const isOldEmpty = end === valueAt && sum === 0;
+      if (isOldEmpty || crc32(new Uint8Array(buffer, byteOffset + keyAt, end - keyAt)) === sum) {
         records.set(key, new Uint8Array(buffer, byteOffset + valueAt, end - valueAt));
       } else {
         const message = `record ${JSON.stringify(key)} is corrupt (checksum mismatch)`;
