@@ -2,13 +2,9 @@
 // inside the combined `trunkline` package, so the build converts them to relative paths (`node scripts/imports.mjs
 // paths`). Packing a single workspace converts them back (`node scripts/imports.mjs names FOLDER`). In a clone, both
 // forms load the same files.
-import { readdirSync, readFileSync, statSync, utimesSync, writeFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { dirname, join, relative, resolve, sep } from 'node:path';
-import { fileURLToPath } from 'node:url';
-
-const root = join(dirname(fileURLToPath(import.meta.url)), '..');
-const manifestOf = (folder) => JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
-const packages = manifestOf(root).workspaces.map((workspace) => join(root, workspace));
+import { manifestOf, packages, rewriteFile } from './workspaces.mjs';
 
 /** Maps import specifiers, such as `@trunkline/proto/errors`, to files. */
 const fileOf = new Map();
@@ -36,16 +32,12 @@ function rewrite(folder, form) {
   for (const entry of readdirSync(join(folder, 'dist'), { recursive: true })) {
     if (!/\.(js|d\.ts)$/.test(entry)) continue;
     const file = join(folder, 'dist', entry);
-    const before = readFileSync(file, 'utf8');
-    const after = before.replaceAll(
-      /(\bfrom |\bimport |\bimport\()(['"])([^'"\n]+)\2/g,
-      (_, start, quote, specifier) => `${start}${quote}${form(specifier, file, folder)}${quote}`,
+    rewriteFile(file, (text) =>
+      text.replaceAll(
+        /(\bfrom |\bimport |\bimport\()(['"])([^'"\n]+)\2/g,
+        (_, start, quote, specifier) => `${start}${quote}${form(specifier, file, folder)}${quote}`,
+      ),
     );
-    if (after === before) continue;
-    // Preserve the modification time, because the compiler would otherwise rebuild everything that depends on the file.
-    const { atime, mtime } = statSync(file);
-    writeFileSync(file, after);
-    utimesSync(file, atime, mtime);
   }
 }
 
