@@ -15,6 +15,7 @@ import { loadHandlers } from './handlers/load-handlers.js';
 import type { HttpServer } from './http/index.js';
 import type { Scrapes } from './http/scrapes.js';
 import type { PinoLogger } from './pino-logger.js';
+import { processMemory } from './process-memory.js';
 import { SqliteStore } from './stores/index.js';
 import type { Configuration, CurveDefinition } from './table/configuration.js';
 import { keptCurve } from './table/configuration-diff.js';
@@ -90,7 +91,16 @@ export class Daemon extends DeprecatedDaemon {
       cluster: cluster.options,
       joinCluster: (await import('./join-cluster.js')).joinCluster,
     };
-    const more = { date, uptime: systemUptime, readQueueOptions, reread, ...access, ...store, ...prover };
+    const more = {
+      date,
+      uptime: systemUptime,
+      memoryProbe: processMemory(),
+      readQueueOptions,
+      reread,
+      ...access,
+      ...store,
+      ...prover,
+    };
     dispatcher = new Dispatcher({ context, transport, configuration, handlers, log, ...more, ...node });
     const { counters } = dispatcher.core;
     if (output !== undefined) output.onDropped = () => counters.droppedLogLines++;

@@ -31,6 +31,7 @@ import { Core } from './core/core.js';
 import { DeprecatedDispatcher } from './deprecated.js';
 import type { Handlers } from './handlers/handlers.js';
 import type { joinCluster } from './join-cluster.js';
+import type { MemoryProbe } from './memory/budget.js';
 import { Drain } from './peers/drain.js';
 import type { Peer } from './peers/peer.js';
 import { PeerTable } from './peers/peer-table.js';
@@ -68,6 +69,8 @@ export interface DispatcherOptions {
   /** Returns the wall-clock time in ms since the Unix epoch. Used for timestamps that outlive the process. */
   readonly date?: () => number;
   readonly uptime?: () => Uptime;
+  /** Measures the process. Without it, only `memory.limit` from the configuration applies, to the accounted bytes. */
+  readonly memoryProbe?: MemoryProbe;
   /** Proves to another dispatcher that this dispatcher holds its private key. */
   readonly prove?: ConnectionOptions['prove'];
   /** Verifies tokens and keys. Required if the configuration has `access`. */
@@ -138,7 +141,10 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     const { context, configuration, handlers, log } = options;
     this.startedAt = context.clock.now();
     const { store, date = () => 0, uptime, readQueueOptions = noOptions, credentials, writeAudit } = options;
-    this.core = new Core(context, log, configuration.session.outboxBytes, new AuditTrail(date, writeAudit));
+    const audit = new AuditTrail(date, writeAudit);
+    this.core = new Core(context, log, configuration.session.outboxBytes, audit, options.memoryProbe);
+    const { memory } = this.core;
+    memory.setLimit(configuration.memoryLimit);
     this.authenticator = new Authenticator(log, this.core.audit, credentials, configuration);
     if (configuration.limits !== undefined) this.core.limits.rates = configuration.limits;
     this.events = {
@@ -154,7 +160,18 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     const { clock, timers, flusher } = context;
     this.readQueueOptions = readQueueOptions;
     const compile = (filter: string) => compileFor(this.core, filter);
-    this.queues = new Queues({ clock, timers, flusher, log, store, date, uptime, compile, readNative: toNative });
+    this.queues = new Queues({
+      clock,
+      timers,
+      flusher,
+      log,
+      memory,
+      store,
+      date,
+      uptime,
+      compile,
+      readNative: toNative,
+    });
     this.owners = new CodeOwners(this.registry, this.queues);
     this.admin = new Admin(this);
     const { maxSubscriptions } = configuration.session;
@@ -222,6 +239,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     } catch (error) {
       await this.closeListeners();
       await this.queues.close();
+      this.core.memory.close();
       throw error;
     }
     this.statics.update(this.configuration.services);
@@ -325,6 +343,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     const peer = session.owner as Peer | undefined;
     if (peer === undefined || !this.peers.has(peer.id)) return;
     this.relays.closed(peer);
+    this.queueMessages.blocked.closed(peer);
     if (reason.code === 'SHUTTING_DOWN') this.drain?.count(peer);
     this.peerTable.closed(peer, reason);
     this.clustering.closed(peer, reason.code === 'SESSION_LOST');
@@ -488,6 +507,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     await this.clustering.close();
     await this.closeListeners();
     await this.queues.close();
+    this.core.memory.close();
     return report;
   }
 

@@ -92,6 +92,7 @@ export class Reloader {
     this.configureQueues(configuration, clashes);
     recorder.update(configuration.services);
     authenticator.reload(configuration);
+    core.memory.setLimit(configuration.memoryLimit);
     if (configuration.limits !== undefined) core.limits.rates = configuration.limits;
     this.updateSessions(before);
     return Object.assign(applied, { diff });

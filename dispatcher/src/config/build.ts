@@ -95,6 +95,7 @@ export function buildConfiguration(
     relayTokens: relayTokensOf(providers),
     serverKeys: serverKeysOf(providers),
     drain: milliseconds(input.drain ?? drainDefault),
+    ...(input.memory?.limit === undefined ? {} : { memoryLimit: bytes(input.memory.limit) }),
     log: { level: input.log?.level ?? logLevelDefault },
   };
 }

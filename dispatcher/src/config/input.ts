@@ -19,6 +19,7 @@ export interface ConfigurationInput {
   token?: string;
   curve?: CurveInput;
   drain?: string;
+  memory?: { limit?: SizeInput };
   log?: { level?: LogLevel };
 }
 

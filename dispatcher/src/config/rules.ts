@@ -76,6 +76,9 @@ interface Owner {
   readonly options: Dictionary;
 }
 
+/** An idle dispatcher needs about 100 MiB, so a lower `memory.limit` could never be kept. */
+const minMemoryLimit = 128 * 1024 * 1024;
+
 const dictionary = (value: unknown): Dictionary =>
   typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Dictionary) : {};
 const list = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : []);
@@ -280,6 +283,7 @@ function checkSession(document: JsonDocument, root: Dictionary): void {
   checkDuration(document, ['session', 'patience'], own(session, 'patience'));
   checkDuration(document, ['session', 'helloWithin'], own(session, 'helloWithin'));
   checkDuration(document, ['drain'], own(root, 'drain'));
+  checkSize(document, ['memory', 'limit'], own(dictionary(own(root, 'memory')), 'limit'), minMemoryLimit, maxQueueSize);
   for (const name of ['maxMessage', 'receiveWindow', 'outbox']) {
     checkSize(document, ['session', name], own(session, name), 1024);
   }

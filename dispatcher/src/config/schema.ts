@@ -5,7 +5,7 @@ import { httpSchema } from './http-schema.js';
 import { drainDefault, logLevelDefault, logLevels, rateDefaults, sessionDefaults } from './input.js';
 import { billion, count, duration, durationOrZero, list, object, type Schema, size, text } from './schema-parts.js';
 import { serviceOptions, serviceSchema } from './service-schema.js';
-import { patterns } from './units.js';
+import { maxQueueSize, patterns } from './units.js';
 
 const listenText = 'an address, or {"address": ADDRESS, "origins": […], "certificateFile": PATH, "keyFile": PATH}';
 const listenAddress = text('an address', 'Address that the dispatcher listens on.');
@@ -180,6 +180,13 @@ export const configurationSchema: Schema = {
       modules,
       session,
       limits: rates,
+      memory: object('The memory budget of the dispatcher process.', {
+        limit: size(
+          "Memory limit of the process, at least 128MiB. Near the limit, the dispatcher evicts caches and blocks publishers. The default is 70% of the container's or the machine's memory.",
+          {},
+          maxQueueSize,
+        ),
+      }),
       tokens: {
         title: 'a list of strings',
         description:

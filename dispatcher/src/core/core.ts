@@ -1,6 +1,7 @@
 import type { Flushable, Log, Session, SessionContext } from '@trunkline/proto';
 import { AuditTrail } from '../access/audit.js';
 import { FilterCompiler } from '../filters/index.js';
+import { MemoryBudget, type MemoryProbe } from '../memory/budget.js';
 import { Background } from './background.js';
 import { BulkTaskQueue } from './bulk-task-queue.js';
 import { Limits } from './limits.js';
@@ -55,6 +56,7 @@ export class Core implements Flushable {
   readonly limits: Limits;
   readonly bulkTasks: BulkTaskQueue;
   readonly background: Background;
+  readonly memory: MemoryBudget;
   /** True during shutdown, when no more requests are sent to providers. */
   stopping = false;
   /** Time of the last message loss for any subscriber or consumer, in ms. Undefined if nothing has been lost. */
@@ -74,7 +76,9 @@ export class Core implements Flushable {
     /** Size limit of each session's outbox, in bytes. */
     readonly outboxBytes: number,
     readonly audit = new AuditTrail(() => 0),
+    probe?: MemoryProbe,
   ) {
+    this.memory = new MemoryBudget(context, log, probe);
     this.bulkTasks = new BulkTaskQueue(context);
     this.background = new Background(context);
     this.limits = new Limits(context.clock, log, audit);

@@ -1,4 +1,5 @@
 import type { Clock, Log, Timers } from '@trunkline/proto';
+import type { MemoryBudget } from '../memory/budget.js';
 import type { Group } from './groups/group.js';
 import type { MessageFilter } from './options.js';
 import type { Confirm, Publisher, PublishRefusal } from './publish/publisher.js';
@@ -11,6 +12,7 @@ export interface QueueHost {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
+  readonly memory: MemoryBudget;
   readonly store: Store | undefined;
   readonly readNative: NativeReader | undefined;
   /**

@@ -192,8 +192,8 @@ export class Queue extends DeprecatedQueue {
   stored({ chunk, runs }: PublishBatch): void {
     this.lastStored = chunk.last;
     this.counters.published += chunk.last - chunk.first + 1;
-    this.chunkSizes.append(chunk.first, chunk.last, chunk.bytes.length);
-    this.chunks.cache.push(chunk);
+    this.chunkSizes.append(chunk.first, chunk.last, chunk.size);
+    if (!this.closed) this.chunks.cache.push(chunk);
     this.publishBuffer.stored(runs);
     this.groupSet.endDetached();
     this.retention.enforceBounds();
@@ -242,9 +242,9 @@ export class Queue extends DeprecatedQueue {
     this.lastDeleted = upTo;
     for (const group of this.allGroups()) if (group.position < upTo) group.skipTo(0, upTo, reason);
     if (this.removed.size > 0) this.removed.remove(1, upTo);
+    this.chunks.cache.trim(upTo);
     if (!this.chunkSizes.isWorthTrimming(upTo)) return;
     this.chunkSizes.trim(upTo);
-    this.chunks.cache.trim(upTo);
     this.pending.add('trim');
     this.changed(false);
   }
@@ -297,6 +297,7 @@ export class Queue extends DeprecatedQueue {
     this.retention.stop();
     this.settledPieces.stop();
     this.groupSet.end(reason);
+    this.chunks.cache.clear();
     this.publishBuffer.refuse({ code: 'UNKNOWN_SERVICE', message: reason, retryable: false });
   }
 }

@@ -9,6 +9,7 @@ import {
   type Uptime,
 } from '@trunkline/proto';
 import { DeprecatedQueues } from '../deprecated.js';
+import { MemoryBudget } from '../memory/budget.js';
 import { Declaration, type QueueDeclaration } from './declaration.js';
 import type { Group } from './groups/group.js';
 import type { MessageFilter } from './options.js';
@@ -31,6 +32,8 @@ export interface QueuesOptions {
   readonly timers: Timers;
   readonly flusher: Flusher;
   readonly log: Log;
+  /** The memory budget of the process. If omitted, memory is unlimited. */
+  readonly memory?: MemoryBudget | undefined;
   /** The store for disk queues. Without a store, only in-memory queues are available. */
   readonly store?: Store | undefined;
   /** Returns the system date in ms since the Unix epoch. */
@@ -64,6 +67,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
   readonly timers: Timers;
   readonly log: Log;
   readonly store: Store | undefined = undefined;
+  readonly memory: MemoryBudget;
   readonly committer: Committer;
   /** Parts of the store that could not be read when it was opened. */
   readonly damages: Damage[] = [];
@@ -84,9 +88,11 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     this.timers = timers;
     this.log = log;
     this.store = store;
+    this.memory = options.memory ?? new MemoryBudget(options, log);
     this.queueTime = new QueueTime(options);
     this.committer = new Committer({
       store,
+      clock,
       flusher,
       timers,
       log,

@@ -12,6 +12,10 @@ class StoredChunks extends ChunkList<PlacedChunk> {
   /** Total bytes ever appended to the queue. */
   private done = 0;
 
+  protected override sizeOf({ bytes }: PlacedChunk): number {
+    return bytes.byteLength;
+  }
+
   add({ first, last, bytes }: Chunk): void {
     this.done += bytes.byteLength;
     this.push({ first, last, bytes, done: this.done });

@@ -25,8 +25,10 @@ export function adoptService(stream: Stream, service: Service, rehandled: Readon
   const { keep, limits } = service.definition;
   // A changed retention option discards the retained responses, so a subscriber that resumes at an earlier position is
   // told that it missed responses.
-  if (!isHistoryOf(stream.history, keep, limits.maxKept))
+  if (!isHistoryOf(stream.history, keep, limits.maxKept)) {
+    stream.history?.report(stream.core.memory.retained, 0);
     stream.history = createHistory(keep, limits.maxKept, stream.sequence);
+  }
   const changed = rehandled.has(service) || rehandled.has(previous) || previous.sendHandler !== service.sendHandler;
   if (changed && !service.sendHandler.joins) keepOneUpstream(stream);
   const outdated = stream.upstreams.filter((upstream) => !service.serves(stream.code, upstream.provider));

@@ -1,7 +1,11 @@
 import { Fifo, Flag, messageKey, OFFSET, readU32 } from '@trunkline/proto';
+import type { MemoryAccount } from '../memory/budget.js';
 import type { Keep } from '../table/service.js';
 import { HistoryReader, HistoryReaders } from './history-reader.js';
 import { RetainedResponse } from './retained-response.js';
+
+/** Heap size of a retained response's objects, in bytes. */
+const RESPONSE_OVERHEAD = 256;
 
 /**
  * The responses that a stream retains for late subscribers (protocol rule 9), in sequence order. Subscribers read them
@@ -14,6 +18,7 @@ export abstract class History {
   private firstRetained: RetainedResponse | undefined = undefined;
   protected size = 0;
   protected bytes = 0;
+  private reported = 0;
   private readers: HistoryReaders | undefined = undefined;
 
   constructor(
@@ -27,10 +32,22 @@ export abstract class History {
     public dropped: number,
   ) {}
 
-  /**
-   * Retains consecutive responses for late subscribers. Returns the number of keys evicted to stay within the limits.
-   */
-  abstract add(buffer: Uint8Array, start: number, end: number): number;
+  /** Retains consecutive responses for late subscribers. Returns the number of keys evicted to stay within the limits. */
+  add(buffer: Uint8Array, start: number, end: number, account: MemoryAccount): number {
+    // Under memory pressure the history stops growing, but it can always hold one response.
+    const frozen = account.isFrozen ? Math.max(this.bytes, readU32(buffer, start)) : this.maxBytes;
+    const evicted = this.retain(buffer, start, end, Math.min(this.maxBytes, frozen));
+    this.report(account, this.bytes + this.size * RESPONSE_OVERHEAD);
+    return evicted;
+  }
+
+  protected abstract retain(buffer: Uint8Array, start: number, end: number, maxBytes: number): number;
+
+  /** Sets the history's entry in the memory account. Pass 0 when the history is discarded. */
+  report(account: MemoryAccount, bytes: number): void {
+    account.add(bytes - this.reported);
+    this.reported = bytes;
+  }
 
   /** Whether snapshots for new subscribers include tombstones (responses that delete a key). */
   get showsRemovals(): boolean {
@@ -168,7 +185,7 @@ export function isHistoryOf(kept: History | undefined, keep: Keep, maxBytes: num
 
 /** Retains only the latest response, which supersedes all earlier responses. */
 class LastHistory extends History {
-  override add(buffer: Uint8Array, start: number, end: number): number {
+  protected override retain(buffer: Uint8Array, start: number, end: number): number {
     let at = start;
     for (let next = at + readU32(buffer, at); next < end; next = at + readU32(buffer, at)) at = next;
     const before = this.oldestRetained;
@@ -200,17 +217,17 @@ class LastPerKeyHistory extends History {
     return this.evictedAt > 0;
   }
 
-  override add(buffer: Uint8Array, start: number, end: number): number {
+  protected override retain(buffer: Uint8Array, start: number, end: number, maxBytes: number): number {
     let forgotten = 0;
     for (let at = start; at < end; ) {
       const next = at + readU32(buffer, at);
-      forgotten += this.put(messageKey(buffer, at), buffer.slice(at, next));
+      forgotten += this.put(messageKey(buffer, at), buffer.slice(at, next), maxBytes);
       at = next;
     }
     return forgotten;
   }
 
-  private put(key: string, message: Uint8Array): number {
+  private put(key: string, message: Uint8Array, maxBytes: number): number {
     const before = this.byKey.get(key);
     const response = this.append(message);
     this.byKey.set(key, response);
@@ -220,7 +237,7 @@ class LastPerKeyHistory extends History {
       this.removals.push(response);
     }
     let forgotten = 0;
-    while (this.size > this.max || this.bytes > this.maxBytes) if (this.evictOne(response.sequence)) forgotten++;
+    while (this.size > this.max || this.bytes > maxBytes) if (this.evictOne(response.sequence)) forgotten++;
     return forgotten;
   }
 
@@ -276,11 +293,11 @@ class RingHistory extends History {
     return true;
   }
 
-  override add(buffer: Uint8Array, start: number, end: number): number {
+  protected override retain(buffer: Uint8Array, start: number, end: number, maxBytes: number): number {
     for (let at = start; at < end; ) {
       const next = at + readU32(buffer, at);
       this.append(buffer.slice(at, next));
-      while (this.size > this.capacity || this.bytes > this.maxBytes) {
+      while (this.size > this.capacity || this.bytes > maxBytes) {
         const oldest = this.oldestRetained!;
         this.drop(oldest);
         this.dropped = oldest.sequence;

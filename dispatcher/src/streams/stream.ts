@@ -421,7 +421,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
   /** Retains numbered responses for late subscribers and delivers them to all current subscribers. */
   deliver(buffer: Uint8Array, start: number, end: number, count: number): void {
     if (this.history !== undefined) {
-      const forgotten = this.history.add(buffer, start, end);
+      const forgotten = this.history.add(buffer, start, end, this.core.memory.retained);
       if (forgotten > 0) this.service.keysForgotten(this, forgotten);
     }
     // While the stream is pending, only retain the responses. They are the snapshot from an upstream dispatcher, and
@@ -503,6 +503,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.core.lines.release(this.line);
     if (this.extras?.lingerTimer !== undefined) this.core.context.timers.stop(this.extras.lingerTimer);
     this.extras?.outdatedKeys?.stop();
+    this.history?.report(this.core.memory.retained, 0);
     this.extras?.special?.close();
     for (const upstream of this.upstreams) this.leaveUpstream(upstream, true);
     this.service.unserved.delete(this);

@@ -94,6 +94,7 @@ export function diffConfigurations(before: Configuration, after: Configuration):
   if (!sameValue(before.serverKeys, after.serverKeys)) live.push('serverKey');
   live.push(...changedListening(before, after));
   if (before.drain !== after.drain) live.push('drain');
+  if (before.memoryLimit !== after.memoryLimit) live.push('memory.limit');
   if (before.log.level !== after.log.level) live.push('log.level');
   const restart: string[] = [];
   if (!sameValue(addressesOf(before), addressesOf(after))) restart.push('listen');

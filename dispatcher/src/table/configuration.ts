@@ -182,5 +182,7 @@ export interface Configuration {
   readonly serverKeys: Readonly<Record<string, string>>;
   /** Timeout for graceful shutdown, in ms. */
   readonly drain: number;
+  /** Memory limit of the process, in bytes. Undefined selects a share of the container's or the machine's memory. */
+  readonly memoryLimit?: number | undefined;
   readonly log: { readonly level: 'debug' | 'info' | 'warn' | 'error' };
 }

@@ -108,6 +108,14 @@ export function collectYoung(bytes: number): void {
   queueMicrotask(checkMemory);
 }
 
+/**
+ * Runs a full garbage collection, and frees the memory of dead buffers before returning.
+ * @internal
+ */
+export function collectAll(): void {
+  collectNow();
+}
+
 function onIdle(): void {
   if (checks >= BURST && getHeapStatistics().used_heap_size <= GROWING_HEAP) collectNow();
   checks = 0;

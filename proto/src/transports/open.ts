@@ -5,6 +5,7 @@ import { WsTransport } from './ws/transport.js';
 import { ZmqTransport } from './zmq/transport.js';
 import { ZmtpTransport } from './zmtp/transport.js';
 
+export { collectAll } from './collect-young.js';
 export { admit, connectionLimit } from './open-files.js';
 export { type CurveOptions, settingsOf, type TransportOptions } from './settings.js';
 export { SocketStep } from './step.js';

@@ -1,12 +1,5 @@
-import { type Log, type Random, Timer, TrunklineError } from '@trunkline/proto';
-import {
-  type Confirm,
-  type PublishRefusal,
-  type QueueEntry,
-  type QueueName,
-  type Queues,
-  SharedConfirm,
-} from '../../queues/index.js';
+import { type Log, type Random, TrunklineError } from '@trunkline/proto';
+import type { Confirm, QueueEntry, QueueName, Queues } from '../../queues/index.js';
 import { AmqpError } from '../codec/reply.js';
 import { BrokerConnectionImpl } from './connection.js';
 import { type BrokerContext, type BrokerLimits, brokerLimits } from './context.js';
@@ -16,16 +9,14 @@ import { BrokerRestorer } from './definitions/restorer.js';
 import { exchangeForm } from './format/stored-content.js';
 import { cleanName, describeResource } from './names.js';
 import type { BrokerConnection, BrokerPort, ConnectionPort, ConnectionTerms } from './ports.js';
+import { Backpressure } from './publish/backpressure.js';
+import { fanOut } from './publish/publish-scheduler.js';
 import { AmqpQueue } from './queues/amqp-queue.js';
 import { DeadLetters } from './queues/dead-letters.js';
 import { VirtualHost } from './virtual-host.js';
 
 /** Name of the default virtual host, which always exists. */
 export const DEFAULT_VHOST = '/';
-/** Interval between write probes while the store is rejecting writes, in milliseconds. */
-const PROBE_EVERY = 500;
-const PROBE = `${RECORDS}probe`;
-const PROBE_BYTES = 65_536;
 
 export interface BrokerOptions {
   readonly queues: Queues;
@@ -49,21 +40,20 @@ export class Broker implements BrokerPort, BrokerContext {
   readonly owners = new Map<number, AmqpQueue>();
   readonly vhosts = new Map<string, VirtualHost>();
   readonly connections = new Set<BrokerConnectionImpl>();
-  /** Reason why the store is rejecting messages, or undefined if publishers are not blocked. */
-  blockedReason: string | undefined = undefined;
+  readonly backpressure: Backpressure;
   private readonly limits: BrokerLimits;
   private bindings = 0;
   private lastConnection = 0;
   /** The pending store commit that contains the latest topology changes. */
   private commit: Promise<void> | undefined = undefined;
   private recordsDue = false;
-  private readonly probe = new Timer({ onTimer: () => void this.probeStore() });
 
   constructor(private readonly options: BrokerOptions) {
     const { queues, random, log, date, limits } = options;
     this.queues = queues;
     this.random = random;
     this.log = log;
+    this.backpressure = new Backpressure(queues);
     this.deadLetters = new DeadLetters(date, log);
     this.limits = { ...brokerLimits, ...limits };
   }
@@ -167,9 +157,8 @@ export class Broker implements BrokerPort, BrokerContext {
       confirm.stored(0, 1, 0);
       return;
     }
-    const shared = queues.length === 1 ? confirm : new SharedConfirm(queues.length, 0, 1, confirm);
     const messages = { buffer: stored, start: 0, end: stored.length, count: 1, number: 0, priority: 0 };
-    for (const queue of queues) queue.publish(messages, shared);
+    fanOut(queues, messages, confirm);
   }
 
   // ---- Persistence ----
@@ -198,36 +187,8 @@ export class Broker implements BrokerPort, BrokerContext {
     }
   }
 
-  storeRefused({ message }: PublishRefusal): void {
-    if (this.blockedReason !== undefined) return;
-    this.blockedReason = message;
-    this.queues.timers.start(this.probe, PROBE_EVERY);
-    for (const { port } of this.connections) port.blocked(message);
-  }
-
-  /** Writes a probe record to test whether the store accepts writes again, and unblocks the publishers if it does. */
-  private async probeStore(): Promise<void> {
-    const { committer, timers } = this.queues;
-    try {
-      if (this.queues.refusal() !== undefined) throw new TrunklineError('STORE_FULL');
-      committer.record(PROBE, new Uint8Array(PROBE_BYTES));
-      await committer.flushed();
-      const { free = PROBE_BYTES } = (await this.queues.store?.usage()) ?? {};
-      if (free < PROBE_BYTES) throw new TrunklineError('STORE_FULL');
-    } catch {
-      timers.start(this.probe, PROBE_EVERY);
-      return;
-    }
-    committer.record(PROBE, null);
-    this.blockedReason = undefined;
-    for (const connection of this.connections) {
-      connection.port.unblocked();
-      connection.resume();
-    }
-  }
-
   close(): void {
-    this.queues.timers.stop(this.probe);
+    this.backpressure.close();
     this.queues.listener = undefined;
   }
 

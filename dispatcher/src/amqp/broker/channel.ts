@@ -1,4 +1,3 @@
-import type { PublishRefusal } from '../../queues/index.js';
 import { AmqpError } from '../codec/reply.js';
 import type { FieldTable } from '../codec/table.js';
 import type { BrokerConnectionImpl } from './connection.js';
@@ -18,6 +17,7 @@ import type {
   QueueTerms,
 } from './ports.js';
 import { ChannelPublisher, type PublisherTerms, REPLY_TO } from './publish/channel-publisher.js';
+import type { ConnectionFlow } from './publish/connection-flow.js';
 import { Target } from './publish/publish-target.js';
 import type { AmqpQueue } from './queues/amqp-queue.js';
 import { QueueArguments } from './queues/queue-arguments.js';
@@ -40,6 +40,7 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
   /** Prefetch count shared by all consumers of the channel. 0 means unlimited. */
   limit = 0;
   unacked = 0;
+  private bufferedBytes = 0;
 
   constructor(
     readonly connection: BrokerConnectionImpl,
@@ -151,12 +152,17 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     return this.connection.user.name;
   }
 
-  unconfirmed(change: number): void {
-    this.connection.unconfirmed(change);
+  get flow(): ConnectionFlow {
+    return this.connection.flow;
   }
 
-  storeRefused(reason: PublishRefusal): void {
-    this.connection.storeRefused(reason);
+  unconfirmed(change: number): void {
+    this.flow.unconfirmed(change);
+  }
+
+  buffered(bytes: number): void {
+    this.flow.incoming(bytes - this.bufferedBytes);
+    this.bufferedBytes = bytes;
   }
 
   target(exchange: string, routingKey: string): PublishTarget {
@@ -251,6 +257,7 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     for (const consumer of [...this.consumers]) consumer.leave();
     for (const getter of this.getters.values()) getter.leave();
     this.getters.clear();
+    this.buffered(0);
     this.connection.channels.delete(this);
   }
 }

@@ -1,24 +1,18 @@
-import { MIB, type PublishRefusal } from '../../queues/index.js';
 import { BrokerChannelImpl } from './channel.js';
 import type { BrokerUser, QueueOwner } from './names.js';
 import type { BrokerChannel, BrokerConnection, ChannelPort, ConnectionPort, ConnectionTerms } from './ports.js';
+import type { Backpressure } from './publish/backpressure.js';
+import { ConnectionFlow } from './publish/connection-flow.js';
 import type { AmqpQueue } from './queues/amqp-queue.js';
 import type { QueueConsumer } from './queues/queue-consumer.js';
 import type { VirtualHost } from './virtual-host.js';
-
-/**
- * Maximum number of published bytes per connection that may be waiting to be stored. Above this limit, the connection
- * stops reading from its socket.
- */
-const MAX_UNCONFIRMED = 8 * MIB;
 
 /** The broker methods that a connection uses. */
 export interface ConnectionHost {
   /** Returns the time in milliseconds since the Unix epoch. */
   date(): number;
   nextConnection(): number;
-  readonly blockedReason: string | undefined;
-  storeRefused(reason: PublishRefusal): void;
+  readonly backpressure: Backpressure;
   closed(connection: BrokerConnectionImpl): void;
 }
 
@@ -35,8 +29,7 @@ export class BrokerConnectionImpl implements BrokerConnection, QueueOwner {
   readonly publishing = new Set<BrokerChannelImpl>();
   /** Consumers waiting for the socket to become writable. */
   readonly waiting = new Set<QueueConsumer>();
-  private unconfirmedBytes = 0;
-  private paused = false;
+  readonly flow: ConnectionFlow;
 
   constructor(
     private readonly broker: ConnectionHost,
@@ -45,6 +38,7 @@ export class BrokerConnectionImpl implements BrokerConnection, QueueOwner {
     readonly port: ConnectionPort,
   ) {
     this.id = broker.nextConnection();
+    this.flow = new ConnectionFlow(broker.backpressure, port);
     this.since = broker.date();
     this.user = { name: terms.user, connection: this, allows: terms.allows };
   }
@@ -56,34 +50,17 @@ export class BrokerConnectionImpl implements BrokerConnection, QueueOwner {
   }
 
   get blockedReason(): string | undefined {
-    return this.broker.blockedReason;
+    return this.broker.backpressure.reason;
   }
 
   get congested(): boolean {
-    this.paused = this.unconfirmedBytes > MAX_UNCONFIRMED || this.blockedReason !== undefined;
-    return this.paused;
+    return this.flow.congested;
   }
 
   openChannel(port: ChannelPort): BrokerChannel {
     const channel = new BrokerChannelImpl(this, port);
     this.channels.add(channel);
     return channel;
-  }
-
-  storeRefused(reason: PublishRefusal): void {
-    this.broker.storeRefused(reason);
-  }
-
-  unconfirmed(change: number): void {
-    this.unconfirmedBytes += change;
-    if (this.paused && change < 0) this.resume();
-  }
-
-  /** Resumes reading from a paused connection once its backlog has halved and the store accepts writes. */
-  resume(): void {
-    if (!this.paused || this.unconfirmedBytes > MAX_UNCONFIRMED / 2 || this.blockedReason !== undefined) return;
-    this.paused = false;
-    this.port.resume();
   }
 
   /**
@@ -102,6 +79,7 @@ export class BrokerConnectionImpl implements BrokerConnection, QueueOwner {
   async close(): Promise<void> {
     for (const channel of [...this.channels]) channel.close();
     for (const queue of [...this.owned]) this.host.removeQueue(queue);
+    this.flow.close();
     this.broker.closed(this);
     await this.host.context.stored().catch(() => undefined);
   }

@@ -1,9 +1,10 @@
 import { encodeMeta } from '@trunkline/proto';
-import { type Confirm, type PublishRefusal, SharedConfirm } from '../../queues/index.js';
+import type { Confirm, PublishRefusal } from '../../queues/index.js';
 import { type ContentProperties, encodeHeader } from '../codec/content.js';
 import { AmqpError } from '../codec/reply.js';
 import { EMPTY_TABLE } from '../codec/table.js';
 import { encodeNames, encodeStored } from './format/stored-form.js';
+import { fanOut } from './publish/publish-scheduler.js';
 import type { AmqpQueue } from './queues/amqp-queue.js';
 import type { VirtualHost } from './virtual-host.js';
 
@@ -32,8 +33,7 @@ export async function publishOne(
       stored: () => resolve(),
       refused: (_number, _count, { message }: PublishRefusal) => reject(new AmqpError('RESOURCE_ERROR', message)),
     };
-    const confirm = queues.length === 1 ? outcome : new SharedConfirm(queues.length, 0, 1, outcome);
-    for (const queue of queues) queue.publish(messages, confirm);
+    fanOut(queues, messages, outcome);
   });
   return queues;
 }

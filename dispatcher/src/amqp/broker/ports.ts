@@ -54,7 +54,7 @@ export interface ConnectionTerms {
 export interface ConnectionPort {
   /** Called when backpressure ends and the connection may read its socket again. See `BrokerConnection.congested`. */
   resume(): void;
-  /** Called when the store stops accepting messages, to send `connection.blocked`. Calls alternate with `unblocked`. */
+  /** Called when the store or the memory budget is full, to send `connection.blocked`. Calls alternate with `unblocked`. */
   blocked(reason: string): void;
   unblocked(): void;
   /** Closes the connection with an error, for example because its virtual host was deleted. */
@@ -62,10 +62,10 @@ export interface ConnectionPort {
 }
 
 export interface BrokerConnection {
-  /** Reason why the store is rejecting messages, or undefined if publishers are not blocked. */
+  /** Why publishers are blocked, or undefined if they are not. */
   readonly blockedReason: string | undefined;
   /**
-   * Whether too many published bytes are waiting for the queues, or the store is full. If true, the connection must
+   * Whether too many published bytes are waiting for the queues. If true, the connection must
    * stop reading its socket until `ConnectionPort.resume` is called. Check this property after each `flush`.
    */
   readonly congested: boolean;
@@ -137,6 +137,8 @@ export interface BrokerChannel {
   publish(target: PublishTarget, content: PublishedContent): void;
   /** Passes buffered publishes to the queues. Called after all frames from one socket read have been handled. */
   flush(): void;
+  /** Reports how many bytes the channel buffers for an incomplete message and an uncommitted transaction. */
+  buffered(bytes: number): void;
 
   // ---- Consuming ----
   /**

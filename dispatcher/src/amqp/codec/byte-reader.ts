@@ -78,7 +78,7 @@ export class ByteReader {
   longBytes(): Uint8Array {
     const length = this.u32();
     const at = this.take(length);
-    return this.bytes.slice(at, at + length);
+    return new Uint8Array(this.bytes.subarray(at, at + length));
   }
 
   /** Reads a long string. Returns the raw bytes if they are not valid UTF-8. */
@@ -91,7 +91,7 @@ export class ByteReader {
     try {
       return strict.decode(this.bytes.subarray(at, at + length));
     } catch {
-      return this.bytes.slice(at, at + length);
+      return new Uint8Array(this.bytes.subarray(at, at + length));
     }
   }
 }

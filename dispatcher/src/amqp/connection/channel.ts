@@ -346,7 +346,9 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     const { output, maxBody, number } = this;
     const { routeStart, routeEnd } = content;
     const size = head.length + routeEnd - routeStart + tail.length;
-    const at = output.reserve(size + FRAME_EXTRA + contentLength(content, maxBody));
+    const length = size + FRAME_EXTRA + contentLength(content, maxBody);
+    const at = output.reserve(length);
+    output.replyBytes += length;
     const { bytes } = output;
     let next = output.head(at, FRAME_TYPE.method, number, size);
     next = copyPart(head, 0, head.length, bytes, next);

@@ -362,7 +362,10 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
       if (this.paused) this.read(true);
       return;
     }
-    this.read(this.channels.waiting < MAX_DEFERRED && !this.broker.congested);
+    // A client that does not read its replies must not send more requests. Unread deliveries do not count, because
+    // they have their own limit, and a single-threaded client may be blocked in a write until this side reads.
+    const isUnread = this.output.replyBytes >= MAX_UNSENT && this.output.waiting >= MAX_UNSENT;
+    this.read(!isUnread && this.channels.waiting < MAX_DEFERRED && !this.broker.congested);
   }
 
   private read(on: boolean): void {
@@ -373,6 +376,8 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
   }
 
   private drained(): void {
+    this.output.replyBytes = 0;
+    if (this.paused) this.checkReading();
     if (!this.consumersWait || this.phase !== 'running') return;
     this.consumersWait = false;
     this.broker.wake();

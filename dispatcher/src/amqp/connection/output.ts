@@ -37,6 +37,8 @@ export class FrameOutput implements Flushable {
   private dirty = false;
   /** Whether data was sent since this flag was last cleared, in which case no heartbeat is needed. */
   sent = false;
+  /** Bytes of replies and returned messages written since the socket's buffer was last empty. */
+  replyBytes = 0;
   /** Whether the socket is closed. Further output is discarded. */
   closed = false;
 
@@ -88,6 +90,7 @@ export class FrameOutput implements Flushable {
     this.sent = true;
     if (this.closed) return;
     socket.write(length === bytes.length ? bytes : bytes.subarray(0, length));
+    if (socket.writableLength === 0) this.replyBytes = 0;
     // The kernel usually accepts all data synchronously, in which case the buffer can be reused.
     if (socket.writableLength === 0 && bytes.length === BUFFER_BYTES && free.length < MAX_FREE) free.push(bytes);
   }
@@ -97,6 +100,7 @@ export class FrameOutput implements Flushable {
   }
 
   frame(type: number, channel: number, payload: Uint8Array): void {
+    this.replyBytes += payload.length + FRAME_EXTRA;
     const at = this.reserve(payload.length + FRAME_EXTRA);
     this.bytes.set(payload, this.head(at, type, channel, payload.length));
     this.bytes[at + FRAME_HEAD + payload.length] = FRAME_END;
@@ -120,6 +124,7 @@ export class FrameOutput implements Flushable {
   confirm(channel: number, tag: number, multiple: boolean, taken: boolean): void {
     const at = this.head(this.reserve(FRAME_EXTRA + 13), FRAME_TYPE.method, channel, 13);
     const { bytes } = this;
+    this.replyBytes += FRAME_EXTRA + 13;
     writeU32BE(bytes, at, taken ? ACK : NACK);
     writeU64BE(bytes, at + 4, tag);
     bytes[at + 12] = multiple ? 1 : 0;

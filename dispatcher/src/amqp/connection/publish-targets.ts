@@ -34,7 +34,8 @@ export class PublishTargets {
       this.last = known;
       return known;
     }
-    const found = this.read(bytes.slice(start, end));
+    // `slice` of a Buffer is a view, which would keep the whole socket read alive.
+    const found = this.read(new Uint8Array(bytes.subarray(start, end)));
     this.slots[slot] = found;
     this.last = found;
     return found;

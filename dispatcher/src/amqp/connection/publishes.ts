@@ -6,6 +6,8 @@ import { checkHeader, IncomingContent } from './incoming-content.js';
 import { PublishTargets } from './publish-targets.js';
 import type { Transaction } from './transaction.js';
 
+const NOTHING = new Uint8Array(0);
+
 /** Size of the class and method IDs that precede a method's arguments, in bytes. */
 const METHOD_ID = 4;
 
@@ -34,6 +36,8 @@ export class Publishes {
   any = false;
   /** Whether messages were published since the last `flush`. */
   private unflushed = false;
+  /** The number of buffered bytes that was last reported to the broker. */
+  private buffered = 0;
 
   constructor(
     private readonly broker: BrokerChannel,
@@ -137,6 +141,7 @@ export class Publishes {
   private publish(target: PublishTarget): void {
     const { current } = this;
     if (this.transaction !== undefined) {
+      this.any = true;
       this.transaction.publish(target, current);
       return;
     }
@@ -148,6 +153,11 @@ export class Publishes {
 
   /** Makes the broker pass the buffered publishes to the queues. */
   flush(): void {
+    // Drop the reference to the last message, which may be large.
+    this.current.bytes = NOTHING;
+    const buffered = (this.incoming?.bytes.length ?? 0) + (this.transaction?.bytes ?? 0);
+    if (buffered !== this.buffered) this.broker.buffered(buffered);
+    this.buffered = buffered;
     if (!this.unflushed) return;
     this.unflushed = false;
     this.broker.flush();

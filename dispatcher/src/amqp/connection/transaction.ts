@@ -17,7 +17,8 @@ interface WaitingSettlement {
 export class Transaction {
   private publishes: { readonly target: PublishTarget; readonly content: PublishedContent }[] = [];
   private settlements: WaitingSettlement[] = [];
-  private bytes = 0;
+  /** Size of the uncommitted messages, in bytes. */
+  bytes = 0;
   /** Number of publishes in the current commit that have not yet been stored or rejected. */
   private open = 0;
   private refused = false;

@@ -41,8 +41,12 @@ function overview({ broker, subject }: ManagementRequest): object {
 function nodeRow({ broker, subject }: ManagementRequest): ManagementRow {
   return {
     ...{ name: NODE, type: 'disc', running: true, os_pid: String(process.pid), mem_used: process.memoryUsage.rss() },
-    ...{ uptime: Math.round(subject.core.now() - subject.startedAt), mem_alarm: false, partitions: [] },
-    disk_free_alarm: broker.blockedReason !== undefined,
+    ...{
+      uptime: Math.round(subject.core.now() - subject.startedAt),
+      mem_alarm: broker.backpressure.memory.alarm,
+      partitions: [],
+    },
+    disk_free_alarm: broker.backpressure.storeFailure !== undefined,
   };
 }
 

@@ -19,6 +19,8 @@ const STALLED = 16;
  * SLABS.
  */
 const SLABS = 4;
+/** An outbox may always hold this many bytes, even under memory pressure. */
+const MIN_LIMIT = 65_536;
 
 /** Supplies the size limit of an outbox, in bytes. */
 export interface OutboxLimit {
@@ -60,6 +62,8 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
   private readonly latest = new Map<Recipient, Map<string, OutboxEntry>>();
   /** Bytes dropped since the last response was sent. */
   private droppedBytes = 0;
+  /** The size at which memory pressure froze the outbox, in bytes, or 0. */
+  private frozenAt = 0;
 
   constructor(
     private readonly session: OutboxPort,
@@ -79,6 +83,17 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     let count = 0;
     for (const keys of this.latest.values()) count += keys.size;
     return count;
+  }
+
+  /** The size limit in bytes. Under memory pressure, the outbox stops growing and overflow policies apply early. */
+  private get limit(): number {
+    const { outboxBytes } = this.bound;
+    if (!this.core.memory.outboxes.isFrozen) {
+      this.frozenAt = 0;
+      return outboxBytes;
+    }
+    this.frozenAt ||= Math.max(MIN_LIMIT, this.bytes);
+    return Math.min(outboxBytes, this.frozenAt);
   }
 
   deliver(member: Recipient, buffer: Uint8Array, start: number, end: number, count: number): void {
@@ -165,7 +180,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
         for (let at = start; at < end; at += readU32(buffer, at)) this.queueLatest(member, buffer, at);
         return;
       case 'disconnect':
-        if (this.bytes + end - start > this.bound.outboxBytes) this.disconnect();
+        if (this.bytes + end - start > this.limit) this.disconnect();
         else this.enqueue(member, buffer, start, end, count, undefined);
         return;
       case 'dropOldest':
@@ -225,7 +240,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
    * Drops the oldest droppable responses until `bytes` more fit in the outbox. Returns false if that is not possible.
    */
   private freeSpace(bytes: number): boolean {
-    const bound = this.bound.outboxBytes;
+    const bound = this.limit;
     while (this.bytes + bytes > bound) {
       const index = this.findDroppable();
       if (index < 0) break;
@@ -296,6 +311,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
 
   private account({ member, count, hold }: OutboxEntry, bytes: number): void {
     this.bytes += bytes;
+    this.core.memory.outboxes.add(bytes);
     if (count === 0) this.controlBytes += bytes;
     else if (hold !== undefined) this.heldBytes += bytes;
     else if (member.overflow === 'block') this.unheldBytes += bytes;

@@ -1,6 +1,6 @@
 import { readU32 } from '@trunkline/proto';
 import type { Confirm } from '../publish/publisher.js';
-import type { CachedChunk } from '../storage/chunk-cache.js';
+import type { CachedChunk } from '../storage/cached-chunk.js';
 import { ChunkLoader } from './chunk-loader.js';
 import type { Group } from './group.js';
 
@@ -40,6 +40,12 @@ export class DeadLetterer {
 
   private run(): void {
     if (this.running || this.loader.loading || this.loader.retrying || this.loader.closed) return;
+    const { durable, host } = this.group.queue;
+    // The dead letter queue may be in memory, so moving messages out of the store is subject to backpressure.
+    if (durable && host.memory.isFull && this.group.queue.hasDeadLetters && this.waiting.size > 0) {
+      this.loader.retryLater();
+      return;
+    }
     this.running = true;
     // A message that the dead letter queue rejects is added to `waiting` again during this loop. The loop cannot run
     // forever, because a rejection starts the retry timer, which ends the loop.

@@ -1,5 +1,5 @@
 import { MAX_DELAY, readU32, Timer } from '@trunkline/proto';
-import type { CachedChunk } from '../storage/chunk-cache.js';
+import type { CachedChunk } from '../storage/cached-chunk.js';
 import { isTimed, timesOf } from '../storage/stored-message.js';
 import type { Group } from './group.js';
 import { GroupReader } from './group-reader.js';
@@ -56,6 +56,7 @@ export class DeliveryLoop {
       break;
     }
     this.running = false;
+    this.reader.releasePassed();
     this.group.readyMessages.check();
   }
 

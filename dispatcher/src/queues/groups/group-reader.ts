@@ -1,10 +1,11 @@
-import type { CachedChunk } from '../storage/chunk-cache.js';
+import type { CacheHolder } from '../../memory/read-cache.js';
+import type { CachedChunk } from '../storage/cached-chunk.js';
 import { ChunkLoader } from './chunk-loader.js';
 import type { Group } from './group.js';
 
 /** Reads a consumer group's messages from the queue's cache, or from the store if the group is lagging. */
-export class GroupReader {
-  /** Chunks of messages that were read from the store for this consumer group after a cache miss. */
+export class GroupReader implements CacheHolder {
+  /** Chunks that were read from the store, or copied from shared memory, for this group. */
   private fetched: readonly CachedChunk[] = [];
   /** Location of the next unread message, while that message is in memory. */
   private cursor: { chunk: CachedChunk; sequence: number; at: number } | undefined = undefined;
@@ -25,14 +26,36 @@ export class GroupReader {
   chunkAt(sequence: number): CachedChunk | undefined {
     const { cursor } = this;
     if (cursor !== undefined && cursor.chunk.first <= sequence && cursor.chunk.last >= sequence) return cursor.chunk;
-    const cached = this.group.queue.chunks.find(sequence);
-    if (cached !== undefined) {
-      this.fetched = [];
-      return cached;
-    }
     const fetched = this.fetched.find(({ first, last }) => first <= sequence && last >= sequence);
-    if (fetched === undefined) this.fetch(sequence);
-    return fetched;
+    if (fetched !== undefined) return fetched;
+    const resident = this.group.queue.chunks.cache.find(sequence);
+    if (resident === undefined) {
+      this.fetch(sequence);
+      return undefined;
+    }
+    const chunk = resident.open();
+    if (chunk !== resident) this.keep([chunk]);
+    else if (this.fetched.length > 0) this.keep([]);
+    return chunk;
+  }
+
+  private keep(chunks: readonly CachedChunk[]): void {
+    this.fetched = chunks;
+    this.report();
+  }
+
+  /** Reports the chunks that this reader keeps alive to the read cache, which may evict them. */
+  private report(): void {
+    const { fetched, cursor } = this;
+    const { durable, host } = this.group.queue;
+    let bytes = durable && cursor !== undefined && !fetched.includes(cursor.chunk) ? cursor.chunk.size : 0;
+    for (const { size } of fetched) bytes += size;
+    host.memory.cache.resize(host.memory.cache.readers, this, bytes);
+  }
+
+  evict(): void {
+    this.fetched = [];
+    this.cursor = undefined;
   }
 
   offsetOf(chunk: CachedChunk, sequence: number): number {
@@ -47,8 +70,10 @@ export class GroupReader {
    */
   advance(chunk: CachedChunk, sequence: number, at: number): void {
     this.group.advanceTo(sequence);
-    if (sequence <= chunk.last) this.cursor = { chunk, sequence, at };
-    else this.release(chunk);
+    const before = this.cursor?.chunk;
+    if (sequence > chunk.last) this.release(chunk);
+    else this.cursor = { chunk, sequence, at };
+    if (this.cursor?.chunk !== before) this.report();
   }
 
   /**
@@ -57,14 +82,25 @@ export class GroupReader {
   private release({ last }: CachedChunk): void {
     this.cursor = undefined;
     const newest = this.fetched[this.fetched.length - 1];
-    if (newest !== undefined && newest.last <= last) this.fetched = [];
+    if (newest !== undefined && newest.last <= last) this.keep([]);
   }
 
   /** Frees the messages that were read ahead from the store. Called while the consumer group is idle. */
   releaseFetched(): void {
     if (this.fetched.length === 0) return;
-    this.fetched = [];
     this.cursor = undefined;
+    this.keep([]);
+  }
+
+  /** Releases the chunks that lie entirely before the read position, after messages were deleted or skipped. */
+  releasePassed(): void {
+    const { next, states } = this.group;
+    if (this.cursor !== undefined && this.cursor.chunk.last < next) {
+      this.cursor = undefined;
+      this.report();
+    }
+    const newest = this.fetched[this.fetched.length - 1];
+    if (newest !== undefined && newest.last < next && states.readyCount === 0) this.keep([]);
   }
 
   private fetch(sequence: number): void {
@@ -73,7 +109,7 @@ export class GroupReader {
     if (loader.loading) return;
     loader.load(queue.chunks.read(sequence), {
       loaded: (chunks) => {
-        this.fetched = chunks;
+        this.keep(chunks);
         const first = chunks[0]?.first ?? queue.last + 1;
         if (first > sequence && sequence > queue.floor) group.skipTo(sequence, first - 1, 'damaged');
       },
@@ -88,5 +124,7 @@ export class GroupReader {
 
   close(): void {
     this.loader.close();
+    this.cursor = undefined;
+    this.keep([]);
   }
 }

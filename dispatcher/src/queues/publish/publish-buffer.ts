@@ -1,16 +1,22 @@
 import { Fifo, readU32 } from '@trunkline/proto';
 import type { Queue } from '../queue.js';
-import { CachedChunk } from '../storage/chunk-cache.js';
+import { CachedChunk } from '../storage/cached-chunk.js';
+import type { ResidentChunk } from '../storage/resident-chunks.js';
+import { SharedChunk, type SharedMessages } from '../storage/shared-chunk.js';
 import { OWN_FLAGS, PUBLISHER_FLAGS, stamp } from '../storage/stored-message.js';
 import { type Confirm, Publisher, type PublishRefusal, type Run } from './publisher.js';
 
 /** Maximum number of publishers that a queue tracks for deduplication. The least recently used one is evicted first. */
 export const MAX_PUBLISHERS = 1024;
+/** Heap size of one buffered run, without its messages, in bytes. */
+export const RUN_OVERHEAD = 128;
+/** Target size of a shared chunk, in bytes. A reader copies a whole chunk, so the size limits the memory per reader. */
+const SHARED_CHUNK_BYTES = 65_536;
 
 /** The messages of one queue that are written in one commit. */
 export interface PublishBatch {
   readonly queue: Queue;
-  readonly chunk: CachedChunk;
+  readonly chunk: ResidentChunk;
   readonly runs: readonly Run[];
 }
 
@@ -28,6 +34,8 @@ export class PublishBuffer {
   readonly publishers = new Map<string, Publisher>();
   private lastUsed: Publisher | undefined = undefined;
   private pending: Run[] = [];
+  /** Number of runs at the front of `pending` that were put back after their commits failed. */
+  private requeued = 0;
   private pendingCount = 0;
   private pendingBytes = 0;
   /** Size of the messages in in-flight commits, in bytes. */
@@ -98,10 +106,19 @@ export class PublishBuffer {
 
   /**
    * Publishes consecutive messages without deduplication. `confirm` receives numbers starting at `number`. The caller
-   * must not modify the buffer afterwards.
+   * must not modify the buffer afterwards. If the messages are all of `shared`, an in-memory queue does not copy them.
    */
-  append(buffer: Uint8Array, start: number, end: number, count: number, number: number, confirm: Confirm): void {
-    this.accept(undefined, buffer, start, end, count, number, confirm);
+  append(
+    buffer: Uint8Array,
+    start: number,
+    end: number,
+    count: number,
+    number: number,
+    confirm: Confirm,
+    shared?: SharedMessages,
+  ): void {
+    const isWhole = shared?.bytes === buffer && end - start === buffer.length;
+    this.accept(undefined, buffer, start, end, count, number, confirm, isWhole ? shared : undefined);
   }
 
   /** Number of accepted messages that have not been stored yet. */
@@ -109,14 +126,20 @@ export class PublishBuffer {
     return this.pendingCount + this.queue.assigned - this.queue.last;
   }
 
-  /** Calls `done` once all messages accepted so far have been stored or rejected, which may be immediately. */
+  /** Calls `done` once all messages accepted so far have been stored or rejected, or the store has failed. */
   whenSettled(done: () => void): void {
     if (this.answered === this.taken) done();
     else this.waiting.push({ taken: this.taken, done });
   }
 
   private settled(runs: readonly Run[]): void {
-    for (const { count } of runs) this.answered += count;
+    let bytes = 0;
+    for (const run of runs) {
+      this.answered += run.count;
+      bytes += costOf(run);
+      run.shared?.release();
+    }
+    this.queue.host.memory.publishing.add(-bytes);
     while (this.waiting.size > 0 && this.waiting.peek()!.taken <= this.answered) this.waiting.shift()!.done();
   }
 
@@ -128,14 +151,17 @@ export class PublishBuffer {
     count: number,
     number: number,
     confirm: Confirm,
+    shared?: SharedMessages,
   ): void {
-    const refusal = this.refusal(end - start, count);
+    const refusal = this.refusal(end - start, count, confirm);
     if (refusal !== undefined) {
       if (count === 1) confirm.refused(number, 1, refusal);
       else this.acceptEach(publisher, buffer, start, end, number, confirm);
       return;
     }
-    const run: Run = { publisher, buffer, start, end, number, count, confirm, sequence: 0 };
+    const run: Run = { publisher, buffer, start, end, number, count, shared, confirm, sequence: 0 };
+    shared?.retain();
+    this.queue.host.memory.publishing.add(costOf(run));
     publisher?.added(run);
     this.pending.push(run);
     this.taken += count;
@@ -159,7 +185,7 @@ export class PublishBuffer {
     }
   }
 
-  private refusal(bytes: number, count: number): PublishRefusal | undefined {
+  private refusal(bytes: number, count: number, confirm: Confirm): PublishRefusal | undefined {
     const { queue } = this;
     if (queue.closed) return { code: 'UNKNOWN_SERVICE', message: 'the queue was deleted', retryable: false };
     const { maxMessage, maxMessages, maxBytes, full } = queue.options;
@@ -170,7 +196,7 @@ export class PublishBuffer {
     if (queue.damage !== undefined) return { code: 'STORE_DAMAGED', message: queue.damage, retryable: false };
     if (queue.durable) {
       const refusal = queue.host.refusal();
-      if (refusal !== undefined) return refusal;
+      if (refusal !== undefined && confirm.delayed?.(refusal) !== true) return refusal;
     }
     // Reject a batch that is larger than the message size limit. The caller then retries each message separately, so
     // only an oversized message fails.
@@ -197,6 +223,7 @@ export class PublishBuffer {
   takeBatch(budget: CommitBudget): PublishBatch | undefined {
     const taken = this.takePending(budget);
     if (taken.length === 0) return undefined;
+    if (this.canShare(taken[0]!)) return this.sharedBatch(taken);
     const byPublisher = new Map<Publisher | undefined, Run[]>();
     let bytes = 0;
     let count = 0;
@@ -231,16 +258,42 @@ export class PublishBuffer {
     return { queue, chunk, runs };
   }
 
+  /** Whether the queue can reference a run instead of copying it. A durable queue must write its own copy. */
+  private canShare({ shared }: Run): boolean {
+    return shared !== undefined && !this.queue.durable;
+  }
+
+  private sharedBatch(runs: readonly Run[]): PublishBatch {
+    const { queue } = this;
+    let sequence = queue.assigned + 1;
+    let bytes = 0;
+    for (const run of runs) {
+      run.sequence = sequence;
+      sequence += run.count;
+      bytes += run.end - run.start;
+      run.confirm.assigned?.();
+    }
+    const parts = runs.map(({ shared }) => shared!);
+    const chunk = new SharedChunk(queue.assigned + 1, sequence - 1, bytes, queue.time(), parts);
+    queue.assignUpTo(chunk.last);
+    this.committingBytes += bytes;
+    return { queue, chunk, runs };
+  }
+
+  /** Takes the runs for one chunk, which are either all shared or all copied. */
   private takePending(budget: CommitBudget): Run[] {
     const { maxBytes } = this.queue.options;
     // If the queue has a small size limit, store its messages in small chunks. The limit is enforced by dropping whole
     // chunks, so dropping a large chunk could empty the queue.
     let space = maxBytes > 0 ? Math.min(budget.bytes, Math.ceil(maxBytes / 8)) : budget.bytes;
+    const shares = this.pending.length > 0 && this.canShare(this.pending[0]!);
+    if (shares) space = Math.min(space, SHARED_CHUNK_BYTES);
+    this.requeued = 0;
     let taken = 0;
     while (taken < this.pending.length) {
       const run = this.pending[taken]!;
       const size = run.end - run.start;
-      if (taken > 0 && (size > space || run.count > budget.messages)) break;
+      if (taken > 0 && (size > space || run.count > budget.messages || this.canShare(run) !== shares)) break;
       space -= size;
       budget.bytes -= size;
       budget.messages -= run.count;
@@ -261,31 +314,48 @@ export class PublishBuffer {
     this.settled(runs);
   }
 
-  /** Rejects the messages of a batch whose commit failed. */
+  /** Handles a batch whose commit failed. Runs that wait for the store are put back in their original order. */
   failed(runs: readonly Run[], refusal: PublishRefusal): void {
-    for (const run of runs) {
-      this.committingBytes -= run.end - run.start;
-      if (run.publisher !== undefined) {
-        run.publisher.ranges.remove(run.number, run.count);
-        run.publisher.settled(run);
-        this.queue.host.publisherChanged(this.queue, run.publisher);
-      }
-      run.confirm.refused(run.number, run.count, refusal);
+    for (const { publisher, number, count, start, end } of runs) {
+      this.committingBytes -= end - start;
+      if (publisher === undefined) continue;
+      publisher.ranges.remove(number, count);
+      this.queue.host.publisherChanged(this.queue, publisher);
     }
-    this.settled(runs);
+    this.keepOrRefuse(runs, refusal);
   }
 
-  /** Rejects all buffered messages that are not part of a commit yet. */
+  /** Rejects the buffered messages that are not part of a commit, except those that wait for the store. */
   refuse(refusal: PublishRefusal): void {
     this.pendingBytes = 0;
     this.pendingCount = 0;
-    const runs = this.pending.splice(0);
-    for (const run of runs) {
+    this.requeued = 0;
+    this.keepOrRefuse(this.pending.splice(0), refusal);
+  }
+
+  private keepOrRefuse(runs: readonly Run[], refusal: PublishRefusal): void {
+    const kept: Run[] = [];
+    const refused: Run[] = [];
+    for (const run of runs) (!this.queue.closed && run.confirm.delayed?.(refusal) ? kept : refused).push(run);
+    for (const { start, end, count } of kept) {
+      this.pendingBytes += end - start;
+      this.pendingCount += count;
+    }
+    this.pending = [...this.pending.slice(0, this.requeued), ...kept, ...this.pending.slice(this.requeued)];
+    this.requeued += kept.length;
+    for (const run of refused) {
       run.publisher?.settled(run);
       run.confirm.refused(run.number, run.count, refusal);
     }
-    this.settled(runs);
+    this.settled(refused);
+    // Readers must not wait for messages that may stay here until the disk has space again.
+    for (let left = kept.length > 0 ? this.waiting.size : 0; left > 0; left--) this.waiting.shift()?.done();
   }
+}
+
+/** Returns the memory that a buffered run needs. Shared messages have their own account entry. */
+function costOf({ start, end, shared }: Run): number {
+  return RUN_OVERHEAD + (shared === undefined ? end - start : 0);
 }
 
 const QUEUE_FULL: PublishRefusal = Object.freeze({

@@ -1,5 +1,6 @@
 import type { ErrorCode } from '@trunkline/proto';
 import { DeprecatedPublisher } from '../../deprecated.js';
+import type { SharedMessages } from '../storage/shared-chunk.js';
 import { PublishedRanges } from './published-ranges.js';
 
 /**
@@ -15,6 +16,11 @@ export interface Confirm {
   stored(number: number, count: number, sequence: number): void;
   /** Called when the messages were rejected. None of them was stored. */
   refused(number: number, count: number, reason: PublishRefusal): void;
+  /**
+   * Called, possibly several times, while the store is failing. If it returns true, the queue keeps the messages and
+   * stores them when the store recovers. Otherwise `refused` follows.
+   */
+  delayed?(reason: PublishRefusal): boolean;
 }
 
 /** @internal */
@@ -36,6 +42,8 @@ export interface Run {
   /** Number that the publisher gave the first message. */
   readonly number: number;
   readonly count: number;
+  /** Set if `buffer` is exactly these messages and other queues use it too. */
+  readonly shared?: SharedMessages | undefined;
   confirm: Confirm;
   /** Sequence number of the first message, or 0 until one is assigned. */
   sequence: number;

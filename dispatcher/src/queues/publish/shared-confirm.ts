@@ -30,6 +30,10 @@ export class SharedConfirm implements Confirm {
     if (--this.unassigned === 0) this.confirm.assigned?.();
   }
 
+  delayed(reason: PublishRefusal): boolean {
+    return this.confirm.delayed?.(reason) === true;
+  }
+
   stored(number: number, count: number): void {
     this.answered(number, count, undefined);
   }

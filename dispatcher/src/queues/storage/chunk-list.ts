@@ -1,11 +1,17 @@
 import { Fifo } from '@trunkline/proto';
 import type { Range } from '../ranges.js';
-import type { Chunk } from './store.js';
 
 /** In-memory list of one queue's chunks, in sequence order. */
-export class ChunkList<Item extends Chunk> {
+export abstract class ChunkList<Item extends Range> {
   private readonly chunks = new Fifo<Item>();
   bytes = 0;
+
+  protected abstract sizeOf(chunk: Item): number;
+
+  /** Called for each chunk that leaves the list. */
+  protected removed(chunk: Item): void {
+    this.bytes -= this.sizeOf(chunk);
+  }
 
   get size(): number {
     return this.chunks.size;
@@ -20,13 +26,14 @@ export class ChunkList<Item extends Chunk> {
   }
 
   push(chunk: Item): void {
-    this.bytes += chunk.bytes.byteLength;
+    this.bytes += this.sizeOf(chunk);
     this.chunks.push(chunk);
   }
 
   /** Removes the oldest chunk. */
   shift(): void {
-    this.bytes -= this.chunks.shift()?.bytes.byteLength ?? 0;
+    const chunk = this.chunks.shift();
+    if (chunk !== undefined) this.removed(chunk);
   }
 
   /** Removes the chunks that end at or below sequence number `upTo`. */
@@ -39,7 +46,7 @@ export class ChunkList<Item extends Chunk> {
     let from = this.indexOf(first);
     if (from < this.size && this.chunks.at(from)!.first < first) from++;
     let to = from;
-    for (; to < this.size && this.chunks.at(to)!.last <= last; to++) this.bytes -= this.chunks.at(to)!.bytes.byteLength;
+    for (; to < this.size && this.chunks.at(to)!.last <= last; to++) this.removed(this.chunks.at(to)!);
     this.chunks.remove(from, to - from);
   }
 

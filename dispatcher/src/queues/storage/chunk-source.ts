@@ -1,31 +1,37 @@
 import { TrunklineError } from '@trunkline/proto';
 import { MIB } from '../options.js';
 import type { Queue } from '../queue.js';
-import { CachedChunk, ChunkCache, isValidChunk } from './chunk-cache.js';
+import { CachedChunk, isValidChunk } from './cached-chunk.js';
+import { CachedTail, QueueContents, type ResidentChunks } from './resident-chunks.js';
 import { storedAt } from './stored-message.js';
 
-/** Size of the in-memory cache of a disk queue's newest messages, in bytes. */
-const CACHE_BYTES = 8 * MIB;
-/** Bytes read from the store at once for a lagging consumer group. */
+/** Maximum number of bytes read from the store at once for a lagging consumer group. */
 const READ_BYTES = MIB;
 
 /** Reads a queue's messages from the cache of recent chunks, or from the store on a cache miss. */
 export class ChunkSource {
-  readonly cache: ChunkCache;
+  readonly cache: ResidentChunks;
 
   constructor(private readonly queue: Queue) {
-    this.cache = new ChunkCache(queue.durable ? CACHE_BYTES : Number.POSITIVE_INFINITY);
+    const { memory } = queue.host;
+    this.cache = queue.durable ? new CachedTail(memory.cache) : new QueueContents(memory.queues);
   }
 
+  /** Returns the chunk that holds a message if it is in memory. A shared chunk is copied on every call. */
   find(sequence: number): CachedChunk | undefined {
-    return this.cache.find(sequence);
+    return this.cache.find(sequence)?.open();
+  }
+
+  /** Reads less ahead when many groups are lagging, so that they do not evict each other's chunks. */
+  private get readAhead(): number {
+    return Math.ceil(Math.min(READ_BYTES, this.queue.host.memory.cache.readerShare));
   }
 
   /**
    * Reads chunks from the store, starting with the chunk that contains `sequence`.
    * @throws TrunklineError STORE_DAMAGED or STORE_FAILED if the chunks cannot be read.
    */
-  async read(sequence: number, maxBytes = READ_BYTES): Promise<CachedChunk[]> {
+  async read(sequence: number, maxBytes = this.readAhead): Promise<CachedChunk[]> {
     if (!this.queue.durable || this.queue.host.store === undefined) return [];
     const chunks = await this.queue.host.store.read(this.queue.id, sequence, maxBytes);
     const valid: CachedChunk[] = [];

@@ -1,4 +1,12 @@
-import { type Flushable, type Flusher, type Log, Timer, type Timers, TrunklineError } from '@trunkline/proto';
+import {
+  type Clock,
+  type Flushable,
+  type Flusher,
+  type Log,
+  Timer,
+  type Timers,
+  TrunklineError,
+} from '@trunkline/proto';
 import type { Group } from '../groups/group.js';
 import type { GroupCommit } from '../groups/group-storage.js';
 import { MIB } from '../options.js';
@@ -7,6 +15,7 @@ import type { Publisher, PublishRefusal } from '../publish/publisher.js';
 import type { Queue } from '../queue.js';
 import type { QueueTime } from '../queue-time.js';
 import type { Range } from '../ranges.js';
+import { MemoryCommitter } from './memory-committer.js';
 import type { Commit, Store } from './store.js';
 
 /** Size limits of one commit. */
@@ -48,6 +57,7 @@ export function publishedRecord(id: number, publisher: string): string {
 
 export interface CommitterOptions {
   readonly store: Store | undefined;
+  readonly clock: Clock;
   readonly flusher: Flusher;
   readonly timers: Timers;
   readonly log: Log;
@@ -84,7 +94,11 @@ export class Committer implements Flushable {
   /** The error returned to publishers while the store is failing. */
   refusal: PublishRefusal | undefined = undefined;
   commits = 0;
+  private readonly inMemory: MemoryCommitter;
+  /** Durable queues with changes for the next commit. */
   private readonly queues = new Set<Queue>();
+  /** Queues whose buffered messages wait for the store to recover. */
+  private readonly stalled = new Set<Queue>();
   private readonly groups = new Set<Group>();
   private publishers = new Map<Publisher, Queue>();
   private records = new Map<string, Uint8Array | null>();
@@ -112,10 +126,12 @@ export class Committer implements Flushable {
   private settledListeners: (() => void)[] = [];
   private readonly changedRecords: Queue[] = [];
 
-  constructor(private readonly options: CommitterOptions) {}
+  constructor(private readonly options: CommitterOptions) {
+    this.inMemory = new MemoryCommitter(options.clock, options.timers);
+  }
 
   queueChanged(queue: Queue, urgent: boolean): void {
-    this.queues.add(queue);
+    (queue.durable ? this.queues : this.inMemory).add(queue);
     if (urgent) this.schedule();
     else this.scheduleLazily();
   }
@@ -189,19 +205,10 @@ export class Committer implements Flushable {
 
   flush(): void {
     this.scheduled = false;
-    for (const queue of this.queues) if (!queue.durable) this.storeInMemory(queue);
+    this.inMemory.run();
     while (this.hasWork() && this.inFlight < MAX_IN_FLIGHT && this.failed === undefined && !this.blocked) this.commit();
     if (this.blocked || (this.inFlight === 0 && !this.hasWork()))
       for (const resolve of this.settledListeners.splice(0)) resolve();
-  }
-
-  private storeInMemory(queue: Queue): void {
-    this.queues.delete(queue);
-    for (;;) {
-      const batch = queue.publishBuffer.takeBatch({ bytes: COMMIT_BYTES, messages: COMMIT_MESSAGES });
-      if (batch === undefined) break;
-      queue.stored(batch);
-    }
   }
 
   private hasWork(): boolean {
@@ -240,11 +247,11 @@ export class Committer implements Flushable {
     if (time !== undefined) put.set(TIME_RECORD, time);
     const commit: Commit = {
       // Copy the bytes, because the store may transfer them to another thread while consumers still read the chunk.
-      append: batches.map(({ queue, chunk: { first, last, bytes } }) => ({
+      append: batches.map(({ queue, chunk }) => ({
         queue: queue.id,
-        first,
-        last,
-        bytes: bytes.slice(),
+        first: chunk.first,
+        last: chunk.last,
+        bytes: chunk.open().bytes.slice(),
       })),
       put,
       trim: changed.trimmed.map(({ id, floor }) => ({ queue: id, upTo: floor })),
@@ -264,13 +271,14 @@ export class Committer implements Flushable {
     const batches: PublishBatch[] = [];
     const more: Queue[] = [];
     for (const queue of this.queues) {
-      if (!queue.durable) continue;
       if (budget.bytes <= 0 || budget.messages <= 0) break;
       this.queues.delete(queue);
       // If all of a queue's messages are about to be deleted, leave its new messages for a later commit. A commit
       // applies deletions after appends, so it would delete the new messages too.
-      const batch = queue.pending.deletion === 'drop' ? undefined : queue.publishBuffer.takeBatch(budget);
-      if (queue.publishBuffer.hasPending) more.push(queue);
+      const canAppend = this.refusal === undefined && queue.pending.deletion !== 'drop';
+      const batch = canAppend ? queue.publishBuffer.takeBatch(budget) : undefined;
+      if (queue.publishBuffer.hasPending && this.refusal !== undefined) this.stalled.add(queue);
+      else if (queue.publishBuffer.hasPending) more.push(queue);
       if (queue.pending.hasRecord) this.changedRecords.push(queue);
       if (batch === undefined) continue;
       batches.push(batch);
@@ -336,7 +344,10 @@ export class Committer implements Flushable {
     }
     const refusal = refusalOf(error);
     this.refusal = refusal;
-    for (const batch of [...batches].reverse()) batch.queue.failed(batch, refusal);
+    for (const batch of [...batches].reverse()) {
+      batch.queue.failed(batch, refusal);
+      if (batch.queue.publishBuffer.hasPending) this.stalled.add(batch.queue);
+    }
     for (const [group, commit] of groups) {
       commit.failed();
       if (!group.closed) this.groups.add(group);
@@ -367,8 +378,7 @@ export class Committer implements Flushable {
       this.records = new Map([...this.failedRecords, ...this.records]);
       this.failedRecords.clear();
       // Reject buffered publishes now instead of letting them time out.
-      if (refusal !== undefined)
-        for (const queue of this.queues) if (queue.durable) queue.publishBuffer.refuse(refusal);
+      if (refusal !== undefined) for (const queue of this.queues) queue.publishBuffer.refuse(refusal);
       if (!this.closed) this.options.timers.start(this.retry, STORE_RETRY);
     }
     if (!this.scheduled && !this.closed) {
@@ -381,12 +391,15 @@ export class Committer implements Flushable {
   private retryStore(): void {
     this.refusal = undefined;
     this.blocked = false;
+    for (const queue of this.stalled) this.queues.add(queue);
+    this.stalled.clear();
     this.schedule();
   }
 
   close(): void {
     this.options.timers.stop(this.retry);
     this.options.timers.stop(this.lazyTimer);
+    this.inMemory.close();
     this.closed = true;
     this.blocked = true;
   }

@@ -279,6 +279,8 @@ class MemoryChannel implements BrokerChannel {
     if (content.number > 0) this.confirms.push({ number: content.number, taken });
   }
 
+  buffered(): void {}
+
   flush(): void {
     for (const queue of this.touched) queue.deal();
     this.touched.clear();

@@ -7,6 +7,7 @@ import { compactEntries, OutboxEntry } from '../../../../dispatcher/dist/peers/o
 import type { StreamMember } from '../../../../dispatcher/dist/streams/member.js';
 import type { Overflow } from '../../../../dispatcher/dist/table/service.js';
 
+const unlimitedMemory = { outboxes: { add() {}, isFrozen: false } };
 const KIB = 1024;
 const memory = { allocate: (bytes: number) => new Uint8Array(bytes) };
 const memberOf = (overflow: Overflow) => ({ overflow, waiting: undefined }) as unknown as StreamMember;
@@ -91,7 +92,7 @@ test('releases a large buffer after most of its entries were cancelled', () => {
   const flushed: { flush(): void }[] = [];
   const session = { state: 'open', credit: 0, peerMaxMessage: 2 ** 30 };
   const context = { flusher: { add: (item: { flush(): void }) => flushed.push(item) } };
-  const core = { ...memory, outboxBytes: 100 * KIB, context, roughNow: () => 0 };
+  const core = { ...memory, outboxBytes: 100 * KIB, context, roughNow: () => 0, memory: unlimitedMemory };
   const outbox = new Outbox(session as never, core as never, () => undefined);
   const stays = memberOf('disconnect');
   const small: OutboxEntry[] = [];
@@ -149,7 +150,7 @@ class Stalled {
       return new Uint8Array(bytes);
     };
     const context = { flusher: { add: (item: { flush(): void }) => this.flushed.push(item) } };
-    const core = { allocate, outboxBytes, context, roughNow: () => 0 };
+    const core = { allocate, outboxBytes, context, roughNow: () => 0, memory: unlimitedMemory };
     this.outbox = new Outbox(this.session as never, core as never, () => undefined);
   }
 

@@ -19,6 +19,12 @@ export class StoredMessages extends StoredForm implements StoredContent {
     return this;
   }
 
+  /** Drops the references to the messages, which may be large. */
+  release(): void {
+    this.begin(NOTHING, 0, 0);
+    this.bytes = NOTHING;
+  }
+
   next(): boolean {
     const { source, position } = this;
     if (position >= this.end) return false;

@@ -1,11 +1,12 @@
 import { encodeMeta, readU32 } from '@trunkline/proto';
-import { type Confirm, MIB, type PublishRefusal, SharedConfirm } from '../../../queues/index.js';
+import { MIB } from '../../../queues/index.js';
 import { readU16BE } from '../../codec/big-endian.js';
 import { CONTENT, decodeProperties, encodeHeader } from '../../codec/content.js';
 import { AmqpError } from '../../codec/reply.js';
 import type { FieldTable } from '../../codec/table.js';
 import { StoredMessages } from '../format/stored-content.js';
 import type { ChannelPort, PublishedContent } from '../ports.js';
+import { type OutcomeListener, PublishOutcome } from './publish-outcome.js';
 import { PublishRun, storedSize } from './publish-run.js';
 import type { Target } from './publish-target.js';
 import { BROKER_PROPERTIES, copiesIn, PublishedProperties } from './published-properties.js';
@@ -17,15 +18,11 @@ const NO_ROUTE = 312;
 export const REPLY_TO = 'amq.rabbitmq.reply-to';
 
 /** The connection state and callbacks that a channel's publisher uses. */
-export interface PublisherTerms {
+export interface PublisherTerms extends OutcomeListener {
   /** Login name of the user. The `user_id` property of a published message must match this name. */
   readonly user: string;
   /** Name of the queue that `amq.rabbitmq.reply-to` resolves to, if the channel consumes direct replies. */
   readonly replyQueue: string | undefined;
-  /** Adjusts the connection's count of published bytes that are not yet stored, which controls backpressure. */
-  unconfirmed(change: number): void;
-  /** Called when the store rejects a write. */
-  storeRefused(reason: PublishRefusal): void;
 }
 
 /** Collects consecutive messages with the same route into batches, and passes each batch to its destination queues. */
@@ -68,6 +65,7 @@ export class ChannelPublisher {
       this.addAlone(target, content, meta, { replyTo: replyQueue });
     } else if (properties.mayHaveCopies) this.addAlone(target, content, meta, {});
     else this.add(target, content, priority, meta);
+    properties.release();
   }
 
   private add(target: Target, content: PublishedContent, priority: number, meta: Uint8Array | undefined): void {
@@ -78,6 +76,7 @@ export class ChannelPublisher {
       if (route.byHeaders) {
         this.properties.read(content.bytes, content.headerStart);
         route = target.route(this.properties.headers);
+        this.properties.release();
       }
       run.begin(target, route, content, priority);
     }
@@ -110,13 +109,9 @@ export class ChannelPublisher {
     const { run } = this;
     if (run.count === 0) return;
     const { queues } = run.route;
-    const { number, count } = run;
+    const { flow } = this.terms;
     if (queues.length === 0) this.unroutable();
-    else {
-      const outcome = new PublishOutcome(this.terms, this.port, run.end - run.start, count, number > 0);
-      const confirm = queues.length === 1 ? outcome : new SharedConfirm(queues.length, number, count, outcome);
-      for (const queue of queues) queue.publish(run, confirm);
-    }
+    else flow.backpressure.scheduler.submit(flow, new PublishOutcome(this.terms, this.port, queues, run));
     run.taken();
   }
 
@@ -132,6 +127,7 @@ export class ChannelPublisher {
         port.returned(NO_ROUTE, 'NO_ROUTE', returned.begin(buffer, at, at + readU32(buffer, at)));
       }
     }
+    returned.release();
     if (number > 0) port.confirmed(number, count);
   }
 }
@@ -141,38 +137,4 @@ function withoutHidden(headers: FieldTable): FieldTable {
   const shown = new Map(headers);
   shown.delete('BCC');
   return shown;
-}
-
-/** Reports to the channel whether a batch of published messages was stored or rejected. */
-class PublishOutcome implements Confirm {
-  constructor(
-    private readonly terms: PublisherTerms,
-    private readonly port: ChannelPort,
-    private readonly bytes: number,
-    private open: number,
-    private readonly confirms: boolean,
-  ) {
-    terms.unconfirmed(bytes);
-  }
-
-  stored(number: number, count: number): void {
-    if (this.confirms) this.port.confirmed(number, count);
-    this.done(count);
-  }
-
-  refused(number: number, count: number, reason: PublishRefusal): void {
-    const { code } = reason;
-    if (code === 'STORE_FULL' || code === 'STORE_FAILED') this.terms.storeRefused(reason);
-    if (this.confirms) {
-      // If the queue was deleted in the meantime, the messages count as unroutable and are confirmed.
-      if (code === 'UNKNOWN_SERVICE') this.port.confirmed(number, count);
-      else this.port.refused(number, count);
-    }
-    this.done(count);
-  }
-
-  private done(count: number): void {
-    this.open -= count;
-    if (this.open === 0) this.terms.unconfirmed(-this.bytes);
-  }
 }

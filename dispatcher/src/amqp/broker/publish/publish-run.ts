@@ -78,6 +78,11 @@ export class PublishRun implements PublishedMessages {
    * refer to its bytes.
    */
   taken(): void {
+    // An idle channel must not keep the dedicated buffer of a large message alive.
+    if (this.buffer.length > SLAB_BYTES) {
+      this.buffer = NOTHING;
+      this.end = 0;
+    }
     this.start = this.end;
     this.count = 0;
     this.target = undefined;

@@ -3,6 +3,7 @@ import { CONTENT, Property } from '../../codec/content.js';
 import { AmqpError } from '../../codec/reply.js';
 import { decodeTable, EMPTY_TABLE, type FieldTable } from '../../codec/table.js';
 
+const NOTHING = new Uint8Array(0);
 const LETTER_C = 67;
 /** Maximum message expiration in milliseconds (ten years), the same as in RabbitMQ. */
 const MAX_TIME = 315_360_000_000;
@@ -18,7 +19,7 @@ export const BROKER_PROPERTIES =
  */
 export class PublishedProperties {
   priority = 0;
-  private bytes: Uint8Array = new Uint8Array(0);
+  private bytes: Uint8Array = NOTHING;
   private headersAt = 0;
   private replyToAt = 0;
   private expirationAt = 0;
@@ -58,6 +59,11 @@ export class PublishedProperties {
         at += 1 + bytes[at]!;
       }
     }
+  }
+
+  /** Drops the reference to the message, which may be large. */
+  release(): void {
+    this.bytes = NOTHING;
   }
 
   private text(at: number): string | undefined {

@@ -7,6 +7,7 @@ import {
   type Queues,
   queueDefaults,
 } from '../../../queues/index.js';
+import type { SharedMessages } from '../../../queues/storage/shared-chunk.js';
 import { AmqpError } from '../../codec/reply.js';
 import { EMPTY_TABLE, type FieldTable } from '../../codec/table.js';
 import { encodeQueueTerms, queueTermsRecord, type StoredQueueTerms } from '../definitions/records.js';
@@ -38,6 +39,8 @@ export interface PublishedMessages {
   readonly count: number;
   readonly number: number;
   readonly priority: number;
+  /** Set if the messages go to several queues, which then reference the bytes instead of copying them. */
+  readonly shared?: SharedMessages;
 }
 
 /**

@@ -5,6 +5,7 @@ import { EMPTY_TABLE, type FieldTable, type FieldValue } from '../../codec/table
 import { readProperties } from '../format/native-form.js';
 import { StoredMessages } from '../format/stored-content.js';
 import { encodeNames, encodeStored } from '../format/stored-form.js';
+import { shareMessages } from '../publish/publish-scheduler.js';
 import { carbonCopies } from '../publish/published-properties.js';
 import type { AmqpQueue } from './amqp-queue.js';
 
@@ -70,7 +71,8 @@ export class DeadLetters {
     const buffer = encodeStored({ meta: NOTHING, names, header, body });
     const messages = { buffer, start: 0, end: buffer.length, count: 1, number: 0, priority: properties.priority ?? 0 };
     const shared = wanted.length === 1 ? confirm : new SharedConfirm(wanted.length, 0, 1, confirm);
-    for (const target of wanted) target.publish(messages, new DeadLetterConfirm(shared));
+    const published = wanted.length === 1 ? messages : shareMessages(messages, host.context.queues.memory);
+    for (const target of wanted) target.publish(published, new DeadLetterConfirm(shared));
   }
 
   /**

@@ -104,8 +104,8 @@ export class PriorityLevel {
   }
 
   publish(messages: PublishedMessages, confirm: Confirm): void {
-    const { buffer, start, end, count, number } = messages;
-    this.queue.publishBuffer.append(buffer, start, end, count, number, confirm);
+    const { buffer, start, end, count, number, shared } = messages;
+    this.queue.publishBuffer.append(buffer, start, end, count, number, confirm, shared);
   }
 }
 

@@ -167,6 +167,7 @@ class LevelMember implements MemberPort, DeliveryOrigin {
     const first = readU53(bytes, start + OFFSET.sequence);
     content.begin(bytes, start, end);
     consumer.port.deliver({ origin: this, first, count, redelivered, content });
+    content.release();
   }
 
   /**

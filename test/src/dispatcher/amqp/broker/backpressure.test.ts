@@ -2,29 +2,41 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MemoryAmqpBroker } from '../../../support/memory-amqp-broker.js';
 
-test('blocks connections and rejects publishes while the store is full, and recovers automatically', async () => {
+test('blocks publishers and keeps their messages while the store is full, and recovers automatically', async () => {
   const world = await MemoryAmqpBroker.start();
   const one = world.connect();
   await one.queue('q', { durable: true });
   await one.fill('q', 'before');
   const { behaviour } = world.queues.disk;
   behaviour.capacity = 0;
-  await one.fill('q', 'too much');
-  assert.deepEqual([one.confirmed, one.refused], [[1], [2]]);
+  await one.fill('q', 'first');
+  await one.fill('q', 'second');
+  assert.deepEqual([one.confirmed, one.refused], [[1], []]);
   assert.deepEqual(world.events, ['blocked']);
   assert.match(one.connection.blockedReason!, /full/);
-  assert.equal(one.connection.congested, true);
-  // A new connection starts out blocked.
-  assert.equal(world.connect().connection.congested, true);
   await world.advance(3000);
   assert.deepEqual(world.events, ['blocked']);
   behaviour.capacity = Number.POSITIVE_INFINITY;
   await world.advance(3000);
-  assert.deepEqual(world.events.filter((event) => event === 'blocked').length, 1);
-  assert.ok(world.events.includes('unblocked') && world.events.includes('resume'));
-  assert.equal(one.connection.congested, false);
+  assert.deepEqual(world.events, ['blocked', 'unblocked']);
+  assert.deepEqual([one.confirmed, one.refused], [[1, 2, 3], []]);
   await one.fill('q', 'after');
-  assert.equal(await one.drain('q'), 'before after');
+  assert.equal(await one.drain('q'), 'before first second after');
+});
+
+test('a full store pauses a connection that keeps publishing, but not a consumer', async () => {
+  const world = await MemoryAmqpBroker.start();
+  const publisher = world.connect();
+  await publisher.queue('q', { durable: true });
+  world.queues.disk.behaviour.capacity = 0;
+  await publisher.fill('q', 'first');
+  await publisher.fill('q', 'x'.repeat(300_000));
+  assert.equal(publisher.connection.congested, true);
+  assert.equal(world.connect().connection.congested, false);
+  world.queues.disk.behaviour.capacity = Number.POSITIVE_INFINITY;
+  await world.advance(3000);
+  assert.ok(world.events.includes('resume'));
+  assert.equal(publisher.connection.congested, false);
 });
 
 test('pauses a connection that publishes faster than the disk can write', async () => {

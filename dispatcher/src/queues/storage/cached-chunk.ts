@@ -1,5 +1,4 @@
 import { OFFSET, readU32, readU53 } from '@trunkline/proto';
-import { ChunkList } from './chunk-list.js';
 import type { Chunk } from './store.js';
 
 /** A chunk of messages in memory, with a lazily built index from sequence number to offset. */
@@ -11,6 +10,16 @@ export class CachedChunk implements Chunk {
     readonly last: number,
     readonly bytes: Uint8Array,
   ) {}
+
+  /** Total size of the messages, in bytes. */
+  get size(): number {
+    return this.bytes.length;
+  }
+
+  /** Returns the chunk itself, which unlike a `SharedChunk` is already in the stored format. */
+  open(): CachedChunk {
+    return this;
+  }
 
   /** Returns the offset of a message in `bytes`. */
   offsetOf(sequence: number): number {
@@ -37,16 +46,4 @@ export function isValidChunk({ first, last, bytes }: Chunk): boolean {
     at += length;
   }
   return at === bytes.length;
-}
-
-/** Cache of a queue's newest chunks. Evicts the oldest chunks when it exceeds `maxBytes`. */
-export class ChunkCache extends ChunkList<CachedChunk> {
-  constructor(private readonly maxBytes: number) {
-    super();
-  }
-
-  override push(chunk: CachedChunk): void {
-    super.push(chunk);
-    while (this.bytes > this.maxBytes && this.size > 1) this.shift();
-  }
 }

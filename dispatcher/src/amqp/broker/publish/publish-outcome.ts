@@ -1,0 +1,69 @@
+import type { Confirm, PublishRefusal } from '../../../queues/index.js';
+import type { ChannelPort } from '../ports.js';
+import type { AmqpQueue, PublishedMessages } from '../queues/amqp-queue.js';
+import type { ConnectionFlow } from './connection-flow.js';
+import { costOf, type ScheduledRun } from './publish-scheduler.js';
+
+/** The channel that published a run. */
+export interface OutcomeListener {
+  readonly flow: ConnectionFlow;
+  /** Adjusts the memory used by the channel's publishes that are not stored yet. */
+  unconfirmed(change: number): void;
+}
+
+/** Follows a run of published messages until all its queues have stored or rejected it, and notifies the channel. */
+export class PublishOutcome implements Confirm, ScheduledRun {
+  readonly cost: number;
+  private readonly confirms: boolean;
+  private open: number;
+  private isDelayed = false;
+
+  constructor(
+    private readonly channel: OutcomeListener,
+    private readonly port: ChannelPort,
+    readonly queues: readonly AmqpQueue[],
+    readonly messages: PublishedMessages,
+  ) {
+    this.cost = costOf(messages.end - messages.start, queues.length);
+    this.confirms = messages.number > 0;
+    this.open = messages.count;
+    channel.unconfirmed(this.cost);
+  }
+
+  get confirm(): Confirm {
+    return this;
+  }
+
+  stored(number: number, count: number): void {
+    if (this.confirms) this.port.confirmed(number, count);
+    this.done(count);
+  }
+
+  /** Messages wait out a full disk. After another store failure, they wait only if the publisher cannot be told. */
+  delayed(reason: PublishRefusal): boolean {
+    const { backpressure } = this.channel.flow;
+    backpressure.storeFailed(reason);
+    if (this.confirms && reason.code !== 'STORE_FULL') return false;
+    if (!this.isDelayed) backpressure.delayedRuns++;
+    this.isDelayed = true;
+    return true;
+  }
+
+  refused(number: number, count: number, { code }: PublishRefusal): void {
+    if (this.confirms) {
+      // If the queue was deleted in the meantime, the messages count as unroutable and are confirmed.
+      if (code === 'UNKNOWN_SERVICE') this.port.confirmed(number, count);
+      else this.port.refused(number, count);
+    }
+    this.done(count);
+  }
+
+  private done(count: number): void {
+    this.open -= count;
+    if (this.open > 0) return;
+    const { backpressure } = this.channel.flow;
+    if (this.isDelayed) backpressure.delayedRuns--;
+    backpressure.scheduler.completed(this.cost);
+    this.channel.unconfirmed(-this.cost);
+  }
+}

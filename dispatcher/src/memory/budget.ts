@@ -1,0 +1,254 @@
+import { type Clock, type Flushable, type Flusher, type Log, Timer, type Timers } from '@trunkline/proto';
+import { ReadCache } from './read-cache.js';
+
+const MIB = 1024 * 1024;
+/** Fraction of the limit above which memory is under pressure. The rest absorbs garbage and data already in transit. */
+const HIGH_WATERMARK = 0.8;
+/** Fraction of the limit above which measured memory triggers a garbage collection. */
+const COLLECT_AT = 0.85;
+/** Fraction of the limit that queued messages may always use, so that other uses cannot block publishers forever. */
+const MIN_ALLOWANCE = 1 / 8;
+/** The alarm clears when queued messages have dropped to this fraction of their allowance. */
+const CLEAR_AT = 0.9;
+/** Under pressure, an account that exceeds this fraction of the limit stops growing. */
+const FAIR_SHARE = 1 / 16;
+/** Forced garbage collections are separated by this multiple of their duration, and by at least `MIN_PAUSE` ms. */
+const PAUSE_FACTOR = 9;
+const MIN_PAUSE = 100;
+/** An idle process collects garbage after releasing at least this many bytes, to return them to the system. */
+const MIN_RELEASE = 32 * MIB;
+const TICK_MS = 1000;
+
+/** Measures the memory of the process. Without a probe, the budget relies on its accounts alone. */
+export interface MemoryProbe {
+  /** The limit in bytes that applies if the configuration has none. */
+  readonly defaultLimit: number;
+  /** Returns the bytes in use, including garbage that has not been collected. */
+  used(limit: number): number;
+  collectGarbage(): void;
+}
+
+/** The memory usage of the dispatcher, in bytes. */
+export interface MemoryUsage {
+  readonly limit: number;
+  readonly used: number;
+  /** Whether publishers are blocked. */
+  readonly alarm: boolean;
+  readonly accounts: Readonly<Record<AccountName, number>>;
+}
+
+export type AccountName = 'queues' | 'publishing' | 'blocked' | 'cache' | 'incoming' | 'outboxes' | 'retained';
+
+/** The number of bytes used for one purpose. */
+export class MemoryAccount {
+  bytes = 0;
+
+  constructor(private readonly budget: MemoryBudget) {}
+
+  /** Adds bytes, or releases them if the number is negative. */
+  add(bytes: number): void {
+    this.bytes += bytes;
+    this.budget.changed(bytes);
+  }
+
+  /** Whether memory is under pressure and this account is a major cause, so that its users must stop growing. */
+  get isFrozen(): boolean {
+    const { budget } = this;
+    return budget.underPressure && this.bytes > budget.limit * FAIR_SHARE;
+  }
+}
+
+/**
+ * Keeps the process within one memory limit. Under pressure, the budget first evicts the read cache, and then raises an
+ * alarm that blocks publishers. Consumers and operators are never blocked, because they release memory.
+ */
+export class MemoryBudget implements Flushable {
+  /** Messages in queues that have no disk storage. The body of a fanned-out message counts once. */
+  readonly queues = new MemoryAccount(this);
+  /** Published messages that a queue has accepted but not yet stored. */
+  readonly publishing = new MemoryAccount(this);
+  /** Published messages that were received but are held back before their queues. */
+  readonly blocked = new MemoryAccount(this);
+  /** AMQP messages that have only partly arrived, and uncommitted transactions. */
+  readonly incoming = new MemoryAccount(this);
+  /** Responses that wait for a subscriber's credit. A response counts once per subscriber, though its bytes are shared. */
+  readonly outboxes = new MemoryAccount(this);
+  /** Responses that streams retain for late subscribers. */
+  readonly retained = new MemoryAccount(this);
+  readonly cache = new ReadCache(new MemoryAccount(this));
+  limit = Number.POSITIVE_INFINITY;
+  /** Whether publishers are blocked. */
+  alarm = false;
+  /** Number of times that the alarm was raised. */
+  alarms = 0;
+  /** Whether total usage is above the high watermark even after the cache was evicted. */
+  underPressure = false;
+  /** Called after the alarm or the pressure has changed. */
+  onChange: (() => void) | undefined = undefined;
+  /** Bytes that queued messages may use. */
+  private allowance = Number.POSITIVE_INFINITY;
+  /** Credit granted to publishers, which they can still send after the alarm is raised. */
+  private reserved = 0;
+  /** Measured bytes that are in none of the exact accounts, without garbage. */
+  private other = 0;
+  /** Bytes added and released since the last review, and the amount that triggers the next review. */
+  private turnover = 0;
+  private reviewAfter = Number.POSITIVE_INFINITY;
+  private scheduled = false;
+  private idle = true;
+  private closed = false;
+  /** Highest sum of the accounts since the last garbage collection. */
+  private peak = 0;
+  private nextCollection = 0;
+  private waiting: (() => void)[] = [];
+  private readonly timer = new Timer({ onTimer: () => this.tick() });
+
+  constructor(
+    private readonly ports: { readonly clock: Clock; readonly timers: Timers; readonly flusher: Flusher },
+    private readonly log: Log,
+    private readonly probe?: MemoryProbe,
+  ) {}
+
+  /** Sets the limit in bytes. Undefined selects the default. */
+  setLimit(limit = this.probe?.defaultLimit ?? Number.POSITIVE_INFINITY): void {
+    if (limit === this.limit) return;
+    this.limit = limit;
+    this.cache.setCapacity(limit / 4);
+    this.schedule();
+  }
+
+  /** Whether new publishes must wait. Unlike `alarm`, the value is also current in the middle of a burst. */
+  get isFull(): boolean {
+    return this.alarm || this.backlog > this.allowance;
+  }
+
+  /** Calls `resume` once, in a later step, when publishes are accepted again. */
+  whenAvailable(resume: () => void): void {
+    this.waiting.push(resume);
+    this.schedule();
+  }
+
+  /** Sets bytes aside for data that a publisher has been permitted to send. A negative number returns them. */
+  reserve(bytes: number): void {
+    this.reserved += bytes;
+    this.schedule();
+  }
+
+  usage(): MemoryUsage {
+    const { queues, publishing, blocked, cache, incoming, outboxes, retained, limit, alarm } = this;
+    const accounts = {
+      queues: queues.bytes,
+      publishing: publishing.bytes,
+      blocked: blocked.bytes,
+      cache: cache.bytes,
+      incoming: incoming.bytes,
+      outboxes: outboxes.bytes,
+      retained: retained.bytes,
+    };
+    return { limit, used: Math.round(this.probe?.used(limit) ?? this.exact + this.estimated), alarm, accounts };
+  }
+
+  /** Called by the accounts. */
+  changed(bytes: number): void {
+    this.turnover += Math.abs(bytes);
+    if (this.turnover > this.reviewAfter) this.schedule();
+  }
+
+  /** Bytes that publishers have added. Blocked messages are left out, or they would keep their own alarm raised. */
+  private get backlog(): number {
+    return this.queues.bytes + this.publishing.bytes;
+  }
+
+  /** Sum of the accounts that count each byte once. */
+  private get exact(): number {
+    return this.backlog + this.blocked.bytes + this.cache.bytes;
+  }
+
+  /** Sum of the accounts whose real size only a probe can tell. */
+  private get estimated(): number {
+    return this.incoming.bytes + this.outboxes.bytes + this.retained.bytes;
+  }
+
+  /** Reviews usage at the end of the step, so that eviction and callbacks never interrupt the code that allocates. */
+  private schedule(): void {
+    if (this.scheduled || this.closed) return;
+    this.scheduled = true;
+    this.ports.flusher.add(this);
+  }
+
+  flush(): void {
+    this.scheduled = false;
+    this.idle = false;
+    this.review();
+  }
+
+  private review(): void {
+    if (this.closed) return;
+    const { limit, cache } = this;
+    const high = limit * HIGH_WATERMARK;
+    this.measure();
+    cache.evict(this.exact + this.other - high);
+    this.allowance = Math.max(limit * MIN_ALLOWANCE, high - this.other - this.reserved);
+    const alarm = this.backlog > this.allowance * (this.alarm ? CLEAR_AT : 1);
+    const underPressure = this.exact + this.other > high * (this.underPressure ? CLEAR_AT : 1) + cache.bytes;
+    const hasChanged = alarm !== this.alarm || underPressure !== this.underPressure;
+    if (alarm !== this.alarm) this.logAlarm(alarm);
+    this.alarm = alarm;
+    this.underPressure = underPressure;
+    this.turnover = 0;
+    // While the alarm is raised, any release may clear it.
+    this.reviewAfter = alarm ? 0 : Math.min(4 * MIB, limit / 128);
+    if (this.probe !== undefined && !this.idle && !this.timer.active) this.ports.timers.start(this.timer, TICK_MS);
+    if (hasChanged) this.onChange?.();
+    if (!alarm) for (const resume of this.waiting.splice(0)) resume();
+  }
+
+  private logAlarm(alarm: boolean): void {
+    const fields = { limit: this.limit, queued: this.backlog };
+    if (alarm) this.alarms++;
+    if (alarm) this.log.warn(fields, 'memory alarm raised: publishers are blocked until consumers catch up');
+    else this.log.info(fields, 'memory alarm cleared');
+  }
+
+  /** Updates `other`. A measurement may include garbage, so only a garbage collection can prove that `other` has grown. */
+  private measure(): void {
+    const { probe, limit } = this;
+    if (probe === undefined) {
+      this.other = this.estimated;
+      return;
+    }
+    this.peak = Math.max(this.peak, this.exact + this.estimated);
+    const used = probe.used(limit);
+    const unaccounted = Math.max(0, used - this.exact);
+    if (used > limit * COLLECT_AT && this.ports.clock.now() >= this.nextCollection) this.collect(probe);
+    // Above the limit there is no time to wait for the next collection.
+    else if (this.other === 0 || unaccounted < this.other || used > limit) this.other = unaccounted;
+  }
+
+  private collect(probe: MemoryProbe): void {
+    const { clock } = this.ports;
+    const start = clock.now();
+    probe.collectGarbage();
+    const end = clock.now();
+    this.nextCollection = end + Math.max(MIN_PAUSE, (end - start) * PAUSE_FACTOR);
+    this.other = Math.max(0, probe.used(this.limit) - this.exact);
+    this.peak = this.exact + this.estimated;
+  }
+
+  /** V8 does not collect an idle process, which would keep the memory of a purged queue, or a stale alarm, forever. */
+  private tick(): void {
+    const wasIdle = this.idle;
+    const released = this.peak - this.exact - this.estimated;
+    const isWorthCollecting = released >= MIN_RELEASE || (this.alarm && released > 0);
+    if (wasIdle && isWorthCollecting) this.collect(this.probe!);
+    this.idle = true;
+    this.review();
+    if (!wasIdle || this.alarm || this.underPressure) this.ports.timers.start(this.timer, TICK_MS);
+  }
+
+  close(): void {
+    this.closed = true;
+    this.waiting = [];
+    this.ports.timers.stop(this.timer);
+  }
+}

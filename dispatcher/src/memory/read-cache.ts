@@ -1,0 +1,72 @@
+/** Maximum total size of the cached messages that no consumer has asked for yet, in bytes. */
+const MAX_TAIL_BYTES = 64 * 1024 * 1024;
+
+/** Holds copies of messages that can be read again from the store, or rebuilt from shared memory. */
+export interface CacheHolder {
+  /** Drops all copies. The cache has already subtracted their size. */
+  evict(): void;
+}
+
+/** Holders and their sizes in bytes, least recently used first. */
+class Tier {
+  readonly sizes = new Map<CacheHolder, number>();
+  bytes = 0;
+}
+
+/**
+ * The read cache that all queues share. The cache has two tiers: the newest messages of each durable queue (`tails`), and
+ * the messages that consumer groups are reading (`readers`). Tails are evicted first.
+ */
+export class ReadCache {
+  readonly tails = new Tier();
+  readonly readers = new Tier();
+  private capacity = Number.POSITIVE_INFINITY;
+
+  constructor(private readonly account: { add(bytes: number): void }) {}
+
+  get bytes(): number {
+    return this.tails.bytes + this.readers.bytes;
+  }
+
+  /** The number of bytes that each reader can hold without evicting the others. */
+  get readerShare(): number {
+    return this.capacity / (2 * (this.readers.sizes.size + 1));
+  }
+
+  setCapacity(bytes: number): void {
+    this.capacity = bytes;
+    this.evict(this.bytes - bytes);
+  }
+
+  /** Records the size of a holder. If the holder grew, it becomes the most recently used and others may be evicted. */
+  resize(tier: Tier, holder: CacheHolder, bytes: number): void {
+    const change = bytes - (tier.sizes.get(holder) ?? 0);
+    if (change === 0) return;
+    if (change > 0 || bytes === 0) tier.sizes.delete(holder);
+    if (bytes > 0) tier.sizes.set(holder, bytes);
+    tier.bytes += change;
+    this.account.add(change);
+    if (change < 0) return;
+    this.evictFrom(this.tails, this.tails.bytes - MAX_TAIL_BYTES, holder);
+    this.evict(this.bytes - this.capacity, holder);
+  }
+
+  /** Evicts at least `bytes`, or everything if the cache is smaller. */
+  evict(bytes: number, spared?: CacheHolder): void {
+    this.evictFrom(this.readers, this.evictFrom(this.tails, bytes, spared), spared);
+  }
+
+  /** Returns the number of bytes that remain to be evicted. */
+  private evictFrom(tier: Tier, bytes: number, spared: CacheHolder | undefined): number {
+    let left = bytes;
+    if (left <= 0) return 0;
+    for (const [holder, size] of tier.sizes) {
+      if (holder === spared) continue;
+      this.resize(tier, holder, 0);
+      holder.evict();
+      left -= size;
+      if (left <= 0) break;
+    }
+    return left;
+  }
+}

@@ -1,0 +1,25 @@
+import { totalmem } from 'node:os';
+import { getHeapStatistics } from 'node:v8';
+import { collectAll } from '@trunkline/proto/transport';
+import type { MemoryProbe } from './memory/budget.js';
+
+/** The default limit, as a fraction of the container's or the machine's memory. Peaks can exceed the limit by 25%. */
+const DEFAULT_SHARE = 0.7;
+/** Estimated size of the executable, the thread stacks and SQLite's cache, which V8's statistics do not include. */
+const NATIVE_BYTES = 64 * 1024 * 1024;
+
+/** Measures this process. Resident size is unsuitable, because the allocator keeps freed memory for reuse. */
+export function processMemory(): MemoryProbe {
+  // Without a container limit, `constrainedMemory` returns 0, undefined or 2^64, depending on the Node.js version.
+  const available = Math.min(process.constrainedMemory() || Number.POSITIVE_INFINITY, totalmem());
+  return {
+    defaultLimit: Math.floor(available * DEFAULT_SHARE),
+    used(limit) {
+      const { used_heap_size: heap, external_memory: external, heap_size_limit: heapLimit } = getHeapStatistics();
+      // V8 ends the process when the heap is full, so a nearly full heap counts as a nearly full budget.
+      const heapShare = heap / heapLimit;
+      return Math.max(NATIVE_BYTES + heap + external, heapShare > 0.5 ? heapShare * limit : 0);
+    },
+    collectGarbage: collectAll,
+  };
+}

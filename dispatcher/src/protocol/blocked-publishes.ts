@@ -1,0 +1,76 @@
+import { Fifo } from '@trunkline/proto';
+import type { MemoryBudget } from '../memory/budget.js';
+import type { Peer } from '../peers/peer.js';
+import type { Queue } from '../queues/index.js';
+
+interface BlockedRun {
+  readonly bytes: number;
+  readonly publish: () => void;
+}
+
+/**
+ * Applies backpressure to native publishers during a memory alarm. Their messages wait here unconfirmed, and the credit
+ * for them is not returned, so each session stops at its receive window. Publishes to durable queues are not blocked,
+ * because storing a message on disk releases its memory.
+ */
+export class BlockedPublishes {
+  /** The blocked runs of each session. The map is in round-robin order. */
+  private readonly blocked = new Map<Peer, Fifo<BlockedRun>>();
+  /** Sessions whose receive window is reserved in the memory budget. */
+  private readonly publishers = new WeakSet<Peer>();
+  private waiting = false;
+
+  constructor(
+    private readonly memory: MemoryBudget,
+    private readonly receiveWindow: number,
+  ) {}
+
+  /** Whether a publish must wait. Once one run of a session waits, all later runs wait too, to preserve their order. */
+  blocks(peer: Peer, queue: Queue): boolean {
+    if (this.blocked.size > 0 && this.blocked.has(peer)) return true;
+    if (queue.durable) return false;
+    if (!this.publishers.has(peer)) {
+      this.publishers.add(peer);
+      this.memory.reserve(this.receiveWindow);
+    }
+    return this.memory.isFull;
+  }
+
+  /** Calls `publish` when memory is available again, unless the session closes first. */
+  add(peer: Peer, bytes: number, publish: () => void): void {
+    const runs = this.blocked.get(peer) ?? new Fifo<BlockedRun>();
+    this.blocked.set(peer, runs);
+    runs.push({ bytes, publish });
+    this.memory.blocked.add(bytes);
+    this.wait();
+  }
+
+  private wait(): void {
+    if (this.waiting) return;
+    this.waiting = true;
+    this.memory.whenAvailable(() => this.resume());
+  }
+
+  private resume(): void {
+    this.waiting = false;
+    for (const [peer, runs] of this.blocked) {
+      if (this.memory.isFull) {
+        this.wait();
+        return;
+      }
+      const { bytes, publish } = runs.shift()!;
+      this.blocked.delete(peer);
+      if (runs.size > 0) this.blocked.set(peer, runs);
+      this.memory.blocked.add(-bytes);
+      publish();
+    }
+  }
+
+  /** Drops the session's blocked messages. They are unconfirmed, so the publisher sends them again after reconnecting. */
+  closed(peer: Peer): void {
+    if (this.publishers.delete(peer)) this.memory.reserve(-this.receiveWindow);
+    const runs = this.blocked.get(peer);
+    this.blocked.delete(peer);
+    while (runs !== undefined && runs.size > 0) this.memory.blocked.add(-runs.shift()!.bytes);
+  }
+}

@@ -1,0 +1,46 @@
+import { type Clock, Timer, type Timers } from '@trunkline/proto';
+import { MIB } from '../options.js';
+import type { Queue } from '../queue.js';
+
+/** Time after which storing and delivering pauses for one event-loop iteration, in milliseconds. */
+const SLICE_MS = 15;
+const CHUNK_BYTES = MIB;
+const CHUNK_MESSAGES = 2048;
+
+/** Stores the buffered messages of in-memory queues, in time slices so that a wide fan-out does not stall other clients. */
+export class MemoryCommitter {
+  /** Queues with buffered messages, in round-robin order. */
+  private readonly queues = new Set<Queue>();
+  /** Time used since the last pause. It adds up over calls, because one event-loop iteration can have many. */
+  private spent = 0;
+  private readonly pause = new Timer({ onTimer: () => this.run() });
+
+  constructor(
+    private readonly clock: Clock,
+    private readonly timers: Timers,
+  ) {}
+
+  add(queue: Queue): void {
+    this.queues.add(queue);
+  }
+
+  run(): void {
+    if (this.queues.size === 0 || this.pause.active) return;
+    const start = this.clock.now() - this.spent;
+    for (const queue of this.queues) {
+      this.queues.delete(queue);
+      const batch = queue.publishBuffer.takeBatch({ bytes: CHUNK_BYTES, messages: CHUNK_MESSAGES });
+      if (queue.publishBuffer.hasPending) this.queues.add(queue);
+      if (batch !== undefined) queue.stored(batch);
+      this.spent = this.clock.now() - start;
+      if (this.spent < SLICE_MS) continue;
+      this.spent = 0;
+      this.timers.start(this.pause, 0);
+      return;
+    }
+  }
+
+  close(): void {
+    this.timers.stop(this.pause);
+  }
+}

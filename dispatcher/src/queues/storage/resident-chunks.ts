@@ -1,0 +1,81 @@
+import type { MemoryAccount } from '../../memory/budget.js';
+import type { CacheHolder, ReadCache } from '../../memory/read-cache.js';
+import { MIB } from '../options.js';
+import type { Range } from '../ranges.js';
+import type { CachedChunk } from './cached-chunk.js';
+import { ChunkList } from './chunk-list.js';
+import { SharedChunk } from './shared-chunk.js';
+
+/** Maximum size of one durable queue's newest messages in the read cache, in bytes. */
+const MAX_TAIL = 8 * MIB;
+/** Heap size of a chunk's objects and index entries, in bytes. */
+const CHUNK_OVERHEAD = 320;
+const PART_OVERHEAD = 8;
+
+export type ResidentChunk = CachedChunk | SharedChunk;
+
+/** The chunks that one queue has in memory. */
+export abstract class ResidentChunks extends ChunkList<ResidentChunk> {
+  protected override sizeOf({ size }: ResidentChunk): number {
+    return size;
+  }
+
+  clear(): void {
+    this.trim(Number.POSITIVE_INFINITY);
+  }
+}
+
+/** All messages of an in-memory queue. */
+export class QueueContents extends ResidentChunks {
+  constructor(private readonly account: MemoryAccount) {
+    super();
+  }
+
+  override push(chunk: ResidentChunk): void {
+    super.push(chunk);
+    if (chunk instanceof SharedChunk) for (const part of chunk.parts) part.retain();
+    this.account.add(costOf(chunk));
+  }
+
+  protected override removed(chunk: ResidentChunk): void {
+    super.removed(chunk);
+    if (chunk instanceof SharedChunk) for (const part of chunk.parts) part.release();
+    this.account.add(-costOf(chunk));
+  }
+}
+
+/** Returns the memory that only this queue needs for a chunk. Shared messages have their own account entry. */
+function costOf(chunk: ResidentChunk): number {
+  return CHUNK_OVERHEAD + (chunk instanceof SharedChunk ? chunk.parts.length * PART_OVERHEAD : chunk.size);
+}
+
+/** The newest messages of a durable queue, cached so that consumers without a backlog never read the store. */
+export class CachedTail extends ResidentChunks implements CacheHolder {
+  constructor(private readonly cache: ReadCache) {
+    super();
+  }
+
+  override push(chunk: ResidentChunk): void {
+    super.push(chunk);
+    while (this.bytes + this.size * CHUNK_OVERHEAD > MAX_TAIL && this.size > 1) this.shift();
+    this.report();
+  }
+
+  override trim(upTo: number): void {
+    super.trim(upTo);
+    this.report();
+  }
+
+  override free(range: Range): void {
+    super.free(range);
+    this.report();
+  }
+
+  evict(): void {
+    this.clear();
+  }
+
+  private report(): void {
+    this.cache.resize(this.cache.tails, this, this.bytes + this.size * CHUNK_OVERHEAD);
+  }
+}
