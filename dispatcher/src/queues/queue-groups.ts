@@ -8,13 +8,14 @@ import type { GroupStart, MessageFilter } from './options.js';
 import type { Queue } from './queue.js';
 
 const MAX_GROUPS = 10_000;
+const NO_GROUPS: ReadonlySet<Group> = new Set();
 
 /** Manages a queue's consumer groups and tracks the position of the slowest group. */
 export class QueueGroups {
   readonly named = new Map<string, Group>();
   /** Private groups, each of which serves one consumer that named no group. */
-  readonly unnamed = new Set<Group>();
-  private readonly detached: DetachedGroups;
+  private unnamedGroups: Set<Group> | undefined = undefined;
+  private detached: DetachedGroups | undefined = undefined;
   /**
    * Position of the slowest consumer group. `groupsAtMin` counts the groups at that position, so the minimum is
    * recomputed only when all of them have advanced.
@@ -22,17 +23,22 @@ export class QueueGroups {
   private minPosition = Number.POSITIVE_INFINITY;
   private groupsAtMin = 0;
 
-  constructor(private readonly queue: Queue) {
-    this.detached = new DetachedGroups(
-      () => queue.clock.now(),
-      (group) => this.close(group),
-    );
+  constructor(private readonly queue: Queue) {}
+
+  get privateGroups(): ReadonlySet<Group> {
+    return this.unnamedGroups ?? NO_GROUPS;
+  }
+
+  /** The modifiable set of private groups, which is created on first use. */
+  get unnamed(): Set<Group> {
+    this.unnamedGroups ??= new Set();
+    return this.unnamedGroups;
   }
 
   *all(): Generator<Group> {
     yield* this.named.values();
-    yield* this.unnamed;
-    if (this.detached.size > 0) yield* this.detached.values();
+    if (this.unnamedGroups !== undefined) yield* this.unnamedGroups;
+    if (this.detached !== undefined) yield* this.detached.values();
   }
 
   /**
@@ -98,7 +104,11 @@ export class QueueGroups {
    */
   detach(group: Group, consumer: string | undefined): boolean {
     if (consumer === undefined || this.queue.closed) return false;
-    this.unnamed.delete(group);
+    this.unnamedGroups?.delete(group);
+    this.detached ??= new DetachedGroups(
+      () => this.queue.clock.now(),
+      (expired) => this.close(expired),
+    );
     this.detached.add(consumer, group);
     return true;
   }
@@ -108,7 +118,7 @@ export class QueueGroups {
    * to sequence number `after`.
    */
   private reattach(consumer: string | undefined, after: number): Group | undefined {
-    const group = consumer === undefined ? undefined : this.detached.take(consumer);
+    const group = consumer === undefined ? undefined : this.detached?.take(consumer);
     if (group === undefined) return undefined;
     this.unnamed.add(group);
     group.settle(group.position + 1, Math.min(after, group.next - 1));
@@ -137,15 +147,14 @@ export class QueueGroups {
     const { queue } = this;
     for (const group of this.named.values()) {
       if (group.position < queue.floor) group.skipTo(0, queue.floor, 'retention');
-      group.changed();
     }
     // The store may still hold messages that all consumer groups have consumed, so check for messages to delete.
-    this.findMinPosition();
+    if (queue.options.retain === 0) queue.trimConsumed();
   }
 
   close(group: Group): void {
     group.close();
-    if (group.name === '') this.unnamed.delete(group);
+    if (group.name === '') this.unnamedGroups?.delete(group);
     else this.named.delete(group.name);
     this.advanced(group.position);
   }
@@ -180,7 +189,7 @@ export class QueueGroups {
 
   /** Discards the saved state of consumers that did not reconnect in time. */
   endDetached(): void {
-    if (this.detached.size > 0) this.detached.endOld();
+    this.detached?.endOld();
   }
 
   /** Ends all consumers of the queue. Named groups keep their state. */
@@ -204,7 +213,7 @@ export class QueueGroups {
 
   stopTimers(): void {
     for (const group of this.all()) group.stopTimers();
-    this.detached.clear();
+    this.detached?.clear();
   }
 
   /** Closes all consumer groups and tells their consumers that no more messages will follow. */
@@ -215,7 +224,7 @@ export class QueueGroups {
       for (const { port } of members) port.ended(reason);
     }
     this.named.clear();
-    this.unnamed.clear();
-    this.detached.clear();
+    this.unnamedGroups?.clear();
+    this.detached?.clear();
   }
 }

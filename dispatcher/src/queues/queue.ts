@@ -218,7 +218,7 @@ export class Queue extends DeprecatedQueue {
   }
 
   get privateGroups(): ReadonlySet<Group> {
-    return this.groupSet.unnamed;
+    return this.groupSet.privateGroups;
   }
 
   allGroups(): Generator<Group> {

@@ -239,12 +239,14 @@ export class Queues extends DeprecatedQueues implements QueueHost {
    * use this to keep their state in the queue store. Their prefix must not collide with the queue engine's keys.
    */
   takeRecords(prefix: string): Map<string, Uint8Array> {
-    const taken = new Map<string, Uint8Array>();
-    for (const [key, record] of this.foreign) {
-      if (!key.startsWith(prefix)) continue;
-      taken.set(key, record);
-      this.foreign.delete(key);
-    }
+    // Move the other records out instead, because one module usually owns all the records.
+    const taken = this.foreign;
+    this.foreign = new Map();
+    taken.forEach((record, key) => {
+      if (key.startsWith(prefix)) return;
+      this.foreign.set(key, record);
+      taken.delete(key);
+    });
     return taken;
   }
 

@@ -98,7 +98,7 @@ export class DeliveryLoop {
     const { queue, states } = group;
     const ready = states.firstReady(1);
     const sequence = ready?.first ?? queue.firstFrom(group.next);
-    if (sequence > queue.last || sequence >= queue.arriving || group.deadLetterer.size >= MAX_DEAD) return false;
+    if (sequence > queue.last || sequence >= queue.arriving || group.pendingDeadLetters >= MAX_DEAD) return false;
     const { messageTtl } = queue.options;
     if (head.sequence !== sequence || head.messageTtl !== messageTtl) {
       const chunk = this.reader.chunkAt(sequence);
@@ -134,7 +134,7 @@ export class DeliveryLoop {
       if (next <= queue.last) group.changed();
       return false;
     }
-    if (group.deadLetterer.size >= MAX_DEAD) return false;
+    if (group.pendingDeadLetters >= MAX_DEAD) return false;
     const present = queue.firstFrom(next);
     if (present > next) {
       group.advanceTo(present);

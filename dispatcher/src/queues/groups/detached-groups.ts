@@ -26,10 +26,6 @@ export class DetachedGroups {
     private readonly end: (group: Group) => void,
   ) {}
 
-  get size(): number {
-    return this.groups.size;
-  }
-
   add(consumer: string, group: Group): void {
     const before = this.take(consumer);
     if (before !== undefined) this.end(before);

@@ -1,3 +1,4 @@
+import { LazyMap, LazySet } from '../lazy-collections.js';
 import type { Range } from '../ranges.js';
 import { DueIndex } from './due-index.js';
 import { MessagePage, PAGE_MESSAGES, pageOf, SETTLED_PAGE, State } from './message-page.js';
@@ -21,22 +22,27 @@ export type PageRecords = ReadonlyMap<number, Uint8Array | null>;
  * the size of the backlog.
  */
 export class MessageStates {
-  private readonly pages = new Map<number, MessagePage>();
-  private readonly dues = new DueIndex((sequence, due) => this.isDelayedUntil(sequence, due));
+  private readonly pages = new LazyMap<number, MessagePage>();
+  private dueIndex: DueIndex | undefined = undefined;
   /** Number of messages in each state. Only the entries for ready, delayed and dead-lettered messages are accurate. */
-  private readonly stateCounts = new Float64Array(6);
+  private readonly stateCounts = [0, 0, 0, 0, 0, 0];
   /** Index of the first block of message states that may contain a message ready for redelivery. */
   private readyFrom = Number.POSITIVE_INFINITY;
   private lastPage = -1;
   /** Blocks of message states that have changed since the last commit. */
-  private changed = new Set<number>();
+  private readonly changed = new LazySet<number>();
   /** Blocks of message states that are in the store or in an unfinished commit. */
-  private readonly stored = new Set<number>();
+  private readonly stored = new LazySet<number>();
 
   constructor(
     /** Sequence number up to which the consumer group has finished with every message. Never decreases. */
     public position: number,
   ) {}
+
+  private get dues(): DueIndex {
+    this.dueIndex ??= new DueIndex((sequence, due) => this.isDelayedUntil(sequence, due));
+    return this.dueIndex;
+  }
 
   get readyCount(): number {
     return this.stateCounts[State.READY]!;
@@ -281,7 +287,7 @@ export class MessageStates {
         this.stored.add(index);
       } else if (this.stored.delete(index)) records.set(index, null);
     }
-    this.changed = new Set();
+    this.changed.clear();
     return records;
   }
 

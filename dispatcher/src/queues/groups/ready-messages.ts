@@ -24,7 +24,7 @@ export class ReadyMessages {
     this.checking = true;
     let excess = maxReady === 0 ? 0 : group.readyCount - maxReady;
     if (maxReadyBytes > 0) excess = Math.max(excess, this.sizes.excess(maxReadyBytes));
-    const capacity = MAX_DEAD - group.deadLetterer.size;
+    const capacity = MAX_DEAD - group.pendingDeadLetters;
     if (excess > 0 && capacity > 0) this.drop(Math.min(excess, capacity), 'maxlen');
     group.rules.checked?.();
     this.checking = false;

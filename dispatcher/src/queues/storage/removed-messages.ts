@@ -1,5 +1,6 @@
 import { TrunklineError } from '@trunkline/proto';
 import { PAGE_MESSAGES, pageOf } from '../groups/message-page.js';
+import { LazySet } from '../lazy-collections.js';
 import { Ranges } from '../ranges.js';
 import { RecordReader, RecordWriter } from './record-bytes.js';
 
@@ -9,7 +10,7 @@ import { RecordReader, RecordWriter } from './record-bytes.js';
  */
 export class RemovedMessages extends Ranges {
   /** Blocks of sequence numbers whose store records must be rewritten. */
-  private readonly changed = new Set<number>();
+  private readonly changed = new LazySet<number>();
 
   constructor(private readonly durable: boolean) {
     super();

@@ -15,12 +15,26 @@ import { Publisher } from '../publish/publisher.js';
 import { Queue } from '../queue.js';
 import type { QueueHost } from '../queue-host.js';
 import { TIME_RECORD } from './committer.js';
-import type { Damage, StoreContents, StoredQueue } from './store.js';
+import type { Damage, StoreContents } from './store.js';
 
-type Records = readonly (readonly [name: string, bytes: Uint8Array, key: string])[];
 /** The kinds of records that the queue engine stores. Each key starts with the kind and the queue ID. */
 const KINDS = ['queue', 'publisher', 'published', 'group', 'page', 'removed'] as const;
 type RecordKind = (typeof KINDS)[number];
+
+interface StoredRecord {
+  readonly kind: RecordKind;
+  readonly key: string;
+  /** The part of the key after the queue ID. */
+  readonly name: string;
+  readonly bytes: Uint8Array;
+}
+
+/** The records of one queue. */
+type Records = readonly StoredRecord[];
+
+type PagesByGroup = Map<string, [index: number, page: MessagePage][]>;
+
+const NOTHING: ReadonlyMap<string, never> = new Map<string, never>();
 
 /** A queue that was restored from a store. */
 export interface Restored {
@@ -32,8 +46,8 @@ export interface Restored {
 export class Restorer {
   /** The next free queue ID, above the IDs of all stored queues including damaged ones. */
   nextId = 1;
-  /** Records grouped by their key prefix, which consists of the kind and the queue ID. */
-  private readonly records = new Map<string, [string, Uint8Array, string][]>();
+  /** The records of each queue, by queue ID. */
+  private readonly records = new Map<number, StoredRecord[]>();
   /** Keys of leftover records whose group or publisher no longer exists. */
   readonly orphans: string[] = [];
   /** Records that belong to other modules than the queue engine. */
@@ -46,25 +60,27 @@ export class Restorer {
     private readonly onDamage: (damage: Damage) => void,
   ) {
     // Group the records in one pass, because searching them once per queue would take quadratic time.
-    for (const [key, bytes] of contents.records) {
-      const [kind, id] = key.split('/', 2);
-      if (!KINDS.includes(kind as RecordKind)) {
-        if (key !== TIME_RECORD) this.foreign.set(key, bytes);
-        continue;
-      }
-      const queue = Number(id);
-      if (id === undefined || !Number.isSafeInteger(queue)) continue;
-      this.nextId = Math.max(this.nextId, queue + 1);
-      const prefix = `${kind}/${id}`;
-      const found = this.records.get(prefix) ?? [];
-      found.push([key.slice(prefix.length + 1), bytes, key]);
-      this.records.set(prefix, found);
-    }
+    contents.records.forEach((bytes, key) => {
+      this.index(key, bytes);
+    });
     for (const { queue } of contents.queues) this.nextId = Math.max(this.nextId, queue + 1);
   }
 
-  private recordsOf(kind: RecordKind, queue: number): Records {
-    return this.records.get(`${kind}/${queue}`) ?? [];
+  private index(key: string, bytes: Uint8Array): void {
+    const kindEnd = endOfSegment(key, 0);
+    const kind = KINDS.find((known) => known.length === kindEnd && key.startsWith(known));
+    if (kind === undefined) {
+      if (key !== TIME_RECORD) this.foreign.set(key, bytes);
+      return;
+    }
+    const idEnd = endOfSegment(key, kindEnd + 1);
+    const id = Number(key.slice(kindEnd + 1, idEnd));
+    if (kindEnd === key.length || !Number.isSafeInteger(id)) return;
+    this.nextId = Math.max(this.nextId, id + 1);
+    const record = { kind, key, name: key.slice(idEnd + 1), bytes };
+    const known = this.records.get(id);
+    if (known === undefined) this.records.set(id, [record]);
+    else known.push(record);
   }
 
   /** Decodes a record. An unreadable record is reported as damage and does not prevent restoring the other records. */
@@ -79,24 +95,23 @@ export class Restorer {
   }
 
   restore(): Restored[] {
-    const { records, queues, damages } = this.contents;
+    const { queues, damages } = this.contents;
     const stored = new Map(queues.map((each) => [each.queue, each]));
     const broken = new Map<number, Damage>();
     for (const damage of damages) {
       if (damage.queue !== undefined && !stored.has(damage.queue)) broken.set(damage.queue, damage);
     }
     const restored: Restored[] = [];
-    for (const [key, bytes] of records) {
-      const id = Number(key.startsWith('queue/') ? key.slice('queue/'.length) : Number.NaN);
-      if (!Number.isSafeInteger(id)) continue;
-      const record = this.decoded(key, () => Declaration.decode(bytes));
+    for (const [id, records] of this.records) {
+      const own = records.find(({ kind, name }) => kind === 'queue' && name === '');
+      const record = own && this.decoded(own.key, () => Declaration.decode(own.bytes));
       if (record === undefined) continue;
       const queue = new Queue(this.host, id, record.declaration.options);
-      for (const [page, removed, name] of this.recordsOf('removed', id)) {
-        this.decoded(name, () => queue.removed.restore(Number(page), removed));
+      for (const { kind, key, name, bytes } of records) {
+        if (kind === 'removed') this.decoded(key, () => queue.removed.restore(Number(name), bytes));
       }
       queue.restore(record.state, stored.get(id));
-      this.restoreContents(queue, stored.get(id), broken.get(id));
+      this.restoreContents(queue, records, stored.has(id) ? undefined : broken.get(id));
       stored.delete(id);
       restored.push({ queue, declaration: record.declaration });
     }
@@ -106,10 +121,10 @@ export class Restorer {
     return restored;
   }
 
-  private restoreContents(queue: Queue, stored: StoredQueue | undefined, damage: Damage | undefined): void {
-    const publishers = this.readPublishers(queue.id);
-    const groups = this.read(this.recordsOf('group', queue.id), (bytes) => decodeGroup(bytes));
-    if (stored === undefined && damage !== undefined) {
+  private restoreContents(queue: Queue, records: Records, damage: Damage | undefined): void {
+    const publishers = this.readPublishers(records);
+    const groups = this.read(records, 'group', decodeGroup);
+    if (damage !== undefined) {
       queue.restoreDamage(lastKnownSequence(damage, publishers.values(), groups.values()), damage.message);
     }
     for (const [id, ranges] of publishers) {
@@ -120,26 +135,31 @@ export class Restorer {
       // that state, because new messages will reuse their sequence numbers.
       if (forgot) this.host.publisherChanged(queue, publisher);
     }
-    const pages = this.readPages(queue.id, groups);
+    const pages = this.readPages(records, groups);
     for (const [name, head] of groups) {
-      const state = this.stateOf(queue, name, head, pages.get(name) ?? []);
-      queue.groupSet.attach(name, this.filter(head.filter), state).storage.restored();
+      const state = this.stateOf(queue, name, head, pages?.get(name) ?? []);
+      const group = queue.groupSet.attach(name, this.filter(head.filter), state);
+      group.storage.restored();
+      if (pages?.has(name) || !isAtRest(head, queue.last)) group.changed();
     }
     queue.groupSet.restored();
   }
 
-  private read<T>(records: Records, decode: (bytes: Uint8Array, name: string) => T): Map<string, T> {
-    const read = new Map<string, T>();
-    for (const [name, bytes, key] of records) {
-      const value = this.decoded(key, () => decode(bytes, name));
-      if (value !== undefined) read.set(name, value);
+  private read<T>(records: Records, wanted: RecordKind, decode: (bytes: Uint8Array) => T): ReadonlyMap<string, T> {
+    let read: Map<string, T> | undefined;
+    for (const { kind, key, name, bytes } of records) {
+      const value = kind === wanted ? this.decoded(key, () => decode(bytes)) : undefined;
+      if (value === undefined) continue;
+      read ??= new Map();
+      read.set(name, value);
     }
-    return read;
+    return read ?? NOTHING;
   }
 
-  private readPublishers(queue: number): Map<string, PublishedRanges> {
-    const publishers = this.read(this.recordsOf('publisher', queue), (bytes) => PublishedRanges.decode(bytes));
-    for (const [id, bytes, key] of this.recordsOf('published', queue)) {
+  private readPublishers(records: Records): ReadonlyMap<string, PublishedRanges> {
+    const publishers = this.read(records, 'publisher', PublishedRanges.decode);
+    for (const { kind, key, name: id, bytes } of records) {
+      if (kind !== 'published') continue;
       const ranges = publishers.get(id);
       if (ranges === undefined) this.orphans.push(key);
       else this.decoded(key, () => ranges.restoreOlder(bytes));
@@ -148,9 +168,10 @@ export class Restorer {
   }
 
   /** Decodes the stored message states of a queue's consumer groups, keyed by group name. */
-  private readPages(queue: number, groups: ReadonlyMap<string, unknown>): Map<string, [number, MessagePage][]> {
-    const read = new Map<string, [number, MessagePage][]>();
-    for (const [place, bytes, key] of this.recordsOf('page', queue)) {
+  private readPages(records: Records, groups: ReadonlyMap<string, unknown>): PagesByGroup | undefined {
+    let read: PagesByGroup | undefined;
+    for (const { kind, key, name: place, bytes } of records) {
+      if (kind !== 'page') continue;
       const [index] = place.split('/', 1);
       const name = place.slice(index!.length + 1);
       const page = groups.has(name) ? this.decoded(key, () => MessagePage.decode(bytes)) : undefined;
@@ -158,6 +179,7 @@ export class Restorer {
         this.orphans.push(key);
         continue;
       }
+      read ??= new Map();
       const pages = read.get(name) ?? [];
       pages.push([Number(index), page]);
       read.set(name, pages);
@@ -206,6 +228,21 @@ export class Restorer {
       return { text, matches: () => false, broken: error };
     }
   }
+}
+
+/** Returns the end of the slash-separated segment of a key that starts at `start`. */
+function endOfSegment(key: string, start: number): number {
+  const end = key.indexOf('/', start);
+  return end < 0 ? key.length : end;
+}
+
+/**
+ * Whether a consumer group had no consumers and no unacknowledged messages. Restoring does not change such a group, so
+ * its record needs no rewrite.
+ */
+function isAtRest(head: GroupHead & { firstFormat?: FirstFormat }, last: number): boolean {
+  const { firstFormat, active, position, next, reserved } = head;
+  return firstFormat === undefined && !active && next === position + 1 && reserved <= last;
 }
 
 /**

@@ -7,7 +7,7 @@ const MAX_AGE_CHECK = 60_000;
 
 /** Deletes a queue's oldest messages when they exceed its size or age limits. */
 export class Retention {
-  private readonly timer = new Timer({ onTimer: () => this.checkAge() });
+  private timer: Timer | undefined = undefined;
   private checking = false;
 
   constructor(private readonly queue: Queue) {}
@@ -46,8 +46,12 @@ export class Retention {
     const { queue } = this;
     const { maxAge, retain } = queue.options;
     const age = Math.min(maxAge || Number.POSITIVE_INFINITY, retain || Number.POSITIVE_INFINITY);
-    if (queue.closed || age === Number.POSITIVE_INFINITY) queue.timers.stop(this.timer);
-    else queue.timers.start(this.timer, Math.min(MAX_AGE_CHECK, Math.max(MIN_AGE_CHECK, age / 10)));
+    if (queue.closed || age === Number.POSITIVE_INFINITY) {
+      this.stop();
+      return;
+    }
+    this.timer ??= new Timer({ onTimer: () => this.checkAge() });
+    queue.timers.start(this.timer, Math.min(MAX_AGE_CHECK, Math.max(MIN_AGE_CHECK, age / 10)));
   }
 
   private async checkAge(): Promise<void> {
@@ -89,6 +93,6 @@ export class Retention {
   }
 
   stop(): void {
-    this.queue.timers.stop(this.timer);
+    if (this.timer !== undefined) this.queue.timers.stop(this.timer);
   }
 }

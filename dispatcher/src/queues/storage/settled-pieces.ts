@@ -1,4 +1,5 @@
 import { Timer } from '@trunkline/proto';
+import { LazyMap } from '../lazy-collections.js';
 import type { Queue } from '../queue.js';
 import type { Range } from '../ranges.js';
 
@@ -11,8 +12,8 @@ const FREE_AFTER = 100;
  */
 export class SettledPieces {
   /** Candidate ranges for deletion, keyed by their first sequence number. */
-  private readonly pieces = new Map<number, Range>();
-  private readonly timer = new Timer({ onTimer: () => this.free() });
+  private readonly pieces = new LazyMap<number, Range>();
+  private timer: Timer | undefined = undefined;
   /** Ranges whose chunks the next commit deletes. */
   due: Range[] = [];
 
@@ -25,7 +26,9 @@ export class SettledPieces {
       const piece = this.queue.chunkSizes.pieceOf(sequence);
       if (piece !== undefined) this.pieces.set(piece.first, piece);
     }
-    if (this.pieces.size > 0 && !this.timer.active) this.queue.timers.start(this.timer, FREE_AFTER);
+    if (this.pieces.size === 0) return;
+    this.timer ??= new Timer({ onTimer: () => this.free() });
+    if (!this.timer.active) this.queue.timers.start(this.timer, FREE_AFTER);
   }
 
   /** Deletes the candidate ranges that all consumer groups have finished with. */
@@ -57,6 +60,6 @@ export class SettledPieces {
   }
 
   stop(): void {
-    this.queue.timers.stop(this.timer);
+    if (this.timer !== undefined) this.queue.timers.stop(this.timer);
   }
 }

@@ -58,7 +58,7 @@ export class AmqpQueue implements QueueDestination {
   readonly bindings = new Set<Binding>();
   readonly consumers = new Set<QueueConsumer>();
   /** One internal queue for each message priority in use, highest priority first. */
-  readonly levels: PriorityLevel[] = [];
+  levels: PriorityLevel[] = [];
   closed = false;
   private lastUse: number;
   limit: LengthLimit | undefined = undefined;
@@ -156,7 +156,8 @@ export class AmqpQueue implements QueueDestination {
     const level = new PriorityLevel(this, priority, declaration.code, queue);
     this.host.context.owners.set(declaration.code, this);
     const at = this.levels.findIndex((other) => other.priority < priority);
-    this.levels.splice(at < 0 ? this.levels.length : at, 0, level);
+    // Unlike `splice`, `toSpliced` reserves no spare capacity.
+    this.levels = this.levels.toSpliced(at < 0 ? this.levels.length : at, 0, level);
     for (const consumer of this.consumers) consumer.join(level);
     return level;
   }

@@ -7,6 +7,9 @@ export const ALTERNATE = 'alternate-exchange';
 export const exchangeTypes = ['direct', 'fanout', 'topic', 'headers'] as const;
 export type ExchangeType = (typeof exchangeTypes)[number];
 
+/** Up to this number, the bindings of a destination are searched without an index. */
+const MAX_COMPARED = 16;
+
 /** A queue as a binding destination. */
 export interface QueueDestination {
   readonly kind: 'queue';
@@ -60,22 +63,26 @@ class FanoutIndex implements BindingIndex {
 }
 
 class DirectIndex implements BindingIndex {
-  private readonly byKey = new Map<string, Set<Binding>>();
+  /** A key with one binding, which is the usual case, maps to that binding and needs no Set. */
+  private readonly byKey = new Map<string, Binding | Set<Binding>>();
 
   add(binding: Binding): void {
     const { routingKey } = binding;
     const known = this.byKey.get(routingKey);
-    if (known === undefined) this.byKey.set(routingKey, new Set([binding]));
-    else known.add(binding);
+    if (known instanceof Set) known.add(binding);
+    else this.byKey.set(routingKey, known === undefined ? binding : new Set([known, binding]));
   }
 
   remove(binding: Binding): void {
     const known = this.byKey.get(binding.routingKey);
-    if (known?.delete(binding) && known.size === 0) this.byKey.delete(binding.routingKey);
+    const isLast = known instanceof Set ? known.delete(binding) && known.size === 0 : known === binding;
+    if (isLast) this.byKey.delete(binding.routingKey);
   }
 
   match(routingKey: string, _headers: FieldTable, found: (binding: Binding) => void): void {
-    for (const binding of this.byKey.get(routingKey) ?? []) found(binding);
+    const known = this.byKey.get(routingKey);
+    if (known instanceof Set) for (const binding of known) found(binding);
+    else if (known !== undefined) found(known);
   }
 }
 
@@ -140,8 +147,13 @@ export class Exchange implements ExchangeDefinition {
   alternate: string | undefined = undefined;
   /** Bindings whose destination is this exchange. */
   readonly bindings = new Set<Binding>();
-  /** Bindings whose source is this exchange, keyed by destination, routing key and arguments. */
-  private readonly outgoing = new Map<string, Binding>();
+  /** Bindings whose source is this exchange. */
+  private readonly outgoing = new Set<Binding>();
+  /**
+   * The outgoing bindings by destination, routing key and arguments. This index takes 250 bytes per binding, so it is
+   * built only once `find` meets a destination with too many bindings to compare one by one.
+   */
+  private byTerms: Map<string, Binding> | undefined = undefined;
   private readonly index: BindingIndex;
   deleted = false;
 
@@ -172,19 +184,29 @@ export class Exchange implements ExchangeDefinition {
 
   /** Returns the binding with exactly this destination, routing key and arguments. */
   find(destination: Destination, routingKey: string, args: FieldTable): Binding | undefined {
-    return this.outgoing.get(termsOf({ destination, routingKey, args }));
+    if (destination.bindings.size > MAX_COMPARED) {
+      this.byTerms ??= new Map(Array.from(this.outgoing, (binding) => [termsOf(binding), binding]));
+      return this.byTerms.get(termsOf({ destination, routingKey, args }));
+    }
+    for (const binding of destination.bindings) {
+      if (binding.source !== this || binding.routingKey !== routingKey) continue;
+      if (tableText(binding.args) === tableText(args)) return binding;
+    }
+    return undefined;
   }
 
   /** Adds a binding to this exchange and to its destination. */
   add(binding: Binding): void {
-    this.outgoing.set(termsOf(binding), binding);
+    this.outgoing.add(binding);
+    this.byTerms?.set(termsOf(binding), binding);
     binding.destination.bindings.add(binding);
     this.index.add(binding);
   }
 
   /** Removes a binding from this exchange and from its destination. */
   remove(binding: Binding): void {
-    if (!this.outgoing.delete(termsOf(binding))) return;
+    if (!this.outgoing.delete(binding)) return;
+    this.byTerms?.delete(termsOf(binding));
     binding.destination.bindings.delete(binding);
     this.index.remove(binding);
   }

@@ -41,7 +41,7 @@ export class Router<Q extends QueueDestination> {
   }
 
   private clearCache(): void {
-    this.cache.clear();
+    if (this.cache.size > 0) this.cache.clear();
     this.size = 0;
   }
 
