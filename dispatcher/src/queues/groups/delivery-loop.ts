@@ -22,8 +22,6 @@ const TOO_LARGE_LIMIT = 60_000;
 interface SingleTake {
   readonly member: Member;
   readonly done: (found: boolean) => void;
-  /** True once all messages published before the request have been stored or rejected. */
-  settled: boolean;
 }
 
 /** Delivers a consumer group's messages to its consumers. */
@@ -64,7 +62,7 @@ export class DeliveryLoop {
   private step(): boolean {
     const { group } = this;
     const take = this.takes[0];
-    if (take !== undefined && (group.paused || (take.settled && group.readyCount === 0))) {
+    if (take !== undefined && (group.paused || group.readyCount === 0)) {
       this.takes.shift();
       take.done(false);
       return true;
@@ -76,12 +74,7 @@ export class DeliveryLoop {
 
   /** Requests a single message for a consumer, ahead of deliveries to the other consumers in the group. */
   take(member: Member, done: (found: boolean) => void): void {
-    const take = { member, done, settled: false };
-    this.takes.push(take);
-    this.group.queue.publishBuffer.whenSettled(() => {
-      take.settled = true;
-      this.group.pump();
-    });
+    this.takes.push({ member, done });
   }
 
   /** Discards the pending single-message fetches of a consumer that has left the group, without answering them. */
@@ -103,7 +96,7 @@ export class DeliveryLoop {
     if (head.sequence !== sequence || head.messageTtl !== messageTtl) {
       const chunk = this.reader.chunkAt(sequence);
       if (chunk === undefined) return false;
-      const { expires } = timesOf(chunk.bytes, chunk.offsetOf(sequence), messageTtl);
+      const { expires } = this.timesOf(chunk.bytes, chunk.offsetOf(sequence));
       this.head = { sequence, messageTtl, expires };
     }
     const left = this.head.expires - queue.time();
@@ -119,6 +112,14 @@ export class DeliveryLoop {
     }
     group.expire(sequence);
     return true;
+  }
+
+  /** Returns the times at which a message becomes due and expires for this group. */
+  private timesOf(bytes: Uint8Array, at: number): { due: number; expires: number } {
+    const { queue, rules } = this.group;
+    const times = timesOf(bytes, at, queue.options.messageTtl);
+    if (rules.expireHead && times.expires === times.due + 1) times.expires = times.due;
+    return times;
   }
 
   /** Returns the number of messages to deliver to the consumer in this batch. */
@@ -184,7 +185,7 @@ export class DeliveryLoop {
     const { messageTtl } = queue.options;
     if (!this.isWanted(bytes, at, sequence)) return false;
     if (messageTtl === 0 && !isTimed(bytes, at)) return true;
-    const { due, expires } = timesOf(bytes, at, messageTtl);
+    const { due, expires } = this.timesOf(bytes, at);
     const now = queue.time();
     return due <= now && (now < expires || (rules.expireHead && sequence >= queue.arriving));
   }
@@ -206,7 +207,7 @@ export class DeliveryLoop {
       group.settle(sequence, sequence);
       return;
     }
-    const { due, expires } = timesOf(bytes, at, group.queue.options.messageTtl);
+    const { due, expires } = this.timesOf(bytes, at);
     const now = group.queue.time();
     if (now < expires && due > now && due < expires) group.delay(sequence, due, fresh);
     else group.expire(sequence);

@@ -11,7 +11,8 @@ export interface GroupRules {
   readonly deal: 'share' | 'turns';
   /**
    * Whether a timer expires the message at the head of the queue. If false, a message's TTL is checked only on
-   * delivery.
+   * delivery. If true, the shortest TTL, 1 ms, stands for AMQP's TTL of 0: the message expires unless a consumer takes
+   * it on arrival.
    */
   readonly expireHead: boolean;
   /** Maximum number of ready messages, or 0 for no limit. Above the limit, the oldest messages are dead-lettered. */

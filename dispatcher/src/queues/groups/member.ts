@@ -194,7 +194,7 @@ export class Member extends DeprecatedMember {
 
   /**
    * Fetches one message regardless of the prefetch limit. Calls `done(true)` after the delivery, or `done(false)` if no
-   * message is ready once all earlier publishes have been stored.
+   * message is ready.
    */
   takeOne(done: (found: boolean) => void): void {
     this.group.takeOne(this, done);

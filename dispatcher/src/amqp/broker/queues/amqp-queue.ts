@@ -144,8 +144,8 @@ export class AmqpQueue implements QueueDestination {
   }
 
   /**
-   * Message TTL in milliseconds, or 0 for no TTL. An `x-message-ttl` of 0 becomes 1 ms, so that a waiting consumer
-   * still receives the message.
+   * Message TTL in milliseconds, or 0 for no TTL. An `x-message-ttl` of 0 becomes 1 ms, which the queue's consumer
+   * group treats as expiry on arrival.
    */
   get messageTtl(): number {
     const { messageTtl } = this.args;
@@ -271,6 +271,11 @@ export class AmqpQueue implements QueueDestination {
   /** Number of messages ready for delivery. */
   get messageCount(): number {
     return this.levels.reduce((sum, { readyCount }) => sum + readyCount, 0);
+  }
+
+  /** Number of accepted messages that have not been stored yet. */
+  get bufferedCount(): number {
+    return this.levels.reduce((sum, { queue }) => sum + queue.publishBuffer.count, 0);
   }
 
   /** Number of delivered but unacknowledged messages. */

@@ -1,8 +1,10 @@
 import { readU32 } from '@trunkline/proto';
 import type { Confirm, PublishRefusal } from '../../../queues/index.js';
 import type { AmqpQueue, PublishedMessages } from './amqp-queue.js';
+import { BufferedSizes } from './buffered-sizes.js';
 import { bodySize, type PriorityLevel } from './priority-level.js';
 import type { QueueArguments } from './queue-arguments.js';
+import type { PrefetchLimiter } from './queue-consumer.js';
 
 const FULL: PublishRefusal = Object.freeze({
   code: 'QUEUE_FULL',
@@ -18,6 +20,7 @@ const IGNORE_CONFIRM: Confirm = { stored() {}, refused() {} };
 export class LengthLimit {
   readonly dropsOldest: boolean;
   private enforcing = false;
+  private readonly sizes = new BufferedSizes();
 
   constructor(private readonly queue: AmqpQueue) {
     this.dropsOldest = queue.args.overflow === 'drop-head';
@@ -50,13 +53,47 @@ export class LengthLimit {
     return this.queue.levels.reduce((sum, { readyBytes }) => sum + readyBytes, 0);
   }
 
-  /** Appends the messages that fit within the limits, and rejects the others. */
+  /**
+   * Returns how many more messages would leave the queue on arrival: those that consumers have prefetch capacity for,
+   * or all messages if their TTL is 0.
+   */
+  private outflow(): number {
+    const { consumers, paused, args } = this.queue;
+    if (args.messageTtl === 0) return Number.POSITIVE_INFINITY;
+    if (paused) return 0;
+    let total = 0;
+    const channels = new Map<PrefetchLimiter, number>();
+    for (const consumer of consumers) {
+      if (!consumer.isReceiving || !consumer.port.ready) continue;
+      const { channel, terms, freePrefetch } = consumer;
+      const shared = channels.get(channel) ?? channel.capacity;
+      const room = terms.noAck ? freePrefetch : Math.min(freePrefetch, shared);
+      if (!terms.noAck) channels.set(channel, shared - room);
+      total += room;
+    }
+    return total;
+  }
+
+  /**
+   * Appends the messages that fit within the limits, and rejects the others. RabbitMQ enqueues or delivers each message
+   * before it checks the next one. Here messages are buffered until they are stored, so the check counts the backlog
+   * that will remain once the buffered messages have been offered to the consumers.
+   */
   publish(level: PriorityLevel, messages: PublishedMessages, confirm: Confirm): void {
     const { buffer, end } = messages;
-    const { maxLength = Number.POSITIVE_INFINITY, maxLengthBytes = Number.POSITIVE_INFINITY } = this.queue.args;
-    let capacity = maxLength;
-    for (const each of this.queue.levels) capacity -= each.readyCount + each.queue.publishBuffer.count;
-    let bytes = maxLengthBytes - (maxLengthBytes < Number.POSITIVE_INFINITY ? this.bytes : 0);
+    const { queue, sizes } = this;
+    const { maxLength = Number.POSITIVE_INFINITY, maxLengthBytes = Number.POSITIVE_INFINITY } = queue.args;
+    const ready = queue.messageCount;
+    const readyBytes = maxLengthBytes < Number.POSITIVE_INFINITY ? this.bytes : 0;
+    let buffered = queue.bufferedCount;
+    sizes.retain(buffered);
+    const fits = (size: number, leaving: number) => {
+      const backlog = Math.max(0, ready + buffered - leaving);
+      const bytes = backlog > buffered ? readyBytes + sizes.newest(buffered) : sizes.newest(backlog);
+      return backlog < maxLength && bytes + size <= maxLengthBytes;
+    };
+    /** Computed only near the limit, because it takes a pass over all consumers. */
+    let outflow: number | undefined;
     let number = messages.number;
     /** Start offset of the messages that fit within the queue's limits but have not been appended to the queue yet. */
     let start = messages.start;
@@ -67,11 +104,12 @@ export class LengthLimit {
     };
     for (let at = start; at < end; at += readU32(buffer, at), number++) {
       const size = bodySize(buffer, at);
-      if (capacity > 0 && size <= bytes) {
+      if (outflow === undefined && !fits(size, 0)) outflow = this.outflow();
+      if (fits(size, outflow ?? 0)) {
         if (taken === 0) start = at;
         taken++;
-        capacity--;
-        bytes -= size;
+        buffered++;
+        sizes.add(size);
         continue;
       }
       take(at);

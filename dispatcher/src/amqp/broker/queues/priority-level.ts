@@ -76,8 +76,11 @@ export class PriorityLevel {
     };
   }
 
+  /** Number of messages that await delivery. Messages on their way to the dead letter exchange have left the queue. */
   get readyCount(): number {
-    return this.group?.waitingCount ?? this.queue.depth;
+    const { group } = this;
+    if (group === undefined) return this.queue.depth;
+    return Math.max(group.readyCount, group.waitingCount - group.deadLetterer.size);
   }
 
   /** Total body size of the ready messages, in bytes. Tracked only if the queue has a size limit. */

@@ -11,12 +11,21 @@ import type { PriorityLevel } from './priority-level.js';
  */
 export class QueueGetter {
   private readonly members = new Map<PriorityLevel, GettingMember>();
+  private hasLeft = false;
 
   constructor(readonly queue: AmqpQueue) {}
 
   async get(noAck: boolean): Promise<GotMessage | undefined> {
     const { queue } = this;
     queue.touch();
+    // Wait for messages that other channels have already published. The request starts only after their arrival, so
+    // that waiting consumers, length limits and a TTL of 0 apply to those messages first.
+    if (queue.messageCount === 0 && queue.bufferedCount > 0) {
+      await Promise.all(
+        queue.levels.map((level) => new Promise<void>((done) => level.queue.publishBuffer.whenSettled(done))),
+      );
+      if (queue.closed || this.hasLeft) return undefined;
+    }
     for (const level of [...queue.levels]) {
       const delivery = await this.member(level).take();
       if (delivery === undefined) continue;
@@ -36,6 +45,7 @@ export class QueueGetter {
   }
 
   leave(): void {
+    this.hasLeft = true;
     for (const member of this.members.values()) member.leave();
   }
 }
