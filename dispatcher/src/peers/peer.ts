@@ -46,7 +46,7 @@ const POLL_MS = 1000;
 /** A queue consumer as seen by its session. */
 export interface QueueReader {
   readonly code: number;
-  /** Called when the session has received credit. */
+  /** Called when a FLOW message has raised the consumer's allowance. */
   wake(): void;
   readonly flow: ReaderFlow;
   /** Called when the client cancels the request or the session closes. `lost` is true if the client sent no BYE. */

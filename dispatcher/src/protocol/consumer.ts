@@ -1,6 +1,7 @@
 import { payload, Type } from '@trunkline/proto';
 import { ReaderFlow } from '../peers/outbox/reader-flow.js';
 import type { Peer, QueueReader } from '../peers/peer.js';
+import type { Contender, FairShare } from '../queues/groups/fair-share.js';
 import type { DeliveryTerms, Member, MemberPort } from '../queues/groups/member.js';
 import type { Range } from '../queues/ranges.js';
 import { deliveryCopy } from '../queues/storage/stored-message.js';
@@ -8,8 +9,20 @@ import { deliveryCopy } from '../queues/storage/stored-message.js';
 /** Maximum number of ranges in one RECALL message. */
 const MAX_RECALLED = 512;
 
+/**
+ * Returns the number of queue messages that a session can accept now: unlimited or 0. Buffered responses of live
+ * services are sent first. Queue deliveries use at most half of the session's flow-control credit, because a message
+ * handler may need a response from a service before it can acknowledge.
+ */
+export function sessionCapacity({ peer: { session, outbox, core } }: Consumer): number {
+  if (session.state !== 'open' || outbox.congested || core.stopping) return 0;
+  if (session.isHalfFree) return Number.POSITIVE_INFINITY;
+  session.awaitHalf();
+  return 0;
+}
+
 /** Sends a queue's messages to one consumer over its client session. */
-export class Consumer implements MemberPort, QueueReader {
+export class Consumer implements MemberPort, QueueReader, Contender {
   readonly line: number;
   /** The consumer's state within its consumer group. Assigned immediately after construction. */
   member!: Member;
@@ -31,22 +44,18 @@ export class Consumer implements MemberPort, QueueReader {
      * group, a random consumer ID is appended.
      */
     readonly epoch: Uint8Array,
+    /** Divides the session's credit among its consumers. */
+    private readonly credit: FairShare<Consumer>,
   ) {
     this.line = peer.core.lines.allocate(this);
   }
 
-  /**
-   * Number of messages that can be delivered to the consumer now: unlimited or 0. Buffered responses of live services
-   * are sent first. Queue deliveries use at most half of the session's flow-control credit, because a message handler
-   * may need a response from a service before it can acknowledge.
-   */
+  get source(): object {
+    return this.member.group;
+  }
+
   get room(): number {
-    const { session, outbox, core } = this.peer;
-    if (!this.accepted || !this.flow.hasAllowance || session.state !== 'open' || outbox.congested || core.stopping)
-      return 0;
-    if (session.isHalfFree) return Number.POSITIVE_INFINITY;
-    session.awaitHalf();
-    return 0;
+    return this.accepted && this.flow.hasAllowance ? this.credit.roomFor(this) : 0;
   }
 
   get maxMessage(): number {
@@ -58,6 +67,7 @@ export class Consumer implements MemberPort, QueueReader {
     const { readNative } = this.member.group.queue.host;
     const copy = deliveryCopy(bytes, start, end, { code, line, count: delivery, redelivered }, readNative);
     this.flow.spend(copy.length);
+    this.credit.delivered(count);
     this.peer.session.sendData(copy, 0, copy.length, count);
   }
 
@@ -108,6 +118,7 @@ export class Consumer implements MemberPort, QueueReader {
 
   private forget(): void {
     this.peer.consumers.delete(this.request);
+    this.credit.remove(this);
     this.peer.core.lines.release(this.line);
   }
 

@@ -1,3 +1,4 @@
+import { FairShare } from '../../queues/index.js';
 import { AmqpError } from '../codec/reply.js';
 import type { FieldTable } from '../codec/table.js';
 import type { BrokerConnectionImpl } from './connection.js';
@@ -41,6 +42,7 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
   limit = 0;
   unacked = 0;
   private bufferedBytes = 0;
+  readonly prefetchShare = new FairShare<QueueConsumer>(() => this.capacity);
 
   constructor(
     readonly connection: BrokerConnectionImpl,
@@ -188,7 +190,7 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
       return;
     }
     this.limit = count;
-    for (const consumer of this.consumers) consumer.wake();
+    this.prefetchShare.resume();
   }
 
   async consume(terms: ConsumerTerms, port: ConsumerPort): Promise<BrokerConsumer> {
@@ -237,18 +239,18 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
   }
 
   unacknowledged(change: number): void {
-    const wasFull = this.capacity === 0;
     this.unacked += change;
-    if (wasFull && this.capacity > 0) for (const consumer of this.consumers) consumer.wake();
+    if (change < 0) this.prefetchShare.resume();
   }
 
-  waitsForSocket(consumer: QueueConsumer): void {
-    this.connection.waiting.add(consumer);
+  get socketShare(): FairShare<QueueConsumer> {
+    return this.connection.socketShare;
   }
 
   ended(consumer: QueueConsumer): void {
     this.consumers.delete(consumer);
-    this.connection.waiting.delete(consumer);
+    this.socketShare.remove(consumer);
+    this.prefetchShare.remove(consumer);
     if (consumer.queue.name === this.replyQueue) this.replyQueue = undefined;
   }
 

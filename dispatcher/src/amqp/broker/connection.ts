@@ -1,3 +1,4 @@
+import { FairShare } from '../../queues/index.js';
 import { BrokerChannelImpl } from './channel.js';
 import type { BrokerUser, QueueOwner } from './names.js';
 import type { BrokerChannel, BrokerConnection, ChannelPort, ConnectionPort, ConnectionTerms } from './ports.js';
@@ -27,9 +28,9 @@ export class BrokerConnectionImpl implements BrokerConnection, QueueOwner {
   readonly owned = new Set<AmqpQueue>();
   /** Channels with buffered publishes that have not been passed to the queues yet. */
   readonly publishing = new Set<BrokerChannelImpl>();
-  /** Consumers waiting for the socket to become writable. */
-  readonly waiting = new Set<QueueConsumer>();
   readonly flow: ConnectionFlow;
+  /** Divides the socket among the connection's consumers. */
+  readonly socketShare = new FairShare<QueueConsumer>(({ port }) => (port.ready ? Number.POSITIVE_INFINITY : 0));
 
   constructor(
     private readonly broker: ConnectionHost,
@@ -71,9 +72,7 @@ export class BrokerConnectionImpl implements BrokerConnection, QueueOwner {
   }
 
   wake(): void {
-    const waiting = [...this.waiting];
-    this.waiting.clear();
-    for (const consumer of waiting) consumer.wake();
+    this.socketShare.resume();
   }
 
   async close(): Promise<void> {

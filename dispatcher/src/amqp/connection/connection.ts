@@ -108,7 +108,12 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     private readonly over: (connection: AmqpConnection) => void,
   ) {
     const { flusher, timers, clock } = settings.context;
-    this.output = new FrameOutput(socket, flusher, () => this.channels.writeConfirms());
+    this.output = new FrameOutput(
+      socket,
+      flusher,
+      () => this.channels.writeConfirms(),
+      () => this.drained(),
+    );
     this.lastReceived = clock.now();
     timers.start(this.timeout, HANDSHAKE_MS);
     socket.on('data', (chunk) => this.receive(chunk));
@@ -129,9 +134,10 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     // Report a closed socket as not writable. Messages delivered to it would be requeued and reach the next consumer
     // marked as redelivered.
     if (this.output.closed) return false;
-    const ready = this.output.waiting < MAX_UNSENT;
-    if (!ready) this.consumersWait = true;
-    return ready;
+    // A full socket stays closed to all consumers until it has drained. Otherwise a consumer that keeps refilling the
+    // socket would prevent the `drain` event that the other consumers wait for.
+    this.consumersWait ||= this.output.waiting >= MAX_UNSENT;
+    return !this.consumersWait;
   }
 
   newConsumerTag(): string {

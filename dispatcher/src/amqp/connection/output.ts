@@ -42,11 +42,15 @@ export class FrameOutput implements Flushable {
   /** Whether the socket is closed. Further output is discarded. */
   closed = false;
 
-  /** @param complete Called before each flush to append frames that were held back, such as publisher confirms. */
+  /**
+   * @param complete Called before each flush to append frames that were held back, such as publisher confirms.
+   * @param emptied Called after a flush that the kernel accepted completely, for which a socket may emit no `drain`.
+   */
   constructor(
     private readonly socket: OutputSocket,
     private readonly flusher: Flusher,
     private readonly complete: () => void,
+    private readonly emptied: () => void,
   ) {}
 
   /** Number of bytes not yet passed to the operating system. */
@@ -80,6 +84,7 @@ export class FrameOutput implements Flushable {
     this.complete();
     this.dirty = false;
     this.write();
+    if (this.socket.writableLength === 0) this.emptied();
   }
 
   private write(): void {

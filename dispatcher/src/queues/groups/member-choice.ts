@@ -6,9 +6,14 @@ const MAX_BATCH = 64;
 
 /** Load balancer of a consumer group. Chooses the consumer and the batch size for the next delivery. */
 export class MemberChoice {
-  /** Index of the consumer at which the round-robin search starts. */
-  private turn = 0;
+  /**
+   * Index of the consumer at which the round-robin search starts. Each consumer priority has its own entry, at the
+   * index of its first consumer, so that a delivery at one priority does not reset the rotation of another.
+   */
+  private readonly turns: number[] = [];
   private chosen = 0;
+  /** Index of the first consumer that has the priority of the chosen one. */
+  private tier = 0;
 
   constructor(private readonly group: Group) {}
 
@@ -18,7 +23,7 @@ export class MemberChoice {
 
   /** Advances the round-robin position after a delivery to the chosen consumer. */
   served(): void {
-    this.turn = this.chosen + 1;
+    this.turns[this.tier] = this.chosen + 1;
   }
 
   /**
@@ -27,9 +32,10 @@ export class MemberChoice {
    */
   private leastLoaded(): Member | undefined {
     const { members } = this.group;
+    const turn = this.turns[this.tier] ?? 0;
     let best: Member | undefined;
     for (let step = 0; step < members.length; step++) {
-      const index = (this.turn + step) % members.length;
+      const index = (turn + step) % members.length;
       const member = members[index]!;
       if (member.room <= 0) continue;
       if (best !== undefined && !isBefore(member, best)) continue;
@@ -47,11 +53,13 @@ export class MemberChoice {
     const { members } = this.group;
     for (let from = 0, to = 0; from < members.length; from = to) {
       to = this.endOfPriority(from);
-      const start = this.turn > from && this.turn < to ? this.turn : from;
+      const turn = this.turns[from] ?? from;
+      const start = turn < to ? turn : from;
       for (let step = 0; step < to - from; step++) {
         const index = start + step < to ? start + step : start + step - (to - from);
         if (members[index]!.room <= 0) continue;
         this.chosen = index;
+        this.tier = from;
         return members[index];
       }
     }

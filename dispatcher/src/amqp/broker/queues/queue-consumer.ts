@@ -1,5 +1,5 @@
 import { OFFSET, readU53 } from '@trunkline/proto';
-import type { DeliveryTerms, Member, MemberPort, Range } from '../../../queues/index.js';
+import type { Contender, DeliveryTerms, FairShare, Member, MemberPort, Range } from '../../../queues/index.js';
 import { StoredMessages } from '../format/stored-content.js';
 import type { BrokerConsumer, ConsumerPort, DeliveryOrigin } from '../ports.js';
 import type { AmqpQueue } from './amqp-queue.js';
@@ -16,8 +16,10 @@ const MAX_SIZE = 2 ** 31;
 export interface PrefetchLimiter {
   /** Number of additional unacknowledged messages that the channel's prefetch limit allows. */
   readonly capacity: number;
-  /** Registers a consumer to be woken when the socket becomes writable. */
-  waitsForSocket(consumer: QueueConsumer): void;
+  /** Divides the channel's prefetch limit among its consumers. */
+  readonly prefetchShare: FairShare<QueueConsumer>;
+  /** Divides the connection's socket among its consumers. */
+  readonly socketShare: FairShare<QueueConsumer>;
   /** Adjusts the channel's count of unacknowledged messages. */
   unacknowledged(change: number): void;
   ended(consumer: QueueConsumer): void;
@@ -35,7 +37,7 @@ export interface QueueConsumerTerms {
 /**
  * An AMQP consumer of a queue. Each message priority has its own consumer group, and the consumer joins all of them.
  */
-export class QueueConsumer implements BrokerConsumer {
+export class QueueConsumer implements BrokerConsumer, Contender {
   readonly tag: string;
   readonly exclusive: boolean;
   private readonly members: LevelMember[] = [];
@@ -64,25 +66,42 @@ export class QueueConsumer implements BrokerConsumer {
     for (const member of this.members) member.start();
   }
 
+  get source(): object {
+    return this.queue;
+  }
+
   /** Returns the number of messages that the consumer can currently accept from a priority level. */
   capacityFor(level: PriorityLevel): number {
-    if (!this.started || this.stopped) return 0;
-    const { port, channel, queue, terms } = this;
-    if (!port.ready) {
-      channel.waitsForSocket(this);
-      return 0;
-    }
-    if (!queue.isActive(this)) return 0;
-    const room = terms.noAck ? UNLIMITED : channel.capacity;
-    if (this.members.length === 1) return room;
-    if (queue.isOutranked(level)) return 0;
-    // The prefetch limit is shared across all priority levels.
-    const { prefetch, noAck } = terms;
-    return noAck || prefetch === 0 ? room : Math.min(room, prefetch - this.inFlightCount);
+    const { channel, queue, terms } = this;
+    if (!this.isReceiving || (this.members.length > 1 && queue.isOutranked(level))) return 0;
+    let room = this.freePrefetch;
+    if (room > 0) room = Math.min(room, channel.socketShare.roomFor(this));
+    return room > 0 && !terms.noAck ? Math.min(room, channel.prefetchShare.roomFor(this)) : room;
+  }
+
+  get isReceiving(): boolean {
+    return this.started && !this.stopped && this.queue.isActive(this);
+  }
+
+  /** Number of further messages that the consumer's own prefetch limit allows, over all priority levels. */
+  get freePrefetch(): number {
+    const { prefetch, noAck } = this.terms;
+    return noAck || prefetch === 0 ? UNLIMITED : Math.max(0, prefetch - this.inFlightCount);
+  }
+
+  /** Counts a delivery towards the limits that the consumer shares with others. */
+  delivered(count: number): void {
+    const { channel } = this;
+    channel.socketShare.delivered(count);
+    if (this.terms.noAck) return;
+    channel.prefetchShare.delivered(count);
+    channel.unacknowledged(count);
   }
 
   get inFlightCount(): number {
-    return this.members.reduce((sum, { size }) => sum + size, 0);
+    let count = 0;
+    for (const { size } of this.members) count += size;
+    return count;
   }
 
   wake(): void {
@@ -147,7 +166,7 @@ class LevelMember implements MemberPort, DeliveryOrigin {
   ) {
     const { prefetch, priority, noAck } = consumer.terms;
     const group = level.consumers();
-    this.member = group.join(this, { window: prefetch || UNLIMITED, priority, noAck });
+    this.member = group.join(this, { window: noAck ? UNLIMITED : prefetch || UNLIMITED, priority, noAck });
     // A consumer group cannot deliver until its state is stored. Request that write now, so that messages of every
     // priority can be delivered as soon as `basic.consume` completes.
     group.changed(false);
@@ -163,7 +182,7 @@ class LevelMember implements MemberPort, DeliveryOrigin {
 
   deliver(bytes: Uint8Array, start: number, end: number, { count, redelivered }: DeliveryTerms): void {
     const { consumer, content } = this;
-    if (!consumer.terms.noAck) consumer.channel.unacknowledged(count);
+    consumer.delivered(count);
     const first = readU53(bytes, start + OFFSET.sequence);
     content.begin(bytes, start, end);
     consumer.port.deliver({ origin: this, first, count, redelivered, content });

@@ -1,0 +1,110 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { DeliveredMessages, DeliveryOrigin } from '../../../../../dispatcher/dist/amqp/broker/ports.js';
+import { ack, int, MemoryAmqpBroker, table } from '../../../support/memory-amqp-broker.js';
+
+const QUEUES = ['a', 'b', 'c'];
+const numbers = (count: number) => Array.from({ length: count }, (_, index) => `${index + 1}`);
+
+/** Consumes three queues with backlogs on one channel, whose socket accepts `socket.room` more deliveries. */
+async function start(prefetch: number, room: number) {
+  const world = await MemoryAmqpBroker.start();
+  const worker = world.connect();
+  const socket = { room };
+  const served = QUEUES.map(() => 0);
+  const held: { origin: DeliveryOrigin; sequence: number }[] = [];
+  worker.channel.setPrefetch(prefetch, true);
+  for (const [index, queue] of QUEUES.entries()) {
+    await worker.queue(queue, { durable: true });
+    await worker.fill(queue, ...numbers(2000));
+    const port = {
+      get ready() {
+        return socket.room > 0;
+      },
+      deliver({ origin, first, count }: DeliveredMessages) {
+        socket.room--;
+        served[index]! += count;
+        for (let at = 0; at < count; at++) held.push({ origin, sequence: first + at });
+      },
+      cancelled() {},
+    };
+    const terms = { queue, tag: queue, noAck: false, exclusive: false, arguments: table() };
+    (await world.done(worker.channel.consume(terms, port))).start();
+    await world.settle();
+  }
+  // A durable queue can use its turn only after its consumer has been stored.
+  await world.advance(100);
+  await world.settle();
+  const acknowledge = (count: number) => {
+    for (const { origin, sequence } of held.splice(0, count)) origin.ack([{ first: sequence, last: sequence }]);
+  };
+  const drain = async () => {
+    socket.room = 1;
+    worker.connection.wake();
+    await world.settle();
+  };
+  return { world, worker, served, acknowledge, drain };
+}
+
+test('a channel-wide prefetch serves all queues in turn', async () => {
+  const { world, served, acknowledge } = await start(4, Number.POSITIVE_INFINITY);
+  for (let round = 0; round < 90; round++) {
+    acknowledge(1);
+    await world.settle();
+  }
+  assert.deepEqual(served, [34, 30, 30]);
+});
+
+test('raising a channel-wide prefetch divides the new capacity', async () => {
+  const { world, worker, served } = await start(1, Number.POSITIVE_INFINITY);
+  worker.channel.setPrefetch(31, true);
+  await world.settle();
+  assert.deepEqual(served, [11, 10, 10]);
+});
+
+test('a slow socket serves all queues in turn', async () => {
+  const { served, drain } = await start(0, 0);
+  for (let round = 0; round < 9; round++) await drain();
+  assert.deepEqual(served, [192, 192, 192]);
+});
+
+test('queues take turns when the socket and the prefetch are both exhausted', async () => {
+  const { served, acknowledge, drain } = await start(1, 0);
+  for (let round = 0; round < 30; round++) {
+    await drain();
+    acknowledge(1);
+  }
+  assert.deepEqual(served, [10, 10, 10]);
+});
+
+test('an idle queue leaves a channel-wide prefetch to the others, and consumer priorities still apply', async () => {
+  const world = await MemoryAmqpBroker.start();
+  const worker = world.connect();
+  for (const queue of QUEUES) await worker.queue(queue);
+  worker.channel.setPrefetch(3, true);
+  await worker.consume('a');
+  const low = await worker.consume('b');
+  const high = await worker.consume('b', { arguments: table({ 'x-priority': int(1) }) });
+  await worker.fill('b', ...numbers(30));
+  for (let round = 0; round < 5; round++) {
+    assert.deepEqual([low.got.length, high.got.length], [0, 3]);
+    ack(...high.take());
+  }
+});
+
+test('consumers of a lower priority take turns between deliveries to a higher priority', async () => {
+  const world = await MemoryAmqpBroker.start();
+  const worker = world.connect();
+  await worker.queue('q');
+  const lows = [await worker.consume('q'), await worker.consume('q')];
+  worker.channel.setPrefetch(1, false);
+  const high = await worker.consume('q', { arguments: table({ 'x-priority': int(1) }) });
+  for (let round = 0; round < 10; round++) {
+    await worker.fill('q', 'high', 'low');
+    ack(...high.take());
+  }
+  assert.deepEqual(
+    lows.map(({ got }) => got.length),
+    [5, 5],
+  );
+});
