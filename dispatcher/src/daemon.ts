@@ -1,4 +1,11 @@
-import { defaultSessionLimits, type Log, type SessionContext, type Transport, TrunklineError } from '@trunkline/proto';
+import {
+  defaultSessionLimits,
+  type Log,
+  MAX_DELAY,
+  type SessionContext,
+  type Transport,
+  TrunklineError,
+} from '@trunkline/proto';
 import { collectGarbageEarly, type LogOutput, nodeContext, proverOf } from '@trunkline/proto/connect';
 import { systemUptime } from '@trunkline/proto/node';
 import { type CurveOptions, openTransport, type WebOptions } from '@trunkline/proto/transport';
@@ -117,6 +124,7 @@ export class Daemon extends DeprecatedDaemon {
       await http?.close();
       await cluster?.close();
       await transport.close();
+      context.timers.close();
       throw error;
     }
     const queues = configuration.queues.length;
@@ -220,6 +228,7 @@ export class Daemon extends DeprecatedDaemon {
     await this.http?.close();
     await this.cluster?.close();
     await this.transport.close();
+    this.dispatcher.core.context.timers.close();
     const level = report.undeliveredBytes > 0 ? 'warn' : 'info';
     this.log[level](report, 'dispatcher stopped');
     return report;
@@ -321,6 +330,9 @@ function logWarnings(log: DaemonLog): void {
   process.on('warning', ({ name, message, stack }) => log.warn({ name, message, stack }, 'Node.js warning'));
 }
 
+/** Time that a shutdown may take in addition to `drain`, in milliseconds. Bounds the wait for a disk that hangs. */
+const STOP_TIMEOUT = 60_000;
+
 /** Exits immediately. If the log writer is blocked, `process.exit` would hang, so the signal is re-raised instead. */
 function exitNow(signal: NodeJS.Signals, output: LogOutput | undefined): void {
   if (output?.stuck !== true) process.exit(1);
@@ -330,8 +342,9 @@ function exitNow(signal: NodeJS.Signals, output: LogOutput | undefined): void {
 
 /**
  * Runs a daemon until it is stopped by a signal. SIGHUP reloads the configuration. SIGTERM and SIGINT start a graceful
- * shutdown, and a second such signal exits immediately with code 1. A signal during startup takes effect once startup
- * completes. Resolves after shutdown, and rejects with the errors of `Daemon.start`.
+ * shutdown, and a second such signal exits immediately with code 1, as does a shutdown that takes 60 s longer than
+ * `drain`. A signal during startup takes effect once startup completes. Resolves after shutdown, and rejects with the
+ * errors of `Daemon.start`.
  */
 export async function runDaemon(options: DaemonOptions): Promise<void> {
   collectGarbageEarly();
@@ -345,13 +358,26 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
   });
   // Ignore a startup failure here, because the `await` below reports it to the caller.
   const once = (act: (started: Daemon) => void) => void starting.then(act, () => {});
+  let deadline: NodeJS.Timeout | undefined;
+  const exitAfter = (signal: NodeJS.Signals, ms: number) => {
+    const giveUp = () => {
+      log.error({ signal, ms }, 'shutdown timed out: exiting at once');
+      exitNow(signal, output);
+    };
+    clearTimeout(deadline);
+    deadline = setTimeout(giveUp, Math.min(MAX_DELAY, ms));
+  };
   const stop = (signal: NodeJS.Signals) => {
     if (stoppedBy !== undefined) {
       log.warn({ signal }, 'second signal: exiting at once');
       exitNow(signal, output);
     }
     stoppedBy = signal;
-    once((started) => void started.stop().then(finish));
+    exitAfter(signal, STOP_TIMEOUT);
+    once((started) => {
+      exitAfter(signal, started.dispatcher.configuration.drain + STOP_TIMEOUT);
+      void started.stop().then(finish);
+    });
   };
   const reload = () => once((started) => void started.reload());
   const handlers = { SIGHUP: reload, SIGTERM: stop, SIGINT: stop };
@@ -364,6 +390,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
     for (const [signal, handler] of Object.entries(handlers)) process.off(signal, handler);
     throw error;
   } finally {
+    clearTimeout(deadline);
     await output?.end();
   }
   if (output?.stuck === true && stoppedBy !== undefined) exitNow(stoppedBy, output);

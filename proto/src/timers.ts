@@ -79,7 +79,7 @@ const noOwner: TimerOwner = { onTimer() {} };
  */
 export class Timers {
   readonly #clock: Clock;
-  readonly #alarm: Alarm | undefined;
+  #alarm: Alarm | undefined;
   /** Clock value of tick 0. */
   readonly #origin: number;
   /** Sentinel node of each slot's circular list. A sentinel's `kind` is its slot index. */
@@ -140,6 +140,12 @@ export class Timers {
     this.#unlink(timer);
     this.#size--;
     if (this.#size === 0 && this.#target < 0) this.#arm();
+  }
+
+  /** Disconnects the wheel from its alarm for good. No timer fires by itself or keeps the process alive afterwards. */
+  close(): void {
+    this.#alarm?.clear();
+    this.#alarm = undefined;
   }
 
   /**

@@ -10,6 +10,8 @@ import { printError } from '../output.js';
  * file with the first name.
  */
 const defaultFiles: readonly string[] = ['trunkline.json', 'trunkline.jsonc'];
+/** Time for pending output to be written after the dispatcher has stopped. */
+const EXIT_DELAY_MS = 1000;
 
 export const dispatcher: Command = {
   name: 'dispatcher',
@@ -36,6 +38,9 @@ Exit codes: 1 address in use, 2 invalid configuration (printed as FILE:LINE:COLU
       const { problems } = error as ConfigurationError;
       process.stderr.write(`${formatChecks([{ file, problems }]).join('\n')}\n`);
       throw new Failure(Exit.USAGE, '');
+    } finally {
+      // A handler module may have left a timer or socket open, which must not keep a stopped dispatcher alive.
+      setTimeout(() => process.exit(), EXIT_DELAY_MS).unref();
     }
     return Exit.OK;
   },

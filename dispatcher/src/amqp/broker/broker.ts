@@ -190,6 +190,7 @@ export class Broker implements BrokerPort, BrokerContext {
   close(): void {
     this.backpressure.close();
     this.queues.listener = undefined;
+    for (const host of this.vhosts.values()) for (const queue of host.queues.values()) queue.stopExpiry();
   }
 
   // ---- Limits ----

@@ -1,6 +1,5 @@
 import { FairShare } from '../../queues/index.js';
 import { AmqpError } from '../codec/reply.js';
-import type { FieldTable } from '../codec/table.js';
 import type { BrokerConnectionImpl } from './connection.js';
 import { cleanName, describeResource, type NamedKind, randomName } from './names.js';
 import type {
@@ -21,7 +20,7 @@ import { ChannelPublisher, type PublisherTerms, REPLY_TO } from './publish/chann
 import type { ConnectionFlow } from './publish/connection-flow.js';
 import { Target } from './publish/publish-target.js';
 import type { AmqpQueue } from './queues/amqp-queue.js';
-import { QueueArguments } from './queues/queue-arguments.js';
+import { consumerPriority, QueueArguments } from './queues/queue-arguments.js';
 import { type PrefetchLimiter, QueueConsumer, UNLIMITED } from './queues/queue-consumer.js';
 import { QueueGetter } from './queues/queue-getter.js';
 
@@ -86,7 +85,6 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
   }
 
   async declareQueue(terms: QueueTerms): Promise<QueueStatus> {
-    // Direct reply-to queues are created by the broker, so declaring one only checks that it exists.
     if (terms.name.startsWith(REPLY_TO)) return this.checkQueue(terms.name);
     const queue = await this.change(() => this.host.declareQueue(terms, this.connection.user));
     this.lastQueue = queue.name;
@@ -94,9 +92,24 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
   }
 
   checkQueue(name: string): QueueStatus {
+    if (name.startsWith(REPLY_TO)) return this.checkReplyAddress(cleanName(name));
     const queue = this.queue(name);
+    queue.touch();
     this.lastQueue = queue.name;
     return statusOf(queue);
+  }
+
+  /**
+   * Handles a declaration of the direct reply-to pseudo-queue, which always exists, or of a reply address. Any
+   * connection may declare a reply address to find out whether the caller is still waiting.
+   * @throws AmqpError NOT_FOUND
+   */
+  private checkReplyAddress(name: string): QueueStatus {
+    if (name !== REPLY_TO && !this.host.queues.has(name)) {
+      throw new AmqpError('NOT_FOUND', `no ${describeResource('queue', name, this.host.name)}`);
+    }
+    this.lastQueue = name;
+    return { name, messages: 0, consumers: 1 };
   }
 
   deleteQueue(name: string, options: { readonly ifUnused: boolean; readonly ifEmpty: boolean }): Promise<number> {
@@ -201,7 +214,7 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     const isReply = terms.queue === REPLY_TO;
     const queue = isReply ? this.openReplyQueue(terms) : this.readableQueue(terms.queue);
     const { tag, noAck, exclusive, arguments: args } = terms;
-    const priority = priorityOf(args, queue);
+    const priority = isReply ? 0 : consumerPriority(args, queue.place);
     const consumer = new QueueConsumer(queue, this, { tag, noAck, exclusive, prefetch: this.prefetch, priority }, port);
     queue.add(consumer);
     this.consumers.add(consumer);
@@ -266,13 +279,4 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
 
 function statusOf({ name, messageCount, consumerCount }: AmqpQueue): QueueStatus {
   return { name, messages: messageCount, consumers: consumerCount };
-}
-
-/** @throws AmqpError PRECONDITION_FAILED */
-function priorityOf(args: FieldTable, { name, host }: AmqpQueue): number {
-  const value = args.get('x-priority')?.value;
-  if (value === undefined) return 0;
-  if (Number.isInteger(value)) return value as number;
-  const place = describeResource('queue', name, host.name);
-  throw new AmqpError('PRECONDITION_FAILED', `invalid arg 'x-priority' for ${place}: expected integer`);
 }

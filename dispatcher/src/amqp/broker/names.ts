@@ -1,11 +1,9 @@
 import type { Random } from '@trunkline/proto';
 import { AmqpError } from '../codec/reply.js';
+import { canonicalText, fitsShortString, MAX_SHORT } from '../codec/text.js';
 import type { VirtualHostRight } from './ports.js';
 
-/** Maximum length of a queue, exchange or virtual host name, in UTF-8 bytes. */
-const MAX_NAME = 255;
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
-const encoder = new TextEncoder();
 
 export type NamedKind = 'queue' | 'exchange';
 
@@ -37,11 +35,18 @@ export function describeResource(kind: NamedKind, name: string, vhost: string): 
  * @throws AmqpError PRECONDITION_FAILED if the name is too long.
  */
 export function cleanName(name: string): string {
-  const clean = /[\r\n]/.test(name) ? name.replace(/[\r\n]/g, '') : name;
-  if (clean.length * 3 > MAX_NAME && encoder.encode(clean).length > MAX_NAME) {
-    throw new AmqpError('PRECONDITION_FAILED', `a name must not be longer than ${MAX_NAME} bytes`);
-  }
-  return clean;
+  return shortString(/[\r\n]/.test(name) ? name.replace(/[\r\n]/g, '') : name, 'a name');
+}
+
+/**
+ * Validates a string that will be stored or sent as an AMQP short string. Only strings from HTTP requests, admin
+ * actions and the configuration can be too long.
+ * @param what Description of the string for the error message.
+ * @throws AmqpError PRECONDITION_FAILED
+ */
+export function shortString(text: string, what: string): string {
+  if (fitsShortString(text)) return canonicalText(text);
+  throw new AmqpError('PRECONDITION_FAILED', `${what} must not be longer than ${MAX_SHORT} bytes`);
 }
 
 /** @throws AmqpError ACCESS_REFUSED */

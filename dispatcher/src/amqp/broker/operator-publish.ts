@@ -1,10 +1,11 @@
-import { encodeMeta } from '@trunkline/proto';
 import type { Confirm, PublishRefusal } from '../../queues/index.js';
 import { type ContentProperties, encodeHeader } from '../codec/content.js';
 import { AmqpError } from '../codec/reply.js';
-import { EMPTY_TABLE } from '../codec/table.js';
 import { encodeNames, encodeStored } from './format/stored-form.js';
+import { shortString } from './names.js';
+import { extractCopies } from './publish/carbon-copies.js';
 import { fanOut } from './publish/publish-scheduler.js';
+import { parseExpiration } from './publish/published-properties.js';
 import type { AmqpQueue } from './queues/amqp-queue.js';
 import type { VirtualHost } from './virtual-host.js';
 
@@ -17,15 +18,15 @@ export async function publishOne(
   host: VirtualHost,
   exchange: string,
   routingKey: string,
-  properties: ContentProperties,
+  given: ContentProperties,
   body: Uint8Array,
 ): Promise<readonly AmqpQueue[]> {
-  const { queues } = host.router.find(host.exchange(exchange), routingKey, properties.headers ?? EMPTY_TABLE);
+  const key = shortString(routingKey, 'a routing key');
+  const { copies, properties, meta } = extractCopies(given, parseExpiration(given.expiration));
+  const { queues } = host.router.findAll(host.exchange(exchange), [key, ...copies], properties.headers);
   if (queues.length === 0) return queues;
-  const { expiration, priority = 0 } = properties;
-  const ttlMs = expiration === undefined ? undefined : timeOf(expiration);
-  const meta = ttlMs === undefined ? new Uint8Array(0) : encodeMeta({ ttlMs });
-  const names = encodeNames(exchange, routingKey);
+  const { priority = 0 } = properties;
+  const names = encodeNames(exchange, key);
   const buffer = encodeStored({ meta, names, header: encodeHeader(properties, body.length), body });
   const messages = { buffer, start: 0, end: buffer.length, count: 1, number: 0, priority };
   await new Promise<void>((resolve, reject) => {
@@ -36,13 +37,4 @@ export async function publishOne(
     fanOut(queues, messages, outcome);
   });
   return queues;
-}
-
-/**
- * Parses the `expiration` property. A value of 0 becomes 1 ms, so that a waiting consumer still receives the message.
- * @throws AmqpError PRECONDITION_FAILED
- */
-function timeOf(expiration: string): number {
-  if (/^\d{1,15}$/.test(expiration)) return Math.max(1, Number(expiration));
-  throw new AmqpError('PRECONDITION_FAILED', `invalid expiration '${expiration}'`);
 }

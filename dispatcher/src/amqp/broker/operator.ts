@@ -19,6 +19,7 @@ import { plainTable, tableOf } from './format/plain-table.js';
 import { type NamedKind, OPERATOR } from './names.js';
 import { publishOne } from './operator-publish.js';
 import type { BindingTerms } from './ports.js';
+import { extractCopies } from './publish/carbon-copies.js';
 import type { VirtualHost } from './virtual-host.js';
 
 /** Implements the admin views and actions for the AMQP broker. */
@@ -111,8 +112,9 @@ export class BrokerOperator implements OperatedBroker {
   }
 
   declareQueue({ vhost, arguments: args, ...terms }: QueueTermsRow): Promise<string> {
-    const queue = { ...terms, exclusive: false, arguments: tableOf(args) };
-    return this.change(() => this.host(vhost).declareQueue(queue, OPERATOR).name);
+    return this.change(
+      () => this.host(vhost).declareQueue({ ...terms, exclusive: false, arguments: tableOf(args) }, OPERATOR).name,
+    );
   }
 
   deleteQueue(vhost: string, name: string): Promise<boolean> {
@@ -148,7 +150,9 @@ export class BrokerOperator implements OperatedBroker {
   route(vhost: string, exchange: string, key: string, headers: object): readonly string[] {
     return this.query(() => {
       const host = this.host(vhost);
-      return host.router.find(host.exchange(exchange), key, tableOf(headers)).queues.map(({ name }) => name);
+      const { copies, properties } = extractCopies({ headers: tableOf(headers) }, undefined);
+      const { queues } = host.router.findAll(host.exchange(exchange), [key, ...copies], properties.headers);
+      return queues.map(({ name }) => name);
     });
   }
 

@@ -1,5 +1,5 @@
 import { AmqpError } from '../codec/reply.js';
-import { EMPTY_TABLE, type FieldTable } from '../codec/table.js';
+import { EMPTY_TABLE, type FieldTable, textOf } from '../codec/table.js';
 import type { BrokerContext } from './context.js';
 import { Policies, Policy, type PolicyTerms } from './definitions/policies.js';
 import {
@@ -10,7 +10,15 @@ import {
   exchangeRecord,
   policyRecord,
 } from './definitions/records.js';
-import { type BrokerUser, checkReserved, cleanName, describeResource, type NamedKind, randomName } from './names.js';
+import {
+  type BrokerUser,
+  checkReserved,
+  cleanName,
+  describeResource,
+  type NamedKind,
+  randomName,
+  shortString,
+} from './names.js';
 import type { BindingTerms, ExchangeTerms, QueueTerms, VirtualHostRight } from './ports.js';
 import { AmqpQueue, type QueueProperties } from './queues/amqp-queue.js';
 import { checkSameArgument, inequivalent, QueueArguments } from './queues/queue-arguments.js';
@@ -108,12 +116,13 @@ export class VirtualHost {
   ): void {
     const other = args.get(argument);
     if (other === undefined) return;
-    if (typeof other.value !== 'string') {
+    const exchange = textOf(other);
+    if (exchange === undefined) {
       const place = describeResource(kind, name, this.name);
       throw new AmqpError('PRECONDITION_FAILED', `invalid type '${other.type}' for arg '${argument}' in ${place}`);
     }
     this.checkRight(user, 'read', kind, name);
-    this.checkRight(user, 'write', 'exchange', other.value);
+    this.checkRight(user, 'write', 'exchange', exchange);
   }
 
   /** Implements a passive `exchange.declare`. */
@@ -182,7 +191,8 @@ export class VirtualHost {
     if (destination === undefined) throw notFound(describeResource(kind, name, this.name));
     if (source.type === 'headers') HeaderMatch.check(terms.arguments);
     if (destination.kind === 'queue') (destination as AmqpQueue).checkAccess(user);
-    const { routingKey, arguments: args } = terms;
+    const routingKey = shortString(terms.routingKey, 'a routing key');
+    const { arguments: args } = terms;
     if (source.find(destination, routingKey, args) !== undefined) return;
     this.context.limit('bindings', this.bindingCount, describeResource('exchange', sourceName, this.name));
     this.addBinding(new Binding(source, destination, routingKey, args));
@@ -324,11 +334,11 @@ export class VirtualHost {
     const policy = new Policy({ ...terms, name: cleanName(terms.name) });
     const before = this.policies.find(policy.name, policy.byOperator);
     if (before === undefined) this.context.limit('policies', this.policies.size, `policy '${policy.name}'`);
-    this.policies.put(policy);
     this.context.record(
       policyRecord(this.name, policy),
       encodePolicy({ ...terms, name: policy.name, vhost: this.name }),
     );
+    this.policies.put(policy);
     this.policiesChanged(before === undefined ? [policy] : [before, policy]);
   }
 

@@ -1,7 +1,6 @@
 import { readU16BE, readU32BE } from './big-endian.js';
 import { AmqpError } from './reply.js';
-
-const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+import { decodeText, decodeUtf8 } from './text.js';
 
 /** Bounds-checked reader for AMQP wire data. Methods throw AmqpError SYNTAX_ERROR on truncated or malformed input. */
 export class ByteReader {
@@ -67,11 +66,11 @@ export class ByteReader {
     return this.view.getFloat64(this.take(8));
   }
 
-  /** Reads a short string of up to 255 bytes, such as a name or routing key. */
+  /** Reads a short string of up to 255 bytes, such as a name or routing key. The bytes need not be UTF-8. */
   shortText(): string {
-    const text = this.text(this.u8());
-    if (typeof text === 'string') return text;
-    throw new AmqpError('SYNTAX_ERROR', 'a short string is not valid UTF-8');
+    const length = this.u8();
+    const at = this.take(length);
+    return decodeText(this.bytes.subarray(at, at + length));
   }
 
   /** Reads a length-prefixed byte array. The result is a copy that does not share the input buffer. */
@@ -83,16 +82,10 @@ export class ByteReader {
 
   /** Reads a long string. Returns the raw bytes if they are not valid UTF-8. */
   longText(): string | Uint8Array {
-    return this.text(this.u32());
-  }
-
-  private text(length: number): string | Uint8Array {
+    const length = this.u32();
     const at = this.take(length);
-    try {
-      return strict.decode(this.bytes.subarray(at, at + length));
-    } catch {
-      return new Uint8Array(this.bytes.subarray(at, at + length));
-    }
+    const bytes = this.bytes.subarray(at, at + length);
+    return decodeUtf8(bytes) ?? new Uint8Array(bytes);
   }
 }
 

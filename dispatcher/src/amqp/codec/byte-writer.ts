@@ -1,6 +1,5 @@
 import { AmqpError } from './reply.js';
-
-const encoder = new TextEncoder();
+import { encodeText, MAX_SHORT } from './text.js';
 
 /**
  * Writes AMQP values to a growing buffer. Intended for infrequent frames. Deliveries are encoded directly into the
@@ -71,14 +70,15 @@ export class ByteWriter {
 
   /** @throws AmqpError SYNTAX_ERROR if the string is longer than 255 bytes. */
   shortText(text: string): void {
-    const bytes = encoder.encode(text);
-    if (bytes.length > 255) throw new AmqpError('SYNTAX_ERROR', 'a short string must not be longer than 255 bytes');
+    const bytes = encodeText(text);
+    if (bytes.length > MAX_SHORT)
+      throw new AmqpError('SYNTAX_ERROR', 'a short string must not be longer than 255 bytes');
     this.u8(bytes.length);
     this.raw(bytes);
   }
 
   longText(text: string | Uint8Array): void {
-    const bytes = typeof text === 'string' ? encoder.encode(text) : text;
+    const bytes = typeof text === 'string' ? encodeText(text) : text;
     this.u32(bytes.length);
     this.raw(bytes);
   }

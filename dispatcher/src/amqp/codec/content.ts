@@ -2,7 +2,7 @@ import { readU16BE } from './big-endian.js';
 import { ByteReader } from './byte-reader.js';
 import { ByteWriter } from './byte-writer.js';
 import { AmqpError } from './reply.js';
-import { type FieldNumber, type FieldTable, readTable, writeTable } from './table.js';
+import { decodeTable, type FieldNumber, type FieldTable, writeTable } from './table.js';
 
 /*
  * Layout of the payload of a content header frame:
@@ -70,7 +70,8 @@ const formats = (Object.keys(Property) as PropertyName[]).map(
 const UNKNOWN_FLAGS = 0x0003;
 
 /**
- * Decodes the properties in a content header frame, starting at the property flags.
+ * Decodes the properties in a content header frame, starting at the property flags. Headers are not validated when a
+ * message is published, so a malformed header table is treated as absent and the other properties are still returned.
  * @throws AmqpError SYNTAX_ERROR
  */
 export function decodeProperties(
@@ -90,7 +91,20 @@ export function decodeProperties(
 
 function readProperty(reader: ByteReader, kind: PropertyKind): unknown {
   if (kind === 'short') return reader.shortText();
-  return kind === 'table' ? readTable(reader) : reader[kind]();
+  if (kind !== 'table') return reader[kind]();
+  const length = reader.u32();
+  const at = reader.take(length);
+  return decodeHeaders(reader.bytes.subarray(at, at + length));
+}
+
+/** Decodes the header table of a message, without its length prefix. Returns undefined if the table is malformed. */
+export function decodeHeaders(bytes: Uint8Array): FieldTable | undefined {
+  try {
+    return decodeTable(bytes, 'keep');
+  } catch (error) {
+    if (error instanceof AmqpError) return undefined;
+    throw error;
+  }
 }
 
 /** Encodes the payload of a content header frame. */

@@ -1,6 +1,7 @@
 import { ByteReader } from './byte-reader.js';
 import { ByteWriter } from './byte-writer.js';
 import { AmqpError } from './reply.js';
+import { decodeText } from './text.js';
 
 /** A 64-bit integer in a field table. A bigint is used only if a number would lose precision. */
 export type FieldNumber = number | bigint;
@@ -18,10 +19,12 @@ export interface FieldDecimal {
  * - `S` string (bytes if not valid UTF-8), `x` bytes, `t` boolean, `V` void, `F` table, `A` array
  * - `b` i8, `B` u8, `s` i16, `u` u16, `I` i32, `i` u32, `l` and `L` i64
  * - `T` seconds since the Unix epoch, `f` float, `d` double, `D` decimal
+ *
+ * A table or array that is nested too deeply to decode is kept as bytes, with its wire type in `undecoded`.
  */
 export type FieldValue =
   | { readonly type: 'S'; readonly value: string | Uint8Array }
-  | { readonly type: 'x'; readonly value: Uint8Array }
+  | { readonly type: 'x'; readonly value: Uint8Array; readonly undecoded?: 'F' | 'A' }
   | { readonly type: 't'; readonly value: boolean }
   | { readonly type: 'V'; readonly value: undefined }
   | { readonly type: 'F'; readonly value: FieldTable }
@@ -35,40 +38,49 @@ export type FieldTable = ReadonlyMap<string, FieldValue>;
 
 export const EMPTY_TABLE: FieldTable = new Map();
 
-/** Maximum nesting depth of tables and arrays. */
-const MAX_DEPTH = 64;
+/** Maximum nesting depth of the tables and arrays that are decoded. */
+export const MAX_DEPTH = 64;
+
+/** What to do with values that are nested more than `MAX_DEPTH` levels deep. */
+export type DeepValues = 'reject' | 'keep';
+
+/** Returns the value of a string field, which may be binary, or undefined for a missing field or another type. */
+export function textOf(field: FieldValue | undefined): string | undefined {
+  if (field?.type !== 'S') return undefined;
+  return typeof field.value === 'string' ? field.value : decodeText(field.value);
+}
 
 /** @throws AmqpError SYNTAX_ERROR */
-export function decodeTable(bytes: Uint8Array): FieldTable {
+export function decodeTable(bytes: Uint8Array, deep: DeepValues = 'reject'): FieldTable {
   const reader = new ByteReader(bytes);
-  return readFields(reader, bytes.length, 0);
+  return readFields(reader, bytes.length, 0, deep);
 }
 
 /**
  * Reads a length-prefixed field table.
  * @throws AmqpError SYNTAX_ERROR
  */
-export function readTable(reader: ByteReader, depth = 0): FieldTable {
-  return readFields(reader, reader.u32(), depth);
+export function readTable(reader: ByteReader, deep: DeepValues = 'reject'): FieldTable {
+  return readFields(reader, reader.u32(), 0, deep);
 }
 
-function readFields(reader: ByteReader, length: number, depth: number): FieldTable {
+function readFields(reader: ByteReader, length: number, depth: number, deep: DeepValues): FieldTable {
   if (length === 0) return EMPTY_TABLE;
   const end = endOf(reader, length, depth);
   const table = new Map<string, FieldValue>();
   while (reader.at < end) {
     const key = reader.shortText();
-    const value = readValue(reader, depth);
+    const value = readValue(reader, depth, deep);
     if (!table.has(key)) table.set(key, value);
   }
   checkEnd(reader, end);
   return table;
 }
 
-function readArray(reader: ByteReader, depth: number): FieldValue[] {
+function readArray(reader: ByteReader, depth: number, deep: DeepValues): FieldValue[] {
   const end = endOf(reader, reader.u32(), depth);
   const values: FieldValue[] = [];
-  while (reader.at < end) values.push(readValue(reader, depth));
+  while (reader.at < end) values.push(readValue(reader, depth, deep));
   checkEnd(reader, end);
   return values;
 }
@@ -83,8 +95,11 @@ function checkEnd(reader: ByteReader, end: number): void {
   if (reader.at !== end) throw new AmqpError('SYNTAX_ERROR', 'a value extends past the end of its table');
 }
 
-function readValue(reader: ByteReader, depth: number): FieldValue {
+function readValue(reader: ByteReader, depth: number, deep: DeepValues): FieldValue {
   const type = String.fromCharCode(reader.u8());
+  if (depth === MAX_DEPTH && deep === 'keep' && (type === 'F' || type === 'A')) {
+    return { type: 'x', value: reader.longBytes(), undecoded: type };
+  }
   switch (type) {
     case 'S':
       return { type, value: reader.longText() };
@@ -95,9 +110,9 @@ function readValue(reader: ByteReader, depth: number): FieldValue {
     case 'V':
       return { type, value: undefined };
     case 'F':
-      return { type, value: readTable(reader, depth + 1) };
+      return { type, value: readFields(reader, reader.u32(), depth + 1, deep) };
     case 'A':
-      return { type, value: readArray(reader, depth + 1) };
+      return { type, value: readArray(reader, depth + 1, deep) };
     case 'D':
       return { type, value: { scale: reader.u8(), value: reader.u32() } };
     case 'b':
@@ -147,7 +162,7 @@ function writeFields(writer: ByteWriter, table: FieldTable): void {
 
 /** Writes a field value, preceded by its type tag. */
 export function writeValue(writer: ByteWriter, field: FieldValue): void {
-  writer.u8(field.type.charCodeAt(0));
+  writer.u8((field.type === 'x' ? (field.undecoded ?? 'x') : field.type).charCodeAt(0));
   switch (field.type) {
     case 'S':
     case 'x':

@@ -426,5 +426,6 @@ export function methodIn(bytes: Uint8Array, at: number): number {
 /** Truncates an error message to fit an AMQP short string. */
 export function replyText(text: string): string {
   const bytes = new TextEncoder().encodeInto(text, new Uint8Array(255));
-  return text.slice(0, bytes.read);
+  // The message may quote a binary name, and clients decode the reply text as UTF-8.
+  return text.slice(0, bytes.read).toWellFormed();
 }

@@ -130,6 +130,10 @@ export class FrameDecoder {
    * count the framing overhead.
    */
   private sizeAt(bytes: Uint8Array, at: number): number {
+    const type = bytes[at]!;
+    if (type === 0 || (type > FRAME_TYPE.body && type !== FRAME_TYPE.heartbeat)) {
+      throw new AmqpError('FRAME_ERROR', `unknown frame type ${type}`);
+    }
     const size = readU32BE(bytes, at + 3);
     if (size > this.maxFrame) {
       throw new AmqpError('FRAME_ERROR', `frame size ${size} exceeds the negotiated maximum of ${this.maxFrame} bytes`);

@@ -58,7 +58,7 @@ export class ManagementApi implements RemoteApi {
       const result = await operation.run({ broker, operator, subject, names, fields, body, user, caller, enter });
       note('ok');
       if (typeof result === 'number') return { status: result, body: '' };
-      return { status: 200, body: typeof result === 'string' ? result : writeJson(result)! };
+      return { status: 200, body: typeof result === 'string' ? result : validJson(result) };
     } catch (error) {
       note(error instanceof TrunklineError ? error.code : error instanceof AmqpError ? error.reply : 'NOT_FOUND');
       throw error;
@@ -142,5 +142,13 @@ function errorResponse(error: unknown): ApiResponse {
 }
 
 export function failure(status: number, error: string, reason: string): ApiResponse {
-  return { status, body: writeJson({ error, reason })! };
+  return { status, body: validJson({ error, reason }) };
+}
+
+/**
+ * Writes a response body. Binary names and IDs contain lone surrogates, which some JSON parsers reject, so each is
+ * replaced with U+FFFD.
+ */
+function validJson(value: unknown): string {
+  return writeJson(value)!.replace(/\\\\|\\ud[89a-f][0-9a-f]{2}/g, (found) => (found.length === 2 ? found : '\ufffd'));
 }

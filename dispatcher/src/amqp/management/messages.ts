@@ -8,6 +8,7 @@ import type { VirtualHost } from '../broker/virtual-host.js';
 import { ByteReader } from '../codec/byte-reader.js';
 import { type ContentProperties, decodeProperties } from '../codec/content.js';
 import { AmqpError } from '../codec/reply.js';
+import { decodeUtf8, fitsShortString } from '../codec/text.js';
 
 /** Limit on the total body size in one response, in bytes. Further messages stay in the queue. */
 const MAX_BYTES = 16 * 1024 * 1024;
@@ -93,7 +94,9 @@ function propertiesOf(given: unknown): ContentProperties {
     if (value === undefined) continue;
     const max = ours === 'timestamp' ? Number.MAX_SAFE_INTEGER : 255;
     const fits =
-      type === 'string' ? Buffer.byteLength(String(value)) <= max : Number(value) >= 0 && Number(value) <= max;
+      typeof value === 'string'
+        ? fitsShortString(value)
+        : typeof value === 'number' && Number.isInteger(value) && value >= 0 && value <= max;
     if (typeof value !== type || !fits)
       throw new AmqpError('PRECONDITION_FAILED', `the property ${theirs} is not valid`);
     properties[ours] = value;
@@ -166,15 +169,8 @@ function messageRow({ delivery, remaining }: GotMessage): object {
   };
 }
 
-const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-
 function payloadOf(body: Buffer, encoding: string): object {
-  if (encoding === 'auto') {
-    try {
-      return { payload: strictUtf8.decode(body), payload_encoding: 'string' };
-    } catch {
-      // The body is not valid UTF-8, so fall back to base64.
-    }
-  }
+  const text = encoding === 'auto' ? decodeUtf8(body) : undefined;
+  if (text !== undefined) return { payload: text, payload_encoding: 'string' };
   return { payload: body.toString('base64'), payload_encoding: 'base64' };
 }

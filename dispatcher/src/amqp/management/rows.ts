@@ -77,7 +77,10 @@ export function keyOf({ routingKey, args }: Pick<Binding, 'routingKey' | 'args'>
 }
 
 const quoted = (text: string): string =>
-  encodeURIComponent(text).replace(/[!'()*~]/g, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`);
+  encodeURIComponent(text.toWellFormed()).replace(
+    /[!'()*~]/g,
+    (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`,
+  );
 
 export function policyRow(vhost: string, policy: Policy): ManagementRow {
   return { vhost, name: policy.name, ...plainPolicy(policy) };

@@ -100,7 +100,7 @@ export function decodeExchange(bytes: Uint8Array): StoredExchange {
   return decode(bytes, (reader) => {
     const [vhost, name, type] = [reader.shortText(), reader.shortText(), reader.shortText() as ExchangeType];
     const flags = reader.u8();
-    const args = readTable(reader);
+    const args = readTable(reader, 'keep');
     return { vhost, name, type, durable: true, autoDelete: (flags & 1) !== 0, internal: (flags & 2) !== 0, args };
   });
 }
@@ -122,7 +122,7 @@ export function decodeQueueTerms(bytes: Uint8Array): StoredQueueTerms {
   return decode(bytes, (reader) => {
     const [vhost, name] = [reader.shortText(), reader.shortText()];
     const autoDelete = reader.u8() === 1;
-    const args = readTable(reader);
+    const args = readTable(reader, 'keep');
     const levels = new Map<number, number>();
     for (let left = reader.u8(); left > 0; left--) levels.set(reader.u8(), reader.u32());
     return { vhost, name, autoDelete, args, levels };
@@ -141,7 +141,7 @@ export function decodeBinding(bytes: Uint8Array): StoredBinding {
   return decode(bytes, (reader) => {
     const [vhost, source, destination] = [reader.shortText(), reader.shortText(), reader.shortText()];
     const routingKey = reader.shortText();
-    return { vhost, source, destination, routingKey, toExchange: reader.u8() === 1, args: readTable(reader) };
+    return { vhost, source, destination, routingKey, toExchange: reader.u8() === 1, args: readTable(reader, 'keep') };
   });
 }
 
@@ -158,7 +158,7 @@ export function decodePolicy(bytes: Uint8Array): StoredPolicy {
   return decode(bytes, (reader) => {
     const [vhost, name, applyTo] = [reader.shortText(), reader.shortText(), reader.shortText()];
     const byOperator = reader.u8() === 1;
-    const definition = new Map(readTable(reader));
+    const definition = new Map(readTable(reader, 'keep'));
     const pattern = String(definition.get(PATTERN)?.value ?? '');
     const priority = Number(definition.get(PRIORITY)?.value ?? 0);
     definition.delete(PATTERN);

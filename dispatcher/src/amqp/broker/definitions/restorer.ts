@@ -1,5 +1,6 @@
 import { TrunklineError } from '@trunkline/proto';
 import { AmqpError } from '../../codec/reply.js';
+import { EMPTY_TABLE } from '../../codec/table.js';
 import type { Broker } from '../broker.js';
 import { AmqpQueue } from '../queues/amqp-queue.js';
 import { Binding, Exchange } from '../routing/exchange.js';
@@ -56,9 +57,10 @@ export class BrokerRestorer {
       const { by, amqp, code } = entry.declaration;
       if (amqp === undefined) continue;
       const key = queueTermsRecord(code);
-      const known = terms.get(key);
+      // A queue whose declaration is missing or unreadable keeps its name and messages, and has no arguments.
+      const known = terms.get(key) ?? { ...amqp, autoDelete: false, args: EMPTY_TABLE, levels: new Map() };
       terms.delete(key);
-      if (by !== 'amqp' || known === undefined) this.broker.declared(entry);
+      if (by !== 'amqp') this.broker.declared(entry);
       else {
         const host = this.host(amqp.vhost, key);
         host?.queues.set(amqp.name, AmqpQueue.restore(host, entry, known));

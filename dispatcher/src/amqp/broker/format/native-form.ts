@@ -17,6 +17,7 @@ import { AMQP_FORM } from '../../../queues/index.js';
 import { type ContentProperties, decodeProperties, encodeHeader } from '../../codec/content.js';
 import { AmqpError } from '../../codec/reply.js';
 import type { FieldTable, FieldValue } from '../../codec/table.js';
+import { decodeText, encodeText, fitsShortString, MAX_SHORT } from '../../codec/text.js';
 import { plainValue } from './plain-table.js';
 import { StoredForm } from './stored-form.js';
 
@@ -31,6 +32,9 @@ import { StoredForm } from './stored-form.js';
  * | ttlMs | expiration |
  * | attrs | headers, and string properties such as correlationId, replyTo and messageId |
  * | originCode, originParams | x-trunkline-code, x-trunkline-params |
+ *
+ * Native strings must be valid UTF-8. A binary property therefore becomes a bytes attribute, and in a binary routing
+ * key, type or header name, each byte above 127 becomes U+FFFD.
  */
 
 const JSON_TYPE = 'application/json';
@@ -46,9 +50,6 @@ const renamed: readonly (readonly [attribute: string, header: string])[] = [
 ];
 const headerNames = new Map(renamed);
 const attributeNames = new Map(renamed.map(([attribute, header]) => [header, attribute]));
-const encoder = new TextEncoder();
-/** Maximum length of an AMQP short string, in bytes. */
-const MAX_SHORT = 255;
 
 /** A message in the form delivered to AMQP clients. */
 export interface AmqpForm {
@@ -69,6 +70,8 @@ export function fromNative(bytes: Uint8Array, at: number): AmqpForm {
   for (const [name, value] of Object.entries(attrs)) {
     const text = TEXTS.find((known) => known === name);
     if (text !== undefined && isShort(value)) texts[text] = value;
+    else if (text !== undefined && value instanceof Uint8Array && value.length <= MAX_SHORT)
+      texts[text] = decodeText(value);
     else if (isShort(name)) headers.set(headerNames.get(name) ?? name, fieldOf(value));
   }
   // The AMQP routing key and `type` property are limited to 255 bytes, so a longer message key or tag is sent as a
@@ -88,7 +91,8 @@ export function fromNative(bytes: Uint8Array, at: number): AmqpForm {
   return { routingKey: isShort(key) ? key : '', headers, header: encodeHeader(properties, body.length), body, end };
 }
 
-function readMeta(bytes: Uint8Array, at: number): Meta {
+/** Decodes the metadata of the message at offset `at`. Malformed metadata is treated as empty. */
+export function readMeta(bytes: Uint8Array, at: number): Meta {
   try {
     return decodeMeta(bytes, metaStart(bytes, at), bodyStart(bytes, at));
   } catch {
@@ -97,7 +101,7 @@ function readMeta(bytes: Uint8Array, at: number): Meta {
 }
 
 function isShort(value: AttributeValue): value is string {
-  return typeof value === 'string' && (value.length * 3 <= MAX_SHORT || encoder.encode(value).length <= MAX_SHORT);
+  return typeof value === 'string' && fitsShortString(value);
 }
 
 function fieldOf(value: AttributeValue): FieldValue {
@@ -124,7 +128,12 @@ export function toNative(bytes: Uint8Array, at: number): Uint8Array {
   content.read(bytes, at);
   const properties = readProperties(content);
   const { ttlMs } = readMeta(bytes, at);
-  const named = { tag: properties.type ?? '', key: content.routingKey, contentType: properties.contentType ?? '' };
+  const { type: tag = '', contentType = '' } = properties;
+  const named = {
+    tag: tag.toWellFormed(),
+    key: content.routingKey.toWellFormed(),
+    contentType: contentType.toWellFormed(),
+  };
   const timed = ttlMs === undefined ? undefined : { ttlMs };
   const meta = encodeWithin({ ...named, attrs: attributesOf(properties), ...timed }, { key: named.key, ...timed });
   const body = bytes.subarray(content.bodyStart, content.bodyEnd);
@@ -170,11 +179,11 @@ function attributesOf(properties: ContentProperties): Attributes {
   const attrs: Record<string, AttributeValue> = Object.create(null);
   for (const name of TEXTS) {
     const value = properties[name];
-    if (value !== undefined) attrs[name] = value;
+    if (value !== undefined) attrs[name] = value.isWellFormed() ? value : encodeText(value);
   }
   for (const [name, field] of properties.headers ?? []) {
     const value = attributeOf(field);
-    if (value !== undefined) attrs[attributeNames.get(name) ?? name] = value;
+    if (value !== undefined) attrs[attributeNames.get(name) ?? name.toWellFormed()] = value;
   }
   return attrs;
 }

@@ -1,22 +1,21 @@
-import { bodyStart, HEADER_BYTES, metaStart, OFFSET, readU32, Type, writeHeader } from '@trunkline/proto';
+import { bodyStart, Flag, HEADER_BYTES, OFFSET, readU32, Type, writeHeader } from '@trunkline/proto';
 import { AMQP_FORM } from '../../../queues/index.js';
 import { readU64BE } from '../../codec/big-endian.js';
 import { ByteWriter } from '../../codec/byte-writer.js';
 import { CONTENT } from '../../codec/content.js';
+import { decodeText } from '../../codec/text.js';
 
 /*
  * Layout of an AMQP message in the queue engine:
  *
  * 1. Native header with the AMQP_FORM flag (32 bytes). `code` holds the length of the property flags and properties.
- * 2. Metadata, present only if the message expires.
+ * 2. Metadata, present only if the message expires or has BCC routing keys.
  * 3. Exchange and routing key, as short strings.
  * 4. Property flags and properties, as in the content header frame.
  * 5. Body.
  *
  * If `code` is 0, part 4 is the entire payload of the content header frame, as stored by earlier versions.
  */
-
-const decoder = new TextDecoder();
 
 /**
  * Encodes an exchange name and routing key as short strings.
@@ -31,7 +30,7 @@ export function encodeNames(exchange: string, routingKey: string): Uint8Array {
 
 /** The parts of a stored AMQP message. */
 export interface StoredParts {
-  /** Encoded metadata. Empty if the message does not expire. */
+  /** Encoded metadata. Empty unless the message expires or has BCC routing keys. */
   readonly meta: Uint8Array;
   /** Exchange name and routing key, as encoded by `encodeNames`. */
   readonly names: Uint8Array;
@@ -41,10 +40,11 @@ export interface StoredParts {
 }
 
 /** Encodes a single message. Client publishes use `PublishRun` instead, which writes many messages into one buffer. */
-export function encodeStored({ meta, names, header, body }: StoredParts, flags = 0): Uint8Array {
+export function encodeStored({ meta, names, header, body }: StoredParts): Uint8Array {
   const properties = header.subarray(CONTENT.flags);
   const message = new Uint8Array(HEADER_BYTES + meta.length + names.length + properties.length + body.length);
-  const terms = { code: properties.length, flags: flags | AMQP_FORM, metaLength: meta.length };
+  const flags = meta.length === 0 ? AMQP_FORM : AMQP_FORM | Flag.TIMED;
+  const terms = { code: properties.length, flags, metaLength: meta.length };
   writeHeader(message, 0, message.length, { type: Type.PUBLISH, ...terms });
   let at = HEADER_BYTES;
   for (const part of [meta, names, properties, body]) {
@@ -84,16 +84,11 @@ export class StoredForm {
 
   get exchange(): string {
     const { bytes, routeStart } = this;
-    return decoder.decode(bytes.subarray(routeStart + 1, routeStart + 1 + bytes[routeStart]!));
+    return decodeText(bytes.subarray(routeStart + 1, routeStart + 1 + bytes[routeStart]!));
   }
 
   get routingKey(): string {
     const { bytes, routeStart, routeEnd } = this;
-    return decoder.decode(bytes.subarray(routeStart + 2 + bytes[routeStart]!, routeEnd));
+    return decodeText(bytes.subarray(routeStart + 2 + bytes[routeStart]!, routeEnd));
   }
-}
-
-/** Returns the encoded metadata of the message at offset `at`, which holds its time to live. */
-export function metaBytes(bytes: Uint8Array, at: number): Uint8Array {
-  return bytes.subarray(metaStart(bytes, at), bodyStart(bytes, at));
 }

@@ -1,4 +1,4 @@
-import type { FieldTable, FieldValue } from '../../codec/table.js';
+import { type FieldTable, type FieldValue, textOf } from '../../codec/table.js';
 
 /**
  * Returns a canonical string for a field table. Tables with the same names, types and values give the same string,
@@ -20,7 +20,7 @@ function valueText(field: FieldValue): string {
     case 'D':
       return `D${field.value.value}e-${field.value.scale}`;
     case 'S':
-      return typeof value === 'string' ? JSON.stringify(value) : `S${String(value)}`;
+      return JSON.stringify(textOf(field));
     default:
       return `${type}${String(value)}`;
   }

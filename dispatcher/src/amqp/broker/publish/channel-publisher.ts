@@ -3,13 +3,13 @@ import { MIB } from '../../../queues/index.js';
 import { readU16BE } from '../../codec/big-endian.js';
 import { CONTENT, decodeProperties, encodeHeader } from '../../codec/content.js';
 import { AmqpError } from '../../codec/reply.js';
-import type { FieldTable } from '../../codec/table.js';
 import { StoredMessages } from '../format/stored-content.js';
 import type { ChannelPort, PublishedContent } from '../ports.js';
+import { extractCopies } from './carbon-copies.js';
 import { type OutcomeListener, PublishOutcome } from './publish-outcome.js';
 import { PublishRun, storedSize } from './publish-run.js';
 import type { Target } from './publish-target.js';
-import { BROKER_PROPERTIES, copiesIn, PublishedProperties } from './published-properties.js';
+import { BROKER_PROPERTIES, PublishedProperties } from './published-properties.js';
 
 /** Maximum size of a message body, the same as in RabbitMQ. */
 export const MAX_BODY = 128 * MIB;
@@ -57,14 +57,11 @@ export class ChannelPublisher {
       const text = `user_id property set to '${userId}' but authenticated user was '${user}'`;
       throw new AmqpError('PRECONDITION_FAILED', text);
     }
-    // Raise a message TTL of 0 to 1 ms, so that a consumer that is already waiting receives the message before it
-    // expires.
-    const meta = timeToLive === undefined ? undefined : encodeMeta({ ttlMs: Math.max(1, timeToLive) });
     if (replyTo === REPLY_TO) {
       if (replyQueue === undefined) throw new AmqpError('PRECONDITION_FAILED', 'fast reply consumer does not exist');
-      this.addAlone(target, content, meta, { replyTo: replyQueue });
-    } else if (properties.mayHaveCopies) this.addAlone(target, content, meta, {});
-    else this.add(target, content, priority, meta);
+      this.addAlone(target, content, timeToLive, { replyTo: replyQueue });
+    } else if (properties.mayHaveCopies) this.addAlone(target, content, timeToLive, {});
+    else this.add(target, content, priority, timeToLive === undefined ? undefined : encodeMeta({ ttlMs: timeToLive }));
     properties.release();
   }
 
@@ -90,16 +87,14 @@ export class ChannelPublisher {
   private addAlone(
     target: Target,
     content: PublishedContent,
-    meta: Uint8Array | undefined,
+    timeToLive: number | undefined,
     changed: { readonly replyTo?: string },
   ): void {
     const { bytes, headerStart, headerEnd, bodyStart, bodyEnd } = content;
     const given = decodeProperties(bytes, headerStart + CONTENT.flags, headerEnd);
-    const { headers } = given;
-    const copies = headers === undefined ? [] : [...copiesIn(headers, 'CC'), ...copiesIn(headers, 'BCC')];
-    const properties = { ...given, ...changed, headers: headers && withoutHidden(headers) };
+    const { copies, properties, meta } = extractCopies({ ...given, ...changed }, timeToLive);
     this.flush();
-    this.run.begin(target, target.route(headers, copies), content, given.priority ?? 0);
+    this.run.begin(target, target.route(properties.headers, copies), content, given.priority ?? 0);
     this.run.add(target, content, meta, encodeHeader(properties, bodyEnd - bodyStart));
     this.flush();
   }
@@ -130,11 +125,4 @@ export class ChannelPublisher {
     returned.release();
     if (number > 0) port.confirmed(number, count);
   }
-}
-
-function withoutHidden(headers: FieldTable): FieldTable {
-  if (!headers.has('BCC')) return headers;
-  const shown = new Map(headers);
-  shown.delete('BCC');
-  return shown;
 }

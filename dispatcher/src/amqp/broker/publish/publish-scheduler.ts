@@ -1,6 +1,6 @@
 import { Fifo, Timer, type Timers } from '@trunkline/proto';
 import type { MemoryBudget } from '../../../memory/budget.js';
-import { type Confirm, MIB, type PublishRefusal, SharedConfirm } from '../../../queues/index.js';
+import { type Confirm, MIB, SharedConfirm } from '../../../queues/index.js';
 import { RUN_OVERHEAD } from '../../../queues/publish/publish-buffer.js';
 import { SharedMessages } from '../../../queues/storage/shared-chunk.js';
 import type { AmqpQueue, PublishedMessages } from '../queues/amqp-queue.js';
@@ -9,7 +9,6 @@ import type { AmqpQueue, PublishedMessages } from '../queues/amqp-queue.js';
 const SLICE_APPENDS = 16_384;
 /** Maximum memory for runs that queues have accepted but not yet stored, over all connections, in bytes. */
 const MAX_DISPATCHED = 64 * MIB;
-const DELETED: PublishRefusal = { code: 'UNKNOWN_SERVICE', message: 'the queue was deleted', retryable: false };
 
 /** A connection whose publishes are passed to the queues in order. */
 export interface PublishSource {
@@ -163,9 +162,7 @@ export class PublishScheduler {
     }
     const { messages, confirm } = job;
     for (; job.next < queues.length && this.appendsLeft > 0; this.appendsLeft--) {
-      const queue = queues[job.next++]!;
-      if (queue.closed) confirm.refused(messages.number, messages.count, DELETED);
-      else queue.publish(messages, confirm);
+      queues[job.next++]!.publish(messages, confirm);
     }
     return job.next === queues.length;
   }

@@ -40,13 +40,10 @@ export class Target implements PublishTarget {
    * @param copies Additional routing keys from the CC and BCC headers.
    * @throws AmqpError NOT_FOUND if the exchange was deleted.
    */
-  route(headers?: FieldTable, copies: readonly string[] = []): Route<AmqpQueue> {
+  route(headers?: FieldTable, copies?: readonly string[]): Route<AmqpQueue> {
     const exchange = this.find();
     const { router } = this.host;
-    const route = router.find(exchange, this.routingKey, headers);
-    if (copies.length === 0) return route;
-    const queues = new Set(route.queues);
-    for (const key of copies) for (const queue of router.find(exchange, key, headers).queues) queues.add(queue);
-    return { ...route, queues: [...queues] };
+    if (copies === undefined) return router.find(exchange, this.routingKey, headers);
+    return router.findAll(exchange, [this.routingKey, ...copies], headers);
   }
 }

@@ -1,13 +1,14 @@
 import { readU16BE, readU32BE } from '../../codec/big-endian.js';
-import { CONTENT, Property } from '../../codec/content.js';
+import { CONTENT, decodeHeaders, Property } from '../../codec/content.js';
 import { AmqpError } from '../../codec/reply.js';
-import { decodeTable, EMPTY_TABLE, type FieldTable } from '../../codec/table.js';
+import { EMPTY_TABLE, type FieldTable } from '../../codec/table.js';
+import { decodeText } from '../../codec/text.js';
 
 const NOTHING = new Uint8Array(0);
+const LETTER_B = 66;
 const LETTER_C = 67;
 /** Maximum message expiration in milliseconds (ten years), the same as in RabbitMQ. */
 const MAX_TIME = 315_360_000_000;
-const decoder = new TextDecoder();
 
 /** Flags of the message properties that the broker acts on. Most messages have none of these properties. */
 export const BROKER_PROPERTIES =
@@ -67,7 +68,7 @@ export class PublishedProperties {
   }
 
   private text(at: number): string | undefined {
-    return at === 0 ? undefined : decoder.decode(this.bytes.subarray(at + 1, at + 1 + this.bytes[at]!));
+    return at === 0 ? undefined : decodeText(this.bytes.subarray(at + 1, at + 1 + this.bytes[at]!));
   }
 
   get replyTo(): string | undefined {
@@ -83,20 +84,15 @@ export class PublishedProperties {
    * @throws AmqpError PRECONDITION_FAILED
    */
   get timeToLive(): number | undefined {
-    const given = this.text(this.expirationAt);
-    if (given === undefined) return undefined;
-    const time = /^[0-9]+$/.test(given) ? Number(given) : Number.NaN;
-    if (time <= MAX_TIME) return time;
-    const why = Number.isNaN(time)
-      ? 'expected a non-negative integer number of milliseconds'
-      : 'the maximum is ten years';
-    throw new AmqpError('PRECONDITION_FAILED', `invalid expiration '${given}': ${why}`);
+    return parseExpiration(this.text(this.expirationAt));
   }
 
-  /** @throws AmqpError SYNTAX_ERROR */
+  /** The message's headers. A malformed header table is treated as empty. */
   get headers(): FieldTable {
     const { bytes, headersAt: at } = this;
-    return at === 0 ? EMPTY_TABLE : decodeTable(bytes.subarray(at + 4, at + 4 + readU32BE(bytes, at)));
+    return at === 0
+      ? EMPTY_TABLE
+      : (decodeHeaders(bytes.subarray(at + 4, at + 4 + readU32BE(bytes, at))) ?? EMPTY_TABLE);
   }
 
   /** Fast check for a possible CC or BCC header, which avoids decoding the headers of most messages. */
@@ -104,25 +100,26 @@ export class PublishedProperties {
     const { bytes, headersAt } = this;
     if (headersAt === 0) return false;
     const end = headersAt + 4 + readU32BE(bytes, headersAt);
-    for (let at = headersAt + 5; at < end; at++) if (bytes[at] === LETTER_C && bytes[at - 1] === LETTER_C) return true;
+    for (let at = headersAt + 6; at < end; at++) {
+      if (bytes[at] !== LETTER_C || bytes[at - 1] !== LETTER_C) continue;
+      // A header name is preceded by its length.
+      if (bytes[at - 2] === 2 || (bytes[at - 2] === LETTER_B && bytes[at - 3] === 3)) return true;
+    }
     return false;
   }
 }
 
 /**
- * Returns the additional routing keys in a CC or BCC header.
+ * Parses the `expiration` property and returns the message's time to live in milliseconds. A value of 0 becomes 1 ms,
+ * so that a consumer that is already waiting receives the message before it expires.
  * @throws AmqpError PRECONDITION_FAILED
  */
-export function copiesIn(headers: FieldTable, name: 'CC' | 'BCC'): readonly string[] {
-  const field = headers.get(name);
-  if (field === undefined) return [];
-  const values = field.type === 'A' ? field.value.map(({ value }) => value) : [undefined];
-  if (values.every((value) => typeof value === 'string')) return values;
-  throw new AmqpError('PRECONDITION_FAILED', `invalid message: the header ${name} must be an array of strings`);
-}
-
-/** Returns the routing keys in the CC header of a message that was already accepted, without validating them. */
-export function carbonCopies(headers: FieldTable): readonly string[] {
-  const field = headers.get('CC');
-  return field?.type === 'A' ? field.value.flatMap(({ value }) => (typeof value === 'string' ? [value] : [])) : [];
+export function parseExpiration(given: string | undefined): number | undefined {
+  if (given === undefined) return undefined;
+  const time = /^\+?[0-9]+$/.test(given) ? Number(given) : Number.NaN;
+  if (time <= MAX_TIME) return Math.max(1, time);
+  const why = Number.isNaN(time)
+    ? 'expected a non-negative integer number of milliseconds'
+    : 'the maximum is ten years';
+  throw new AmqpError('PRECONDITION_FAILED', `invalid expiration '${given}': ${why}`);
 }

@@ -2,6 +2,7 @@ import { MAX_DELAY, Timer } from '@trunkline/proto';
 import {
   type Confirm,
   MIB,
+  type PublishRefusal,
   type QueueEntry,
   type QueueOptions,
   type Queues,
@@ -21,6 +22,7 @@ import type { QueueConsumer } from './queue-consumer.js';
 
 /** Maximum stored message size: RabbitMQ's default limit of 128 MiB, plus 1 MiB for headers and properties. */
 const MAX_MESSAGE = 129 * MIB;
+const DELETED: PublishRefusal = { code: 'UNKNOWN_SERVICE', message: 'the queue was deleted', retryable: false };
 
 export interface QueueProperties {
   readonly name: string;
@@ -60,6 +62,8 @@ export class AmqpQueue implements QueueDestination {
   /** One internal queue for each message priority in use, highest priority first. */
   levels: PriorityLevel[] = [];
   closed = false;
+  /** Whether the log already reports that no service code was free for a message priority. */
+  private lacksCode = false;
   private lastUse: number;
   limit: LengthLimit | undefined = undefined;
   private readonly expiry = new Timer({ onTimer: () => this.checkUse() });
@@ -97,8 +101,13 @@ export class AmqpQueue implements QueueDestination {
   /** @throws AmqpError PRECONDITION_FAILED */
   static create(host: VirtualHost, properties: QueueProperties): AmqpQueue {
     const queue = new AmqpQueue(host, properties, false);
-    queue.addLevel(0);
-    queue.store();
+    try {
+      queue.addLevel(0);
+      queue.store();
+    } catch (error) {
+      queue.close();
+      throw error;
+    }
     return queue;
   }
 
@@ -109,7 +118,7 @@ export class AmqpQueue implements QueueDestination {
     { name, autoDelete, args, levels }: StoredQueueTerms,
   ): AmqpQueue {
     const properties = { name, autoDelete, durable: true, owner: undefined };
-    const queue = new AmqpQueue(host, { ...properties, args: QueueArguments.read(args, name) }, false);
+    const queue = new AmqpQueue(host, { ...properties, args: QueueArguments.stored(args) }, false);
     queue.attach(0, entry);
     for (const [priority, code] of levels) {
       const level = queue.engine.entry(code);
@@ -176,7 +185,7 @@ export class AmqpQueue implements QueueDestination {
   /** Deletes the messages and cancels the consumers. Called after the queue is removed from its virtual host. */
   close(): void {
     this.closed = true;
-    this.engine.timers.stop(this.expiry);
+    this.stopExpiry();
     const { context } = this.host;
     for (const { priority, code } of this.levels) {
       if (priority === 0 && this.durable && !this.configured) context.record(queueTermsRecord(code), null);
@@ -211,7 +220,7 @@ export class AmqpQueue implements QueueDestination {
     this.args = args;
     this.limit = LengthLimit.isNeeded(args) ? new LengthLimit(this) : undefined;
     for (const level of this.levels) level.applyArguments();
-    this.engine.timers.stop(this.expiry);
+    this.stopExpiry();
     this.lastUse = this.engine.clock.now();
     if (args.expires !== undefined) this.checkUse();
   }
@@ -254,9 +263,13 @@ export class AmqpQueue implements QueueDestination {
 
   // ---- Expiry of unused queues (x-expires) ----
 
-  /** Restarts the `x-expires` timeout. Called when the queue is redeclared or read. */
+  /** Restarts the `x-expires` timeout. Called when the queue is read or redeclared, even passively. */
   touch(): void {
     if (this.args.expires !== undefined) this.lastUse = this.engine.clock.now();
+  }
+
+  stopExpiry(): void {
+    this.engine.timers.stop(this.expiry);
   }
 
   private checkUse(): void {
@@ -293,16 +306,34 @@ export class AmqpQueue implements QueueDestination {
   }
 
   publish(messages: PublishedMessages, confirm: Confirm): void {
+    if (this.closed) {
+      confirm.refused(messages.number, messages.count, DELETED);
+      return;
+    }
     const priority = Math.min(messages.priority, this.args.maxPriority);
     const level = this.levels.find((known) => known.priority === priority) ?? this.addPriority(priority);
     if (this.limit === undefined || this.limit.dropsOldest) level.publish(messages, confirm);
     else this.limit.publish(level, messages, confirm);
   }
 
+  /**
+   * Adds the internal queue for a message priority. If no service code is free, returns the next lower priority in use,
+   * because publishers without confirms and dead-lettering queues could not be told that a message was rejected.
+   */
   private addPriority(priority: number): PriorityLevel {
-    const level = this.addLevel(priority);
-    this.store();
-    return level;
+    try {
+      const level = this.addLevel(priority);
+      this.store();
+      return level;
+    } catch (error) {
+      if (!(error instanceof AmqpError)) throw error;
+      if (!this.lacksCode) {
+        const text = 'all service codes in amqp.codes are in use, so messages are queued with a lower priority';
+        this.host.context.log.warn({ queue: this.place, priority }, text);
+      }
+      this.lacksCode = true;
+      return this.levels.find((known) => known.priority < priority)!;
+    }
   }
 
   /** Whether a higher priority level has ready messages, which must be delivered before those of `level`. */

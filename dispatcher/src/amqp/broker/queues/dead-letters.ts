@@ -1,16 +1,22 @@
-import { type Log, readU32 } from '@trunkline/proto';
-import { type Confirm, type DeadLetter, type PublishRefusal, SharedConfirm } from '../../../queues/index.js';
+import { encodeMeta, type Log, readU32 } from '@trunkline/proto';
+import {
+  type Confirm,
+  type DeadLetter,
+  isAmqpForm,
+  type PublishRefusal,
+  SharedConfirm,
+} from '../../../queues/index.js';
 import { encodeHeader } from '../../codec/content.js';
-import { EMPTY_TABLE, type FieldTable, type FieldValue } from '../../codec/table.js';
+import { EMPTY_TABLE, type FieldTable, type FieldValue, textOf } from '../../codec/table.js';
+import { decodeText, encodeText, MAX_SHORT } from '../../codec/text.js';
 import { readProperties } from '../format/native-form.js';
 import { StoredMessages } from '../format/stored-content.js';
 import { encodeNames, encodeStored } from '../format/stored-form.js';
+import { hiddenKeys, hiddenMeta, keysIn } from '../publish/carbon-copies.js';
 import { shareMessages } from '../publish/publish-scheduler.js';
-import { carbonCopies } from '../publish/published-properties.js';
 import type { AmqpQueue } from './amqp-queue.js';
 
 const DEATHS = 'x-death';
-const NOTHING = new Uint8Array(0);
 
 interface Death {
   readonly reason: string;
@@ -44,7 +50,7 @@ export class DeadLetters {
     const properties = readProperties(content);
     const { headers = EMPTY_TABLE, expiration } = properties;
     const reason = why === 'delivered too often' ? 'delivery_limit' : why;
-    const copies = carbonCopies(headers);
+    const copies = keysIn(headers, 'CC');
     const death = {
       reason,
       queue: name,
@@ -55,10 +61,11 @@ export class DeadLetters {
     };
     const dead = new Map(withDeath(headers, death));
     const { deadLetterRoutingKey } = args;
-    const keys = deadLetterRoutingKey === undefined ? death.routingKeys : [deadLetterRoutingKey];
+    const hidden = deadLetterRoutingKey === undefined && isAmqpForm(bytes, at) ? hiddenKeys(bytes, at) : [];
+    const keys = deadLetterRoutingKey === undefined ? [...death.routingKeys, ...hidden] : [deadLetterRoutingKey];
     if (deadLetterRoutingKey !== undefined) dead.delete('CC');
-    const found = new Set(exchange && keys.flatMap((key) => host.router.find(exchange, key, dead).queues));
-    const wanted = [...found].filter((target) => reason === 'rejected' || !this.isCycle(target, dead));
+    const found = exchange === undefined ? [] : host.router.findAll(exchange, keys, dead).queues;
+    const wanted = found.filter((target) => reason === 'rejected' || !this.isCycle(target, dead));
     if (exchange === undefined || wanted.length === 0) {
       confirm.assigned?.();
       confirm.stored(0, 1, 0);
@@ -67,8 +74,9 @@ export class DeadLetters {
     const body = content.bytes.subarray(content.bodyStart, content.bodyEnd);
     // Remove the expiration, or the message would also expire in the destination queue.
     const header = encodeHeader({ ...properties, headers: dead, expiration: undefined }, body.length);
-    const names = encodeNames(exchange.name, keys[0]!);
-    const buffer = encodeStored({ meta: NOTHING, names, header, body });
+    // `x-dead-letter-routing-key` is a long string, so it can exceed the size of a delivery's routing key.
+    const names = encodeNames(exchange.name, decodeText(encodeText(keys[0]!).subarray(0, MAX_SHORT)));
+    const buffer = encodeStored({ meta: encodeMeta(hiddenMeta(hidden)), names, header, body });
     const messages = { buffer, start: 0, end: buffer.length, count: 1, number: 0, priority: properties.priority ?? 0 };
     const shared = wanted.length === 1 ? confirm : new SharedConfirm(wanted.length, 0, 1, confirm);
     const published = wanted.length === 1 ? messages : shareMessages(messages, host.context.queues.memory);
@@ -84,7 +92,7 @@ export class DeadLetters {
     if (deaths?.type !== 'A') return false;
     for (const death of deaths.value) {
       if (death.type !== 'F' || death.value.get('reason')?.value === 'rejected') return false;
-      if (death.value.get('queue')?.value !== name) continue;
+      if (textOf(death.value.get('queue')) !== name) continue;
       this.log.debug({ queue: place }, 'dead letter cycle detected, message dropped');
       return true;
     }
@@ -126,11 +134,14 @@ export function withDeath(headers: FieldTable, death: Death): FieldTable {
     result.set('x-first-death-queue', text(death.queue));
     result.set('x-first-death-exchange', text(death.exchange));
   }
+  result.set('x-last-death-reason', text(death.reason));
+  result.set('x-last-death-queue', text(death.queue));
+  result.set('x-last-death-exchange', text(death.exchange));
   // A client that republished the message may have replaced `x-death` with a non-array value, which is discarded.
   const deaths = known?.type === 'A' ? known.value : [];
   const isSame = (entry: FieldValue) =>
     entry.type === 'F' &&
-    entry.value.get('queue')?.value === death.queue &&
+    textOf(entry.value.get('queue')) === death.queue &&
     entry.value.get('reason')?.value === death.reason;
   const before = deaths.find(isSame);
   const others = deaths.filter((entry) => !isSame(entry));

@@ -1,5 +1,5 @@
 import { AmqpError } from '../../codec/reply.js';
-import { EMPTY_TABLE, type FieldTable, type FieldValue } from '../../codec/table.js';
+import { EMPTY_TABLE, type FieldTable, type FieldValue, textOf } from '../../codec/table.js';
 import { sameTable, sameValue } from '../routing/header-match.js';
 
 /** Values of `x-overflow`, which sets the behaviour when a queue reaches its length limit. */
@@ -35,20 +35,21 @@ const typeNames: Readonly<Record<FieldValue['type'], string>> = {
 type ArgumentFault = string | undefined;
 type ArgumentCheck = (value: FieldValue, args: FieldTable) => ArgumentFault;
 
-const count: ArgumentCheck = ({ type, value }) => {
-  if (!'bBsuIilL'.includes(type)) return `expected integer, got ${typeNames[type]}`;
-  return Number(value) < 0 ? `{value_negative,${value}}` : undefined;
-};
+const isInteger = ({ type }: FieldValue) => 'bBsuIilL'.includes(type);
+const integer: ArgumentCheck = (field) =>
+  isInteger(field) ? undefined : `expected integer, got ${typeNames[field.type]}`;
+const count: ArgumentCheck = (field, args) =>
+  integer(field, args) ?? (Number(field.value) < 0 ? `{value_negative,${field.value}}` : undefined);
+const flag: ArgumentCheck = ({ type }) => (type === 't' ? undefined : `{unacceptable_type,${typeNames[type]}}`);
 const time: ArgumentCheck = (field, args) =>
   count(field, args) ?? (Number(field.value) > MAX_TIME ? `{value_too_large,${field.value}}` : undefined);
-const text: ArgumentCheck = ({ type, value }) =>
-  type === 'S' && typeof value === 'string' ? undefined : `{unacceptable_type,${typeNames[type]}}`;
+const text: ArgumentCheck = ({ type }) => (type === 'S' ? undefined : `{unacceptable_type,${typeNames[type]}}`);
 const oneOf =
   (...known: readonly (string | number)[]): ArgumentCheck =>
   ({ type, value }) =>
     known.some((each) => each === value) ? undefined : `unsupported value '${type === 'F' ? 'table' : value}'`;
 
-/** Validators for the supported queue arguments. Other arguments are ignored. */
+/** Validators for the supported queue arguments. Arguments that RabbitMQ does not know are ignored. */
 const checks: ReadonlyMap<string, ArgumentCheck> = new Map<string, ArgumentCheck>([
   ['x-expires', (field, args) => time(field, args) ?? (Number(field.value) === 0 ? '{value_zero,0}' : undefined)],
   ['x-message-ttl', time],
@@ -68,9 +69,51 @@ const checks: ReadonlyMap<string, ArgumentCheck> = new Map<string, ArgumentCheck
   ],
   ['x-queue-type', oneOf('classic')],
   ['x-queue-mode', oneOf('default', 'lazy')],
-  ['x-queue-version', oneOf(1, 2)],
-  ['x-single-active-consumer', ({ type }) => (type === 't' ? undefined : `{unacceptable_type,${typeNames[type]}}`)],
+  ['x-queue-version', (field, args) => integer(field, args) ?? oneOf(1, 2)(field, args)],
+  ['x-single-active-consumer', flag],
+  // This argument selects a node in a RabbitMQ cluster, and RabbitMQ accepts any value.
+  ['x-queue-master-locator', () => undefined],
 ]);
+
+/** Arguments of quorum queues and streams. They would have no effect, so RabbitMQ rejects them for a classic queue. */
+const forOtherQueueTypes: readonly string[] = [
+  'x-dead-letter-strategy',
+  'x-delivery-limit',
+  'x-initial-cluster-size',
+  'x-max-age',
+  'x-max-in-memory-bytes',
+  'x-max-in-memory-length',
+  'x-queue-leader-locator',
+  'x-quorum-initial-group-size',
+  'x-stream-max-segment-size-bytes',
+];
+
+const consumerChecks: ReadonlyMap<string, ArgumentCheck> = new Map([
+  ['x-priority', integer],
+  ['x-cancel-on-ha-failover', flag],
+]);
+
+/** @throws AmqpError PRECONDITION_FAILED */
+function validate(table: FieldTable, queue: string, known: typeof checks, rejected: readonly string[]): void {
+  for (const [name, check] of known) {
+    const field = table.get(name);
+    const fault = field && check(field, table);
+    if (fault !== undefined) throw new AmqpError('PRECONDITION_FAILED', `invalid arg '${name}' for ${queue}: ${fault}`);
+  }
+  const name = rejected.find((each) => table.has(each));
+  if (name === undefined) return;
+  throw new AmqpError('PRECONDITION_FAILED', `invalid arg '${name}' for ${queue} of queue type rabbit_classic_queue`);
+}
+
+/**
+ * Validates the arguments of `basic.consume` and returns the consumer's priority.
+ * @param queue Description of the queue for error messages.
+ * @throws AmqpError PRECONDITION_FAILED
+ */
+export function consumerPriority(table: FieldTable, queue: string): number {
+  validate(table, queue, consumerChecks, ['x-stream-offset']);
+  return Number(table.get('x-priority')?.value ?? 0);
+}
 
 /**
  * Arguments for which the lower value applies if both the queue and a policy set them. For other arguments, the queue's
@@ -119,7 +162,7 @@ export class QueueArguments {
       const values = [table.get(name)?.value, given(name)].filter((value) => value !== undefined);
       return values.length === 0 ? undefined : Math.min(...values.map(Number));
     };
-    const string = (name: string) => (table.get(name)?.value ?? given(name)) as string | undefined;
+    const string = (name: string) => textOf(table.get(name) ?? policy.get(name.slice(2)));
     this.expires = number('x-expires');
     this.messageTtl = number('x-message-ttl');
     this.maxLength = number('x-max-length');
@@ -137,12 +180,12 @@ export class QueueArguments {
    * @throws AmqpError PRECONDITION_FAILED
    */
   static read(table: FieldTable, queue: string): QueueArguments {
-    for (const [name, check] of checks) {
-      const field = table.get(name);
-      const fault = field && check(field, table);
-      if (fault !== undefined)
-        throw new AmqpError('PRECONDITION_FAILED', `invalid arg '${name}' for ${queue}: ${fault}`);
-    }
+    validate(table, queue, checks, forOtherQueueTypes);
+    return QueueArguments.stored(table);
+  }
+
+  /** Reads stored arguments without validating them, because an earlier release may have accepted more. */
+  static stored(table: FieldTable): QueueArguments {
     return new QueueArguments(table, EMPTY_TABLE);
   }
 
@@ -167,7 +210,8 @@ export function checkSameArgument(
   given: FieldValue | undefined,
   place: string,
 ): void {
-  if (current === given || (current !== undefined && given !== undefined && sameValue(current, given))) return;
+  if (current === given) return;
+  if (current && given && isInteger(current) === isInteger(given) && sameValue(current, given)) return;
   // A missing `x-queue-type` is equivalent to "classic".
   if (name === 'x-queue-type' && (current ?? given)?.value === 'classic' && !(current && given)) return;
   const both = current !== undefined && given !== undefined;

@@ -1,4 +1,4 @@
-import { EMPTY_TABLE, type FieldTable } from '../../codec/table.js';
+import { EMPTY_TABLE, type FieldTable, textOf } from '../../codec/table.js';
 import { tableText } from '../format/table-text.js';
 import { HeaderMatch } from './header-match.js';
 import { TopicIndex } from './topic-index.js';
@@ -170,8 +170,7 @@ export class Exchange implements ExchangeDefinition {
 
   /** Applies a policy definition. The exchange's own arguments take precedence. */
   applyPolicy(policy: FieldTable): void {
-    const alternate = (this.args.get(ALTERNATE) ?? policy.get(ALTERNATE))?.value;
-    this.alternate = typeof alternate === 'string' ? alternate : undefined;
+    this.alternate = textOf(this.args.get(ALTERNATE) ?? policy.get(ALTERNATE));
   }
 
   get bindingCount(): number {

@@ -1,6 +1,6 @@
 import { sameBytes } from '@trunkline/proto';
 import { AmqpError } from '../../codec/reply.js';
-import type { FieldTable, FieldValue } from '../../codec/table.js';
+import { type FieldTable, type FieldValue, textOf } from '../../codec/table.js';
 
 const KINDS = ['all', 'any', 'all-with-x', 'any-with-x'] as const;
 
@@ -51,6 +51,7 @@ export function sameValue(one: FieldValue, other: FieldValue): boolean {
   if (one.type === 'D') {
     return other.type === 'D' && one.value.scale === other.value.scale && one.value.value === other.value.value;
   }
+  if (one.type === 'S' && other.type === 'S') return textOf(one) === textOf(other);
   if (first instanceof Uint8Array && second instanceof Uint8Array) return sameBytes(first, second);
   return first === second;
 }

@@ -49,7 +49,7 @@ export class Router<Q extends QueueDestination> {
     const keys = this.cache.get(exchange);
     const known = keys?.get(routingKey);
     if (known !== undefined) return known;
-    const route = this.search(exchange, routingKey, headers);
+    const route = this.search(exchange, [routingKey], headers);
     if (route.lasting && !route.byHeaders) this.addToCache(exchange, routingKey, route);
     return route;
   }
@@ -64,7 +64,17 @@ export class Router<Q extends QueueDestination> {
     this.size += size;
   }
 
-  private search(start: Exchange, routingKey: string, headers: FieldTable): Route<Q> {
+  /**
+   * Routes a message that has several routing keys, as the CC and BCC headers give it. Every exchange on the way sees
+   * all keys, and uses its alternate exchange only if none of them matches.
+   */
+  findAll(exchange: Exchange, keys: readonly string[], headers: FieldTable = EMPTY_TABLE): Route<Q> {
+    return keys.length === 1
+      ? this.find(exchange, keys[0]!, headers)
+      : this.search(exchange, [...new Set(keys)], headers);
+  }
+
+  private search(start: Exchange, keys: readonly string[], headers: FieldTable): Route<Q> {
     const queues = new Set<Q>();
     // Exchange bindings may form cycles, so visit each exchange only once.
     const exchanges = new Set([start]);
@@ -81,12 +91,14 @@ export class Router<Q extends QueueDestination> {
       if (exchange.name === '') {
         // Every queue is implicitly bound to the default exchange by its name.
         lasting = false;
-        const queue = this.names.queue(routingKey);
-        if (queue !== undefined) {
+        for (const key of keys) {
+          const queue = this.names.queue(key);
+          if (queue === undefined) continue;
           matched = true;
           queues.add(queue);
         }
-      } else exchange.match(routingKey, headers, found);
+      } else if (exchange.type === 'fanout' || exchange.type === 'headers') exchange.match('', headers, found);
+      else for (const key of keys) exchange.match(key, headers, found);
       if (matched || exchange.alternate === undefined) continue;
       const alternate = this.names.exchange(exchange.alternate);
       if (alternate !== undefined) exchanges.add(alternate);

@@ -209,7 +209,7 @@ test('an unused queue expires, and declaring, getting or consuming restarts the 
   await world.done(consumer.handle.cancel());
   await world.advance(900);
   one.channel.checkQueue('q');
-  await world.advance(200);
+  await world.advance(1100);
   assert.equal(await world.code(() => one.channel.checkQueue('q')), 404);
 });
 
@@ -275,4 +275,31 @@ test('limits the number of virtual hosts, exchanges, queues, bindings and servic
   // Deleting a queue frees its service code.
   await world.done(one.channel.deleteQueue('a', used));
   await two.queue('b');
+});
+
+test('a passive declare renews x-expires', async () => {
+  const world = await MemoryAmqpBroker.start();
+  const one = world.connect();
+  await one.queue('q', { args: table({ 'x-expires': int(1000) }) });
+  for (let round = 0; round < 5; round++) {
+    await world.advance(600);
+    assert.equal(one.count('q'), 0);
+  }
+  await world.advance(1100);
+  assert.equal(await world.code(() => one.count('q')), 404);
+});
+
+test('direct reply-to can be declared, and so can a reply address while its consumer exists', async () => {
+  const world = await MemoryAmqpBroker.start();
+  const [caller, server] = [world.connect(), world.connect()];
+  const replyTo = 'amq.rabbitmq.reply-to';
+  assert.deepEqual(caller.channel.checkQueue(replyTo), { name: replyTo, messages: 0, consumers: 1 });
+  assert.equal(await caller.queue(replyTo), replyTo);
+  await caller.consume(replyTo, { noAck: true });
+  caller.send('', await server.queue('requests'), 'a', { replyTo });
+  await world.settle();
+  const name = (await server.get('requests'))!.properties.replyTo!;
+  assert.deepEqual(server.channel.checkQueue(name), { name, messages: 0, consumers: 1 });
+  caller.close();
+  assert.equal(await world.code(() => server.channel.checkQueue(name)), 404);
 });
