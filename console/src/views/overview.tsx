@@ -168,7 +168,7 @@ function ProblemActions({ problem: trouble, me }: { readonly problem: Trouble; r
       </div>
     );
   }
-  if (kind === 'unread' || kind === 'dead') {
+  if (kind === 'failing' || kind === 'unread' || kind === 'dead') {
     return (
       <div class="buttons">
         <a class="button" href={addressOf('queue', { code })}>

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { TrunklineError } from '@trunkline/proto';
-import type { QueueOptions } from '../queues/index.js';
+import type { QueueOptions, RetryPolicy } from '../queues/index.js';
 import type {
   AmqpDefinition,
   Configuration,
@@ -17,6 +17,7 @@ import { buildAccess } from './access.js';
 import { buildCluster } from './cluster.js';
 import {
   amqpDefaults,
+  backoffDefaults,
   type ConfigurationInput,
   drainDefault,
   type KeepInput,
@@ -185,10 +186,20 @@ export function buildQueueOptions(input: Partial<QueueOptionsInput>): QueueOptio
     messageTtl: milliseconds(options.messageTtl),
     full: options.full,
     ackTimeout: milliseconds(options.ackTimeout),
+    retry: buildRetry(options.retry),
     maxDeliveries: options.maxDeliveries,
     deadLetter,
     maxMessage: bytes(options.maxMessage),
   };
+}
+
+function buildRetry(input: Required<QueueOptionsInput>['retry']): RetryPolicy {
+  if (input === 'immediate') return input;
+  const { immediateRetries, factor, jitter, ...delays } = { ...backoffDefaults, ...input };
+  const initialDelay = milliseconds(delays.initialDelay);
+  // The default maximum must not shorten a longer initial delay.
+  const maxDelay = Math.max(initialDelay, milliseconds(delays.maxDelay));
+  return { immediateRetries, initialDelay, factor, maxDelay, jitter };
 }
 
 const addresses = (providers: ServiceOptions['providers']): ServiceDefinition['providers'] =>

@@ -166,6 +166,14 @@ export interface ServiceOptions {
 /** @internal */
 export type ServiceOptionsInput = Partial<Omit<ServiceOptions, 'limits'>> & { limits?: Partial<LimitsInput> };
 
+export interface BackoffInput {
+  immediateRetries: number;
+  initialDelay: string;
+  factor: number;
+  maxDelay: string;
+  jitter: number;
+}
+
 /**
  * Options of a service of kind "queue".
  * @internal
@@ -179,6 +187,7 @@ export interface QueueOptionsInput {
   messageTtl?: string;
   full: 'dropOldest' | 'refuse';
   ackTimeout: string;
+  retry?: 'immediate' | Partial<BackoffInput>;
   maxDeliveries: number;
   deadLetter: number;
   maxMessage: SizeInput;
@@ -252,6 +261,14 @@ export const serviceDefaults: Readonly<Required<ServiceOptions>> = {
   upstream: 'one',
 };
 
+export const backoffDefaults: Readonly<BackoffInput> = {
+  immediateRetries: 2,
+  initialDelay: '100ms',
+  factor: 2,
+  maxDelay: '30s',
+  jitter: 0.2,
+};
+
 /**
  * Default queue options. By default, a queue has no message count limit and no dead letter queue.
  * @internal
@@ -264,6 +281,7 @@ export const queueOptionDefaults: Readonly<Omit<Required<QueueOptionsInput>, 'ma
   messageTtl: '0s',
   full: 'refuse',
   ackTimeout: '30s',
+  retry: backoffDefaults,
   maxDeliveries: 0,
   maxMessage: '50MiB',
 };

@@ -1,8 +1,38 @@
 import { TrunklineError } from '@trunkline/proto';
 import type { QueueOptions } from '../queues/index.js';
 import { buildQueueOptions } from './build.js';
-import { queueOptionNames } from './input.js';
+import { backoffDefaults, queueOptionNames } from './input.js';
 import { maxCode, maxDuration, maxQueueSize, maxSize, parseDuration, parseSize } from './units.js';
+
+type Test = (value: unknown) => boolean;
+
+const between = (min: number, max: number) => (value: unknown) =>
+  typeof value === 'number' && value >= min && value <= max;
+const integerBetween = (min: number, max: number) => (value: unknown) =>
+  Number.isSafeInteger(value) && between(min, max)(value);
+const duration = (min: number) => (value: unknown) => between(min, maxDuration)(parseDuration(value));
+const size = (max: number) => (value: unknown) => (parseSize(value) ?? Number.NaN) <= max;
+
+/** An object of options. Errors name an option by its path, which starts with `prefix`. */
+class GivenOptions {
+  readonly values: Readonly<Record<string, unknown>>;
+
+  constructor(
+    given: object,
+    names: readonly string[],
+    private readonly prefix = '',
+  ) {
+    for (const name of Object.keys(given)) {
+      if (!names.includes(name))
+        invalid(`unknown queue option ${prefix}${name}; valid options are ${names.join(', ')}`);
+    }
+    this.values = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
+  }
+
+  check(name: string, valid: Test, what: string): void {
+    if (this.values[name] !== undefined && !valid(this.values[name])) invalid(`${this.prefix}${name} must be ${what}`);
+  }
+}
 
 /**
  * Validates queue options supplied at run time, in the format of the configuration file, and applies the defaults.
@@ -10,30 +40,36 @@ import { maxCode, maxDuration, maxQueueSize, maxSize, parseDuration, parseSize }
  * @internal
  */
 export function readQueueOptions(given: unknown): QueueOptions {
-  if (typeof given !== 'object' || given === null || Array.isArray(given)) return invalid('options must be an object');
-  const options = given as Record<string, unknown>;
-  for (const name of Object.keys(options)) {
-    if (!queueOptionNames.includes(name))
-      invalid(`unknown queue option ${name}; valid options are ${queueOptionNames.join(', ')}`);
-  }
-  const check = (name: string, valid: (value: unknown) => boolean, what: string) => {
-    if (options[name] !== undefined && !valid(options[name])) invalid(`${name} must be ${what}`);
-  };
-  const integerBetween = (min: number, max: number) => (value: unknown) =>
-    Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max;
-  check('storage', (value) => value === 'disk' || value === 'memory', '"disk" or "memory"');
-  check('full', (value) => value === 'refuse' || value === 'dropOldest', '"refuse" or "dropOldest"');
+  if (!isObject(given)) return invalid('options must be an object');
+  const options = new GivenOptions(given, queueOptionNames);
+  options.check('storage', (value) => value === 'disk' || value === 'memory', '"disk" or "memory"');
+  options.check('full', (value) => value === 'refuse' || value === 'dropOldest', '"refuse" or "dropOldest"');
   for (const name of ['maxAge', 'retain', 'messageTtl', 'ackTimeout']) {
-    check(name, (value) => (parseDuration(value) ?? Number.NaN) <= maxDuration, 'a duration such as "30s", or "0s"');
+    options.check(name, duration(0), 'a duration such as "30s", or "0s"');
   }
-  const size = (max: number) => (value: unknown) => (parseSize(value) ?? Number.NaN) <= max;
-  check('maxBytes', size(maxQueueSize), 'a size such as "64MiB"');
-  check('maxMessage', size(maxSize), 'a size such as "64MiB"');
-  check('maxMessages', integerBetween(1, 1_000_000_000), 'an integer from 1 to 1000000000');
-  check('maxDeliveries', integerBetween(0, 1_000_000), 'an integer from 0 to 1000000');
-  check('deadLetter', integerBetween(1, maxCode), 'a service code');
-  const set = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
-  return buildQueueOptions(set);
+  options.check('maxBytes', size(maxQueueSize), 'a size such as "64MiB"');
+  options.check('maxMessage', size(maxSize), 'a size such as "64MiB"');
+  options.check('maxMessages', integerBetween(1, 1_000_000_000), 'an integer from 1 to 1000000000');
+  options.check('maxDeliveries', integerBetween(0, 1_000_000), 'an integer from 0 to 1000000');
+  options.check('deadLetter', integerBetween(1, maxCode), 'a service code');
+  options.check('retry', (value) => value === 'immediate' || isObject(value), '"immediate" or an object');
+  const { retry } = options.values;
+  return buildQueueOptions({ ...options.values, ...(isObject(retry) && { retry: readBackoff(retry) }) });
+}
+
+function readBackoff(given: object): object {
+  const retry = new GivenOptions(given, Object.keys(backoffDefaults), 'retry.');
+  retry.check('immediateRetries', integerBetween(0, 1_000_000), 'an integer from 0 to 1000000');
+  retry.check('initialDelay', duration(1), 'a duration such as "100ms", above zero');
+  retry.check('factor', between(1, 100), 'a number from 1 to 100');
+  const initialDelay = retry.values.initialDelay ?? backoffDefaults.initialDelay;
+  retry.check('maxDelay', duration(parseDuration(initialDelay)!), `a duration of at least ${String(initialDelay)}`);
+  retry.check('jitter', between(0, 1), 'a number from 0 to 1');
+  return retry.values;
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function invalid(message: string): never {

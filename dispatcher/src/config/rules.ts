@@ -5,6 +5,7 @@ import { checkCluster } from './cluster.js';
 import type { Dictionary } from './dictionary.js';
 import type { JsonDocument } from './document.js';
 import {
+  backoffDefaults,
   builtInReturnHandlers,
   builtInSendHandlers,
   queueOptionDefaults,
@@ -181,8 +182,17 @@ function checkQueue(document: JsonDocument, root: Dictionary, { at, options }: O
   }
   for (const name of ['maxAge', 'retain', 'messageTtl', 'ackTimeout'])
     checkDuration(document, [...at, name], own(options, name));
+  checkRetry(document, [...at, 'retry'], dictionary(own(options, 'retry')));
   checkSize(document, [...at, 'maxBytes'], own(options, 'maxBytes'), 1, maxQueueSize);
   checkSize(document, [...at, 'maxMessage'], own(options, 'maxMessage'), 1);
+}
+
+function checkRetry(document: JsonDocument, at: Path, retry: Dictionary): void {
+  for (const name of ['initialDelay', 'maxDelay']) checkDuration(document, [...at, name], own(retry, name));
+  const initialDelay = own(retry, 'initialDelay') ?? backoffDefaults.initialDelay;
+  if ((parseDuration(own(retry, 'maxDelay')) ?? Number.NaN) < (parseDuration(initialDelay) ?? Number.NaN)) {
+    document.report([...at, 'maxDelay'], `must not be less than initialDelay, which is ${String(initialDelay)}`);
+  }
 }
 
 function checkModules(document: JsonDocument, modules: Dictionary, options: RuleOptions): void {

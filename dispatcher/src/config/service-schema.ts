@@ -1,6 +1,7 @@
 import { overflows } from '../table/service.js';
 import { nodeName } from './cluster-schema.js';
 import {
+  backoffDefaults,
   builtInReturnHandlers,
   builtInSendHandlers,
   lastPerKeyDefault,
@@ -11,6 +12,33 @@ import { billion, count, duration, durationOrZero, list, object, type Schema, si
 import { maxCode, maxQueueSize, patterns } from './units.js';
 
 const d = serviceDefaults;
+
+const retryText = '"immediate", or an object with immediateRetries, initialDelay, factor, maxDelay and jitter';
+const between = (description: string, minimum: number, maximum: number, more: object): Schema => ({
+  title: `a number from ${minimum} to ${maximum}`,
+  description,
+  type: 'number',
+  minimum,
+  maximum,
+  ...more,
+});
+const backoff = object(
+  'Exponential backoff.',
+  {
+    immediateRetries: between('Number of retries that have no delay.', 0, 1_000_000, {
+      title: 'a whole number from 0 to 1000000',
+      type: 'integer',
+      default: backoffDefaults.immediateRetries,
+    }),
+    initialDelay: duration('Delay before the first delayed retry.', { default: backoffDefaults.initialDelay }),
+    factor: between('Factor by which each further delay grows.', 1, 100, { default: backoffDefaults.factor }),
+    maxDelay: duration('Longest delay. Must not be less than initialDelay.', { default: backoffDefaults.maxDelay }),
+    jitter: between('Fraction by which the delays of different messages vary.', 0, 1, {
+      default: backoffDefaults.jitter,
+    }),
+  },
+  { title: retryText },
+);
 
 const limits = object('Resource limits per service. A request that exceeds a limit is rejected with LIMIT_EXCEEDED.', {
   maxStreams: count('Maximum number of concurrent streams (distinct requests) of the service.', billion, {
@@ -230,6 +258,13 @@ const queueOptions: Record<string, Schema> = {
       default: q.ackTimeout,
     },
   ),
+  retry: {
+    title: retryText,
+    description:
+      'When a message is redelivered after a consumer has failed to process it: immediately, or with exponential backoff. Messages that AMQP clients requeue are always redelivered immediately.',
+    anyOf: [{ title: retryText, type: 'string', enum: ['immediate'] }, backoff],
+    default: q.retry,
+  },
   maxDeliveries: {
     title: 'a whole number from 0 to 1000000',
     description:

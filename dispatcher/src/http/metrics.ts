@@ -134,6 +134,20 @@ const queueMetrics: readonly Metric<QueueEntry>[] = [
     ({ queue }) => queue.counters.redelivered,
   ],
   [
+    'queue_delayed_messages',
+    'gauge',
+    '',
+    'Messages that are waiting for a delivery delay or a retry delay, summed over the consumer groups.',
+    ({ queue }) => [...queue.allGroups()].reduce((sum, { states }) => sum + states.delayedCount, 0),
+  ],
+  [
+    'queue_failing_messages',
+    'gauge',
+    '',
+    'Unfinished messages that have failed at least three delivery attempts, summed over the consumer groups.',
+    ({ queue }) => [...queue.allGroups()].reduce((sum, { states }) => sum + states.failingCount, 0),
+  ],
+  [
     'queue_dead_lettered_total',
     'counter',
     '',

@@ -44,6 +44,14 @@ export interface QueueState {
   readonly freed?: number;
 }
 
+function isSameOption(one: unknown, other: unknown): boolean {
+  return one === other || (typeof one === 'object' && JSON.stringify(one) === JSON.stringify(other));
+}
+
+function unlessDefault(options: Required<QueueOptions>, name: keyof QueueOptions): unknown {
+  return isSameOption(options[name], queueDefaults[name]) ? undefined : options[name];
+}
+
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true });
 
@@ -71,7 +79,12 @@ export class Declaration implements QueueDeclaration {
     const { options } = this;
     const keys = Object.keys(queueDefaults) as (keyof QueueOptions)[];
     if (this.name !== other.name || this.by !== other.by || !this.hasSameName(other)) return false;
-    return keys.every((key) => options[key] === other.options[key]);
+    return keys.every((key) => isSameOption(options[key], other.options[key]));
+  }
+
+  /** Whether AMQP clients can consume from the queue. */
+  get servesAmqp(): boolean {
+    return this.by === 'amqp' || this.amqp !== undefined;
   }
 
   /** Whether both declarations have the same AMQP virtual host and name. */
@@ -81,7 +94,9 @@ export class Declaration implements QueueDeclaration {
 
   encode({ last, floor, freed = 0 }: Omit<QueueState, 'removed'> & { readonly removed?: Iterable<Range> }): Uint8Array {
     const { code, name, amqp, options, by } = this;
-    const record = { version: 1, code, name, amqp, by, options, last, floor, freed };
+    // Omit nested options that have their default, because this record is rewritten whenever messages are deleted.
+    const stored = { ...options, retry: unlessDefault(options, 'retry') };
+    const record = { version: 1, code, name, amqp, by, options: stored, last, floor, freed };
     return encoder.encode(JSON.stringify(record));
   }
 

@@ -3,7 +3,15 @@ export { type Contender, FairShare } from './groups/fair-share.js';
 export type { Group } from './groups/group.js';
 export type { GroupRules } from './groups/group-rules.js';
 export type { DeliveryTerms, Member, MemberPort, MemberTerms } from './groups/member.js';
-export { type GroupStart, type MessageFilter, MIB, type QueueOptions, queueDefaults } from './options.js';
+export {
+  AMQP_GROUP,
+  type GroupStart,
+  type MessageFilter,
+  MIB,
+  type QueueOptions,
+  queueDefaults,
+  type RetryPolicy,
+} from './options.js';
 export { type Confirm, Publisher, type PublishRefusal, type Run } from './publish/publisher.js';
 export { SharedConfirm } from './publish/shared-confirm.js';
 export type { Queue } from './queue.js';

@@ -18,6 +18,8 @@ export interface QueueOptions {
   readonly full: 'dropOldest' | 'refuse';
   /** Time after which an unacknowledged message is redelivered. */
   readonly ackTimeout: number;
+  /** When a message is redelivered after a Trunkline consumer has failed to process it. */
+  readonly retry?: RetryPolicy;
   /** Number of failed delivery attempts after which a message is dead-lettered. */
   readonly maxDeliveries: number;
   /** Service code of the dead letter queue. If 0, dead letters are dropped. */
@@ -25,6 +27,22 @@ export interface QueueOptions {
   /** Maximum size of a message including its header, in bytes. */
   readonly maxMessage: number;
 }
+
+/** Exponential backoff. Delays are in ms. */
+export interface Backoff {
+  /** Number of retries that have no delay. */
+  readonly immediateRetries: number;
+  readonly initialDelay: number;
+  readonly factor: number;
+  readonly maxDelay: number;
+  /** Fraction by which the delays of different messages vary, from 0 to 1. */
+  readonly jitter: number;
+}
+
+export type RetryPolicy = Backoff | 'immediate';
+
+/** Name of the consumer group that all AMQP consumers of a queue share. Trunkline consumers can join the group too. */
+export const AMQP_GROUP = 'amqp';
 
 /** @internal */
 export const MIB = 1024 * 1024;
@@ -38,6 +56,7 @@ export const queueDefaults: Required<QueueOptions> = {
   messageTtl: 0,
   full: 'refuse',
   ackTimeout: 30_000,
+  retry: { immediateRetries: 2, initialDelay: 100, factor: 2, maxDelay: 30_000, jitter: 0.2 },
   maxDeliveries: 0,
   deadLetter: 0,
   maxMessage: 50 * MIB,

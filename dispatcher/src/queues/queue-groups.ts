@@ -4,7 +4,7 @@ import { Group } from './groups/group.js';
 import { type GroupState, newGroup } from './groups/group-record.js';
 import type { GroupRules } from './groups/group-rules.js';
 import type { Member, MemberPort, MemberTerms } from './groups/member.js';
-import type { GroupStart, MessageFilter } from './options.js';
+import { AMQP_GROUP, type GroupStart, type MessageFilter } from './options.js';
 import type { Queue } from './queue.js';
 
 const MAX_GROUPS = 10_000;
@@ -22,6 +22,7 @@ export class QueueGroups {
    */
   private minPosition = Number.POSITIVE_INFINITY;
   private groupsAtMin = 0;
+  private servesAmqp = false;
 
   constructor(private readonly queue: Queue) {}
 
@@ -42,6 +43,23 @@ export class QueueGroups {
   }
 
   /**
+   * Sets whether AMQP clients can consume from the queue. They cannot see or remove a filter, so their group never has
+   * one.
+   */
+  serveAmqp(serves: boolean): void {
+    this.servesAmqp = serves;
+    const group = serves ? this.named.get(AMQP_GROUP) : undefined;
+    if (group?.filter === undefined) return;
+    const fields = { queue: this.queue.id, filter: group.filter.text };
+    this.queue.log.warn(fields, 'removed the filter of the consumer group that AMQP clients share');
+    group.setFilter(undefined);
+  }
+
+  private isAmqpGroup(name: string): boolean {
+    return this.servesAmqp && name === AMQP_GROUP;
+  }
+
+  /**
    * Adds a consumer to a group, creating the group if necessary. An empty name creates a private group for this
    * consumer alone. The first consumer sets the group's filter, and further consumers must request the same filter or
    * none.
@@ -49,6 +67,10 @@ export class QueueGroups {
    */
   join(name: string, filter: string, start: GroupStart, port: MemberPort, terms: MemberTerms): Member {
     const text = filter.trim();
+    if (text !== '' && this.isAmqpGroup(name)) {
+      const message = `the group ${name} is shared with AMQP clients and cannot have a filter: use another group`;
+      throw new TrunklineError('FILTER_INVALID', message);
+    }
     const group = name === '' ? undefined : this.named.get(name);
     if (group !== undefined) {
       this.refilter(group, text);
@@ -61,9 +83,14 @@ export class QueueGroups {
     }
     const compiled = text === '' ? undefined : this.queue.host.compile(text);
     const own = name === '' && typeof start === 'object' ? this.reattach(terms.consumer, start.after) : undefined;
-    if (own !== undefined) return own.join(port, terms);
+    if (own !== undefined) {
+      // The filter includes the filter of the consumer's role, which a reload may have changed.
+      own.setFilter(compiled);
+      return own.join(port, terms);
+    }
     const { queue } = this;
-    const after = start === 'earliest' ? queue.floor : start === 'latest' ? queue.last : start.after;
+    const from = this.isAmqpGroup(name) ? 'earliest' : start;
+    const after = from === 'earliest' ? queue.floor : from === 'latest' ? queue.last : from.after;
     return this.open(name, compiled, after).join(port, terms);
   }
 
@@ -202,10 +229,17 @@ export class QueueGroups {
     }
   }
 
-  /** Deletes a group. Returns false if the group does not exist. */
+  /**
+   * Deletes a group. Returns false if the group does not exist.
+   * @throws TrunklineError OPTION_INVALID for the group of the AMQP consumers.
+   */
   delete(name: string): boolean {
     const group = this.named.get(name);
     if (group === undefined) return false;
+    if (this.isAmqpGroup(name)) {
+      const message = `the group ${name} is shared with AMQP clients and cannot be deleted: purge or delete the queue instead`;
+      throw new TrunklineError('OPTION_INVALID', message);
+    }
     for (const { port } of group.members) port.ended(`the group ${name} was deleted`);
     this.close(group);
     return true;

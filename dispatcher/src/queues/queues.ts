@@ -252,6 +252,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
 
   private enter(entry: QueueEntry): void {
     this.entries.add(entry);
+    entry.queue.groupSet.serveAmqp(entry.declaration.servesAmqp);
     if (!this.timeTimer.active) this.timers.start(this.timeTimer, TIME_CHECK);
   }
 
@@ -353,6 +354,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     if (served && renamed) this.listener?.removed(entry);
     this.entries.redeclare(entry, declaration);
     entry.served = true;
+    entry.queue.groupSet.serveAmqp(declaration.servesAmqp);
     if (changed) {
       entry.queue.reconfigure(declaration.options);
       this.storeDeclaration(entry);
@@ -428,7 +430,8 @@ export class Queues extends DeprecatedQueues implements QueueHost {
 
   /**
    * Deletes a consumer group and its stored position.
-   * @throws TrunklineError STORE_FULL or STORE_FAILED if the deletion cannot be stored.
+   * @throws TrunklineError OPTION_INVALID for the group of the AMQP consumers, STORE_FULL or STORE_FAILED if the
+   * deletion cannot be stored.
    */
   async deleteGroup(queue: Queue, name: string): Promise<boolean> {
     const group = queue.groups.get(name);

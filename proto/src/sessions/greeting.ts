@@ -19,6 +19,7 @@ export const FEATURES = [
   'again',
   'node',
   'sync',
+  'selector',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 

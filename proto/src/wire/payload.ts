@@ -152,18 +152,27 @@ function refusal(fields: Partial<PublishRefusal>): PublishRefusal {
 }
 
 /** @internal */
+export interface Settle {
+  call: number;
+  ranges: number[];
+  delayMs: number;
+  reason: string;
+  begun: number;
+  received: number;
+  immediate?: boolean;
+}
+/** @internal */
 export const settle = tolerant(
-  codec(trunkline.Settle as never, {
+  codec<Settle>(trunkline.Settle as never, {
     call: 0,
-    ranges: [] as number[],
+    ranges: [],
     delayMs: 0,
     reason: '',
     begun: 0,
     received: 0,
+    immediate: false,
   }),
 );
-/** @internal */
-export type Settle = ReturnType<typeof settle.decode>;
 /** @internal */
 export const settled = tolerant(
   codec(trunkline.Settled as never, { call: 0, failed: [] as number[], code: '', message: '' }),

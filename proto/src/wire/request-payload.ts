@@ -39,6 +39,7 @@ interface RequestFields {
   start: Start | undefined;
   window: number;
   concurrency: number;
+  selector?: string;
 }
 const requestFields = codec<RequestFields>(trunkline.Request as never, {
   request: 0,
@@ -51,6 +52,7 @@ const requestFields = codec<RequestFields>(trunkline.Request as never, {
   start: undefined,
   window: 0,
   concurrency: 0,
+  selector: '',
 });
 /** @internal */
 export interface Request extends RequestFields {
@@ -196,13 +198,15 @@ function fillRequest(request: number, params: Uint8Array | string, terms: Terms,
 export const request: Codec<Request> = {
   encode(value) {
     const { request = 0, params = none, filter = '', returnHandler = '', group = '', rate = 0 } = value;
-    const { overflow = '', start, window = 0, concurrency = 0 } = value;
+    const { overflow = '', start, window = 0, concurrency = 0, selector = '' } = value;
     fillRequest(request, params, { filter, returnHandler, group, rate, overflow }, start);
-    writer.number(0x48, window).number(0x50, concurrency);
+    writer.number(0x48, window).number(0x50, concurrency).text(0x5a, selector);
     return writer.odd ? requestFields.encode(value) : writer.done();
   },
   decode(bytes) {
-    const fields = requestFields.decode(bytes);
+    const { selector, ...common } = requestFields.decode(bytes);
+    // Only cluster nodes send a selector, so other requests keep the shape that the fast decoder creates.
+    const fields = selector ? { ...common, selector } : common;
     const given = fields.start as unknown as trunkline.Start.$Properties | undefined;
     if (given === undefined) return { ...fields, start: KEPT };
     const read = {

@@ -179,7 +179,7 @@ export class Consumer
   }
 
   /** @internal */
-  async nack(message: QueueMessage, { delayMs, reason }: Required<NackOptions>): Promise<void> {
+  async nack(message: QueueMessage, { delayMs, reason = '' }: NackOptions): Promise<void> {
     if (!this.holds(message)) throw this.notHeldError(message);
     this.unsettled.delete(message);
     await this.settlements.nack(message.sequence, delayMs, reason);

@@ -29,6 +29,24 @@ export interface QueueOptions {
    */
   readonly ackTimeout?: string;
   /**
+   * When a message is redelivered after a failed delivery: `"immediate"`, or with exponential backoff. Default: two
+   * immediate retries, then delays from 100 ms to 30 s.
+   */
+  readonly retry?:
+    | 'immediate'
+    | {
+        /** Number of retries that have no delay. Default: 2. */
+        readonly immediateRetries?: number;
+        /** Delay before the first delayed retry. Default: `"100ms"`. */
+        readonly initialDelay?: string;
+        /** Factor by which each further delay grows, from 1 to 100. Default: 2. */
+        readonly factor?: number;
+        /** Longest delay. Default: `"30s"`, or `initialDelay` if that is longer. */
+        readonly maxDelay?: string;
+        /** Fraction by which the delays of different messages vary, from 0 to 1. Default: 0.2. */
+        readonly jitter?: number;
+      };
+  /**
    * Number of failed deliveries after which a message is dead-lettered, or dropped if there is no dead letter queue.
    * Default: 0 (no limit).
    */
@@ -49,6 +67,10 @@ export interface GroupInfo {
   readonly waiting: number;
   /** Number of messages that are delivered but not yet acknowledged. */
   readonly outstanding: number;
+  /** Number of waiting messages whose delivery delay or retry delay has not passed yet. */
+  readonly delayed?: number;
+  /** Number of unfinished messages that have failed at least three delivery attempts. */
+  readonly failing?: number;
   /** Whether the group has at least one connected consumer. */
   readonly online: boolean;
   /** Whether an operator has paused delivery to the group. */

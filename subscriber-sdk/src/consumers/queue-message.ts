@@ -8,7 +8,10 @@ export const MAX_REASON = 1000;
 
 /** Options of `message.nack()`. */
 export interface NackOptions {
-  /** Minimum delay before redelivery, in milliseconds (0..2^31-1). Default: 0. */
+  /**
+   * Minimum delay before redelivery, in milliseconds (0..2^31-1). 0 redelivers the message immediately. Default: the
+   * delay of the queue's `retry` policy.
+   */
   readonly delayMs?: number;
   /** Reason that is attached to the message if it is dead-lettered. At most 1000 characters. */
   readonly reason?: string;
@@ -98,9 +101,9 @@ export class QueueMessage extends DataMessage {
   }
 }
 
-function nackTerms({ delayMs = 0, reason = '' }: NackOptions): Required<NackOptions> {
-  integer('delayMs', delayMs, 0, MAX_TIME);
-  if (text('reason', reason).length <= MAX_REASON) return { delayMs, reason };
+function nackTerms({ delayMs, reason = '' }: NackOptions): NackOptions {
+  const delay = delayMs === undefined ? undefined : { delayMs: integer('delayMs', delayMs, 0, MAX_TIME) };
+  if (text('reason', reason).length <= MAX_REASON) return { ...delay, reason };
   throw new TrunklineError('OPTION_INVALID', `reason must be at most ${MAX_REASON} characters long`);
 }
 

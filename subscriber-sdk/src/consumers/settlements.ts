@@ -18,7 +18,8 @@ interface SettleWaiter {
  */
 interface SettleOptions {
   readonly type: number;
-  readonly delayMs: number;
+  /** Undefined in a NACK leaves the delay to the queue's retry policy. */
+  readonly delayMs: number | undefined;
   readonly reason: string;
 }
 
@@ -69,14 +70,14 @@ export class Settlements implements Flushable {
   }
 
   nackSilently(sequence: number, reason: string): void {
-    this.add({ type: Type.NACK, delayMs: 0, reason }, sequence);
+    this.add({ type: Type.NACK, delayMs: undefined, reason }, sequence);
   }
 
   ack(sequence: number): Promise<void> {
     return this.wait(ACK, sequence);
   }
 
-  nack(sequence: number, delayMs: number, reason: string): Promise<void> {
+  nack(sequence: number, delayMs: number | undefined, reason: string): Promise<void> {
     return this.wait({ type: Type.NACK, delayMs, reason }, sequence);
   }
 
@@ -138,8 +139,9 @@ export class Settlements implements Flushable {
         call = this.lastCall;
         this.waiting.set(call, waiters);
       }
-      const { type, delayMs, reason } = terms;
-      const bytes = payload.settle.encode({ call, ranges, delayMs, reason, begun, received });
+      const { type, delayMs = 0, reason } = terms;
+      const immediate = type === Type.NACK && terms.delayMs === 0;
+      const bytes = payload.settle.encode({ call, ranges, delayMs, reason, begun, received, immediate });
       session.send({ type, code: this.code, line }, bytes);
     }
   }

@@ -129,6 +129,8 @@ test('queues keep their guarantees when used through other nodes', requires('nat
     ]);
     const some = await c.client({ token: 'some' });
     assert.equal((await some.consume(48, { group: 'g' })[Symbol.asyncIterator]().next()).value!.json(), 2);
+    const other = await client.consume(48, { group: 'g' })[Symbol.asyncIterator]().next();
+    assert.equal(other.value!.json(), 1, 'the message that the role may not see stays in the group');
     await assert.rejects(some.consume(41, {}, () => {}).accepted(), { code: 'FORBIDDEN' });
     await assert.rejects((await c.publisher({ token: 'some' })).publish(48, 'x'), { code: 'FORBIDDEN' });
   });

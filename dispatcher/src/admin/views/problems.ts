@@ -1,11 +1,11 @@
 import type { Peer } from '../../peers/peer.js';
-import type { QueueEntry } from '../../queues/index.js';
 import type { Service } from '../../streams/services.js';
 import type { Stream } from '../../streams/stream.js';
 import type { AdminContext } from '../context.js';
 import { dateOf, paramsText } from '../query/column.js';
 import type { Moment } from '../query/list.js';
 import { bytesText, counted, shortName } from '../words.js';
+import { addQueueProblems } from './queue-problems.js';
 
 /** Maximum number of problems in an overview. The most severe problems are listed. */
 export const MAX_PROBLEMS = 100;
@@ -15,7 +15,18 @@ const UNANSWERED_AFTER = 5000;
 const LOSS_SHOWN = 60_000;
 
 /** Problem kinds, most severe first. */
-const kinds = ['store', 'node', 'stale', 'unserved', 'unanswered', 'away', 'behind', 'unread', 'dead'] as const;
+const kinds = [
+  'store',
+  'node',
+  'stale',
+  'unserved',
+  'unanswered',
+  'away',
+  'behind',
+  'failing',
+  'unread',
+  'dead',
+] as const;
 export type TroubleKind = (typeof kinds)[number];
 
 /**
@@ -93,7 +104,7 @@ export async function findProblems(dispatcher: AdminContext, at: Moment): Promis
   const streams = await addStreams(dispatcher, problemList, at);
   addAbsent(dispatcher, problemList);
   const behind = await addSessions(dispatcher, problemList, at);
-  await addQueues(dispatcher, problemList, at);
+  await addQueueProblems(dispatcher, problemList, at, MAX_PROBLEMS);
   return { problems: problemList.items, total: problemList.total, ...streams, behind };
 }
 
@@ -264,51 +275,4 @@ function slowSession(peer: Peer, waitingBytes: number, at: Moment): Trouble {
     command: `trunkline session ${id}`,
     session: id,
   };
-}
-
-/** Adds problems for dead letters and for consumer groups that have a backlog but no active consumer. */
-async function addQueues({ core, queues }: AdminContext, problemList: ProblemList, at: Moment): Promise<void> {
-  const deadLetters = new Set([...queues.all()].map(({ declaration }) => declaration.options.deadLetter));
-  const troubled: QueueEntry[] = [];
-  await core.background.each(queues.all(), (entry) => {
-    const { queue, declaration } = entry;
-    const left = [...queue.groups.values()].some(
-      ({ members, paused, waitingCount }) => (paused || members.length === 0) && waitingCount > 0,
-    );
-    if (left || (queue.depth > 0 && deadLetters.has(declaration.code))) troubled.push(entry);
-    return undefined;
-  });
-  for (const { queue, declaration } of troubled.slice(0, MAX_PROBLEMS)) {
-    const { code } = declaration;
-    const oldest = await queue.chunks.oldest().catch(() => undefined);
-    const since = oldest === undefined ? 0 : Math.round(at.date - Math.max(0, queue.time() - oldest));
-    const name = `${shortName(declaration.name)} (${code})`;
-    const common = { since, subscribers: 0, code };
-    if (deadLetters.has(code) && queue.depth > 0) {
-      problemList.add({
-        ...common,
-        kind: 'dead',
-        text: `${counted(queue.depth, 'dead letter')} in ${name}`,
-        messages: queue.depth,
-        advice: 'These messages could not be processed. The attributes of each message give the reason.',
-        command: `trunkline peek ${code}`,
-      });
-    }
-    for (const { name: group, members, paused, waitingCount } of queue.groups.values()) {
-      if ((members.length > 0 && !paused) || waitingCount === 0) continue;
-      const what = paused ? `group ${shortName(group)} is paused` : `group ${shortName(group)} has no consumers`;
-      const quoted = /^[\w.-]+$/.test(group) ? group : `'${shortName(group).replaceAll("'", `'\\''`)}'`;
-      problemList.add({
-        ...common,
-        kind: 'unread',
-        text: `${name}: ${what}, ${counted(waitingCount, 'message waiting', 'messages waiting')}`,
-        messages: waitingCount,
-        advice: paused
-          ? 'Consumers receive no messages until the group is resumed.'
-          : 'The backlog is retained until a consumer connects.',
-        command: `trunkline ${paused ? 'resume' : 'consume'} ${code} --group ${quoted}`,
-        group,
-      });
-    }
-  }
 }

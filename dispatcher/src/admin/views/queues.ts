@@ -68,6 +68,8 @@ function groupView(group: Group) {
     position,
     waiting: waitingCount,
     outstanding: inFlightCount,
+    delayed: group.states.delayedCount,
+    failing: group.states.failingCount,
     online: members.length > 0,
     paused,
     members: members.map(({ window, inFlight, delivered, acked }) => ({

@@ -69,7 +69,13 @@ export class DeliveryLoop {
     }
     const member = take?.member ?? (group.paused ? undefined : this.choice.next());
     if (member === undefined) return group.rules.expireHead && this.expireHead();
-    return group.states.readyCount > 0 ? this.redeliver(member) : this.deliverNew(member);
+    const { selection } = member;
+    if (selection === undefined && group.states.readyCount === 0) return this.deliverNew(member);
+    const max = take === undefined ? this.choice.redeliveryShare(member) : 1;
+    const run = (selection ?? group.states).firstReady(max);
+    if (run !== undefined) return this.redeliver(member, run);
+    // A consumer whose selector has excluded every message has no capacity, so the next step chooses another consumer.
+    return selection?.isExhausted === true || this.deliverNew(member);
   }
 
   /** Requests a single message for a consumer, ahead of deliveries to the other consumers in the group. */
@@ -155,22 +161,36 @@ export class DeliveryLoop {
     let at = start;
     let sequence = next;
     let skip = false;
+    let excluded = false;
     while (sequence <= bound) {
       const length = readU32(bytes, at);
       if (length > member.port.maxMessage || (sequence > next && at + length - start > maxBytes)) break;
       skip = (needsChecks || isTimed(bytes, at)) && !this.isDue(chunk, at, sequence);
-      if (skip) break;
+      excluded = !skip && !member.selects(bytes, at);
+      if (skip || excluded) break;
       at += length;
       sequence++;
     }
     this.reader.advance(chunk, sequence, at);
     if (sequence > next) this.deliver(member, chunk, start, at, next, sequence - 1, 0, redelivered);
     if (skip) this.skip(chunk, at, sequence);
-    else if (sequence === next) {
+    else if (excluded) {
       this.reader.advance(chunk, sequence + 1, at + readU32(bytes, at));
-      this.deliverLarge(chunk, at, { first: sequence, last: sequence, count: 0, fresh: !redelivered });
+      group.states.leaveReady(sequence, !redelivered);
+      group.changed(false);
+      this.exclude(member, sequence);
+    } else if (sequence === next) {
+      this.reader.advance(chunk, sequence + 1, at + readU32(bytes, at));
+      if (!this.isDue(chunk, at, sequence)) this.deferOrSettle(chunk, at, sequence, true);
+      else this.deliverLarge(chunk, at, { first: sequence, last: sequence, count: 0, fresh: !redelivered });
     }
     return true;
+  }
+
+  /** Records that a ready message does not match a consumer's selector. */
+  private exclude({ selection }: Member, sequence: number): void {
+    this.skipped++;
+    selection?.examinedUpTo(sequence);
   }
 
   /** Whether the message has not been removed and matches the group's current filter. */
@@ -220,7 +240,12 @@ export class DeliveryLoop {
   private deliverLarge(chunk: CachedChunk, at: number, { first, count, fresh }: ReadyRun): void {
     const { group } = this;
     const end = at + readU32(chunk.bytes, at);
-    const takers = group.members.filter(({ port }) => port.maxMessage >= end - at);
+    const allowed = group.members.filter((member) => member.selects(chunk.bytes, at));
+    if (allowed.length === 0) {
+      group.states.leaveReady(first, fresh);
+      return;
+    }
+    const takers = allowed.filter(({ port }) => port.maxMessage >= end - at);
     const taker = takers.find(({ room }) => room > 0);
     if (takers.length > 0) this.tooLargeSince = undefined;
     if (taker !== undefined) {
@@ -242,10 +267,9 @@ export class DeliveryLoop {
     } else group.deadLetterer.add(first, count, 'too large for every consumer');
   }
 
-  private redeliver(member: Member): boolean {
+  private redeliver(member: Member, run: ReadyRun): boolean {
     const { group } = this;
     const { states } = group;
-    const run = states.firstReady(this.takes.length > 0 ? 1 : this.choice.redeliveryShare(member))!;
     const { first, last, count, fresh } = run;
     const { maxDeliveries, messageTtl } = group.queue.options;
     if (fresh && !group.storage.mayDeliverFresh) {
@@ -267,6 +291,10 @@ export class DeliveryLoop {
       this.deferOrSettle(chunk, start, first, fresh);
       return true;
     }
+    if (!member.selects(bytes, start)) {
+      this.exclude(member, first);
+      return true;
+    }
     const length = readU32(bytes, start);
     if (length > member.port.maxMessage) {
       this.deliverLarge(chunk, start, run);
@@ -276,6 +304,7 @@ export class DeliveryLoop {
     let sequence = first + 1;
     while (sequence <= Math.min(last, chunk.last)) {
       if (messageTtl > 0 || isTimed(bytes, at) || !this.isWanted(bytes, at, sequence)) break;
+      if (!member.selects(bytes, at)) break;
       if (at + readU32(bytes, at) - start > Math.min(RUN_BYTES, member.port.maxMessage)) break;
       at += readU32(bytes, at);
       sequence++;

@@ -3,13 +3,14 @@ import { currentPort, DeprecatedGroup, type FirstMemberPort } from '../../deprec
 import type { MessageFilter } from '../options.js';
 import type { Queue } from '../queue.js';
 import type { Range } from '../ranges.js';
+import { backoffDelay } from './backoff.js';
 import { DeadLetterer } from './dead-letterer.js';
 import { DeliveryLoop } from './delivery-loop.js';
 import type { GroupState, LostMessages } from './group-record.js';
 import { type GroupRules, groupDefaults } from './group-rules.js';
 import { GroupStorage } from './group-storage.js';
 import type { Reclaimed } from './in-flight.js';
-import { Member, type MemberPort, type MemberTerms } from './member.js';
+import { Member, type MemberPort, type MemberTerms, type RetryDelay } from './member.js';
 import type { MessageStates } from './message-states.js';
 import { ReadyMessages } from './ready-messages.js';
 
@@ -146,6 +147,12 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     return count;
   }
 
+  /** Whether messages are ready that the selectors of all consumers exclude. */
+  get hasUnselected(): boolean {
+    const { members } = this;
+    return members.length > 0 && this.states.readyCount > 0 && members.every(({ selection }) => selection?.isExhausted);
+  }
+
   private get unreadCount(): number {
     const { next, queue } = this;
     if (next > queue.last) return 0;
@@ -177,7 +184,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     this.pump();
   }
 
-  setFilter(filter: MessageFilter): void {
+  setFilter(filter: MessageFilter | undefined): void {
     this.currentFilter = filter;
     this.changed();
   }
@@ -201,6 +208,11 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     let at = members.length;
     while (at > 0 && members[at - 1]!.priority < member.priority) at--;
     members.splice(at, 0, member);
+    if (member.selection !== undefined) {
+      this.states.onReturned ??= (first, last) => {
+        for (const { selection } of members) selection?.returned(first, last);
+      };
+    }
     return member;
   }
 
@@ -213,7 +225,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     this.changed();
   }
 
-  /** Removes a consumer from the group and immediately requeues its unacknowledged messages for the other consumers. */
+  /** Removes a consumer from the group and requeues its unacknowledged messages for the other consumers. */
   leave(member: Member, lost = true): void {
     const at = this.members.indexOf(member);
     if (at < 0) return;
@@ -223,7 +235,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
       this.queue.groupSet.close(this);
       return;
     }
-    this.requeueReclaimed(member.inFlight.takeAll(lost), 'the consumer left');
+    this.requeueReclaimed(member.inFlight.takeAll(lost), member.retryDelay, 'the consumer left');
     this.changed(false);
     this.pump();
   }
@@ -272,10 +284,10 @@ export class Group extends DeprecatedGroup implements TimerOwner {
    * of new messages after `delay` ms, or dead-lettered once they reach `maxDeliveries`.
    * @param counted True if a handler had started on the messages, so the delivery counts as an attempt.
    */
-  requeue(parts: readonly Range[], delay: number, reason: string, counted = true): void {
+  requeue(parts: readonly Range[], delay: RetryDelay, reason: string, counted = true): void {
     if (parts.length === 0) return;
     const { states } = this;
-    const { maxDeliveries } = this.queue.options;
+    const { maxDeliveries, retry } = this.queue.options;
     for (const { first, last } of parts) {
       if (delay === 0 && (maxDeliveries === 0 || !counted)) {
         states.requeue(first, last, counted);
@@ -285,8 +297,9 @@ export class Group extends DeprecatedGroup implements TimerOwner {
         if (states.isSettled(sequence)) continue;
         const count = states.countOf(sequence) + (counted ? 1 : 0);
         states.setCount(sequence, count);
+        const wait = delay === 'backoff' ? backoffDelay(retry, count, sequence) : delay;
         if (maxDeliveries > 0 && count >= maxDeliveries) this.deadLetterer.add(sequence, count, reason);
-        else if (delay > 0) this.delay(sequence, this.queue.time() + delay, false);
+        else if (wait > 0) this.delay(sequence, this.queue.time() + wait, false);
         else states.requeue(sequence, sequence, false);
       }
     }
@@ -315,8 +328,8 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     }
   }
 
-  private requeueReclaimed({ begun, buffered }: Reclaimed, reason: string): void {
-    this.requeue(begun, 0, reason);
+  private requeueReclaimed({ begun, buffered }: Reclaimed, delay: RetryDelay, reason: string): void {
+    this.requeue(begun, delay, reason);
     this.requeue(buffered, 0, reason, false);
   }
 
@@ -353,7 +366,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     for (const { inFlight, port } of this.members) {
       count += inFlight.size;
       const taken = inFlight.takeAll(false);
-      this.requeueReclaimed(taken, 'redelivered by an operator');
+      this.requeueReclaimed(taken, 0, 'redelivered by an operator');
       port.recall([...taken.begun, ...taken.buffered]);
     }
     this.changed(false);
@@ -403,10 +416,10 @@ export class Group extends DeprecatedGroup implements TimerOwner {
   onTimer(): void {
     const now = this.queue.clock.now();
     let next = Number.POSITIVE_INFINITY;
-    for (const { inFlight, port } of this.members) {
+    for (const { inFlight, port, retryDelay } of this.members) {
       const taken = inFlight.takeDue(now);
       if (taken.begun.length + taken.buffered.length > 0) {
-        this.requeueReclaimed(taken, 'not acknowledged in time');
+        this.requeueReclaimed(taken, retryDelay, 'not acknowledged in time');
         port.recall([...taken.begun, ...taken.buffered]);
       }
       next = Math.min(next, inFlight.earliestDeadline);

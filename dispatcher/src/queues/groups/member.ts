@@ -1,7 +1,9 @@
 import { DeprecatedMember } from '../../deprecated.js';
+import type { MessageFilter } from '../options.js';
 import type { Range } from '../ranges.js';
 import type { Group } from './group.js';
 import { InFlight } from './in-flight.js';
+import { Selection } from './selection.js';
 
 /**
  * Properties shared by all messages in one delivery batch.
@@ -61,7 +63,14 @@ export interface MemberTerms {
   readonly concurrency?: number;
   /** ID of a consumer without a group, stable across sessions. Lets the consumer resume after a reconnect. */
   readonly consumer?: string;
+  /** Restricts this consumer to matching messages. The other messages stay in the group for its other consumers. */
+  readonly selector?: MessageFilter | undefined;
+  /** Whether the queue's `retry` policy delays the messages that this consumer fails to process. Default: false. */
+  readonly backoff?: boolean;
 }
+
+/** A redelivery delay in ms, or `backoff` for the delay of the queue's `retry` policy. */
+export type RetryDelay = number | 'backoff';
 
 /** The progress that a consumer reports with each acknowledgement. */
 export interface MemberProgress {
@@ -84,6 +93,9 @@ export class Member extends DeprecatedMember {
   readonly priority: number;
   readonly noAck: boolean;
   readonly consumer: string | undefined = undefined;
+  readonly selection: Selection | undefined = undefined;
+  /** The delay before a message that this consumer failed to process is redelivered, unless the consumer sets one. */
+  readonly retryDelay: RetryDelay;
   acked = 0;
   delivered = 0;
   /** Number of deliveries that the consumer had received when it sent the acknowledgement being processed. */
@@ -92,13 +104,15 @@ export class Member extends DeprecatedMember {
   constructor(
     readonly group: Group,
     readonly port: MemberPort,
-    { window, concurrency = 0, consumer, priority = 0, noAck = false }: MemberTerms,
+    { window, concurrency = 0, consumer, priority = 0, noAck = false, selector, backoff = false }: MemberTerms,
   ) {
     super();
     this.window = window;
     this.priority = priority;
     this.noAck = noAck;
     this.consumer = consumer;
+    this.selection = selector && new Selection(group, selector);
+    this.retryDelay = backoff ? 'backoff' : 0;
     this.inFlight = new InFlight(concurrency);
   }
 
@@ -110,7 +124,12 @@ export class Member extends DeprecatedMember {
     const { size, bufferedCount, isStuck } = this.inFlight;
     const free = this.window - size;
     const room = isStuck ? Math.min(free, 1 - bufferedCount) : free;
-    return room <= 0 ? 0 : Math.min(room, this.port.room);
+    return room <= 0 || this.selection?.isExhausted ? 0 : Math.min(room, this.port.room);
+  }
+
+  /** Whether the consumer's selector, if any, lets the consumer receive the message at offset `at`. */
+  selects(bytes: Uint8Array, at: number): boolean {
+    return this.selection === undefined || this.selection.selector.matches(bytes, at);
   }
 
   /** Starts deliveries after the consumer has been accepted. */
@@ -174,7 +193,7 @@ export class Member extends DeprecatedMember {
    * Requeues messages for redelivery after `delay` ms. Returns the ranges that failed because this consumer does not
    * hold those messages.
    */
-  nack(ranges: readonly Range[], delay: number, reason: string): readonly Range[] {
+  nack(ranges: readonly Range[], delay: RetryDelay, reason: string): readonly Range[] {
     const taken = this.take(ranges);
     this.group.requeue(taken.parts, delay, reason || 'rejected');
     this.group.pump();

@@ -5,6 +5,9 @@ import { RecordReader, RecordWriter } from '../storage/record-bytes.js';
 export const PAGE_MESSAGES = 2048;
 export const pageOf = (sequence: number): number => Math.floor(sequence / PAGE_MESSAGES);
 
+/** A message counts as failing once this many of its delivery attempts have failed. */
+export const FAILING_AFTER = 3;
+
 /** The states of a message within a consumer group. */
 export const State = {
   /** The message is unread or awaits acknowledgement. Unacknowledged messages are redelivered after a restart. */
@@ -40,6 +43,8 @@ const HAS_DUE = 32;
 export class MessagePage {
   /** Number of messages in each state. */
   readonly stateCounts = new Uint16Array(STATES);
+  /** Number of unfinished messages with at least `FAILING_AFTER` failed delivery attempts. */
+  failing = 0;
   private states = new Uint8Array(PAGE_MESSAGES);
   /** Failed delivery attempts per message. The array is allocated on first use. */
   private counts: Uint32Array | undefined = undefined;
@@ -67,15 +72,23 @@ export class MessagePage {
 
   set(offset: number, state: number, fresh = false): void {
     const { stateCounts: tally, states } = this;
+    if (this.isFailing(offset)) this.failing--;
     tally[states[offset]! & STATE]!--;
     tally[state]!++;
     states[offset] = fresh ? state | FRESH : state;
+    if (this.isFailing(offset)) this.failing++;
+  }
+
+  isFailing(offset: number): boolean {
+    return this.counts !== undefined && this.counts[offset]! >= FAILING_AFTER && this.stateOf(offset) !== State.SETTLED;
   }
 
   setCount(offset: number, count: number): void {
     if (count === 0 && this.counts === undefined) return;
     this.counts ??= new Uint32Array(PAGE_MESSAGES);
+    if (this.isFailing(offset)) this.failing--;
     this.counts[offset] = count;
+    if (this.isFailing(offset)) this.failing++;
   }
 
   setDue(offset: number, due: number): void {

@@ -33,6 +33,8 @@ export class MessageStates {
   private readonly changed = new LazySet<number>();
   /** Blocks of message states that are in the store or in an unfinished commit. */
   private readonly stored = new LazySet<number>();
+  /** Called when messages that were in flight or delayed become ready. */
+  onReturned: ((first: number, last: number) => void) | undefined = undefined;
 
   constructor(
     /** Sequence number up to which the consumer group has finished with every message. Never decreases. */
@@ -55,6 +57,24 @@ export class MessageStates {
   /** Number of messages that are waiting for redelivery, for a delay to end, or for the dead letter queue. */
   get waitingCount(): number {
     return this.readyCount + this.delayedCount + this.stateCounts[State.DEAD]! + this.stateCounts[State.MOVING]!;
+  }
+
+  /** Number of unfinished messages that have failed repeatedly. */
+  get failingCount(): number {
+    let count = 0;
+    for (const { failing } of this.pages.values()) count += failing;
+    return count;
+  }
+
+  /** Sequence number of the oldest unfinished message that has failed repeatedly. */
+  get firstFailing(): number | undefined {
+    let first = Number.POSITIVE_INFINITY;
+    for (const [index, { failing }] of this.pages) if (failing > 0) first = Math.min(first, index);
+    const page = this.pages.get(first);
+    if (page === undefined) return undefined;
+    let offset = 0;
+    while (!page.isFailing(offset)) offset++;
+    return first * PAGE_MESSAGES + offset;
   }
 
   stateOf(sequence: number): number {
@@ -194,6 +214,14 @@ export class MessageStates {
       this.put(next, State.READY, this.isFresh(next));
       this.readyFrom = Math.min(this.readyFrom, pageOf(next));
     }
+    this.onReturned?.(first, last);
+  }
+
+  /** Keeps a message that was just read ready for another consumer. `fresh` is true if it has never been delivered. */
+  leaveReady(sequence: number, fresh: boolean): void {
+    this.put(sequence, State.READY, fresh);
+    this.readyFrom = Math.min(this.readyFrom, pageOf(sequence));
+    if (fresh) this.changed.add(pageOf(sequence));
   }
 
   setCount(sequence: number, count: number): void {
@@ -227,17 +255,22 @@ export class MessageStates {
     return ended;
   }
 
-  /** Returns the first range of up to `max` consecutive messages that are ready for redelivery. */
-  firstReady(max: number): ReadyRun | undefined {
+  /** Returns the first range of up to `max` consecutive messages that are ready for redelivery, at or after `from`. */
+  firstReady(max: number, from = 0): ReadyRun | undefined {
     if (this.readyCount === 0) return undefined;
-    for (let index = Math.max(this.readyFrom, pageOf(this.position + 1)); index <= this.lastPage; index++) {
+    for (
+      let index = Math.max(this.readyFrom, pageOf(Math.max(from, this.position + 1)));
+      index <= this.lastPage;
+      index++
+    ) {
       const page = this.pages.get(index);
       if (page === undefined || page.stateCounts[State.READY] === 0) continue;
-      this.readyFrom = index;
-      let offset = 0;
-      while (page.stateOf(offset) !== State.READY) offset++;
-      const end = page.endOfRun(offset, Math.min(PAGE_MESSAGES, offset + max));
+      if (from === 0) this.readyFrom = index;
       const start = index * PAGE_MESSAGES;
+      let offset = Math.max(0, from - start);
+      while (offset < PAGE_MESSAGES && page.stateOf(offset) !== State.READY) offset++;
+      if (offset === PAGE_MESSAGES) continue;
+      const end = page.endOfRun(offset, Math.min(PAGE_MESSAGES, offset + max));
       const fresh = page.isFresh(offset);
       return { first: start + offset, last: start + end - 1, count: page.countOf(offset), fresh };
     }

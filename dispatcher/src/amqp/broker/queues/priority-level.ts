@@ -1,13 +1,14 @@
 import { bodyStart, readU32 } from '@trunkline/proto';
-import { type Confirm, type Group, type GroupRules, isAmqpForm, type Queue } from '../../../queues/index.js';
+import {
+  AMQP_GROUP,
+  type Confirm,
+  type Group,
+  type GroupRules,
+  isAmqpForm,
+  type Queue,
+} from '../../../queues/index.js';
 import { StoredForm } from '../format/stored-form.js';
 import type { AmqpQueue, PublishedMessages } from './amqp-queue.js';
-
-/**
- * Name of the consumer group shared by all AMQP consumers of a queue. Trunkline SDK consumers can join this group to
- * share the messages with them.
- */
-export const AMQP_GROUP = 'amqp';
 
 /** The internal queue and consumer group that hold the messages of one priority of an AMQP queue. */
 export class PriorityLevel {
