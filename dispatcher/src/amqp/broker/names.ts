@@ -32,9 +32,10 @@ export function describeResource(kind: NamedKind, name: string, vhost: string): 
 
 /**
  * Removes CR and LF from a name, as RabbitMQ does.
- * @throws AmqpError PRECONDITION_FAILED if the name is too long.
+ * @throws AmqpError PRECONDITION_FAILED if the name is too long or is not valid UTF-8.
  */
 export function cleanName(name: string): string {
+  if (!name.isWellFormed()) throw new AmqpError('PRECONDITION_FAILED', 'a name must be valid UTF-8');
   return shortString(/[\r\n]/.test(name) ? name.replace(/[\r\n]/g, '') : name, 'a name');
 }
 

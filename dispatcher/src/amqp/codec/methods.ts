@@ -61,9 +61,18 @@ export function methodName(id: number): string {
   return byId.get(id)?.name ?? `${id >>> 16}.${id & 0xffff}`;
 }
 
+/** The methods that carry a message. As in RabbitMQ, only their short strings may be binary. */
+const WITH_CONTENT: ReadonlySet<MethodName> = new Set([
+  'basic.publish',
+  'basic.return',
+  'basic.deliver',
+  'basic.get-ok',
+]);
+
 /**
  * Decodes the payload of a method frame.
- * @throws AmqpError COMMAND_INVALID for an unknown method, or SYNTAX_ERROR for truncated arguments.
+ * @throws AmqpError COMMAND_INVALID for an unknown method, SYNTAX_ERROR for truncated arguments, or FRAME_ERROR for a
+ * name that is not UTF-8.
  */
 export function decodeMethod(payload: Uint8Array): Method {
   const reader = new ByteReader(payload);
@@ -84,6 +93,9 @@ export function decodeMethod(payload: Uint8Array): Method {
     } else {
       used = 8;
       value = readArgument(reader, kind);
+    }
+    if (kind === 'short' && !WITH_CONTENT.has(format.name) && !(value as string).isWellFormed()) {
+      throw new AmqpError('FRAME_ERROR', 'Malformed UTF-8 in shortstr');
     }
     if (!reserved) args[name] = value;
   }

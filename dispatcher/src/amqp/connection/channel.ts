@@ -211,14 +211,16 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
       this.writeCancelled();
       return;
     }
-    work.then(
-      () => this.resume(),
-      (error) => {
-        this.busy = false;
-        if (this.state === 'open') this.owner.failed(this, error, id);
-        this.resume();
-      },
-    );
+    work
+      .then(
+        () => this.resume(),
+        (error) => {
+          this.busy = false;
+          if (this.state === 'open') this.owner.failed(this, error, id);
+          this.resume();
+        },
+      )
+      .catch((error) => this.owner.failed(this, error, id));
   }
 
   /** Processes the frames that were deferred while a method was pending. */
@@ -426,6 +428,6 @@ export function methodIn(bytes: Uint8Array, at: number): number {
 /** Truncates an error message to fit an AMQP short string. */
 export function replyText(text: string): string {
   const bytes = new TextEncoder().encodeInto(text, new Uint8Array(255));
-  // The message may quote a binary name, and clients decode the reply text as UTF-8.
+  // The message may quote a binary property, and clients decode the reply text as UTF-8.
   return text.slice(0, bytes.read).toWellFormed();
 }

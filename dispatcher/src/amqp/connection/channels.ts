@@ -107,8 +107,15 @@ export class Channels implements ChannelOwner {
   }
 
   private failedAt(channel: AmqpChannel | undefined, error: unknown, method: number): void {
-    if (channel !== undefined && error instanceof AmqpError && !error.hard) channel.fail(error, method);
-    else this.host.fail(error, method);
+    if (channel === undefined || !(error instanceof AmqpError) || error.hard) {
+      this.host.fail(error, method);
+      return;
+    }
+    try {
+      channel.fail(error, method);
+    } catch (closeError) {
+      this.host.fail(closeError, method);
+    }
   }
 
   channelClosed({ number }: AmqpChannel): void {

@@ -116,10 +116,10 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     );
     this.lastReceived = clock.now();
     timers.start(this.timeout, HANDSHAKE_MS);
-    socket.on('data', (chunk) => this.receive(chunk));
-    socket.on('drain', () => this.drained());
+    socket.on('data', (chunk) => this.guard(() => this.receive(chunk)));
+    socket.on('drain', () => this.guard(() => this.drained()));
     socket.on('error', () => socket.destroy());
-    socket.on('close', () => void this.socketClosed());
+    socket.on('close', () => this.guard(() => this.socketClosed()));
   }
 
   get maxMessage(): number {
@@ -149,6 +149,16 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     if (!transitions[this.phase].includes(phase))
       throw new Error(`invalid connection phase transition from ${this.phase} to ${phase}`);
     this.phase = phase;
+  }
+
+  /** Runs an event handler or background task, so that a failure closes this connection instead of the process. */
+  private guard(work: () => unknown): void {
+    try {
+      const result = work();
+      if (result instanceof Promise) result.catch((error) => this.fail(error, 0));
+    } catch (error) {
+      this.fail(error, 0);
+    }
   }
 
   // ---- Receiving ----
@@ -231,13 +241,13 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
   private method(method: Method): void {
     const { phase } = this;
     if (method.name === 'connection.close-ok' && phase === 'closing') this.socket.end();
-    else if (method.name === 'connection.close') void this.closeForClient();
+    else if (method.name === 'connection.close') this.guard(() => this.closeForClient());
     else if (phase === 'closing') return;
     else if (method.name === 'connection.start-ok' && phase === 'start') this.started(method.args);
     else if (method.name === 'connection.tune-ok' && phase === 'tune') this.tuned(method.args);
     else if (method.name === 'connection.open' && phase === 'open') this.open(method.args.virtualHost);
     else if (method.name === 'connection.update-secret' && phase === 'running') {
-      void this.updateSecret(method.args.newSecret);
+      this.guard(() => this.updateSecret(method.args.newSecret));
     } else {
       throw new AmqpError('CHANNEL_ERROR', `unexpected method in connection state ${phase}: ${method.name}`);
     }
@@ -254,7 +264,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
       throw new AmqpError('COMMAND_INVALID', `unknown authentication mechanism '${mechanism}'`);
     }
     const shown = isExternal ? { user: this.certificateName, password: '' } : readCredentials(mechanism, response);
-    void this.logIn(shown.user, shown.password);
+    this.guard(() => this.logIn(shown.user, shown.password));
   }
 
   private async logIn(user: string, password: string): Promise<void> {
@@ -457,7 +467,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     if (phase === 'closing' || phase === 'closed' || phase === 'header') return;
     const { log, context } = this.settings;
     log.warn({ peer: this.peer, user: this.user?.name, error: error.message }, 'AMQP connection closed by the server');
-    this.finish();
+    this.guard(() => this.finish());
     this.output.method(0, 'connection.close', {
       replyCode: error.code,
       replyText: replyText(error.message),
@@ -482,7 +492,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
 
   /** Finishes the methods that the client sent before closing, and then releases the connection's resources. */
   private leave(): Promise<void> {
-    this.left ??= this.leaveNow();
+    this.left ??= this.leaveNow().catch((error) => this.fail(error, 0));
     return this.left;
   }
 
@@ -495,8 +505,9 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
 
   /** Closes the channels and releases the connection's resources in the broker. */
   private finish(): Promise<void> | undefined {
-    this.channels.end();
+    // Change the phase first, so that an error in the channels' last input does not start a second close.
     this.transition('closing');
+    this.channels.end();
     this.checkReading();
     return this.opened?.close();
   }

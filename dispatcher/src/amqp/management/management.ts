@@ -146,7 +146,7 @@ export function failure(status: number, error: string, reason: string): ApiRespo
 }
 
 /**
- * Writes a response body. Binary names and IDs contain lone surrogates, which some JSON parsers reject, so each is
+ * Writes a response body. Binary routing keys and IDs contain lone surrogates, which some JSON parsers reject, so each is
  * replaced with U+FFFD.
  */
 function validJson(value: unknown): string {

@@ -121,6 +121,7 @@ test('closes the connection with the matching reply code on a protocol violation
     ['a channel that was never open', 504, method(7, 'queue.declare', { ...declare, arguments: new Map() })],
     ['a channel that is open already', 504, method(1, 'channel.open', {})],
     ['a frame of an unknown type', 501, frame(0, 1, Buffer.alloc(1))],
+    ['a queue name that is not UTF-8', 501, method(1, 'basic.get', { queue: '\udcff', noAck: true })],
     ['a body without a message', 505, frame(3, 1, Buffer.from('x'))],
     ['a content header without a preceding publish', 505, frame(2, 1, publish(1, 'q', '').subarray(30, 60))],
     ['a heartbeat on a channel', 505, frame(8, 1, Buffer.alloc(0))],

@@ -105,9 +105,13 @@ export class ChannelPublisher {
     if (run.count === 0) return;
     const { queues } = run.route;
     const { flow } = this.terms;
-    if (queues.length === 0) this.unroutable();
-    else flow.backpressure.scheduler.submit(flow, new PublishOutcome(this.terms, this.port, queues, run));
-    run.taken();
+    try {
+      if (queues.length === 0) this.unroutable();
+      else flow.backpressure.scheduler.submit(flow, new PublishOutcome(this.terms, this.port, queues, run));
+    } finally {
+      // Closing the channel flushes again, which must not repeat a batch that failed.
+      run.taken();
+    }
   }
 
   /**

@@ -37,23 +37,18 @@ test('binary properties and header names survive CC routing and dead-lettering',
   assert.deepEqual(shown?.get(binary), text('SUCCESS'));
 });
 
-test('binary names and routing keys stay distinct, and survive a restart', async () => {
+test('a binary routing key is kept in a dead letter and its x-death header', async () => {
   const world = await MemoryAmqpBroker.start();
-  const [first, second] = [decodeText(Uint8Array.of(0xfe)), decodeText(Uint8Array.of(0xff))];
   const one = world.connect();
-  await one.exchange(binary, 'direct', { durable: true });
-  for (const name of [first, second]) {
-    await one.queue(name, { durable: true });
-    await one.bind(binary, name, name);
-  }
-  await one.queue('work', { durable: true, args: table({ 'x-dead-letter-exchange': { type: 'S', value: UUID } }) });
-  await world.crash();
-  const two = world.connect();
-  two.send(binary, first, 'a');
-  two.send('', 'work', 'b', { headers: table({ CC: { type: 'A', value: [text(first)] } }) });
-  nack(false, (await two.get('work'))!);
+  await one.queue('work', { args: table({ 'x-dead-letter-exchange': text('amq.topic') }) });
+  await one.queue('dead');
+  await one.bind('amq.fanout', 'work');
+  await one.bind('amq.topic', 'dead', '*.end');
+  one.send('amq.fanout', `${binary}.end`, 'a');
+  nack(false, (await one.get('work'))!);
   await world.settle();
-  assert.deepEqual([await two.drain(first), await two.drain(second)], ['a b b', '']);
+  const header = encodeTable((await one.get('dead'))!.properties.headers!);
+  assert.ok(Buffer.from(header).includes(Buffer.from([...UUID, ...Buffer.from('.end')])));
 });
 
 test('deeply nested headers survive dead-lettering, and an oversized dead letter routing key is truncated', async () => {
