@@ -3,6 +3,7 @@ export { type Contender, FairShare } from './groups/fair-share.js';
 export type { Group } from './groups/group.js';
 export type { GroupRules } from './groups/group-rules.js';
 export type { DeliveryTerms, Member, MemberPort, MemberTerms } from './groups/member.js';
+export { LazySet } from './lazy-collections.js';
 export {
   AMQP_GROUP,
   type GroupStart,
@@ -19,4 +20,5 @@ export type { QueueEntry } from './queue-directory.js';
 export type { DeadLetter } from './queue-host.js';
 export { Queues, type QueuesListener, type QueuesOptions } from './queues.js';
 export { type Range, Ranges } from './ranges.js';
+export type { RecordSet } from './storage/record-set.js';
 export { AMQP_FORM, deliveryCopy, isAmqpForm, type NativeReader, nativeCopy } from './storage/stored-message.js';

@@ -13,6 +13,10 @@ export class LazyMap<Key, Value> {
     return this.map === undefined ? 0 : this.map.size;
   }
 
+  has(key: Key): boolean {
+    return this.map?.has(key) ?? false;
+  }
+
   get(key: Key): Value | undefined {
     return this.map?.get(key);
   }

@@ -19,6 +19,7 @@ import { QueueDirectory, type QueueEntry } from './queue-directory.js';
 import type { DeadLetter, QueueHost } from './queue-host.js';
 import { QueueTime } from './queue-time.js';
 import { Committer, queueRecord, removedRecord, TIME_RECORD } from './storage/committer.js';
+import { RecordList, type RecordSet } from './storage/record-set.js';
 import { Restorer } from './storage/restorer.js';
 import type { Damage, Store } from './storage/store.js';
 import { isAmqpForm, type NativeReader, nativeCopy, withAttributes } from './storage/stored-message.js';
@@ -74,7 +75,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
   listener: QueuesListener | undefined = undefined;
   private readonly entries = new QueueDirectory();
   /** Stored records that belong to other modules, such as the AMQP broker. */
-  private foreign = new Map<string, Uint8Array>();
+  private foreign: RecordSet = new RecordList();
   /** The last error code of each dead letter queue that is currently rejecting messages. */
   private readonly deadLetterFailures = new Map<number, string>();
   private nextId = 1;
@@ -193,7 +194,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     if (this.store === undefined) return;
     const contents = await this.store.open();
     const restorer = new Restorer(this, contents, (damage) => this.addDamage(damage));
-    const time = contents.records.get(TIME_RECORD);
+    const { time } = restorer;
     if (time !== undefined) restorer.decoded(TIME_RECORD, () => this.queueTime.restore(time));
     for (const damage of contents.damages) this.addDamage(damage);
     for (const { queue, declaration } of restorer.restore()) {
@@ -238,16 +239,13 @@ export class Queues extends DeprecatedQueues implements QueueHost {
    * Returns the records with the given key prefix that were loaded at startup. Other modules, such as the AMQP broker,
    * use this to keep their state in the queue store. Their prefix must not collide with the queue engine's keys.
    */
+  takeRecordSet(prefix: string): RecordSet {
+    return this.foreign.take(prefix);
+  }
+
+  /** Like `takeRecordSet`, but returns a Map. */
   takeRecords(prefix: string): Map<string, Uint8Array> {
-    // Move the other records out instead, because one module usually owns all the records.
-    const taken = this.foreign;
-    this.foreign = new Map();
-    taken.forEach((record, key) => {
-      if (key.startsWith(prefix)) return;
-      this.foreign.set(key, record);
-      taken.delete(key);
-    });
-    return taken;
+    return new Map(this.takeRecordSet(prefix));
   }
 
   private enter(entry: QueueEntry): void {

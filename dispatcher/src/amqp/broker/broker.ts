@@ -63,11 +63,11 @@ export class Broker implements BrokerPort, BrokerContext {
    * configured.
    */
   open(): void {
-    const restorer = new BrokerRestorer(this, this.queues.takeRecords(RECORDS));
+    const restorer = new BrokerRestorer(this, this.queues.takeRecordSet(RECORDS));
     for (const name of [DEFAULT_VHOST, ...restorer.vhosts]) this.vhosts.set(name, new VirtualHost(name, this));
     restorer.restore();
     this.bindings = restorer.lastBinding;
-    for (const [key, record] of restorer.imports) DefinitionsImport.resume(this, key, record);
+    for (const [key, record] of restorer.takeImports()) DefinitionsImport.resume(this, key, record);
     this.queues.listener = {
       declared: (entry) => this.declared(entry),
       removed: ({ declaration }) => this.owners.get(declaration.code)?.lost(declaration.code),

@@ -4,14 +4,19 @@ import { decodeText, decodeUtf8 } from './text.js';
 
 /** Bounds-checked reader for AMQP wire data. Methods throw AmqpError SYNTAX_ERROR on truncated or malformed input. */
 export class ByteReader {
-  private readonly view: DataView;
+  private dataView: DataView | undefined = undefined;
 
   constructor(
     readonly bytes: Uint8Array,
     public at = 0,
     readonly end = bytes.length,
-  ) {
-    this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  ) {}
+
+  /** Most frames and records contain only strings and unsigned integers, which are read without a DataView. */
+  private get view(): DataView {
+    const { bytes } = this;
+    this.dataView ??= new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    return this.dataView;
   }
 
   get left(): number {

@@ -118,7 +118,8 @@ export function decodeGroup(bytes: Uint8Array): GroupHead & { readonly firstForm
 }
 
 function decodeLost(reader: RecordReader): LostMessages {
-  return { count: reader.integer(), first: reader.integer(), last: reader.integer() };
+  const lost = { count: reader.integer(), first: reader.integer(), last: reader.integer() };
+  return lost.count === 0 ? NOTHING_LOST : lost;
 }
 
 function decodeRanges(reader: RecordReader, position: number): Range[] {

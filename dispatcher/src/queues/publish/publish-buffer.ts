@@ -1,4 +1,5 @@
 import { Fifo, readU32 } from '@trunkline/proto';
+import { LazyMap } from '../lazy-collections.js';
 import type { Queue } from '../queue.js';
 import { CachedChunk } from '../storage/cached-chunk.js';
 import type { ResidentChunk } from '../storage/resident-chunks.js';
@@ -31,7 +32,7 @@ export interface CommitBudget {
  * sequence numbers and confirms messages to their publishers.
  */
 export class PublishBuffer {
-  readonly publishers = new Map<string, Publisher>();
+  readonly publishers = new LazyMap<string, Publisher>();
   private lastUsed: Publisher | undefined = undefined;
   private pending: Run[] = [];
   /** Number of runs at the front of `pending` that were put back after their commits failed. */

@@ -15,10 +15,12 @@ import { Publisher } from '../publish/publisher.js';
 import { Queue } from '../queue.js';
 import type { QueueHost } from '../queue-host.js';
 import { TIME_RECORD } from './committer.js';
+import { RecordList, type RecordSet } from './record-set.js';
 import type { Damage, StoreContents } from './store.js';
 
-/** The kinds of records that the queue engine stores. Each key starts with the kind and the queue ID. */
-const KINDS = ['queue', 'publisher', 'published', 'group', 'page', 'removed'] as const;
+/** The kinds of records that accompany a queue's own record. Each key starts with the kind and the queue ID. */
+const KINDS = ['publisher', 'published', 'group', 'page', 'removed'] as const;
+const QUEUE_PREFIX = 'queue/';
 type RecordKind = (typeof KINDS)[number];
 
 interface StoredRecord {
@@ -44,14 +46,16 @@ export interface Restored {
 
 /** Restores queues, their publishers and their groups from the contents of a store. */
 export class Restorer {
-  /** The next free queue ID, above the IDs of all stored queues including damaged ones. */
+  /** The next free queue ID, above the IDs of all stored queues including damaged ones. Set by `restore`. */
   nextId = 1;
-  /** The records of each queue, by queue ID. */
+  /** The stored queue clock. */
+  readonly time: Uint8Array | undefined;
+  /** The records that accompany each queue, by queue ID. */
   private readonly records = new Map<number, StoredRecord[]>();
   /** Keys of leftover records whose group or publisher no longer exists. */
   readonly orphans: string[] = [];
   /** Records that belong to other modules than the queue engine. */
-  readonly foreign = new Map<string, Uint8Array>();
+  readonly foreign: RecordSet;
 
   constructor(
     private readonly host: QueueHost,
@@ -59,23 +63,17 @@ export class Restorer {
     /** Called for each record or range of messages that cannot be restored. */
     private readonly onDamage: (damage: Damage) => void,
   ) {
-    // Group the records in one pass, because searching them once per queue would take quadratic time.
-    contents.records.forEach((bytes, key) => {
-      this.index(key, bytes);
-    });
+    this.foreign = contents.recordSet?.() ?? new RecordList(contents.records);
+    this.time = new Map(this.foreign.take(TIME_RECORD)).get(TIME_RECORD);
+    // Group the records by queue first, because searching them once per queue would take quadratic time.
+    for (const kind of KINDS) for (const [key, bytes] of this.foreign.take(`${kind}/`)) this.index(kind, key, bytes);
     for (const { queue } of contents.queues) this.nextId = Math.max(this.nextId, queue + 1);
   }
 
-  private index(key: string, bytes: Uint8Array): void {
-    const kindEnd = endOfSegment(key, 0);
-    const kind = KINDS.find((known) => known.length === kindEnd && key.startsWith(known));
-    if (kind === undefined) {
-      if (key !== TIME_RECORD) this.foreign.set(key, bytes);
-      return;
-    }
-    const idEnd = endOfSegment(key, kindEnd + 1);
-    const id = Number(key.slice(kindEnd + 1, idEnd));
-    if (kindEnd === key.length || !Number.isSafeInteger(id)) return;
+  private index(kind: RecordKind, key: string, bytes: Uint8Array): void {
+    const idEnd = endOfSegment(key, kind.length + 1);
+    const id = Number(key.slice(kind.length + 1, idEnd));
+    if (!Number.isSafeInteger(id)) return;
     this.nextId = Math.max(this.nextId, id + 1);
     const record = { kind, key, name: key.slice(idEnd + 1), bytes };
     const known = this.records.get(id);
@@ -102,10 +100,13 @@ export class Restorer {
       if (damage.queue !== undefined && !stored.has(damage.queue)) broken.set(damage.queue, damage);
     }
     const restored: Restored[] = [];
-    for (const [id, records] of this.records) {
-      const own = records.find(({ kind, name }) => kind === 'queue' && name === '');
-      const record = own && this.decoded(own.key, () => Declaration.decode(own.bytes));
+    for (const [queueKey, queueBytes] of this.foreign.take(QUEUE_PREFIX)) {
+      const id = Number(queueKey.slice(QUEUE_PREFIX.length));
+      if (!Number.isSafeInteger(id)) continue;
+      this.nextId = Math.max(this.nextId, id + 1);
+      const record = this.decoded(queueKey, () => Declaration.decode(queueBytes));
       if (record === undefined) continue;
+      const records = this.records.get(id) ?? [];
       const queue = new Queue(this.host, id, record.declaration.options);
       for (const { kind, key, name, bytes } of records) {
         if (kind === 'removed') this.decoded(key, () => queue.removed.restore(Number(name), bytes));

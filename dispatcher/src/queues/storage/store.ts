@@ -1,4 +1,5 @@
 import { TrunklineError } from '@trunkline/proto/errors';
+import type { RecordSet } from './record-set.js';
 
 /**
  * The storage interface for queues. A store holds chunks of messages and small key-value records, and does not
@@ -78,6 +79,8 @@ export class StoreDamage extends TrunklineError {
 /** @internal */
 export interface StoreContents {
   readonly records: ReadonlyMap<string, Uint8Array>;
+  /** Returns the same records without building the Map, which takes 200 bytes of heap per record. */
+  recordSet?(): RecordSet;
   /** The queues that have chunks and are readable and writable. */
   readonly queues: readonly StoredQueue[];
   /**

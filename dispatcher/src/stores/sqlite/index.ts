@@ -27,6 +27,21 @@ function portable(bytes: Uint8Array, transfer: ArrayBuffer[]): Uint8Array {
   return own;
 }
 
+/** Unpacks the worker's reply. The Map of records is built only for callers that read `records`. */
+function contentsOf(packed: PackedContents): StoreContents {
+  const { records, damages } = unpackRecords(packed.records);
+  let map: Map<string, Uint8Array> | undefined;
+  return {
+    get records() {
+      map ??= new Map(records);
+      return map;
+    },
+    recordSet: () => records.copy(),
+    queues: packed.queues,
+    damages: [...damages, ...packed.damages],
+  };
+}
+
 /**
  * A durable queue store that runs SQLite in a worker thread. Each commit is one transaction, and the next commit can be
  * submitted while the previous one is being written. Store failures never terminate the process. See docs/durability.md
@@ -69,9 +84,7 @@ export class SqliteStore implements Store {
     worker.on('error', (error) => this.end(`the worker thread failed: ${error.message}`));
     worker.on('exit', () => this.end('the worker thread exited'));
     try {
-      const packed = await this.request<PackedContents>({ kind: 'open' });
-      const { records, damages } = unpackRecords(packed.records);
-      return { records, queues: packed.queues, damages: [...damages, ...packed.damages] };
+      return contentsOf(await this.request<PackedContents>({ kind: 'open' }));
     } catch (error) {
       await this.close();
       throw error;

@@ -1,4 +1,5 @@
 import { crc32 } from 'node:zlib';
+import type { RecordSet } from '../../queues/storage/record-set.js';
 import type { Damage } from '../../queues/storage/store.js';
 
 /**
@@ -9,6 +10,8 @@ export const PACK_RECORDS = `CAST(group_concat(
   printf('%08x%08x%08x', length(CAST(key AS BLOB)), length(CAST(value AS BLOB)), sum & 4294967295)
     || ifnull(key, '') || ifnull(value, ''), '') AS BLOB)`;
 const DIGITS = 8;
+/** Offset of the key in a packed record. */
+const HEAD = 3 * DIGITS;
 
 function hexAt(bytes: Uint8Array, offset: number): number {
   let value = 0;
@@ -19,32 +22,77 @@ function hexAt(bytes: Uint8Array, offset: number): number {
   return value;
 }
 
-/**
- * Unpacks key-value records from the blobs read at startup, and verifies their checksums. The returned values share
- * memory with the blobs.
- */
-export function unpackRecords(batches: readonly Uint8Array[]): { records: Map<string, Uint8Array>; damages: Damage[] } {
-  const records = new Map<string, Uint8Array>();
+/** A blob of packed records, and the offsets of the records in it that belong to a set. */
+interface Part {
+  readonly batch: Buffer;
+  readonly offsets: readonly number[];
+}
+
+/** Records that stay packed in the blobs read at startup. The values that the set yields share memory with the blobs. */
+export class PackedRecords implements RecordSet {
+  constructor(private parts: readonly Part[]) {}
+
+  copy(): PackedRecords {
+    return new PackedRecords(this.parts);
+  }
+
+  take(prefix: string): PackedRecords {
+    const wanted = Buffer.from(prefix);
+    const taken: Part[] = [];
+    const left: Part[] = [];
+    for (const part of this.parts) {
+      const { batch, offsets } = part;
+      const matching = offsets.filter((at) => hasPrefix(batch, at, wanted));
+      if (matching.length === 0) left.push(part);
+      else if (matching.length === offsets.length) taken.push(part);
+      else {
+        taken.push({ batch, offsets: matching });
+        left.push({ batch, offsets: offsets.filter((at) => !hasPrefix(batch, at, wanted)) });
+      }
+    }
+    this.parts = left;
+    return new PackedRecords(taken);
+  }
+
+  *[Symbol.iterator](): Generator<readonly [key: string, value: Uint8Array]> {
+    for (const { batch, offsets } of this.parts) {
+      const { buffer, byteOffset } = batch;
+      for (const at of offsets) {
+        const valueAt = at + HEAD + hexAt(batch, at);
+        const value = new Uint8Array(buffer, byteOffset + valueAt, hexAt(batch, at + DIGITS));
+        yield [batch.toString('utf8', at + HEAD, valueAt), value];
+      }
+    }
+  }
+}
+
+function hasPrefix(batch: Uint8Array, at: number, prefix: Uint8Array): boolean {
+  for (let index = 0; index < prefix.length; index++) if (batch[at + HEAD + index] !== prefix[index]) return false;
+  return hexAt(batch, at) >= prefix.length;
+}
+
+/** Finds the key-value records in the blobs read at startup, and verifies their checksums. */
+export function unpackRecords(batches: readonly Uint8Array[]): { records: PackedRecords; damages: Damage[] } {
+  const parts: Part[] = [];
   const damages: Damage[] = [];
-  for (const batch of batches) {
-    const { buffer, byteOffset, byteLength } = batch;
-    const text = Buffer.from(buffer, byteOffset, byteLength);
+  for (const { buffer, byteOffset, byteLength } of batches) {
+    const batch = Buffer.from(buffer, byteOffset, byteLength);
+    const offsets: number[] = [];
     for (let at = 0; at < byteLength; ) {
-      const keyAt = at + 3 * DIGITS;
+      const keyAt = at + HEAD;
       const valueAt = keyAt + hexAt(batch, at);
       const end = valueAt + hexAt(batch, at + DIGITS);
-      const key = text.toString('utf8', keyAt, valueAt);
       const sum = hexAt(batch, at + 2 * DIGITS);
       // Store formats 1 to 3 wrote a checksum of 0 for a record with an empty value.
       const isOldEmpty = end === valueAt && sum === 0;
-      if (isOldEmpty || crc32(new Uint8Array(buffer, byteOffset + keyAt, end - keyAt)) === sum) {
-        records.set(key, new Uint8Array(buffer, byteOffset + valueAt, end - valueAt));
-      } else {
-        const message = `record ${JSON.stringify(key)} is corrupt (checksum mismatch)`;
-        damages.push({ queue: undefined, first: 0, last: 0, message });
+      if (isOldEmpty || crc32(new Uint8Array(buffer, byteOffset + keyAt, end - keyAt)) === sum) offsets.push(at);
+      else {
+        const key = JSON.stringify(batch.toString('utf8', keyAt, valueAt));
+        damages.push({ queue: undefined, first: 0, last: 0, message: `record ${key} is corrupt (checksum mismatch)` });
       }
       at = end;
     }
+    parts.push({ batch, offsets });
   }
-  return { records, damages };
+  return { records: new PackedRecords(parts), damages };
 }

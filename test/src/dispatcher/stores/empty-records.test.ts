@@ -21,6 +21,6 @@ test('a record with an empty value survives a restart', async (t) => {
 
 test('accepts the checksum 0 of older store formats only for an empty value', () => {
   const unpack = (text: string) => unpackRecords([new TextEncoder().encode(text)]);
-  assert.deepEqual([...unpack('000000010000000000000000a').records.keys()], ['a']);
+  assert.deepEqual([...new Map(unpack('000000010000000000000000a').records).keys()], ['a']);
   assert.equal(unpack('000000010000000100000000ab').damages.length, 1);
 });

@@ -1,4 +1,5 @@
 import { TrunklineError } from '@trunkline/proto';
+import type { QueueEntry, QueueName, RecordSet } from '../../../queues/index.js';
 import { AmqpError } from '../../codec/reply.js';
 import { EMPTY_TABLE } from '../../codec/table.js';
 import type { Broker } from '../broker.js';
@@ -15,6 +16,7 @@ import {
   IMPORT_RECORD,
   queueTermsRecord,
   recordKinds,
+  type StoredQueueTerms,
 } from './records.js';
 
 /**
@@ -28,14 +30,14 @@ export class BrokerRestorer {
 
   constructor(
     private readonly broker: Broker,
-    private readonly records: ReadonlyMap<string, Uint8Array>,
+    private readonly records: RecordSet,
   ) {
-    this.vhosts = this.read(recordKinds.vhost, decodeVhost).map(([, name]) => name);
+    this.vhosts = Array.from(this.read(recordKinds.vhost, decodeVhost), ([, name]) => name);
   }
 
-  /** Definitions imports that were in progress when the process stopped. */
-  get imports(): (readonly [key: string, record: Uint8Array])[] {
-    return [...this.records].filter(([key]) => key.startsWith(IMPORT_RECORD));
+  /** Returns the definitions imports that were in progress when the process stopped. */
+  takeImports(): RecordSet {
+    return this.records.take(IMPORT_RECORD);
   }
 
   restore(): void {
@@ -52,21 +54,27 @@ export class BrokerRestorer {
   }
 
   private restoreQueues(): void {
-    const terms = new Map(this.read(recordKinds.queue, decodeQueueTerms));
-    for (const entry of this.broker.queues.all()) {
+    const { broker } = this;
+    for (const [key, terms] of this.read(recordKinds.queue, decodeQueueTerms)) {
+      const entry = broker.queues.entry(Number(key.slice(recordKinds.queue.length)));
+      if (entry?.declaration.amqp === undefined) broker.record(key, null);
+      else if (entry.declaration.by === 'amqp') this.restoreQueue(entry, entry.declaration.amqp, terms, key);
+    }
+    for (const entry of broker.queues.all()) {
       const { by, amqp, code } = entry.declaration;
-      if (amqp === undefined) continue;
-      const key = queueTermsRecord(code);
-      // A queue whose declaration is missing or unreadable keeps its name and messages, and has no arguments.
-      const known = terms.get(key) ?? { ...amqp, autoDelete: false, args: EMPTY_TABLE, levels: new Map() };
-      terms.delete(key);
-      if (by !== 'amqp') this.broker.declared(entry);
+      if (amqp === undefined || broker.owners.has(code)) continue;
+      if (by !== 'amqp') broker.declared(entry);
       else {
-        const host = this.host(amqp.vhost, key);
-        host?.queues.set(amqp.name, AmqpQueue.restore(host, entry, known));
+        // A queue whose declaration is missing or unreadable keeps its name and messages, and has no arguments.
+        const terms = { ...amqp, autoDelete: false, args: EMPTY_TABLE, levels: new Map() };
+        this.restoreQueue(entry, amqp, terms, queueTermsRecord(code));
       }
     }
-    for (const key of terms.keys()) this.broker.record(key, null);
+  }
+
+  private restoreQueue(entry: QueueEntry, { vhost, name }: QueueName, terms: StoredQueueTerms, key: string): void {
+    const host = this.host(vhost, key);
+    host?.queues.set(name, AmqpQueue.restore(host, entry, terms));
   }
 
   private restoreBindings(): void {
@@ -92,17 +100,15 @@ export class BrokerRestorer {
     return host;
   }
 
-  private read<T>(kind: string, decode: (bytes: Uint8Array) => T): (readonly [key: string, value: T])[] {
-    const read: (readonly [string, T])[] = [];
-    for (const [key, bytes] of this.records) {
-      if (!key.startsWith(kind)) continue;
+  /** Decodes the records of one kind one by one, so that the decoded forms are never all in memory. */
+  private *read<T>(kind: string, decode: (bytes: Uint8Array) => T): Generator<readonly [key: string, value: T]> {
+    for (const [key, bytes] of this.records.take(kind)) {
       try {
-        read.push([key, decode(bytes)]);
+        yield [key, decode(bytes)];
       } catch (error) {
         if (!(error instanceof TrunklineError || error instanceof AmqpError)) throw error;
         this.broker.log.error({ record: key, error: error.message }, 'unreadable AMQP broker record skipped');
       }
     }
-    return read;
   }
 }

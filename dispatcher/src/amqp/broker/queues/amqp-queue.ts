@@ -1,6 +1,7 @@
 import { MAX_DELAY, Timer } from '@trunkline/proto';
 import {
   type Confirm,
+  LazySet,
   MIB,
   type PublishRefusal,
   type QueueEntry,
@@ -58,7 +59,7 @@ export class AmqpQueue implements QueueDestination {
   args: QueueArguments;
   readonly owner: QueueOwner | undefined = undefined;
   readonly bindings = new Set<Binding>();
-  readonly consumers = new Set<QueueConsumer>();
+  readonly consumers = new LazySet<QueueConsumer>();
   /** One internal queue for each message priority in use, highest priority first. */
   levels: PriorityLevel[] = [];
   closed = false;
@@ -66,7 +67,7 @@ export class AmqpQueue implements QueueDestination {
   private lacksCode = false;
   private lastUse: number;
   limit: LengthLimit | undefined = undefined;
-  private readonly expiry = new Timer({ onTimer: () => this.checkUse() });
+  private expiry: Timer | undefined = undefined;
 
   private constructor(
     readonly host: VirtualHost,
@@ -117,8 +118,8 @@ export class AmqpQueue implements QueueDestination {
     entry: QueueEntry,
     { name, autoDelete, args, levels }: StoredQueueTerms,
   ): AmqpQueue {
-    const properties = { name, autoDelete, durable: true, owner: undefined };
-    const queue = new AmqpQueue(host, { ...properties, args: QueueArguments.stored(args) }, false);
+    const properties = { name, durable: true, autoDelete, args: QueueArguments.stored(args), owner: undefined };
+    const queue = new AmqpQueue(host, properties, false);
     queue.attach(0, entry);
     for (const [priority, code] of levels) {
       const level = queue.engine.entry(code);
@@ -269,12 +270,13 @@ export class AmqpQueue implements QueueDestination {
   }
 
   stopExpiry(): void {
-    this.engine.timers.stop(this.expiry);
+    if (this.expiry !== undefined) this.engine.timers.stop(this.expiry);
   }
 
   private checkUse(): void {
     if (this.consumers.size > 0) this.touch();
     const left = this.lastUse + this.args.expires! - this.engine.clock.now();
+    this.expiry ??= new Timer({ onTimer: () => this.checkUse() });
     if (left <= 0) this.host.removeQueue(this);
     else this.engine.timers.start(this.expiry, Math.min(MAX_DELAY, left));
   }

@@ -81,7 +81,7 @@ export class PriorityLevel {
   get readyCount(): number {
     const { group } = this;
     if (group === undefined) return this.queue.depth;
-    return Math.max(group.readyCount, group.waitingCount - group.deadLetterer.size);
+    return Math.max(group.readyCount, group.waitingCount - group.pendingDeadLetters);
   }
 
   /** Total body size of the ready messages, in bytes. Tracked only if the queue has a size limit. */

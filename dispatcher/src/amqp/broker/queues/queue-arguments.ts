@@ -140,6 +140,8 @@ export function argumentError(name: string, field: FieldValue): string | undefin
 
 /** The effective arguments of a queue, combined from `queue.declare` and policies. Durations are in milliseconds. */
 export class QueueArguments {
+  /** Shared by all queues that are declared without arguments. */
+  private static readonly none = new QueueArguments(EMPTY_TABLE, EMPTY_TABLE);
   readonly expires: number | undefined = undefined;
   readonly messageTtl: number | undefined = undefined;
   readonly maxLength: number | undefined = undefined;
@@ -186,7 +188,7 @@ export class QueueArguments {
 
   /** Reads stored arguments without validating them, because an earlier release may have accepted more. */
   static stored(table: FieldTable): QueueArguments {
-    return new QueueArguments(table, EMPTY_TABLE);
+    return table.size === 0 ? QueueArguments.none : new QueueArguments(table, EMPTY_TABLE);
   }
 
   /** Returns the same declared arguments combined with a different policy definition. */
