@@ -2,6 +2,7 @@
 // where one is missing. The test runner reads this table to list the skipped tests and to install the packages.
 import { spawnSync } from 'node:child_process';
 import { accessSync, constants, existsSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { repository } from './command.js';
 
@@ -21,6 +22,9 @@ export const SERVER_PATH = `${process.env.PATH}${delimiter}/usr/sbin`;
 export const REQUIRE_ALL_VARIABLE = 'TRUNKLINE_TEST_REQUIRE_ALL';
 /** Start of the skip reason of a test with missing requirements. Their comma-separated names follow. */
 export const SKIP_PREFIX = 'requires ';
+
+/** Arguments of `unshare` for a private mount namespace. Without root, a user namespace is needed too. */
+export const MOUNT_NAMESPACE = process.getuid?.() === 0 ? ['--mount'] : ['--map-root-user', '--mount'];
 
 const PROBE_TIMEOUT_MS = 60_000;
 
@@ -115,6 +119,11 @@ export const requirements = {
     isMet: canCreateNetworks,
     packages: ['iproute2', 'nftables'],
     remedy: 'run the tests as root on Linux',
+  },
+  'mount-namespaces': {
+    isMet: () => succeeds('unshare', [...MOUNT_NAMESPACE, 'mount', '-t', 'tmpfs', 'none', tmpdir()]),
+    packages: ['util-linux', 'mount'],
+    remedy: 'run the tests on Linux, as root or with unprivileged user namespaces enabled',
   },
   'git-history': {
     isMet: () => succeeds('git', ['cat-file', '-e', `${RELEASED}^{commit}`]),

@@ -47,7 +47,7 @@ export function contract(implementation: Implementation): void {
   records(check);
   lifetime(check, implementation);
   if (survives) reopening(check);
-  properties(implementation);
+  agreesWithModel(implementation, { seed: 1, runs: 25 });
 }
 
 type Check = (what: string, run: (opened: Opened, context: TestContext) => Promise<void>) => void;
@@ -343,8 +343,15 @@ function reopening(check: Check): void {
   });
 }
 
-/** Registers a property test that compares random commits, reads and reopenings with an in-memory model. */
-function properties({ name, survives, place: makePlace }: Implementation): void {
+/**
+ * Registers a property test that compares random commits, reads and reopenings with an in-memory model. The environment
+ * variable STORE_SEED overrides the seed.
+ */
+export function agreesWithModel(
+  { name, survives, place: makePlace }: Implementation,
+  options: { readonly seed: number; readonly runs: number },
+): void {
+  const seed = Number(process.env.STORE_SEED ?? options.seed);
   const action = fc.oneof(
     {
       weight: 6,
@@ -388,6 +395,7 @@ function properties({ name, survives, place: makePlace }: Implementation): void 
   );
 
   test(`${name}: agrees with an in-memory model for any sequence of commits`, async (context) => {
+    context.diagnostic(`STORE_SEED=${seed}`);
     const property = fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (steps) => {
       const place = makePlace(context);
       const model = new MemoryImage();
@@ -440,6 +448,6 @@ function properties({ name, survives, place: makePlace }: Implementation): void 
         await store.close();
       }
     });
-    await fc.assert(property, { numRuns: 25 });
+    await fc.assert(property, { seed, numRuns: options.runs });
   });
 }

@@ -35,14 +35,9 @@ test(
 
 test(
   'on a completely full 32 MiB disk, keeps storing acknowledgements and later resumes publishing (F85)',
-  requires('sh'),
-  async (context) => {
+  requires('sh', 'mount-namespaces'),
+  (context) => {
     const directory = folder(context);
-    if (onSmallDisk(directory, script, 'true').status !== 0) {
-      context.diagnostic('mounting is not permitted here, so a file size limit of 4 MiB is used instead');
-      await withFileLimit(context, 8192);
-      return;
-    }
     const { status, stdout, stderr } = onSmallDisk(directory, script, 'exec "$0" "$1" "$2/data" 67108864 "$2/filler"');
     assert.equal(status, 0, `${stdout}${stderr}`);
     const { stored, bytes } = JSON.parse(stdout);

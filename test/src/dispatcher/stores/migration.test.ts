@@ -73,13 +73,13 @@ test('a corrupt queue stays in its table and is reported, and the other queues s
   }
 });
 
-test('a migration needs no second copy of the store, and survives a full disk midway', requires('sh'), (context) => {
-  const directory = folder(context);
-  const script = fileURLToPath(new URL('./migration-full-disk-scenario.js', import.meta.url));
-  if (onSmallDisk(directory, script, 'true').status !== 0) {
-    context.diagnostic('mounting is not permitted here, so the disk cannot be filled');
-    return;
-  }
-  const { status, stdout, stderr } = onSmallDisk(directory, script, 'exec "$0" "$1" "$2"');
-  assert.equal(status, 0, `${stdout}${stderr}`);
-});
+test(
+  'a migration needs no second copy of the store, and survives a full disk midway',
+  requires('sh', 'mount-namespaces'),
+  (context) => {
+    const directory = folder(context);
+    const script = fileURLToPath(new URL('./migration-full-disk-scenario.js', import.meta.url));
+    const { status, stdout, stderr } = onSmallDisk(directory, script, 'exec "$0" "$1" "$2"');
+    assert.equal(status, 0, `${stdout}${stderr}`);
+  },
+);

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { closeSync, openSync, writeSync } from 'node:fs';
+import { MOUNT_NAMESPACE } from '../../support/requirements.js';
 
 export function run(command: string, args: string[]): { status: number | null; stdout: string; stderr: string } {
   const env = { ...process.env };
@@ -10,13 +11,12 @@ export function run(command: string, args: string[]): { status: number | null; s
 }
 
 /**
- * Runs a shell command in a private mount namespace in which the directory is a 32 MiB tmpfs. Works with or without
- * root. The command gets Node.js as $0, the script as $1 and the directory as $2.
+ * Runs a shell command in a private mount namespace in which the directory is a 32 MiB tmpfs. The test must require
+ * `mount-namespaces`. The command gets Node.js as $0, the script as $1 and the directory as $2.
  */
 export function onSmallDisk(directory: string, script: string, command: string): ReturnType<typeof run> {
   const shell = `mount -t tmpfs -o size=32m none "$2" && ${command}`;
-  const namespaces = process.getuid?.() === 0 ? ['-m'] : ['-r', '-m'];
-  return run('unshare', [...namespaces, 'sh', '-c', shell, process.execPath, script, directory]);
+  return run('unshare', [...MOUNT_NAMESPACE, 'sh', '-c', shell, process.execPath, script, directory]);
 }
 
 /** Fills all remaining disk space. */
