@@ -47,6 +47,20 @@ test('a Celery worker runs tasks with retries, a countdown and remote control', 
   assert.equal(await worker.done, 0, worker.output);
 });
 
+test('a Celery worker alternates between two queues that have backlogs', requires('celery'), async (context) => {
+  const { url } = await startAmqp(context);
+  const env = { AMQP_URL: url };
+  const python = findPython('kombu', 'celery')!;
+  const fill = 'import tasks\nfor n in (1, 2) * 30: tasks.add.apply_async((n, 0), queue=f"q{n}", ignore_result=True)';
+  await succeed(startClient(context, python, ['-c', fill], { env }));
+  const options = ['--pool', 'solo', '--loglevel', 'info', '--queues', 'q1,q2', '--without-mingle'];
+  const worker = startClient(context, python, ['-m', 'celery', '-A', 'tasks', 'worker', ...options], { env });
+  const results = () => [...worker.output.matchAll(/succeeded in \S+: (\d)/g)].map(([, queue]) => queue);
+  await until(() => results().length >= 30, 'half of the tasks have run', 60_000);
+  const first = results().slice(0, 30);
+  for (const queue of ['1', '2']) assert.ok(first.filter((each) => each === queue).length >= 10, first.join(''));
+});
+
 test('Bunny works with a durable queue, a topic exchange and confirms', requires('bunny'), async (context) => {
   const { url } = await startAmqp(context);
   assert.match(await tool(context, 'ruby', ['bunny.rb', url]), /bunny/);

@@ -40,6 +40,10 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
   /** Prefetch count shared by all consumers of the channel. 0 means unlimited. */
   limit = 0;
   unacked = 0;
+  feedsItself = false;
+  /** Memory used by the publishes whose outcome is not known yet, in bytes. */
+  private pendingBytes = 0;
+  private onSettled: (() => void) | undefined = undefined;
   private bufferedBytes = 0;
   readonly prefetchShare = new FairShare<QueueConsumer>(() => this.capacity);
 
@@ -172,7 +176,30 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
   }
 
   unconfirmed(change: number): void {
+    this.pendingBytes += change;
+    if (this.pendingBytes === 0) {
+      this.feedsItself = false;
+      this.onSettled?.();
+      this.onSettled = undefined;
+    }
     this.flow.unconfirmed(change);
+  }
+
+  publishesSettled(): Promise<void> | undefined {
+    if (this.pendingBytes === 0) return undefined;
+    return new Promise((resolve) => {
+      this.onSettled = resolve;
+    });
+  }
+
+  routed(queues: readonly AmqpQueue[]): void {
+    if (this.feedsItself || this.consumers.size + this.getters.size === 0) return;
+    for (const queue of queues) if (queue.isBounded && this.reads(queue)) this.feedsItself = true;
+  }
+
+  private reads(queue: AmqpQueue): boolean {
+    for (const consumer of this.consumers) if (consumer.queue === queue) return true;
+    return this.getters.has(queue);
   }
 
   buffered(bytes: number): void {
@@ -218,7 +245,7 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     const consumer = new QueueConsumer(queue, this, { tag, noAck, exclusive, prefetch: this.prefetch, priority }, port);
     queue.add(consumer);
     this.consumers.add(consumer);
-    await this.host.context.stored();
+    await Promise.all([this.host.context.stored(), queue.whenDeliverable()]);
     return consumer;
   }
 

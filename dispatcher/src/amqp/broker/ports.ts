@@ -137,6 +137,16 @@ export interface BrokerChannel {
   publish(target: PublishTarget, content: PublishedContent): void;
   /** Passes buffered publishes to the queues. Called after all frames from one socket read have been handled. */
   flush(): void;
+  /**
+   * Returns a promise that resolves when every flushed publish has been stored or rejected, and offered to consumers.
+   * Returns undefined if no publish is pending.
+   */
+  publishesSettled(): Promise<void> | undefined;
+  /**
+   * Whether a pending publish goes to a queue that this channel also reads and that has a length limit or a TTL of 0.
+   * Only then can the order of a publish and an acknowledgement decide which messages the queue keeps.
+   */
+  readonly feedsItself: boolean;
   /** Reports how many bytes the channel buffers for an incomplete message and an uncommitted transaction. */
   buffered(bytes: number): void;
 

@@ -15,6 +15,7 @@ import { handleMethod } from './channel-methods.js';
 import { Confirms } from './confirms.js';
 import { FRAME_END, FRAME_EXTRA, FRAME_HEAD, FRAME_TYPE } from './frames.js';
 import { contentLength, copyPart, type FrameOutput } from './output.js';
+import { isFence, isSettlement, PublishBarrier } from './publish-barrier.js';
 import { Publishes } from './publishes.js';
 import { SettledDeliveries } from './settled-deliveries.js';
 import { type SettleOutcome, Transaction } from './transaction.js';
@@ -66,6 +67,8 @@ const PUBLISH = methodId('basic.publish');
 const ACK = methodId('basic.ack');
 const NACK = methodId('basic.nack');
 const REJECT = methodId('basic.reject');
+/** Size of a `basic.ack`, `basic.nack` or `basic.reject` frame, in bytes. */
+const SETTLEMENT_FRAME = FRAME_EXTRA + 13;
 const CLOSE = methodId('channel.close');
 const CLOSE_OK = methodId('channel.close-ok');
 
@@ -79,14 +82,15 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
   readonly broker: BrokerChannel;
   readonly consumers = new Map<string, ChannelConsumer>();
   readonly publishes: Publishes;
+  readonly barrier: PublishBarrier;
   private state: ChannelState = 'open';
   private readonly unacknowledged = new Unacknowledged();
   private readonly acks = new SettledDeliveries();
   private readonly confirms = new Confirms();
   private deliveryTag = 0;
   /**
-   * Whether the channel is waiting for the broker to complete an AMQP method. Incoming frames are queued in the
-   * meantime.
+   * Whether the channel is waiting for the broker to complete an AMQP method or earlier publishes. Incoming frames are
+   * queued in the meantime.
    */
   busy = false;
   private waiting: DeferredFrame[] = [];
@@ -102,6 +106,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     this.maxBody = owner.maxBody;
     this.broker = owner.broker.openChannel(this);
     this.publishes = new Publishes(this.broker, owner.maxMessage);
+    this.barrier = new PublishBarrier(this.broker, () => owner.broker.blockedReason !== undefined);
   }
 
   get ready(): boolean {
@@ -129,12 +134,13 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
    * @throws AmqpError
    */
   frame(bytes: Uint8Array, at: number, end: number, limit: number): number {
-    if (this.busy) {
+    const isDeferred = this.busy || this.stopsAt(bytes, at);
+    this.noteInput();
+    if (isDeferred) {
       this.waiting.push({ bytes, at, end });
       this.owner.deferred(end - at);
       return end;
     }
-    this.noteInput();
     const type = bytes[at];
     if (this.state !== 'open') {
       if (type === FRAME_TYPE.method) this.closingMethod(readU32BE(bytes, at + FRAME_HEAD));
@@ -144,6 +150,30 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     if (type === FRAME_TYPE.header) this.publishes.header(bytes, at + FRAME_HEAD, end - 1);
     else this.publishes.body(bytes, at + FRAME_HEAD, end - 1);
     return end;
+  }
+
+  /** Makes the channel wait if the frame must not overtake earlier publishes. Returns true in that case. */
+  private stopsAt(bytes: Uint8Array, at: number): boolean {
+    return this.barrier.applies(methodIn(bytes, at)) && this.awaitPublishes();
+  }
+
+  /**
+   * Defers all further frames until the publishes so far have taken effect, and then calls `next` before those frames
+   * are handled. Returns false, without calling `next`, if no publish is pending.
+   */
+  awaitPublishes(next?: () => void): boolean {
+    if (this.state !== 'open') return false;
+    this.flushInput();
+    const passed = this.barrier.wait();
+    if (passed === undefined) return false;
+    this.busy = true;
+    passed
+      .then(() => {
+        next?.();
+        this.resume();
+      })
+      .catch((error) => this.owner.failed(this, error, 0));
+    return true;
   }
 
   /** Whether the channel can accept a body frame in parts as it arrives. */
@@ -172,6 +202,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     }
     switch (id) {
       case PUBLISH: {
+        if (this.broker.feedsItself) this.acks.flush(ack);
         const next = this.publishes.whole(bytes, at, end, limit);
         if (next > 0) return next;
         this.publishes.begin(bytes, payload, end - 1);
@@ -180,26 +211,20 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
       case ACK:
       case NACK:
       case REJECT:
-        if (end - payload !== 14)
+        if (end - at !== SETTLEMENT_FRAME)
           throw new AmqpError('SYNTAX_ERROR', 'the payload of an acknowledgement must be 13 bytes');
-        this.acknowledge(id, readU64BE(bytes, payload + 4), bytes[payload + 12]!);
-        return end;
+        // Rejections are not batched, so they must not overtake the batched publishes and acknowledgements.
+        if (id !== ACK) this.passBatches();
+        if (this.acknowledge(id, bytes, at)) return end;
+        throw new AmqpError('PRECONDITION_FAILED', `unknown delivery tag ${readU64BE(bytes, payload + 4)}`);
       default:
         this.other(id, bytes.subarray(payload, end - 1));
         return end;
     }
   }
 
-  private acknowledge(id: number, tag: number, bits: number): void {
-    if (id === ACK) this.settle('ack', tag, (bits & 1) !== 0);
-    else if (id === NACK) this.settle((bits & 2) !== 0 ? 'requeue' : 'reject', tag, (bits & 1) !== 0);
-    else this.settle((bits & 1) !== 0 ? 'requeue' : 'reject', tag, false);
-  }
-
   private other(id: number, payload: Uint8Array): void {
     const method = decodeMethod(payload);
-    // Pass buffered publishes and acknowledgements to the broker first, to preserve ordering.
-    this.flushInput();
     this.busy = true;
     let work: Promise<void> | undefined;
     try {
@@ -217,7 +242,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
         (error) => {
           this.busy = false;
           if (this.state === 'open') this.owner.failed(this, error, id);
-          this.resume();
+          if (!this.busy) this.resume();
         },
       )
       .catch((error) => this.owner.failed(this, error, id));
@@ -229,20 +254,24 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     this.writeCancelled();
     const { waiting } = this;
     let next = 0;
+    let handled = 0;
     while (next < waiting.length && !this.busy) {
-      const { bytes, at, end } = waiting[next++]!;
-      this.owner.deferred(at - end);
+      const { bytes, at, end } = waiting[next]!;
       try {
+        if (this.stopsAt(bytes, at)) break;
         this.frame(bytes, at, end, end);
       } catch (error) {
         this.owner.failed(this, error, methodIn(bytes, at));
       }
+      next++;
+      handled += end - at;
     }
     // If one of the queued frames started another asynchronous method, the rest must keep waiting.
     this.waiting = waiting.slice(next);
-    if (this.busy) return;
     this.flushInput();
-    this.owner.wentIdle();
+    // Reading may resume here, so the frames that are left must already be back in `waiting`.
+    this.owner.deferred(-handled);
+    if (!this.busy) this.owner.wentIdle();
   }
 
   private closingMethod(id: number): void {
@@ -264,22 +293,54 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
   flushInput(): void {
     this.hasInput = false;
     if (this.state !== 'open') return;
+    if (this.barrier.isStalled) this.settleDeferred();
+    this.passBatches();
+  }
+
+  private passBatches(): void {
+    // If the order matters, the barrier has held back every acknowledgement that followed a publish.
+    if (this.broker.feedsItself) this.acks.flush(ack);
     this.publishes.flush();
     this.acks.flush(ack);
   }
 
   // ---- Acknowledgements ----
 
-  /** @throws AmqpError */
-  private settle(outcome: SettleOutcome, tag: number, multiple: boolean): void {
+  /**
+   * Applies the acknowledgements that wait behind a method at the barrier. Only consumers can clear the alarm that
+   * blocks the earlier publishes, so their acknowledgements must not wait for those publishes.
+   */
+  private settleDeferred(): void {
+    let isFenced = this.publishes.transaction !== undefined;
+    let handled = 0;
+    this.waiting = this.waiting.filter(({ bytes, at, end }) => {
+      const id = methodIn(bytes, at);
+      isFenced ||= isFence(id);
+      if (isFenced || !isSettlement(id) || end - at !== SETTLEMENT_FRAME || !this.acknowledge(id, bytes, at))
+        return true;
+      handled += end - at;
+      return false;
+    });
+    if (handled > 0) this.owner.deferred(-handled);
+  }
+
+  /** Applies a `basic.ack`, `basic.nack` or `basic.reject` frame. Returns false if its delivery tag is unknown. */
+  private acknowledge(id: number, bytes: Uint8Array, at: number): boolean {
+    const tag = readU64BE(bytes, at + FRAME_HEAD + 4);
+    const bits = bytes[at + FRAME_HEAD + 12]!;
+    if (id === ACK) return this.settle('ack', tag, (bits & 1) !== 0);
+    if (id === NACK) return this.settle((bits & 2) !== 0 ? 'requeue' : 'reject', tag, (bits & 1) !== 0);
+    return this.settle((bits & 1) !== 0 ? 'requeue' : 'reject', tag, false);
+  }
+
+  private settle(outcome: SettleOutcome, tag: number, multiple: boolean): boolean {
     const { transaction } = this.publishes;
     const settlements = outcome === 'ack' ? this.acks : new SettledDeliveries();
     const sink: SettledSink = transaction?.settle(outcome) ?? settlements;
     if (tag === 0 && multiple) this.unacknowledged.settleAll(sink);
-    else if (!this.unacknowledged.settle(tag, multiple, sink)) {
-      throw new AmqpError('PRECONDITION_FAILED', `unknown delivery tag ${tag}`);
-    }
+    else if (!this.unacknowledged.settle(tag, multiple, sink)) return false;
     if (outcome !== 'ack') settlements.flush((origin, ranges) => origin.nack(ranges, outcome === 'requeue'));
+    return true;
   }
 
   /** Implements `basic.recover`, which requeues all unacknowledged messages. */
@@ -378,8 +439,14 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
 
   // ---- Closing ----
 
-  /** Closes the channel because of a client error. */
-  fail({ code, message }: AmqpError, method: number): void {
+  /** Closes the channel because of a client error, after its earlier publishes have taken effect. */
+  fail(error: AmqpError, method: number): void {
+    const close = () => this.closeWith(error, method);
+    // A client that is blocked must still learn of its error, and its unacknowledged messages must be requeued.
+    if (this.busy || this.owner.broker.blockedReason !== undefined || !this.awaitPublishes(close)) close();
+  }
+
+  private closeWith({ code, message }: AmqpError, method: number): void {
     if (this.state !== 'open') return;
     this.end('closing');
     this.reply('channel.close', {

@@ -157,8 +157,29 @@ export class Channels implements ChannelOwner {
     this.host.deferredChanged();
   }
 
-  /** Resolves when no channel has a pending method, or when the wait is aborted. */
-  whenIdle(): Promise<void> {
+  /**
+   * Resolves when everything that the client has sent has taken effect, or when the wait is aborted. Publishes that an
+   * alarm blocks are not awaited, because the broker keeps them after the connection has closed.
+   */
+  async whenSettled(): Promise<void> {
+    this.flushInput();
+    await this.whenIdle();
+    if (this.count === 0 || this.busy || this.broker.blockedReason !== undefined) return;
+    for (const channel of this) channel.awaitPublishes();
+    await this.whenIdle();
+  }
+
+  /** Lets the methods that wait for blocked publishes proceed. Returns true if any channel was waiting. */
+  liftBarriers(): boolean {
+    return [...this].filter(({ barrier }) => barrier.lift()).length > 0;
+  }
+
+  /** Applies the acknowledgements that wait behind publishes, now that an alarm blocks those publishes. */
+  publishersBlocked(): void {
+    for (const channel of this) if (channel.barrier.isStalled) channel.flushInput();
+  }
+
+  private whenIdle(): Promise<void> {
     if (!this.busy) return Promise.resolve();
     return new Promise((resolve) => {
       this.idle = resolve;
@@ -180,9 +201,9 @@ export class Channels implements ChannelOwner {
   /** Closes all channels when the connection ends. */
   end(): void {
     this.flushInput();
+    this.writeConfirms();
     for (const channel of this) channel.connectionClosed();
     this.channels.length = 0;
-    this.confirms.length = 0;
     this.count = 0;
   }
 }

@@ -401,6 +401,8 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
 
   blocked(reason: string): void {
     this.notifyBlocked(reason);
+    // An alarm can start in the middle of a delivery or a publish, when acknowledgements cannot be applied.
+    void Promise.resolve().then(() => this.channels.publishersBlocked());
   }
 
   /** Sends `connection.blocked`, but only to clients that support it and have published. */
@@ -418,10 +420,18 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
 
   onTimer({ kind }: Timer): void {
     if (kind === EXPIRY) this.close(new AmqpError('CONNECTION_FORCED', 'the token has expired'), 0);
-    else if (kind === TIMEOUT) {
-      this.channels.abortIdleWait();
-      this.socket.destroy();
-    } else this.beat();
+    else if (kind === TIMEOUT) this.timedOut();
+    else this.beat();
+  }
+
+  private timedOut(): void {
+    // Give up the order of a departed client's methods, so that the publishes deferred behind them are not lost.
+    if (this.channels.liftBarriers()) {
+      this.settings.context.timers.start(this.timeout, CLOSE_MS);
+      return;
+    }
+    this.channels.abortIdleWait();
+    this.socket.destroy();
   }
 
   private beat(): void {
@@ -498,7 +508,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
 
   private async leaveNow(): Promise<void> {
     this.settings.context.timers.start(this.timeout, CLOSE_MS);
-    await this.channels.whenIdle();
+    await this.channels.whenSettled();
     // The dispatcher may have closed the connection during the wait.
     if (this.phase !== 'closing') await this.finish();
   }

@@ -67,13 +67,15 @@ export class Transaction {
     this.clear();
     this.open = publishes.length;
     this.refused = false;
-    for (const { outcome: way, runs } of settlements) for (const run of runs) settle(way, run);
-    if (publishes.length === 0) return true;
     const known = new Promise<boolean>((resolve) => {
       this.done = resolve;
     });
+    if (publishes.length === 0) this.done(true);
     for (const { target, content } of publishes) this.broker.publish(target, content);
     this.broker.flush();
+    // As in RabbitMQ, the publishes of a transaction take effect before its acknowledgements.
+    if (this.broker.feedsItself) await known;
+    for (const { outcome, runs } of settlements) for (const run of runs) settle(outcome, run);
     return known;
   }
 

@@ -207,7 +207,9 @@ export const topologyRoutes: Readonly<Record<string, RouteOperations>> = {
       run: async ({ enter, names, broker }) => {
         const place = enter(names[0]!);
         checkName(place, 'read', 'queue', names[1]!);
-        place.host.queue(names[1]!, place.user).purge();
+        const queue = place.host.queue(names[1]!, place.user);
+        await queue.whenSettled();
+        queue.purge();
         await broker.stored();
         return 204;
       },

@@ -197,11 +197,13 @@ class MemoryConnection implements BrokerConnection {
 }
 
 class MemoryChannel implements BrokerChannel {
+  readonly feedsItself = false;
   private readonly consumers: QueueConsumer[] = [];
   private prefetch = 1000;
   private readonly touched = new Set<MemoryQueue>();
   private confirms: { number: number; taken: boolean }[] = [];
   private last = '';
+  private onSettled = () => {};
 
   constructor(
     private readonly broker: MemoryBroker,
@@ -281,6 +283,13 @@ class MemoryChannel implements BrokerChannel {
 
   buffered(): void {}
 
+  publishesSettled(): Promise<void> | undefined {
+    if (this.confirms.length === 0) return undefined;
+    return new Promise((resolve) => {
+      this.onSettled = resolve;
+    });
+  }
+
   flush(): void {
     for (const queue of this.touched) queue.deal();
     this.touched.clear();
@@ -289,6 +298,7 @@ class MemoryChannel implements BrokerChannel {
 
   /** Confirms or rejects the pending publishes, in reverse order. */
   sendConfirms(): void {
+    this.onSettled();
     for (const { number, taken } of this.confirms.splice(0).reverse()) {
       if (taken) this.port.confirmed(number, 1);
       else this.port.refused(number, 1);

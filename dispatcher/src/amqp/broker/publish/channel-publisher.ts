@@ -5,6 +5,7 @@ import { CONTENT, decodeProperties, encodeHeader } from '../../codec/content.js'
 import { AmqpError } from '../../codec/reply.js';
 import { StoredMessages } from '../format/stored-content.js';
 import type { ChannelPort, PublishedContent } from '../ports.js';
+import type { AmqpQueue } from '../queues/amqp-queue.js';
 import { extractCopies } from './carbon-copies.js';
 import { type OutcomeListener, PublishOutcome } from './publish-outcome.js';
 import { PublishRun, storedSize } from './publish-run.js';
@@ -23,6 +24,8 @@ export interface PublisherTerms extends OutcomeListener {
   readonly user: string;
   /** Name of the queue that `amq.rabbitmq.reply-to` resolves to, if the channel consumes direct replies. */
   readonly replyQueue: string | undefined;
+  /** Called with the destination queues when a run begins. */
+  routed(queues: readonly AmqpQueue[]): void;
 }
 
 /** Collects consecutive messages with the same route into batches, and passes each batch to its destination queues. */
@@ -76,6 +79,7 @@ export class ChannelPublisher {
         this.properties.release();
       }
       run.begin(target, route, content, priority);
+      this.terms.routed(route.queues);
     }
     run.add(target, content, meta);
   }
@@ -95,6 +99,7 @@ export class ChannelPublisher {
     const { copies, properties, meta } = extractCopies({ ...given, ...changed }, timeToLive);
     this.flush();
     this.run.begin(target, target.route(properties.headers, copies), content, given.priority ?? 0);
+    this.terms.routed(this.run.route.queues);
     this.run.add(target, content, meta, encodeHeader(properties, bodyEnd - bodyStart));
     this.flush();
   }

@@ -2,12 +2,14 @@ import { MAX_DELAY, Timer } from '@trunkline/proto';
 import {
   type Confirm,
   LazySet,
+  type Member,
   MIB,
   type PublishRefusal,
   type QueueEntry,
   type QueueOptions,
   type Queues,
   queueDefaults,
+  type Range,
 } from '../../../queues/index.js';
 import type { SharedMessages } from '../../../queues/storage/shared-chunk.js';
 import { AmqpError } from '../../codec/reply.js';
@@ -63,6 +65,8 @@ export class AmqpQueue implements QueueDestination {
   /** One internal queue for each message priority in use, highest priority first. */
   levels: PriorityLevel[] = [];
   closed = false;
+  /** Whether deliveries are suspended while a length limit is applied to requeued messages. */
+  isRequeuing = false;
   /** Whether the log already reports that no service code was free for a message priority. */
   private lacksCode = false;
   private lastUse: number;
@@ -293,6 +297,29 @@ export class AmqpQueue implements QueueDestination {
     return this.levels.reduce((sum, { queue }) => sum + queue.publishBuffer.count, 0);
   }
 
+  /** Whether the queue drops or rejects messages that no consumer has room for. */
+  get isBounded(): boolean {
+    const { maxLength, maxLengthBytes, messageTtl } = this.args;
+    return maxLength !== undefined || maxLengthBytes !== undefined || messageTtl === 0;
+  }
+
+  /** Resolves when the messages accepted so far have been stored or rejected, and offered to consumers. */
+  async whenSettled(): Promise<void> {
+    await Promise.all(
+      this.levels.map(({ queue }) => new Promise<void>((done) => queue.publishBuffer.whenSettled(done))),
+    );
+  }
+
+  /**
+   * Resolves when a new consumer can receive the backlog, so that the channel's next method cannot overtake those
+   * deliveries. A durable queue must first record that the messages may have been delivered.
+   */
+  async whenDeliverable(): Promise<void> {
+    if (!this.levels.some((level) => level.needsReservation)) return;
+    // If the store is failing, the consumer starts anyway and receives its messages after the store has recovered.
+    await this.engine.committer.flushed().catch(() => undefined);
+  }
+
   /** Number of delivered but unacknowledged messages. */
   get inFlightCount(): number {
     return this.levels.reduce((sum, { inFlightCount }) => sum + inFlightCount, 0);
@@ -336,6 +363,18 @@ export class AmqpQueue implements QueueDestination {
       this.lacksCode = true;
       return this.levels.find((known) => known.priority < priority)!;
     }
+  }
+
+  /**
+   * Returns messages to the head of the queue. As in RabbitMQ, a length limit applies before their redelivery, so a full
+   * `drop-head` queue drops them.
+   */
+  requeue(member: Member, ranges: readonly Range[]): void {
+    this.isRequeuing = this.isBounded;
+    member.nack(ranges, 0, '');
+    if (!this.isRequeuing) return;
+    this.isRequeuing = false;
+    for (const level of this.levels) level.wake();
   }
 
   /** Whether a higher priority level has ready messages, which must be delivered before those of `level`. */

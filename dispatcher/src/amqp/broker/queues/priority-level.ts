@@ -89,6 +89,12 @@ export class PriorityLevel {
     return this.group?.readyMessages.bytes ?? 0;
   }
 
+  /** Whether some ready messages can be delivered only after the consumer group's next commit. */
+  get needsReservation(): boolean {
+    const { group, queue } = this;
+    return group !== undefined && group.readyCount > 0 && group.storage.reserved < queue.last;
+  }
+
   get consumerCount(): number {
     return this.group?.consumerCount ?? 0;
   }

@@ -73,7 +73,7 @@ export class QueueConsumer implements BrokerConsumer, Contender {
   /** Returns the number of messages that the consumer can currently accept from a priority level. */
   capacityFor(level: PriorityLevel): number {
     const { channel, queue, terms } = this;
-    if (!this.isReceiving || (this.members.length > 1 && queue.isOutranked(level))) return 0;
+    if (!this.isReceiving || queue.isRequeuing || (this.members.length > 1 && queue.isOutranked(level))) return 0;
     let room = this.freePrefetch;
     if (room > 0) room = Math.min(room, channel.socketShare.roomFor(this));
     return room > 0 && !terms.noAck ? Math.min(room, channel.prefetchShare.roomFor(this)) : room;
@@ -208,7 +208,7 @@ class LevelMember implements MemberPort, DeliveryOrigin {
   }
 
   nack(ranges: readonly Range[], requeue: boolean): void {
-    if (requeue) this.member.nack(ranges, 0, '');
+    if (requeue) this.consumer.queue.requeue(this.member, ranges);
     else this.member.reject(ranges);
     this.acknowledged(ranges);
   }

@@ -21,9 +21,7 @@ export class QueueGetter {
     // Wait for messages that other channels have already published. The request starts only after their arrival, so
     // that waiting consumers, length limits and a TTL of 0 apply to those messages first.
     if (queue.messageCount === 0 && queue.bufferedCount > 0) {
-      await Promise.all(
-        queue.levels.map((level) => new Promise<void>((done) => level.queue.publishBuffer.whenSettled(done))),
-      );
+      await queue.whenSettled();
       if (queue.closed || this.hasLeft) return undefined;
     }
     for (const level of [...queue.levels]) {
@@ -38,7 +36,7 @@ export class QueueGetter {
   private member(level: PriorityLevel): GettingMember {
     let member = this.members.get(level);
     if (member === undefined) {
-      member = new GettingMember(level);
+      member = new GettingMember(this.queue, level);
       this.members.set(level, member);
     }
     return member;
@@ -58,7 +56,10 @@ class GettingMember implements MemberPort, DeliveryOrigin {
   private closed = false;
   private end: (() => void) | undefined = undefined;
 
-  constructor(level: PriorityLevel) {
+  constructor(
+    private readonly queue: AmqpQueue,
+    level: PriorityLevel,
+  ) {
     this.member = level.consumers().join(this, { window: 0 });
   }
 
@@ -94,7 +95,7 @@ class GettingMember implements MemberPort, DeliveryOrigin {
   }
 
   nack(ranges: readonly Range[], requeue: boolean): void {
-    if (requeue) this.member.nack(ranges, 0, '');
+    if (requeue) this.queue.requeue(this.member, ranges);
     else this.member.reject(ranges);
   }
 
