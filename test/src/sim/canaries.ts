@@ -27,7 +27,7 @@ import { Violation } from '../support/simulated-runtime.js';
 import { amqpCanaries } from './amqp/canaries.js';
 import { patch } from './patch.js';
 import { queueCanaries } from './queues/canaries.js';
-import { simulate, simulateAmqp, simulateQueues } from './simulation.js';
+import { simulate, simulateAmqp, simulateChannels, simulateQueues } from './simulation.js';
 
 /** A bug that is injected into the real classes to prove that a checker detects it. */
 export interface Canary {
@@ -393,7 +393,7 @@ export const canaries: readonly Canary[] = [
   ...amqpCanaries,
 ];
 
-const simulations = { live: simulate, queues: simulateQueues, amqp: simulateAmqp };
+const simulations = { live: simulate, queues: simulateQueues, amqp: simulateAmqp, channels: simulateChannels };
 
 /** Maximum number of seeds to try per canary. */
 const SEEDS = 150;

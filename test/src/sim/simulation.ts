@@ -4,6 +4,7 @@ import type { EndEvent, GapEvent, SnapshotEvent, StatusEvent } from '@trunkline/
 import { BulkTaskQueue } from '../../../dispatcher/dist/core/bulk-task-queue.js';
 import { type SimProcess, SimulatedRuntime, Violation } from '../support/simulated-runtime.js';
 import { SimAccess } from './access.js';
+import { ChannelSimulation } from './amqp/channel-simulation.js';
 import { AmqpSimulation } from './amqp/simulation.js';
 import { type Checker, makeCheckers, messagesOf, type Watched, WireLedger } from './checkers/index.js';
 import { SimDispatcher } from './dispatcher-process.js';
@@ -392,13 +393,13 @@ function withAccess(scenario: Scenario, { definition }: SimAccess): Scenario {
   return { ...scenario, configuration: { ...scenario.configuration, tokens: [], access: definition } };
 }
 
-/** Additional simulation per seed: one in three seeds also runs queues, and one in three also runs AMQP clients. */
-const further = [simulateQueues, simulateAmqp, undefined] as const;
+/** Additional simulation per seed. The seeds take turns running queues, AMQP clients and the AMQP channel checkers. */
+const further = [simulateQueues, simulateAmqp, simulateChannels] as const;
 
 export async function simulate(seed: number, print?: (line: string) => void): Promise<Outcome> {
   const outcome = await new Simulation(seed).run(print);
-  const more = further[seed % further.length];
-  if (more === undefined || outcome.failure !== undefined) return outcome;
+  const more = further[seed % further.length]!;
+  if (outcome.failure !== undefined) return outcome;
   const { failure, events, time, fingerprint, messages } = await more(seed, print);
   return {
     seed,
@@ -420,6 +421,12 @@ export async function simulateAmqp(seed: number, print?: (line: string) => void)
   const simulation = new AmqpSimulation(seed);
   await simulation.run(print);
   return outcomeOf(simulation.world, simulation.book.delivered);
+}
+
+export async function simulateChannels(seed: number, print?: (line: string) => void): Promise<Outcome> {
+  const simulation = new ChannelSimulation(seed);
+  await simulation.run(print);
+  return outcomeOf(simulation.world, simulation.delivered);
 }
 
 function outcomeOf({ seed, events, now, fingerprint, failure }: SimulatedRuntime, messages: number): Outcome {

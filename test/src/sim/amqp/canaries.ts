@@ -1,8 +1,12 @@
+import { BrokerChannelImpl } from '../../../../dispatcher/dist/amqp/broker/channel.js';
 import { DeadLetters } from '../../../../dispatcher/dist/amqp/broker/queues/dead-letters.js';
+import { LengthLimit } from '../../../../dispatcher/dist/amqp/broker/queues/length-limit.js';
 import { ChannelConsumer } from '../../../../dispatcher/dist/amqp/connection/channel-consumer.js';
 import { Confirms } from '../../../../dispatcher/dist/amqp/connection/confirms.js';
+import { PublishBarrier } from '../../../../dispatcher/dist/amqp/connection/publish-barrier.js';
 import { Unacknowledged } from '../../../../dispatcher/dist/amqp/connection/unacknowledged.js';
 import { DeliveryLoop } from '../../../../dispatcher/dist/queues/groups/delivery-loop.js';
+import { FairShare } from '../../../../dispatcher/dist/queues/groups/fair-share.js';
 import { Group } from '../../../../dispatcher/dist/queues/groups/group.js';
 import { Member } from '../../../../dispatcher/dist/queues/groups/member.js';
 import { MessageStates } from '../../../../dispatcher/dist/queues/groups/message-states.js';
@@ -104,6 +108,33 @@ export const amqpCanaries: readonly Canary[] = [
         const { assigned, stored } = confirm as { assigned?(): void; stored(...args: number[]): void };
         assigned?.call(confirm);
         stored.call(confirm, 0, 1, 0);
+      }),
+  },
+  {
+    name: "a channel's methods overtake its publishes",
+    checkers: ['channel order'],
+    world: 'channels',
+    break: () => patch(PublishBarrier, 'applies', () => false),
+  },
+  {
+    name: 'an acknowledgement overtakes a publish to the same length-limited queue',
+    checkers: ['channel order'],
+    world: 'channels',
+    break: () => patch(BrokerChannelImpl, 'routed', ignore),
+  },
+  {
+    name: 'reject-publish ignores the free prefetch of consumers',
+    checkers: ['channel order'],
+    world: 'channels',
+    break: () => patch(LengthLimit, 'outflow', () => 0),
+  },
+  {
+    name: 'consumers that share a prefetch limit are always woken in the same order',
+    checkers: ['fairness'],
+    world: 'channels',
+    break: () =>
+      patch(FairShare, 'resume', (self) => {
+        for (const consumer of [...(Reflect.get(self, 'waiting') as Set<{ wake(): void }>)]) consumer.wake();
       }),
   },
 ];
