@@ -3,7 +3,7 @@ import rabbitmq from '../systems/rabbitmq.mjs';
 import { freePort } from './processes.mjs';
 
 /**
- * The AMQP brokers. Each has `version()` and `start()`, which returns `{ url, pid, stop() }`. All brokers are measured
+ * The AMQP brokers. Each has `version()` and `start()`, which returns `{ url, pid, stop(), restart() }`. All brokers are measured
  * with the same clients.
  */
 const systems = {
@@ -13,8 +13,15 @@ const systems = {
     client: 'raw socket and amqplib',
     version: trunkline.version,
     async start() {
-      const address = `127.0.0.1:${await freePort()}`;
-      return { ...(await trunkline.start({ amqp: { address } })), url: `amqp://${address}` };
+      const port = await freePort();
+      const address = `127.0.0.1:${port}`;
+      // A restarted dispatcher opens the AMQP port last, after it has restored the queues and bindings.
+      const broker = (server) => ({
+        ...server,
+        url: `amqp://${address}`,
+        restart: async () => broker(await server.restart(port)),
+      });
+      return broker(await trunkline.start({ amqp: { address } }));
     },
   },
   rabbitmq,

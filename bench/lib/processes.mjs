@@ -76,10 +76,15 @@ export async function startServer(name, program, args, { port, env = {} }) {
   const exited = new Promise((resolve) => child.once('exit', resolve));
   const server = {
     pid: child.pid,
+    /** Stops the server gracefully and starts it again. Resolves with the new server once `readyPort` is open. */
+    async restart(readyPort = port) {
+      await server.stop('SIGTERM', READY_MS);
+      return startServer(name, program, args, { port: readyPort, env });
+    },
     /** Stops the server's process group and resolves when the server has exited. */
-    async stop(signal = 'SIGTERM') {
+    async stop(signal = 'SIGTERM', graceMs = 5000) {
       signalGroup(child, signal);
-      const late = setTimeout(() => signalGroup(child, 'SIGKILL'), 5000);
+      const late = setTimeout(() => signalGroup(child, 'SIGKILL'), graceMs);
       if (child.exitCode === null && child.signalCode === null) await exited;
       clearTimeout(late);
       signalGroup(child, 'SIGKILL');

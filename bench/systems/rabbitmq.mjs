@@ -50,11 +50,16 @@ export default {
       await epmd.stop();
       throw error;
     }
-    const stop = async () => {
-      await server.stop('SIGKILL');
-      await epmd.stop();
-    };
-    return { pid: server.pid, stop, url: `amqp://127.0.0.1:${port}` };
+    const broker = (running) => ({
+      pid: running.pid,
+      url: `amqp://127.0.0.1:${port}`,
+      async stop() {
+        await running.stop('SIGKILL');
+        await epmd.stop();
+      },
+      restart: async () => broker(await running.restart()),
+    });
+    return broker(server);
   },
 
   async connect(url) {

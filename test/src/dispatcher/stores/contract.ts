@@ -384,7 +384,7 @@ export function agreesWithModel(
       weight: 2,
       arbitrary: fc.record({
         kind: fc.constant('put' as const),
-        key: fc.constantFrom('a', 'b', 'c'),
+        key: fc.constantFrom('a', 'ab', 'abc', 'b'),
         value: fc.option(fc.uint8Array({ maxLength: 50 }), { nil: null }),
       }),
     },
@@ -408,12 +408,17 @@ export function agreesWithModel(
             if (!survives) continue;
             await store.close();
             store = place.store();
-            const { records, queues } = await store.open();
+            const { records, recordSet, queues } = await store.open();
             const byQueue = (list: StoreContents['queues']) => [...list].sort((a, b) => a.queue - b.queue);
             assert.deepEqual(byQueue(queues), byQueue(model.stored()));
             const sorted = (map: ReadonlyMap<string, Uint8Array>) =>
               [...map].map(([key, value]) => [key, Buffer.from(value).toString('hex')]).sort();
             assert.deepEqual(sorted(records), sorted(model.records));
+            const rest = recordSet?.();
+            if (rest === undefined) continue;
+            const taken = new Map(rest.take('ab'));
+            assert.deepEqual(sorted(taken), sorted(new Map([...records].filter(([key]) => key.startsWith('ab')))));
+            assert.equal([...taken, ...rest].length, records.size);
             continue;
           }
           const append: ReturnType<typeof chunk>[] = [];
