@@ -33,6 +33,8 @@ export {
   type QueueInfo,
   QueueMessage,
   type QueueOptions,
+  type RedriveOptions,
+  type RedriveResult,
   type RequestOptions,
   type SlowEvent,
   type SnapshotEvent,

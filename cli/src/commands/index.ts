@@ -22,6 +22,7 @@ import { keygen } from './keygen.js';
 import { provide } from './provide.js';
 import { publish } from './publish.js';
 import { declare, deleteQueue, pause, peek, purge, queues, redeliver, remove, resume } from './queues.js';
+import { redrive } from './redrive.js';
 import { request } from './request.js';
 import { sharing } from './sharing.js';
 import { sub } from './sub.js';
@@ -59,6 +60,7 @@ export const groups: readonly CommandGroup[] = [
       { command: purge, example: 'trunkline purge 4001' },
       { command: remove, example: 'trunkline remove 4001 17' },
       { command: redeliver, example: 'trunkline redeliver 4001 --group workers' },
+      { command: redrive, example: 'trunkline redrive 4002 --dry-run' },
       { command: pause, example: 'trunkline pause 4001 --group workers' },
       { command: resume, example: 'trunkline resume 4001 --group workers' },
       { command: declare, example: `trunkline declare 4002 --name mails --options '{"storage":"memory"}'` },

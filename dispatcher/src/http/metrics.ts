@@ -148,6 +148,13 @@ const queueMetrics: readonly Metric<QueueEntry>[] = [
     ({ queue }) => [...queue.allGroups()].reduce((sum, { states }) => sum + states.failingCount, 0),
   ],
   [
+    'queue_redriven_total',
+    'counter',
+    '',
+    'Dead letters that were moved from the queue back to their original queues.',
+    ({ queue }) => queue.counters.redriven,
+  ],
+  [
     'queue_dead_lettered_total',
     'counter',
     '',

@@ -20,5 +20,13 @@ export type { QueueEntry } from './queue-directory.js';
 export type { DeadLetter } from './queue-host.js';
 export { Queues, type QueuesListener, type QueuesOptions } from './queues.js';
 export { type Range, Ranges } from './ranges.js';
+export { NOT_DEAD, type RedriveRoute } from './redrive/route.js';
 export type { RecordSet } from './storage/record-set.js';
-export { AMQP_FORM, deliveryCopy, isAmqpForm, type NativeReader, nativeCopy } from './storage/stored-message.js';
+export {
+  AMQP_FORM,
+  deliveryCopy,
+  isAmqpForm,
+  type NativeReader,
+  nativeCopy,
+  REDRIVEN,
+} from './storage/stored-message.js';

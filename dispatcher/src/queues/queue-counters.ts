@@ -5,4 +5,6 @@ export class QueueCounters {
   acknowledged = 0;
   redelivered = 0;
   deadLettered = 0;
+  /** Dead letters that were moved from this queue back to their original queues. */
+  redriven = 0;
 }

@@ -233,6 +233,11 @@ export class Queue extends DeprecatedQueue {
     if (consumed > this.floor) this.raiseFloor(consumed);
   }
 
+  /** Frees the space of the removed messages at the head of the queue. */
+  trimRemoved(): void {
+    if (this.removed.has(this.floor + 1)) this.raiseFloor(this.floor);
+  }
+
   /**
    * Deletes the messages up to sequence number `to`, and reports the loss to consumer groups that had not finished with
    * them.

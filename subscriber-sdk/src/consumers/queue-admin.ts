@@ -1,5 +1,6 @@
 import type { Message } from '../message.js';
 import type { RequestOptions } from '../options.js';
+import { type RedriveOptions, type RedriveResult, redriveInSteps } from './redrive.js';
 
 /** Options of a queue. They have the same names and defaults as in the configuration file. */
 export interface QueueOptions {
@@ -210,6 +211,16 @@ export class QueueAdmin {
   /** Redelivers a consumer group's unacknowledged and delayed messages now, and resolves with their number. */
   async redeliver(code: number, group: string): Promise<number> {
     return (await this.call<{ redelivered: number }>({ do: 'redeliver', code, group })).redelivered;
+  }
+
+  /**
+   * Moves dead letters back to their original queues, where only the consumer group that failed a message receives it.
+   * @param code Service code of a dead letter queue, or of a queue whose dead letters are to be moved.
+   * @throws TrunklineError FILTER_INVALID, or QUEUE_FULL if an original queue is full. Each message is then in exactly
+   * one of the two queues, so the call can be repeated.
+   */
+  redrive(code: number, options: RedriveOptions = {}): Promise<RedriveResult> {
+    return redriveInSteps((params) => this.call(params), code, options);
   }
 
   /**

@@ -14,6 +14,7 @@ import { nativeCopy, storedAt } from '../../queues/storage/stored-message.js';
 import type { AdminContext } from '../context.js';
 import { type Fields, type Inputs, invalid } from '../input.js';
 import type { Action } from '../operation.js';
+import { redriveInputs, runRedrive } from './redrive.js';
 
 /** Maximum number of messages returned by one `peek`. */
 const MAX_PEEK = 1000;
@@ -82,6 +83,11 @@ export const queueActions: Readonly<Record<string, Action>> = {
     async (dispatcher, fields) => ({
       redelivered: groupOf(dispatcher, fields).redeliver(),
     }),
+  ),
+  redrive: action(
+    'Moves dead letters back to their original queues, for the consumer groups that failed them.',
+    redriveInputs,
+    runRedrive,
   ),
   pauseGroup: action(
     'Pauses delivery to a consumer group. The group stays paused across restarts.',

@@ -1,3 +1,4 @@
+import type { RedriveRoute } from '../../queues/index.js';
 import type { AmqpChannelRow, AmqpConnectionRow, AmqpConsumerRow } from './clients.js';
 
 /** A row of the `vhosts` view. */
@@ -67,6 +68,8 @@ export interface OperatedBroker {
   connections(): Iterable<AmqpConnectionRow>;
   channels(): Iterable<AmqpChannelRow>;
   consumers(): Iterable<AmqpConsumerRow>;
+  /** Returns the route of an AMQP dead letter in the queue with the given code, or the reason why it has none. */
+  redriveRoute?(code: number, bytes: Uint8Array, at: number): RedriveRoute | string;
   closeConnection(id: number, reason: string): boolean;
   declareVhost(name: string): Promise<void>;
   deleteVhost(name: string): Promise<boolean>;

@@ -38,7 +38,7 @@ export async function addQueueProblems(
         kind: 'dead',
         text: `${counted(queue.depth, 'dead letter')} in ${name}`,
         messages: queue.depth,
-        advice: 'These messages could not be processed. The attributes of each message give the reason.',
+        advice: `The attributes of each message give the reason for its failure. To retry the messages, run trunkline redrive ${code}.`,
         command: `trunkline peek ${code}`,
       });
     }

@@ -9,6 +9,7 @@ import type {
   VhostRow,
 } from '../../admin/amqp/broker.js';
 import type { AmqpChannelRow, AmqpConnectionRow, AmqpConsumerRow } from '../../admin/amqp/clients.js';
+import type { RedriveRoute } from '../../queues/index.js';
 import { AmqpError } from '../codec/reply.js';
 import type { Broker } from './broker.js';
 import { channelRows, connectionRows, consumerRows } from './client-rows.js';
@@ -20,6 +21,7 @@ import { type NamedKind, OPERATOR } from './names.js';
 import { publishOne } from './operator-publish.js';
 import type { BindingTerms } from './ports.js';
 import { extractCopies } from './publish/carbon-copies.js';
+import { amqpRoute } from './queues/redrive-route.js';
 import type { VirtualHost } from './virtual-host.js';
 
 /** Implements the admin views and actions for the AMQP broker. */
@@ -29,6 +31,11 @@ export class BrokerOperator implements OperatedBroker {
     private readonly version: string,
     private readonly pace: Pace = atOnce,
   ) {}
+
+  redriveRoute(code: number, bytes: Uint8Array, at: number): RedriveRoute | string {
+    const deadLetters = this.broker.owners.get(code);
+    return deadLetters === undefined ? `queue ${code} is not an AMQP queue` : amqpRoute(deadLetters, bytes, at);
+  }
 
   *vhosts(): Generator<VhostRow> {
     const connections = new Map<VirtualHost, number>();

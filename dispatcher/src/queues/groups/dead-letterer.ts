@@ -1,6 +1,7 @@
 import { readU32 } from '@trunkline/proto';
 import type { Confirm } from '../publish/publisher.js';
 import type { CachedChunk } from '../storage/cached-chunk.js';
+import { isForGroup } from '../storage/stored-message.js';
 import { ChunkLoader } from './chunk-loader.js';
 import type { Group } from './group.js';
 
@@ -72,7 +73,9 @@ export class DeadLetterer {
     const chunk = this.chunkOf(sequence);
     if (chunk === undefined) return false;
     this.waiting.delete(sequence);
-    this.send(chunk, sequence, cause);
+    // Length limits and expiry also drop unread messages, which may have been redriven for another group.
+    if (isForGroup(chunk.bytes, chunk.offsetOf(sequence), group.name)) this.send(chunk, sequence, cause);
+    else group.settle(sequence, sequence);
     return true;
   }
 

@@ -1,6 +1,6 @@
 import { MAX_DELAY, readU32, Timer } from '@trunkline/proto';
 import type { CachedChunk } from '../storage/cached-chunk.js';
-import { isTimed, timesOf } from '../storage/stored-message.js';
+import { isConditional, isForGroup, isTimed, timesOf } from '../storage/stored-message.js';
 import type { Group } from './group.js';
 import { GroupReader } from './group-reader.js';
 import type { Member } from './member.js';
@@ -165,7 +165,7 @@ export class DeliveryLoop {
     while (sequence <= bound) {
       const length = readU32(bytes, at);
       if (length > member.port.maxMessage || (sequence > next && at + length - start > maxBytes)) break;
-      skip = (needsChecks || isTimed(bytes, at)) && !this.isDue(chunk, at, sequence);
+      skip = (needsChecks || isConditional(bytes, at)) && !this.isDue(chunk, at, sequence);
       excluded = !skip && !member.selects(bytes, at);
       if (skip || excluded) break;
       at += length;
@@ -193,10 +193,11 @@ export class DeliveryLoop {
     selection?.examinedUpTo(sequence);
   }
 
-  /** Whether the message has not been removed and matches the group's current filter. */
+  /** Whether the message has not been removed, is meant for the group, and matches the group's current filter. */
   private isWanted(bytes: Uint8Array, at: number, sequence: number): boolean {
-    const { queue, filter } = this.group;
-    return !queue.removed.has(sequence) && (filter === undefined || filter.matches(bytes, at));
+    const { queue, filter, name } = this.group;
+    if (queue.removed.has(sequence) || !isForGroup(bytes, at, name)) return false;
+    return filter === undefined || filter.matches(bytes, at);
   }
 
   /** Whether the message can be delivered now: it matches the filter, its delay has elapsed and it has not expired. */

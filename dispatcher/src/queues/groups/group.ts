@@ -381,6 +381,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     if (start > to) return;
     const unread = states.waitingCount > 0 ? start : Math.max(start, this.next);
     let lost = states.countOpen(start, to);
+    if (this.next <= to) lost -= this.queue.removed.countIn(Math.max(start, this.next), to);
     for (const member of this.members) for (const part of member.inFlight.all()) lost -= overlap(part, start, to);
     this.nextUnread = Math.max(this.next, to + 1);
     this.settle(start, to);

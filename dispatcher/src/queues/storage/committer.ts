@@ -136,6 +136,12 @@ export class Committer implements Flushable {
     else this.scheduleLazily();
   }
 
+  /** Writes a queue's records in the commit that is being assembled, or else in the next one, whatever its size. */
+  includeRecords(queue: Queue): void {
+    queue.pending.add();
+    if (this.changedRecords.at(-1) !== queue) this.changedRecords.push(queue);
+  }
+
   groupChanged(group: Group, urgent: boolean): void {
     this.groups.add(group);
     if (urgent) this.schedule();

@@ -11,6 +11,8 @@ import { RecordReader, RecordWriter } from './record-bytes.js';
 export class RemovedMessages extends Ranges {
   /** Blocks of sequence numbers whose store records must be rewritten. */
   private readonly changed = new LazySet<number>();
+  /** Messages that an unfinished commit moves to another queue. Only the store records list them as removed. */
+  private moving: Ranges | undefined = undefined;
 
   constructor(private readonly durable: boolean) {
     super();
@@ -26,6 +28,14 @@ export class RemovedMessages extends Ranges {
     this.changing(first, last);
     super.remove(first, last);
     this.changing(last + 1, last + 1);
+  }
+
+  /** Sets whether a message is being moved to another queue. */
+  setMoving(sequence: number, moving: boolean): void {
+    this.moving ??= new Ranges();
+    if (moving) this.moving.add(sequence, sequence);
+    else this.moving.remove(sequence, sequence);
+    this.changed.add(pageOf(sequence));
   }
 
   /** Schedules a rewrite of the store records that hold the removed ranges overlapping the given range. */
@@ -47,13 +57,22 @@ export class RemovedMessages extends Ranges {
     return pages;
   }
 
+  /** Returns the ranges of one store record: the removed ranges that begin in its block, and the moving messages. */
+  private storedRanges(from: number, to: number): Ranges {
+    const ranges = new Ranges();
+    for (const { first, last } of this.overlapping(from, to)) if (first >= from) ranges.add(first, last);
+    for (const { first, last } of this.moving?.overlapping(from, to) ?? []) {
+      ranges.add(Math.max(first, from), Math.min(last, to));
+    }
+    return ranges;
+  }
+
   private encode(page: number): Uint8Array | null {
     const start = page * PAGE_MESSAGES;
     const writer = new RecordWriter().integer(1);
     let end = start;
     let empty = true;
-    for (const { first, last } of this.overlapping(start, start + PAGE_MESSAGES - 1)) {
-      if (first < start) continue;
+    for (const { first, last } of this.storedRanges(start, start + PAGE_MESSAGES - 1)) {
       writer.integer(first - end).integer(last - first);
       end = last;
       empty = false;

@@ -26,10 +26,15 @@ import {
  * @internal
  */
 export const AMQP_FORM = 128;
+/**
+ * Header flag for a stored message that only the consumer group named by its `redriveGroup` attribute receives. The flag
+ * is never sent to clients, for which the same bit has another meaning.
+ */
+export const REDRIVEN = 64;
 /** The header flags that a publisher may set. The dispatcher controls all other flags. */
 export const PUBLISHER_FLAGS = Flag.JSON | Flag.TIMED;
 /** The header flags allowed on messages that the dispatcher publishes internally. */
-export const OWN_FLAGS = PUBLISHER_FLAGS | AMQP_FORM;
+export const OWN_FLAGS = PUBLISHER_FLAGS | AMQP_FORM | REDRIVEN;
 const NO_META: Meta = Object.freeze({ tag: '', key: '', attrs: Object.freeze(Object.create(null)), contentType: '' });
 
 /** The values written into messages when they are stored: first sequence number, time, and a mask of allowed flags. */
@@ -60,6 +65,16 @@ export function storedAt(bytes: Uint8Array, at: number): number {
 
 export function isTimed(bytes: Uint8Array, at: number): boolean {
   return (bytes[at + OFFSET.flags]! & Flag.TIMED) !== 0;
+}
+
+/** Whether a message is delayed, expires, or is meant for a single consumer group. */
+export function isConditional(bytes: Uint8Array, at: number): boolean {
+  return (bytes[at + OFFSET.flags]! & (Flag.TIMED | REDRIVEN)) !== 0;
+}
+
+/** Whether a message is meant for a consumer group. Only a redriven dead letter is restricted to one group. */
+export function isForGroup(bytes: Uint8Array, at: number, group: string): boolean {
+  return (bytes[at + OFFSET.flags]! & REDRIVEN) === 0 || metaOf(bytes, at)?.attrs.redriveGroup === group;
 }
 
 /** Returns the times at which a message becomes deliverable and expires. `messageTtl` is the queue's default TTL. */
@@ -140,7 +155,7 @@ export function deliveryCopy(
   const { code, line, count, redelivered = count > 1 } = delivery;
   const flags = redelivered ? Flag.REDELIVERED : 0;
   for (let at = 0; at < copy.length; at += readU32(copy, at)) {
-    copy[at + OFFSET.flags] = copy[at + OFFSET.flags]! | flags;
+    copy[at + OFFSET.flags] = (copy[at + OFFSET.flags]! & ~REDRIVEN) | flags;
     writeU32(copy, at + OFFSET.code, code);
     writeU32(copy, at + OFFSET.line, line);
     writeU32(copy, at + OFFSET.generation, count);
@@ -149,10 +164,11 @@ export function deliveryCopy(
 }
 
 /**
- * Copies a message with additional attributes, for publishing to another queue. If the combined metadata would be too
+ * Copies a message with additional attributes, for publishing to another queue. An undefined value removes an attribute. If the combined metadata would be too
  * large, the message's original metadata is dropped.
  */
-export function withAttributes(bytes: Uint8Array, at: number, attrs: Meta['attrs']): Uint8Array {
+export function withAttributes(bytes: Uint8Array, at: number, changes: Partial<Meta['attrs']>): Uint8Array {
+  const attrs = changes as Meta['attrs'];
   const { ttlMs: _ttl, delayMs: _delay, ...meta } = metaOf(bytes, at) ?? NO_META;
   let encoded: Uint8Array;
   try {
@@ -168,5 +184,19 @@ export function withAttributes(bytes: Uint8Array, at: number, attrs: Meta['attrs
   writeHeader(message, 0, message.length, { type: Type.PUBLISH, code, flags, metaLength: encoded.length });
   message.set(encoded, HEADER_BYTES);
   message.set(body, HEADER_BYTES + encoded.length);
+  return message;
+}
+
+/** Copies a dead letter without its dead letter attributes, for delivery to one consumer group of its original queue. */
+export function redrivenCopy(bytes: Uint8Array, at: number, group: string): Uint8Array {
+  const message = withAttributes(bytes, at, {
+    deadReason: undefined,
+    deadOrigin: undefined,
+    deadGroup: undefined,
+    deadSequence: undefined,
+    deadCount: undefined,
+    redriveGroup: group,
+  });
+  message[OFFSET.flags] = message[OFFSET.flags]! | REDRIVEN;
   return message;
 }

@@ -44,6 +44,8 @@ export interface PublishedMessages {
   readonly count: number;
   readonly number: number;
   readonly priority: number;
+  /** Whether the messages come from a dead letter queue, which keeps them if this queue rejects them. */
+  readonly isRedriven?: boolean;
   /** Set if the messages go to several queues, which then reference the bytes instead of copying them. */
   readonly shared?: SharedMessages;
 }

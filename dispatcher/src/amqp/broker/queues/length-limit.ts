@@ -113,7 +113,7 @@ export class LengthLimit {
         continue;
       }
       take(at);
-      this.refuse(buffer, at);
+      if (messages.isRedriven !== true) this.refuse(buffer, at);
       confirm.refused(number, 1, FULL);
     }
     take(end);

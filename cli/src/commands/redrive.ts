@@ -1,0 +1,71 @@
+import { printable } from '@trunkline/proto';
+import { type RedriveResult, redriveInSteps } from '@trunkline/subscriber/core';
+import type { Command } from '../command.js';
+import { Exit } from '../exit.js';
+import { groupNameOf } from '../group.js';
+import { toJson } from '../json.js';
+import { printError, stdout } from '../output.js';
+import { grouped, Progress } from '../progress.js';
+import { definedOnly } from '../watch.js';
+import { adminOptions, adminRequest, withClient } from './admin.js';
+
+export const redrive: Command = {
+  name: 'redrive',
+  summary: 'move dead letters back to the consumer groups that failed them',
+  operands: 'CODE',
+  count: { min: 1, max: 1 },
+  options: {
+    filter: { value: 'EXPR', help: 'move only the dead letters that match this CEL filter' },
+    group: { value: 'NAME', help: 'move only the dead letters of this consumer group' },
+    limit: { value: 'N', help: 'move at most N messages' },
+    'dry-run': { help: 'report the messages without moving them' },
+    ...adminOptions,
+    json: { help: 'print the result as JSON' },
+  },
+  details: `CODE is a dead letter queue, or a queue whose dead letters are to be moved. Each message is moved atomically, so
+an interrupted command can be run again. If standard error is a terminal, a progress line is shown.
+
+Exit codes: 1 some messages cannot be moved, 3 request rejected, 4 timeout.`,
+  run: (input) =>
+    withClient(input, 'redrive', async (client) => {
+      const dryRun = input.flag('dry-run');
+      const selection = { filter: input.text('filter'), group: groupNameOf(input), limit: input.integer('limit', 1) };
+      let latest: RedriveResult | undefined;
+      const progress = new Progress(
+        () => latest?.examined ?? 0,
+        (rate) =>
+          latest === undefined
+            ? 'redrive: starting'
+            : `${summary(latest, dryRun)}, ${grouped(latest.remaining)} to examine, ${rate}`,
+      );
+      const onProgress = (result: RedriveResult) => {
+        latest = result;
+      };
+      try {
+        const request = (params: object) => adminRequest(client, input, params);
+        const result = await redriveInSteps(request, input.code(), { ...definedOnly(selection), dryRun, onProgress });
+        progress.stop();
+        for (const line of input.flag('json') ? [toJson(result)] : lines(result, dryRun)) stdout.line(line);
+        return result.skipped === 0 ? Exit.OK : Exit.FAILED;
+      } catch (error) {
+        progress.stop();
+        if (latest !== undefined && !dryRun) printError(`at least ${summary(latest, false)}`);
+        throw error;
+      }
+    }),
+};
+
+function summary({ redriven }: RedriveResult, dryRun: boolean): string {
+  return `${redriven} ${redriven === 1 ? 'message' : 'messages'} ${dryRun ? 'would be redriven' : 'redriven'}`;
+}
+
+function lines(result: RedriveResult, dryRun: boolean): string[] {
+  const { deadLetterQueue, destinations, reasons } = result;
+  return [
+    `${summary(result, dryRun)} from queue ${deadLetterQueue}`,
+    ...destinations.map(
+      ({ code, group, messages }) => `  ${messages} to queue ${code}, ${group === '' ? 'no group' : `group ${group}`}`,
+    ),
+    ...reasons.map(({ reason, messages }) => `  ${messages} skipped: ${reason}`),
+  ].map((line) => printable(line));
+}

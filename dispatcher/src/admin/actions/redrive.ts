@@ -1,0 +1,69 @@
+import { TrunklineError } from '@trunkline/proto';
+import type { Queues } from '../../queues/index.js';
+import { redrive } from '../../queues/redrive/redrive.js';
+import type { AdminContext } from '../context.js';
+import type { Fields, Inputs } from '../input.js';
+
+const MAX = Number.MAX_SAFE_INTEGER;
+const integer = (description: string, minimum: number) =>
+  ({ description, type: 'integer', minimum, maximum: MAX }) as const;
+
+export const redriveInputs: Inputs = {
+  filter: { description: 'Move only the dead letters that match this filter.', type: 'string', default: '' },
+  group: { description: 'Move only the dead letters of this consumer group.', type: 'string' },
+  limit: integer('Maximum number of messages to move.', 1),
+  dryRun: { description: 'Report the messages without moving them.', type: 'boolean', default: false },
+  after: { ...integer('Start after this sequence number of the dead letter queue.', 0), default: 0 },
+  until: integer('Stop at this sequence number. Defaults to the newest dead letter.', 0),
+  maxTimeMs: integer(
+    'Stop after about this long, and return "next" as the value of "after" with which to continue.',
+    1,
+  ),
+};
+
+interface RedriveFields {
+  readonly code: number;
+  readonly filter: string;
+  readonly group?: string;
+  readonly limit?: number;
+  readonly dryRun: boolean;
+  readonly after: number;
+  readonly until?: number;
+  readonly maxTimeMs?: number;
+}
+
+export async function runRedrive({ queues, broker }: AdminContext, fields: Fields): Promise<object> {
+  const {
+    code,
+    filter,
+    group,
+    limit = MAX,
+    dryRun,
+    after,
+    until = MAX,
+    maxTimeMs = MAX,
+  } = fields as unknown as RedriveFields;
+  const deadLetterQueue = deadLetterQueueOf(queues, code);
+  const source = queues.find(deadLetterQueue);
+  if (source === undefined) throw new TrunklineError('UNKNOWN_SERVICE', `no queue has the code ${deadLetterQueue}`);
+  const report = await redrive(queues, source, {
+    after,
+    until,
+    limit,
+    filter: filter.trim() === '' ? undefined : queues.compile(filter),
+    origin: deadLetterQueue === code ? undefined : code,
+    group,
+    dryRun,
+    maxTime: maxTimeMs,
+    amqpRoute: (bytes, at) => broker?.redriveRoute?.(deadLetterQueue, bytes, at) ?? 'AMQP is not configured',
+  });
+  return { deadLetterQueue, ...report };
+}
+
+/** Returns the code of the queue to read. A queue that receives no dead letters stands for its own dead letter queue. */
+function deadLetterQueueOf(queues: Queues, code: number): number {
+  const deadLetter = queues.find(code)?.options.deadLetter ?? 0;
+  if (deadLetter === 0) return code;
+  for (const { queue } of queues.all()) if (queue.options.deadLetter === code) return code;
+  return deadLetter;
+}

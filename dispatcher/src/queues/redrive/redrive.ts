@@ -1,0 +1,243 @@
+import { readU32, Timer, TrunklineError } from '@trunkline/proto';
+import { type MessageFilter, MIB } from '../options.js';
+import type { Confirm, PublishRefusal } from '../publish/publisher.js';
+import type { Queue } from '../queue.js';
+import type { Queues } from '../queues.js';
+import type { CachedChunk } from '../storage/cached-chunk.js';
+import { damageOf } from '../storage/chunk-source.js';
+import { isAmqpForm } from '../storage/stored-message.js';
+import { nativeRoute, type RedriveRoute, type RedriveRouter } from './route.js';
+
+/** Limits on the messages that are examined in one event-loop iteration. */
+const BATCH_MESSAGES = 512;
+const BATCH_BYTES = MIB;
+/** Maximum number of destinations, and of reasons for skipping, that a report lists. */
+const MAX_LISTED = 100;
+
+export interface RedriveTerms {
+  /** The range of sequence numbers to examine. */
+  readonly after: number;
+  readonly until: number;
+  /** Maximum number of messages to move. */
+  readonly limit: number;
+  readonly filter: MessageFilter | undefined;
+  /** If set, selects only the dead letters of the queue with this service code. */
+  readonly origin: number | undefined;
+  /** If set, selects only the dead letters of this consumer group. */
+  readonly group: string | undefined;
+  readonly dryRun: boolean;
+  /** Time after which the redrive stops and reports where to continue, in ms. */
+  readonly maxTime: number;
+  /** Routes dead letters in the AMQP format. */
+  readonly amqpRoute: RedriveRouter;
+}
+
+export interface RedriveReport {
+  /** Number of messages moved. In a dry run, the number that would be moved. */
+  redriven: number;
+  /** Number of selected messages that cannot be moved. */
+  skipped: number;
+  /** Number of messages read, including those that were not selected. */
+  examined: number;
+  /** Number of messages up to `until` that have not been examined. */
+  remaining: number;
+  until: number;
+  /** The value of `after` with which to continue, if the time ran out. */
+  next?: number;
+  destinations: { readonly code: number; readonly group: string; messages: number }[];
+  reasons: { readonly reason: string; messages: number }[];
+}
+
+/** The most recently started redrive of each dead letter queue. */
+const latest = new WeakMap<Queue, Promise<unknown>>();
+
+/**
+ * Moves dead letters back to the consumer groups that failed them. Redrives of one queue run one after another, so that
+ * no message is moved twice.
+ * @throws TrunklineError if a destination or the store rejects a message. Messages that were not moved stay in place.
+ */
+export function redrive(queues: Queues, deadLetters: Queue, terms: RedriveTerms): Promise<RedriveReport> {
+  const run = new Redrive(queues, deadLetters, terms);
+  const report = (latest.get(deadLetters) ?? Promise.resolve()).then(() => run.run());
+  latest.set(
+    deadLetters,
+    report.catch(() => {}),
+  );
+  return report;
+}
+
+class Redrive {
+  private readonly report: RedriveReport;
+  /** Sequence number of the last message examined. */
+  private position: number;
+  private chunks: readonly CachedChunk[] = [];
+  /** Number of messages that their destinations have neither stored nor rejected. */
+  private moving = 0;
+  private onIdle: () => void = () => {};
+  private failure: PublishRefusal | undefined = undefined;
+
+  constructor(
+    private readonly queues: Queues,
+    private readonly source: Queue,
+    private readonly terms: RedriveTerms,
+  ) {
+    // Exclude later dead letters, or a message that fails again would be moved forever.
+    const until = Math.min(terms.until, source.last);
+    this.position = terms.after;
+    this.report = { redriven: 0, skipped: 0, examined: 0, remaining: 0, until, destinations: [], reasons: [] };
+  }
+
+  async run(): Promise<RedriveReport> {
+    const { source, report, terms } = this;
+    const deadline = source.clock.now() + terms.maxTime;
+    while (this.hasMore) {
+      if (await this.load()) this.moveBatch();
+      await this.batchEnded();
+      if (!terms.dryRun && !source.closed) source.trimRemoved();
+      if (source.clock.now() >= deadline) break;
+    }
+    if (this.failure !== undefined) {
+      const { code, message, retryable } = this.failure;
+      throw new TrunklineError(code, `${message}; the dead letters that were not moved stay in their queue`, {
+        retryable,
+      });
+    }
+    const first = this.nextSequence;
+    if (first <= report.until)
+      report.remaining = report.until - first + 1 - source.removed.countIn(first, report.until);
+    return this.hasMore ? { ...report, next: this.position } : report;
+  }
+
+  private get nextSequence(): number {
+    return this.source.firstFrom(Math.max(this.position, this.source.floor) + 1);
+  }
+
+  private get hasMore(): boolean {
+    const { report } = this;
+    if (this.failure !== undefined || this.source.closed) return false;
+    return report.redriven + this.moving < this.terms.limit && this.nextSequence <= report.until;
+  }
+
+  private chunkOf(sequence: number): CachedChunk | undefined {
+    return (
+      this.chunks.find(({ first, last }) => first <= sequence && last >= sequence) ?? this.source.chunks.find(sequence)
+    );
+  }
+
+  /** Ensures that the next message is in memory. Returns false after skipping unreadable messages instead. */
+  private async load(): Promise<boolean> {
+    const { source, nextSequence } = this;
+    if (this.chunkOf(nextSequence) !== undefined) return true;
+    let unreadable: number;
+    try {
+      this.chunks = await source.chunks.read(nextSequence);
+      unreadable = (this.chunks[0]?.first ?? source.last + 1) - 1;
+    } catch (error) {
+      unreadable = damageOf(error)?.last ?? 0;
+      if (unreadable < nextSequence) throw error;
+    }
+    // The queue may have deleted messages during the read.
+    const [first, last] = [this.nextSequence, Math.min(unreadable, this.report.until)];
+    if (last < first) return true;
+    this.skip('the message cannot be read from the store', last - first + 1 - source.removed.countIn(first, last));
+    this.position = last;
+    return false;
+  }
+
+  private moveBatch(): void {
+    let chunk: CachedChunk | undefined;
+    for (let count = 0, bytes = 0; count < BATCH_MESSAGES && bytes < BATCH_BYTES && this.hasMore; count++) {
+      const sequence = this.nextSequence;
+      if (chunk === undefined || chunk.last < sequence) chunk = this.chunkOf(sequence);
+      if (chunk === undefined) return;
+      const at = chunk.offsetOf(sequence);
+      bytes += readU32(chunk.bytes, at);
+      this.position = sequence;
+      this.report.examined++;
+      this.examine(chunk.bytes, at, sequence);
+    }
+  }
+
+  private examine(bytes: Uint8Array, at: number, sequence: number): void {
+    const { filter, origin, group, dryRun, amqpRoute } = this.terms;
+    if (filter?.matches(bytes, at) === false) return;
+    const route = isAmqpForm(bytes, at) ? amqpRoute(bytes, at) : nativeRoute(this.queues, bytes, at);
+    if (typeof route === 'string') this.skip(route, 1);
+    else if ((origin ?? route.code) !== route.code || (group ?? route.group) !== route.group) return;
+    else if (dryRun) this.count(route);
+    else if (this.exceedsMemory(route)) this.fail(route, NO_MEMORY);
+    else {
+      this.moving++;
+      route.send(this.confirmFor(route, sequence));
+    }
+  }
+
+  /** Whether the move would take a message from disk into memory that the dispatcher does not have. */
+  private exceedsMemory({ code }: RedriveRoute): boolean {
+    return this.source.durable && this.queues.memory.isFull && this.queues.find(code)?.durable === false;
+  }
+
+  private confirmFor(route: RedriveRoute, sequence: number): Confirm {
+    const { source } = this;
+    const setMoving = (moving: boolean) => {
+      if (!source.durable || source.closed) return;
+      source.removed.setMoving(sequence, moving);
+      this.queues.committer.includeRecords(source);
+    };
+    const end = () => {
+      setMoving(false);
+      if (--this.moving === 0) this.onIdle();
+    };
+    return {
+      // The commit that stores the copy also removes the dead letter, so after a crash exactly one of them exists.
+      assigned: () => setMoving(true),
+      stored: () => {
+        if (!source.closed) source.remove(sequence);
+        source.counters.redriven++;
+        this.count(route);
+        end();
+      },
+      refused: (_number, _count, refusal) => {
+        if (refusal.code === 'MESSAGE_TOO_LARGE') this.skip(`the message is too large for queue ${route.code}`, 1);
+        else this.fail(route, refusal);
+        end();
+      },
+    };
+  }
+
+  /** Waits for the outcome of the batch, and then lets other work run. */
+  private async batchEnded(): Promise<void> {
+    if (this.moving > 0) {
+      await new Promise<void>((resolve) => {
+        this.onIdle = resolve;
+      });
+    }
+    await new Promise<void>((resolve) => this.source.timers.start(new Timer({ onTimer: () => resolve() }), 0));
+  }
+
+  private count({ code, group }: RedriveRoute): void {
+    const { destinations } = this.report;
+    this.report.redriven++;
+    const known = destinations.find((each) => each.code === code && each.group === group);
+    if (known !== undefined) known.messages++;
+    else if (destinations.length < MAX_LISTED) destinations.push({ code, group, messages: 1 });
+  }
+
+  private skip(reason: string, messages: number): void {
+    const { reasons } = this.report;
+    this.report.skipped += messages;
+    const known = reasons.find((each) => each.reason === reason);
+    if (known !== undefined) known.messages += messages;
+    else if (reasons.length < MAX_LISTED) reasons.push({ reason, messages });
+  }
+
+  private fail({ code }: RedriveRoute, refusal: PublishRefusal): void {
+    this.failure ??= { ...refusal, message: `queue ${code} rejected a dead letter: ${refusal.message}` };
+  }
+}
+
+const NO_MEMORY: PublishRefusal = {
+  code: 'LIMIT_EXCEEDED',
+  message: 'the dispatcher has reached its memory limit',
+  retryable: true,
+};
