@@ -54,8 +54,6 @@ export const queueActions: Readonly<Record<string, Action>> = {
     deleted: await queues.delete(fields.code as number),
   })),
   purge: action('Deletes all messages in a queue.', {}, async (dispatcher, fields) => {
-    // Include the messages that were published before the purge but are not stored yet.
-    await new Promise<void>((done) => queueOf(dispatcher, fields).publishBuffer.whenSettled(done));
     const purged = queueOf(dispatcher, fields).purge();
     await dispatcher.queues.committer.flushed();
     return { purged };
