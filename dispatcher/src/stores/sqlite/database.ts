@@ -40,6 +40,8 @@ export class StoreDatabase {
   private logged = 0;
   /** Whether the last checkpoint failed. */
   private stalled = false;
+  /** Number of free pages in the database file after the last vacuum step. */
+  private freePages = 0;
   private broken: Fault | undefined = undefined;
   private format: number;
   private readonly writeNumber: Statement;
@@ -120,7 +122,7 @@ export class StoreDatabase {
   housekeep(quiet: boolean): boolean {
     if (this.broken !== undefined) return false;
     try {
-      if (this.reclaim(quiet) || this.migrate() || this.vacuum()) return true;
+      if (this.reclaim(quiet) || this.migrate() || this.vacuum(quiet)) return true;
       if (quiet && this.logged >= this.logBytes / 4) this.checkpoint();
       this.space.hold();
     } catch (error) {
@@ -241,11 +243,16 @@ export class StoreDatabase {
     this.afterCommit();
   }
 
-  private vacuum(): boolean {
+  private vacuum(quiet: boolean): boolean {
     const free = readValue(this.database, 'PRAGMA freelist_count') as number;
+    // While new messages are filling the free pages, shrinking the file would only make it grow again.
+    const refilling = !quiet && free < this.freePages;
+    this.freePages = free;
+    if (refilling) return false;
     const pages = readValue(this.database, 'PRAGMA page_count') as number;
     if (free <= SPARE_PAGES || free <= pages / 4) return false;
-    this.database.exec(`PRAGMA incremental_vacuum(${VACUUM_PAGES})`);
+    this.transactions.runWithoutFlush(() => this.database.exec(`PRAGMA incremental_vacuum(${VACUUM_PAGES})`));
+    this.freePages -= VACUUM_PAGES;
     this.wrote(2 * VACUUM_PAGES * PAGE_BYTES);
     return true;
   }

@@ -147,7 +147,7 @@ export class QueueChunks {
   private deleteLeftovers(budget: StepBudget): void {
     const visited: Segment[] = [];
     try {
-      this.transactions.run(() => {
+      this.transactions.runWithoutFlush(() => {
         for (const segment of this.reclaimable) {
           visited.push(segment);
           if (segment.leftovers) this.reclaimSegment(segment, budget);
@@ -181,7 +181,7 @@ export class QueueChunks {
       this.empty.delete(segment);
       if (batch.push(segment) === EMPTY_BATCH) break;
     }
-    this.transactions.run(() => {
+    this.transactions.runWithoutFlush(() => {
       for (const segment of batch) if (segment.empty && this.has(segment)) this.remove(segment);
     });
   }

@@ -5,14 +5,31 @@ export class Transactions {
   private readonly begin: Statement;
   private readonly end: Statement;
   private undo: (() => void)[] = [];
+  /** Whether SQLite is currently set to flush each transaction to disk. */
+  private flushing = true;
 
   constructor(private readonly database: Database) {
     this.begin = database.prepare('BEGIN IMMEDIATE');
     this.end = database.prepare('COMMIT');
   }
 
+  /** Runs a transaction and flushes it to disk. */
   run(write: () => void): void {
+    this.transact(write, true);
+  }
+
+  /**
+   * Runs a cleanup transaction without waiting for the disk, so that it delays the next commit less. A power failure can
+   * undo the transaction, but only until a later transaction is flushed.
+   */
+  runWithoutFlush(write: () => void): void {
+    this.transact(write, false);
+  }
+
+  private transact(write: () => void, flush: boolean): void {
     try {
+      if (flush !== this.flushing) this.database.exec(`PRAGMA synchronous = ${flush ? 'FULL' : 'NORMAL'}`);
+      this.flushing = flush;
       this.begin.run();
       write();
       this.end.run();
