@@ -47,10 +47,23 @@ const limitMeanings: Readonly<Record<string, string>> = {
   subscriptions: 'requests rejected by the limit of subscriptions per session',
   filters: 'requests rejected by the limit of filters per session',
 };
+const memoryMeanings: Readonly<Record<string, string>> = {
+  limit: 'memory limit in bytes',
+  used: 'bytes that count against the limit',
+  alarm: 'whether publishers are blocked for lack of memory',
+  alarms: 'times that the memory alarm was raised',
+  queues: 'bytes in in-memory queues',
+  publishing: 'bytes that queues have accepted but not yet stored',
+  blocked: 'bytes received from blocked publishers',
+  cache: 'bytes in the read cache of the queues',
+  incoming: 'bytes in partly received AMQP messages and open transactions',
+  outboxes: 'bytes waiting for slow subscribers',
+  retained: 'bytes in responses retained for late subscribers',
+};
 
 /** Formats the `status` view as a table with a description of each field, most important fields first. */
 export function statusLines(view: Readonly<Record<string, unknown>>): string[] {
-  const { counters, transport, limited, ...fields } = view;
+  const { counters, transport, limited, memory, ...fields } = view;
   const all: Readonly<Record<string, unknown>> = { ...fields, ...(counters as object) };
   const unknown = Object.keys(all).filter((name) => meanings[name] === undefined);
   const rows = [...Object.keys(meanings), ...unknown]
@@ -62,7 +75,11 @@ export function statusLines(view: Readonly<Record<string, unknown>>): string[] {
       text(value),
       means[name] ?? '',
     ]);
-  const more = [...inner('limited', limited, limitMeanings), ...inner('transport', transport, transportMeanings)];
+  const more = [
+    ...inner('memory', memory, memoryMeanings),
+    ...inner('limited', limited, limitMeanings),
+    ...inner('transport', transport, transportMeanings),
+  ];
   return table(['field', 'value', 'description'], [...rows, ...more]);
 }
 

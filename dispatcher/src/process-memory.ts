@@ -7,6 +7,8 @@ import type { MemoryProbe } from './memory/budget.js';
 const DEFAULT_SHARE = 0.7;
 /** Estimated size of the executable, the thread stacks and SQLite's cache, which V8's statistics do not include. */
 const NATIVE_BYTES = 64 * 1024 * 1024;
+/** From Node.js 24 on, V8 counts resizable buffers as external memory. */
+const EXTERNAL_INCLUDES_PAGES = Number.parseInt(process.versions.node, 10) >= 24;
 
 /** Measures this process. Resident size is unsuitable, because the allocator keeps freed memory for reuse. */
 export function processMemory(): MemoryProbe {
@@ -14,11 +16,12 @@ export function processMemory(): MemoryProbe {
   const available = Math.min(process.constrainedMemory() || Number.POSITIVE_INFINITY, totalmem());
   return {
     defaultLimit: Math.floor(available * DEFAULT_SHARE),
-    used(limit) {
+    used(limit, { capacity, releasable }) {
       const { used_heap_size: heap, external_memory: external, heap_size_limit: heapLimit } = getHeapStatistics();
       // V8 ends the process when the heap is full, so a nearly full heap counts as a nearly full budget.
       const heapShare = heap / heapLimit;
-      return Math.max(NATIVE_BYTES + heap + external, heapShare > 0.5 ? heapShare * limit : 0);
+      const pages = EXTERNAL_INCLUDES_PAGES ? -releasable : capacity;
+      return Math.max(NATIVE_BYTES + heap + external + pages, heapShare > 0.5 ? heapShare * limit : 0);
     },
     collectGarbage: collectAll,
   };

@@ -54,3 +54,12 @@ groups:
         annotations:
           summary: "The oldest message in {{ $labels.queue }} is {{ $value | humanizeDuration }} old, and a consumer group has a backlog."
           action: trunkline queues
+
+      - alert: TrunklineMemoryAlarm
+        expr: max_over_time(trunkline_memory_alarm[1m]) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The dispatcher at {{ $labels.instance }} is blocking publishers because it has reached its memory limit.
+          action: trunkline queues --sort -bytes

@@ -218,6 +218,7 @@ export async function metricsOf(dispatcher: AdminContext, delay: EventLoopDelay)
   await addQueues(text, dispatcher);
   await addSessions(text, dispatcher);
   addNodes(text, dispatcher);
+  addMemory(text, dispatcher);
   addProcess(text, dispatcher, delay, await openFiles());
   return text.toString();
 }
@@ -325,6 +326,17 @@ function addNodes(text: MetricsText, { cluster }: AdminContext): void {
     'Number of streams received from each node. For the local node, the number of upstream subscriptions to providers.';
   const upstreams = nodes.map(({ node, upstreams: count }): MetricSample => [label('from', node), count]);
   text.add('trunkline_node_upstreams', 'gauge', help, upstreams.slice(0, MAX_LABELS));
+}
+
+function addMemory(text: MetricsText, { core }: AdminContext): void {
+  const { limit, used, alarm, alarms, accounts } = core.memory.usage();
+  const gauge = (name: string, help: string, value: number) => text.add(name, 'gauge', help, [['', value]]);
+  if (Number.isFinite(limit)) gauge('trunkline_memory_limit_bytes', 'The value of memory.limit, in bytes.', limit);
+  gauge('trunkline_memory_used_bytes', 'Memory that counts against memory.limit, in bytes.', used);
+  gauge('trunkline_memory_alarm', '1 while the memory alarm blocks publishers, otherwise 0.', Number(alarm));
+  text.add('trunkline_memory_alarms_total', 'counter', 'Times that the memory alarm was raised.', [['', alarms]]);
+  const samples = Object.entries(accounts).map(([name, bytes]): MetricSample => [label('account', name), bytes]);
+  text.add('trunkline_memory_account_bytes', 'gauge', 'Memory used for messages, in bytes, by purpose.', samples);
 }
 
 function addProcess(

@@ -1,4 +1,5 @@
 import { type Clock, type Flushable, type Flusher, type Log, Timer, type Timers } from '@trunkline/proto';
+import { PageArena } from './page-arena.js';
 import { ReadCache } from './read-cache.js';
 
 const MIB = 1024 * 1024;
@@ -18,13 +19,15 @@ const MIN_PAUSE = 100;
 /** An idle process collects garbage after releasing at least this many bytes, to return them to the system. */
 const MIN_RELEASE = 32 * MIB;
 const TICK_MS = 1000;
+/** Minimum time between two logged alarms, in milliseconds. */
+const LOG_INTERVAL = 10_000;
 
 /** Measures the memory of the process. Without a probe, the budget relies on its accounts alone. */
 export interface MemoryProbe {
   /** The limit in bytes that applies if the configuration has none. */
   readonly defaultLimit: number;
   /** Returns the bytes in use, including garbage that has not been collected. */
-  used(limit: number): number;
+  used(limit: number, pages: { readonly capacity: number; readonly releasable: number }): number;
   collectGarbage(): void;
 }
 
@@ -34,6 +37,8 @@ export interface MemoryUsage {
   readonly used: number;
   /** Whether publishers are blocked. */
   readonly alarm: boolean;
+  /** Number of times that the alarm was raised since startup. */
+  readonly alarms: number;
   readonly accounts: Readonly<Record<AccountName, number>>;
 }
 
@@ -76,11 +81,14 @@ export class MemoryBudget implements Flushable {
   /** Responses that streams retain for late subscribers. */
   readonly retained = new MemoryAccount(this);
   readonly cache = new ReadCache(new MemoryAccount(this));
+  readonly pages: PageArena;
   limit = Number.POSITIVE_INFINITY;
   /** Whether publishers are blocked. */
   alarm = false;
   /** Number of times that the alarm was raised. */
   alarms = 0;
+  /** The time at which the current alarm was raised, on the monotonic clock. */
+  alarmSince = 0;
   /** Whether total usage is above the high watermark even after the cache was evicted. */
   underPressure = false;
   /** Called after the alarm or the pressure has changed. */
@@ -100,6 +108,8 @@ export class MemoryBudget implements Flushable {
   /** Highest sum of the accounts since the last garbage collection. */
   private peak = 0;
   private nextCollection = 0;
+  private nextLog = Number.NEGATIVE_INFINITY;
+  private isLogged = false;
   private waiting: (() => void)[] = [];
   private readonly timer = new Timer({ onTimer: () => this.tick() });
 
@@ -107,7 +117,9 @@ export class MemoryBudget implements Flushable {
     private readonly ports: { readonly clock: Clock; readonly timers: Timers; readonly flusher: Flusher },
     private readonly log: Log,
     private readonly probe?: MemoryProbe,
-  ) {}
+  ) {
+    this.pages = new PageArena(this.queues, ports.timers);
+  }
 
   /** Sets the limit in bytes. Undefined selects the default. */
   setLimit(limit = this.probe?.defaultLimit ?? Number.POSITIVE_INFINITY): void {
@@ -135,7 +147,7 @@ export class MemoryBudget implements Flushable {
   }
 
   usage(): MemoryUsage {
-    const { queues, publishing, blocked, cache, incoming, outboxes, retained, limit, alarm } = this;
+    const { queues, publishing, blocked, cache, incoming, outboxes, retained, limit, alarm, alarms } = this;
     const accounts = {
       queues: queues.bytes,
       publishing: publishing.bytes,
@@ -145,7 +157,13 @@ export class MemoryBudget implements Flushable {
       outboxes: outboxes.bytes,
       retained: retained.bytes,
     };
-    return { limit, used: Math.round(this.probe?.used(limit) ?? this.exact + this.estimated), alarm, accounts };
+    return {
+      limit,
+      used: Math.round(this.probe?.used(limit, this.pages) ?? this.exact + this.estimated),
+      alarm,
+      alarms,
+      accounts,
+    };
   }
 
   /** Called by the accounts. */
@@ -192,7 +210,7 @@ export class MemoryBudget implements Flushable {
     const alarm = this.backlog > this.allowance * (this.alarm ? CLEAR_AT : 1);
     const underPressure = this.exact + this.other > high * (this.underPressure ? CLEAR_AT : 1) + cache.bytes;
     const hasChanged = alarm !== this.alarm || underPressure !== this.underPressure;
-    if (alarm !== this.alarm) this.logAlarm(alarm);
+    if (alarm !== this.alarm) this.recordAlarm(alarm);
     this.alarm = alarm;
     this.underPressure = underPressure;
     this.turnover = 0;
@@ -203,9 +221,17 @@ export class MemoryBudget implements Flushable {
     if (!alarm) for (const resume of this.waiting.splice(0)) resume();
   }
 
-  private logAlarm(alarm: boolean): void {
+  private recordAlarm(alarm: boolean): void {
     const fields = { limit: this.limit, queued: this.backlog };
-    if (alarm) this.alarms++;
+    const now = this.ports.clock.now();
+    if (alarm) {
+      this.alarms++;
+      this.alarmSince = now;
+      // With a slow consumer, the alarm is raised and cleared continually.
+      this.isLogged = now >= this.nextLog;
+      if (this.isLogged) this.nextLog = now + LOG_INTERVAL;
+    }
+    if (!this.isLogged) return;
     if (alarm) this.log.warn(fields, 'memory alarm raised: publishers are blocked until consumers catch up');
     else this.log.info(fields, 'memory alarm cleared');
   }
@@ -218,7 +244,7 @@ export class MemoryBudget implements Flushable {
       return;
     }
     this.peak = Math.max(this.peak, this.exact + this.estimated);
-    const used = probe.used(limit);
+    const used = probe.used(limit, this.pages);
     const unaccounted = Math.max(0, used - this.exact);
     if (used > limit * COLLECT_AT && this.ports.clock.now() >= this.nextCollection) this.collect(probe);
     // Above the limit there is no time to wait for the next collection.
@@ -231,7 +257,7 @@ export class MemoryBudget implements Flushable {
     probe.collectGarbage();
     const end = clock.now();
     this.nextCollection = end + Math.max(MIN_PAUSE, (end - start) * PAUSE_FACTOR);
-    this.other = Math.max(0, probe.used(this.limit) - this.exact);
+    this.other = Math.max(0, probe.used(this.limit, this.pages) - this.exact);
     this.peak = this.exact + this.estimated;
   }
 
@@ -249,6 +275,7 @@ export class MemoryBudget implements Flushable {
   close(): void {
     this.closed = true;
     this.waiting = [];
+    this.pages.close();
     this.ports.timers.stop(this.timer);
   }
 }

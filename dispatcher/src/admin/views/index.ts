@@ -145,6 +145,7 @@ function clusterListView<Row>(name: string, summary: string, list: List<Row>, ri
 
 function statusOf(dispatcher: AdminContext): object {
   const { core, registry, peers, addresses } = dispatcher;
+  const { accounts, limit, ...memory } = core.memory.usage();
   let subscribers = 0;
   let stale = 0;
   let withoutProvider = 0;
@@ -169,6 +170,7 @@ function statusOf(dispatcher: AdminContext): object {
     strangers: dispatcher.host.strangers,
     queues: [...dispatcher.queues.all()].length,
     commits: dispatcher.queues.committer.commits,
+    memory: { ...(Number.isFinite(limit) && { limit }), ...memory, ...accounts },
     counters: { ...core.counters },
     limited: { ...core.limits.reached },
     transport: dispatcher.transportCounters,

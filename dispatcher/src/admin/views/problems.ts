@@ -1,3 +1,4 @@
+import type { MemoryBudget } from '../../memory/budget.js';
 import type { Peer } from '../../peers/peer.js';
 import type { Service } from '../../streams/services.js';
 import type { Stream } from '../../streams/stream.js';
@@ -17,6 +18,7 @@ const LOSS_SHOWN = 60_000;
 /** Problem kinds, most severe first. */
 const kinds = [
   'store',
+  'memory',
   'node',
   'stale',
   'unserved',
@@ -101,6 +103,7 @@ export async function findProblems(dispatcher: AdminContext, at: Moment): Promis
   const problemList = new ProblemList();
   const { refusal } = dispatcher.queues.committer;
   if (refusal !== undefined) problemList.add(storeProblem(refusal));
+  if (dispatcher.core.memory.alarm) problemList.add(memoryProblem(dispatcher.core.memory, at));
   const streams = await addStreams(dispatcher, problemList, at);
   addAbsent(dispatcher, problemList);
   const behind = await addSessions(dispatcher, problemList, at);
@@ -117,6 +120,19 @@ function storeProblem({ code, message }: { readonly code: string; readonly messa
     messages: 0,
     advice: 'Publishing is rejected until the store can write again. Check whether the disk is full or read-only.',
     command: 'trunkline queues',
+  };
+}
+
+function memoryProblem(memory: MemoryBudget, at: Moment): Trouble {
+  const { used, limit, accounts } = memory.usage();
+  return {
+    kind: 'memory',
+    text: `memory alarm: publishers are blocked, ${bytesText(used)} of ${bytesText(limit)} used, ${bytesText(accounts.queues)} by in-memory queues`,
+    since: dateOf(memory.alarmSince, at),
+    subscribers: 0,
+    messages: 0,
+    advice: 'Consume or purge the largest in-memory queues, or raise memory.limit and reload the configuration.',
+    command: 'trunkline queues --sort -bytes',
   };
 }
 

@@ -9,7 +9,7 @@ import type { VirtualHost } from '../broker/virtual-host.js';
 import { AmqpError } from '../codec/reply.js';
 import type { AmqpUser } from '../connection/connection-settings.js';
 import { AuthenticatedUser, logIn } from '../login.js';
-import { type ManagementContext, NotFoundError } from './operation.js';
+import { HealthCheckError, type ManagementContext, NotFoundError } from './operation.js';
 import { routes } from './routes.js';
 
 /** Implements the subset of RabbitMQ's HTTP management API that its tools need. */
@@ -128,6 +128,7 @@ function coerceFields(inputs: Inputs, given: Fields): Fields {
 }
 
 function errorResponse(error: unknown): ApiResponse {
+  if (error instanceof HealthCheckError) return { status: 503, body: writeJson(error.body)! };
   if (error instanceof NotFoundError) return failure(404, 'Object Not Found', 'Not Found');
   if (error instanceof AmqpError) {
     const reason = `${error.code} ${error.message}`;

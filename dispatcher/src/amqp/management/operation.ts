@@ -52,3 +52,10 @@ export type ManagementResult = string | object | 201 | 204;
 
 /** Error for a missing resource, returned as RabbitMQ's 404 response. */
 export class NotFoundError extends Error {}
+
+/** Error for a failed health check, returned as RabbitMQ's 503 response. */
+export class HealthCheckError extends Error {
+  constructor(readonly body: object) {
+    super('the health check failed');
+  }
+}

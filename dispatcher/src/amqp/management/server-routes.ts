@@ -3,7 +3,13 @@ import { dispatcherVersion } from '../../version.js';
 import type { Broker } from '../broker/broker.js';
 import { exchangeTypes } from '../broker/routing/exchange.js';
 import { MODEL } from '../connection/handshake.js';
-import { type ManagementOperation, type ManagementRequest, NotFoundError, type RouteOperations } from './operation.js';
+import {
+  HealthCheckError,
+  type ManagementOperation,
+  type ManagementRequest,
+  NotFoundError,
+  type RouteOperations,
+} from './operation.js';
 import { list, mapped } from './route-helpers.js';
 import { channelRow, connectionRow, consumerRow, consumersOf, type ManagementRow, NODE, vhostRow } from './rows.js';
 
@@ -39,16 +45,29 @@ function overview({ broker, subject }: ManagementRequest): object {
 }
 
 function nodeRow({ broker, subject }: ManagementRequest): ManagementRow {
+  const { used, limit, alarm } = subject.core.memory.usage();
   return {
-    ...{ name: NODE, type: 'disc', running: true, os_pid: String(process.pid), mem_used: process.memoryUsage.rss() },
-    ...{
-      uptime: Math.round(subject.core.now() - subject.startedAt),
-      mem_alarm: broker.backpressure.memory.alarm,
-      partitions: [],
-    },
-    disk_free_alarm: broker.backpressure.storeFailure !== undefined,
+    ...{ name: NODE, type: 'disc', running: true, os_pid: String(process.pid), partitions: [] },
+    ...{ mem_used: used, mem_alarm: alarm, ...(Number.isFinite(limit) && { mem_limit: limit }) },
+    uptime: Math.round(subject.core.now() - subject.startedAt),
+    disk_free_alarm: hasDiskAlarm(broker),
   };
 }
+
+function hasDiskAlarm({ backpressure, queues }: Broker): boolean {
+  return backpressure.storeFailure !== undefined || queues.refusal() !== undefined;
+}
+
+/** The health check that fails while publishers are blocked. `scope` words the reason as RabbitMQ does. */
+const alarmCheck = (scope: string): ManagementOperation => ({
+  right: 'view',
+  run({ broker, subject }) {
+    const resources = [...(subject.core.memory.alarm ? ['memory'] : []), ...(hasDiskAlarm(broker) ? ['disk'] : [])];
+    if (resources.length === 0) return { status: 'ok' };
+    const alarms = resources.map((resource) => ({ node: NODE, resource }));
+    throw new HealthCheckError({ status: 'failed', reason: `There are alarms in effect ${scope}`, alarms });
+  },
+});
 
 /**
  * Lists the users that have a token in the configuration, plus the caller. Users who log in by other means, such as a
@@ -85,8 +104,8 @@ export const serverRoutes: Readonly<Record<string, RouteOperations>> = {
   nodes: { GET: list((request) => [nodeRow(request)]) },
   whoami: { GET: { right: 'view', run: ({ user }) => ({ name: user.name, tags: ['administrator'] }) } },
   'aliveness-test/*': { GET: ok },
-  'health/checks/alarms': { GET: ok },
-  'health/checks/local-alarms': { GET: ok },
+  'health/checks/alarms': { GET: alarmCheck('in the cluster') },
+  'health/checks/local-alarms': { GET: alarmCheck('on the node') },
   users: { GET: list(userRows) },
   'users/*': { PUT: users, DELETE: users },
   permissions: { GET: list(permissionRows) },

@@ -118,7 +118,7 @@ export class PublishBuffer {
     confirm: Confirm,
     shared?: SharedMessages,
   ): void {
-    const isWhole = shared?.bytes === buffer && end - start === buffer.length;
+    const isWhole = shared?.length === end - start;
     this.accept(undefined, buffer, start, end, count, number, confirm, isWhole ? shared : undefined);
   }
 

@@ -14,7 +14,7 @@ export class ChunkSource {
 
   constructor(private readonly queue: Queue) {
     const { memory } = queue.host;
-    this.cache = queue.durable ? new CachedTail(memory.cache) : new QueueContents(memory.queues);
+    this.cache = queue.durable ? new CachedTail(memory.cache) : new QueueContents(memory);
   }
 
   /** Returns the chunk that holds a message if it is in memory. A shared chunk is copied on every call. */

@@ -1,16 +1,19 @@
-import type { MemoryAccount } from '../../memory/budget.js';
+import type { MemoryBudget } from '../../memory/budget.js';
 import type { CacheHolder, ReadCache } from '../../memory/read-cache.js';
 import { MIB } from '../options.js';
 import type { Range } from '../ranges.js';
 import type { CachedChunk } from './cached-chunk.js';
 import { ChunkList } from './chunk-list.js';
-import { SharedChunk } from './shared-chunk.js';
+import { SharedChunk, SharedMessages } from './shared-chunk.js';
+import { storedAt } from './stored-message.js';
 
 /** Maximum size of one durable queue's newest messages in the read cache, in bytes. */
 const MAX_TAIL = 8 * MIB;
 /** Heap size of a chunk's objects and index entries, in bytes. */
 const CHUNK_OVERHEAD = 320;
 const PART_OVERHEAD = 8;
+/** Once in-memory queues hold this many bytes in total, a queue with a backlog puts new messages in the page arena. */
+const ARENA_ABOVE = 16 * MIB;
 
 export type ResidentChunk = CachedChunk | SharedChunk;
 
@@ -27,20 +30,30 @@ export abstract class ResidentChunks extends ChunkList<ResidentChunk> {
 
 /** All messages of an in-memory queue. */
 export class QueueContents extends ResidentChunks {
-  constructor(private readonly account: MemoryAccount) {
+  constructor(private readonly memory: MemoryBudget) {
     super();
   }
 
-  override push(chunk: ResidentChunk): void {
+  override push(stored: ResidentChunk): void {
+    const isBacklog = this.size > 0 && this.memory.queues.bytes > ARENA_ABOVE;
+    const chunk = isBacklog && !(stored instanceof SharedChunk) ? this.asShared(stored) : stored;
     super.push(chunk);
-    if (chunk instanceof SharedChunk) for (const part of chunk.parts) part.retain();
-    this.account.add(costOf(chunk));
+    this.memory.queues.add(costOf(chunk));
+    if (!(chunk instanceof SharedChunk)) return;
+    for (const part of chunk.parts) {
+      part.retain();
+      if (isBacklog) part.moveToArena();
+    }
+  }
+
+  private asShared({ first, last, size, bytes }: CachedChunk): SharedChunk {
+    return new SharedChunk(first, last, size, storedAt(bytes, 0), [new SharedMessages(bytes, this.memory)]);
   }
 
   protected override removed(chunk: ResidentChunk): void {
     super.removed(chunk);
     if (chunk instanceof SharedChunk) for (const part of chunk.parts) part.release();
-    this.account.add(-costOf(chunk));
+    this.memory.queues.add(-costOf(chunk));
   }
 }
 

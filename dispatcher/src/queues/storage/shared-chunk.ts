@@ -1,31 +1,52 @@
-import type { MemoryAccount } from '../../memory/budget.js';
+import type { MemoryBudget } from '../../memory/budget.js';
+import type { PageBlock } from '../../memory/page-arena.js';
 import { CachedChunk } from './cached-chunk.js';
 import { OWN_FLAGS, stamp } from './stored-message.js';
 
 /** Heap size of a `SharedMessages` object and its buffer object, in bytes. */
 const OVERHEAD = 256;
+const NOTHING = new Uint8Array(0);
 
-/** Published messages that several queues reference instead of copying. The bytes count once, while they are referenced. */
+/** Published messages that several queues can reference instead of copying. The bytes count once, while they are referenced. */
 export class SharedMessages {
+  readonly length: number;
   private references = 0;
+  private block: PageBlock | undefined = undefined;
 
   constructor(
-    readonly bytes: Uint8Array,
-    private readonly account: MemoryAccount,
-  ) {}
+    private bytes: Uint8Array,
+    private readonly memory: MemoryBudget,
+  ) {
+    this.length = bytes.length;
+  }
 
   retain(): void {
-    if (this.references++ === 0) this.account.add(this.bytes.length + OVERHEAD);
+    if (this.references++ === 0) this.memory.queues.add(this.length + OVERHEAD);
   }
 
   release(): void {
-    if (--this.references === 0) this.account.add(-this.bytes.length - OVERHEAD);
+    if (--this.references > 0) return;
+    this.memory.queues.add(-this.bytes.length - OVERHEAD);
+    if (this.block !== undefined) this.memory.pages.free(this.block);
+  }
+
+  /** Moves the bytes to the page arena, because they are likely to stay for long. */
+  moveToArena(): void {
+    if (this.block !== undefined) return;
+    this.block = this.memory.pages.store(this.bytes);
+    this.memory.queues.add(-this.length);
+    this.bytes = NOTHING;
+  }
+
+  copyTo(target: Uint8Array, at: number): void {
+    if (this.block === undefined) target.set(this.bytes, at);
+    else this.memory.pages.read(this.block, target, at);
   }
 }
 
 /**
- * A chunk of an in-memory queue whose messages are shared with other queues. Each queue numbers the messages differently,
- * so a reader gets a temporary copy with this queue's sequence numbers.
+ * A chunk of an in-memory queue whose messages are shared with other queues, or lie in the page arena. Each queue numbers
+ * the messages differently, so a reader gets a temporary copy with this queue's sequence numbers.
  */
 export class SharedChunk {
   constructor(
@@ -43,8 +64,8 @@ export class SharedChunk {
     const bytes = new Uint8Array(this.size);
     let at = 0;
     for (const part of this.parts) {
-      bytes.set(part.bytes, at);
-      at += part.bytes.length;
+      part.copyTo(bytes, at);
+      at += part.length;
     }
     stamp(bytes, 0, at, { sequence: this.first, time: this.time, flags: OWN_FLAGS });
     return new CachedChunk(this.first, this.last, bytes);

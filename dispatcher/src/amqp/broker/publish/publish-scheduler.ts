@@ -33,7 +33,7 @@ export function shareMessages(messages: PublishedMessages, memory: MemoryBudget)
   const { buffer, start, end, count, number, priority } = messages;
   // A view would keep the rest of the buffer alive for as long as any queue holds the messages.
   const bytes = end - start === buffer.buffer.byteLength ? buffer : new Uint8Array(buffer.subarray(start, end));
-  const shared = new SharedMessages(bytes, memory.queues);
+  const shared = new SharedMessages(bytes, memory);
   return { buffer: bytes, start: 0, end: bytes.length, count, number, priority, shared };
 }
 
@@ -161,10 +161,14 @@ export class PublishScheduler {
       }
     }
     const { messages, confirm } = job;
+    // The first queues may have delivered and released the messages before the last queue gets them.
+    if (job.next === 0) messages.shared?.retain();
     for (; job.next < queues.length && this.appendsLeft > 0; this.appendsLeft--) {
       queues[job.next++]!.publish(messages, confirm);
     }
-    return job.next === queues.length;
+    if (job.next < queues.length) return false;
+    messages.shared?.release();
+    return true;
   }
 
   close(): void {
