@@ -17,9 +17,10 @@ export function processMemory(): MemoryProbe {
   return {
     defaultLimit: Math.floor(available * DEFAULT_SHARE),
     used(limit, { capacity, releasable }) {
-      const { used_heap_size: heap, external_memory: external, heap_size_limit: heapLimit } = getHeapStatistics();
+      const statistics = getHeapStatistics();
+      const { total_physical_size: heap, external_memory: external } = statistics;
       // V8 ends the process when the heap is full, so a nearly full heap counts as a nearly full budget.
-      const heapShare = heap / heapLimit;
+      const heapShare = statistics.used_heap_size / statistics.heap_size_limit;
       const pages = EXTERNAL_INCLUDES_PAGES ? -releasable : capacity;
       return Math.max(NATIVE_BYTES + heap + external + pages, heapShare > 0.5 ? heapShare * limit : 0);
     },

@@ -77,8 +77,8 @@ interface Owner {
   readonly options: Dictionary;
 }
 
-/** An idle dispatcher needs about 100 MiB, so a lower `memory.limit` could never be kept. */
-const minMemoryLimit = 128 * 1024 * 1024;
+/** A busy dispatcher needs about 150 MiB without any messages, so a lower `memory.limit` could never be kept. */
+const minMemoryLimit = 256 * 1024 * 1024;
 
 const dictionary = (value: unknown): Dictionary =>
   typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Dictionary) : {};

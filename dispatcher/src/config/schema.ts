@@ -182,7 +182,7 @@ export const configurationSchema: Schema = {
       limits: rates,
       memory: object('The memory budget of the dispatcher process.', {
         limit: size(
-          "Memory limit of the process, at least 128MiB. Near the limit, the dispatcher evicts caches and blocks publishers. The default is 70% of the container's or the machine's memory.",
+          "Memory limit of the process, at least 256MiB. Near the limit, the dispatcher evicts caches and blocks publishers. The default is 70% of the container's or the machine's memory.",
           {},
           maxQueueSize,
         ),

@@ -11,6 +11,8 @@ const COLLECT_AT = 0.85;
 const MIN_ALLOWANCE = 1 / 8;
 /** The alarm clears when queued messages have dropped to this fraction of their allowance. */
 const CLEAR_AT = 0.9;
+/** Fraction of the limit that the read cache may use. */
+const CACHE_SHARE = 1 / 8;
 /** Under pressure, an account that exceeds this fraction of the limit stops growing. */
 const FAIR_SHARE = 1 / 16;
 /** Forced garbage collections are separated by this multiple of their duration, and by at least `MIN_PAUSE` ms. */
@@ -125,7 +127,7 @@ export class MemoryBudget implements Flushable {
   setLimit(limit = this.probe?.defaultLimit ?? Number.POSITIVE_INFINITY): void {
     if (limit === this.limit) return;
     this.limit = limit;
-    this.cache.setCapacity(limit / 4);
+    this.cache.setCapacity(limit * CACHE_SHARE);
     this.schedule();
   }
 

@@ -1,5 +1,7 @@
 /** Maximum total size of the cached messages that no consumer has asked for yet, in bytes. */
 const MAX_TAIL_BYTES = 64 * 1024 * 1024;
+/** Maximum number of concurrent reads from the store. Their results use memory before the cache can count them. */
+const MAX_READS = 8;
 
 /** Holds copies of messages that can be read again from the store, or rebuilt from shared memory. */
 export interface CacheHolder {
@@ -21,6 +23,8 @@ export class ReadCache {
   readonly tails = new Tier();
   readonly readers = new Tier();
   private capacity = Number.POSITIVE_INFINITY;
+  private reads = 0;
+  private readonly waitingReads = new Set<() => void>();
 
   constructor(private readonly account: { add(bytes: number): void }) {}
 
@@ -38,6 +42,25 @@ export class ReadCache {
     this.evict(this.bytes - bytes);
   }
 
+  /** Returns true if a read from the store may start. Otherwise `retry` is called when the reader's turn has come. */
+  beginRead(retry: () => void): boolean {
+    if (this.reads >= MAX_READS) {
+      this.waitingReads.add(retry);
+      return false;
+    }
+    this.reads++;
+    return true;
+  }
+
+  endRead(): void {
+    this.reads--;
+    for (const retry of this.waitingReads) {
+      if (this.reads >= MAX_READS) return;
+      this.waitingReads.delete(retry);
+      retry();
+    }
+  }
+
   /** Records the size of a holder. If the holder grew, it becomes the most recently used and others may be evicted. */
   resize(tier: Tier, holder: CacheHolder, bytes: number): void {
     const change = bytes - (tier.sizes.get(holder) ?? 0);
@@ -47,7 +70,7 @@ export class ReadCache {
     tier.bytes += change;
     this.account.add(change);
     if (change < 0) return;
-    this.evictFrom(this.tails, this.tails.bytes - MAX_TAIL_BYTES, holder);
+    this.evictFrom(this.tails, this.tails.bytes - Math.min(MAX_TAIL_BYTES, this.capacity / 2), holder);
     this.evict(this.bytes - this.capacity, holder);
   }
 

@@ -40,19 +40,24 @@ export class ChunkLoader {
     return this.stopped;
   }
 
-  load<Result>(read: Promise<Result>, { loaded, failed }: LoadHandlers<Result>): void {
+  /** Starts a read. If too many groups are reading, nothing is read, and `resume` is called when this group may try again. */
+  load<Result>(read: () => Promise<Result>, { loaded, failed }: LoadHandlers<Result>): void {
+    const { cache } = this.queue.host.memory;
+    if (!cache.beginRead(this.resume)) return;
     this.reading = true;
-    read.then(
+    read().then(
       (result) => {
         this.reading = false;
-        if (this.stopped) return;
-        loaded(result);
-        this.resume();
+        if (!this.stopped) loaded(result);
+        // Waiting groups go first, so that a fast consumer cannot keep the slot.
+        cache.endRead();
+        if (!this.stopped) this.resume();
       },
       (error: unknown) => {
         this.reading = false;
-        if (this.stopped) return;
-        if (failed(damageOf(error), error)) this.resume();
+        const isSkipped = !this.stopped && failed(damageOf(error), error);
+        cache.endRead();
+        if (isSkipped) this.resume();
         else this.retryLater();
       },
     );

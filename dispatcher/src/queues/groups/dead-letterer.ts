@@ -120,7 +120,7 @@ export class DeadLetterer {
     const has = ({ first, last }: CachedChunk) => first <= sequence && last >= sequence;
     if (this.chunk === undefined || !has(this.chunk)) this.chunk = queue.chunks.find(sequence);
     if (this.chunk !== undefined) return this.chunk;
-    this.loader.load(queue.chunks.load(sequence), {
+    this.loader.load(() => queue.chunks.load(sequence), {
       loaded: (chunk) => {
         this.chunk = chunk;
         if (chunk === undefined) this.skipDamaged(sequence);

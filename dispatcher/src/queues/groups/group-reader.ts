@@ -107,7 +107,7 @@ export class GroupReader implements CacheHolder {
     const { group, loader } = this;
     const { queue } = group;
     if (loader.loading) return;
-    loader.load(queue.chunks.read(sequence), {
+    loader.load(() => queue.chunks.read(sequence), {
       loaded: (chunks) => {
         this.keep(chunks);
         const first = chunks[0]?.first ?? queue.last + 1;

@@ -31,7 +31,7 @@ test(
     const before = dispatcher.resident('VmRSS');
     const events: string[] = [];
     const connection = publisher.connection as unknown as EventEmitter;
-  const blocked = new Promise((resolve) => connection.once('blocked', resolve));
+    const blocked = new Promise((resolve) => connection.once('blocked', resolve));
     connection.on('blocked', (reason) => events.push(reason)).on('unblocked', () => events.push('unblocked'));
     const body = Buffer.alloc(10_000);
     while (events.length === 0) {

@@ -121,7 +121,9 @@ export class PublishScheduler {
   }
 
   private admits(): boolean {
-    return this.dispatched < MAX_DISPATCHED && !this.memory.isFull && !this.isStoreFull();
+    return (
+      this.dispatched < Math.min(MAX_DISPATCHED, this.memory.limit / 16) && !this.memory.isFull && !this.isStoreFull()
+    );
   }
 
   private nextSlice(): void {
