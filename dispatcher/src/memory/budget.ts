@@ -11,6 +11,8 @@ const COLLECT_AT = 0.85;
 const MIN_ALLOWANCE = 1 / 8;
 /** The alarm clears when queued messages have dropped to this fraction of their allowance. */
 const CLEAR_AT = 0.9;
+/** Fraction of the limit for published messages that are not stored yet. */
+export const MAX_UNSTORED = 1 / 3;
 /** Fraction of the limit that the read cache may use. */
 const CACHE_SHARE = 1 / 8;
 /** Under pressure, an account that exceeds this fraction of the limit stops growing. */
@@ -208,7 +210,7 @@ export class MemoryBudget implements Flushable {
     const high = limit * HIGH_WATERMARK;
     this.measure();
     cache.evict(this.exact + this.other - high);
-    this.allowance = Math.max(limit * MIN_ALLOWANCE, high - this.other - this.reserved);
+    this.allowance = Math.max(limit * MIN_ALLOWANCE, high - this.other - Math.min(this.reserved, limit * MAX_UNSTORED));
     const alarm = this.backlog > this.allowance * (this.alarm ? CLEAR_AT : 1);
     const underPressure = this.exact + this.other > high * (this.underPressure ? CLEAR_AT : 1) + cache.bytes;
     const hasChanged = alarm !== this.alarm || underPressure !== this.underPressure;

@@ -1,5 +1,5 @@
 import { Fifo } from '@trunkline/proto';
-import type { MemoryBudget } from '../memory/budget.js';
+import { MAX_UNSTORED, type MemoryBudget } from '../memory/budget.js';
 import type { Peer } from '../peers/peer.js';
 import type { Queue } from '../queues/index.js';
 
@@ -24,6 +24,15 @@ export class BlockedPublishes {
     private readonly memory: MemoryBudget,
     private readonly receiveWindow: number,
   ) {}
+
+  /**
+   * Whether there is no memory for further publishes. Credit that was granted cannot be revoked, so the receive windows of
+   * many publishers can add up to more than the memory limit.
+   */
+  get isOverloaded(): boolean {
+    const { publishing, blocked, limit } = this.memory;
+    return publishing.bytes + blocked.bytes > limit * MAX_UNSTORED;
+  }
 
   /** Whether a publish must wait. Once one run of a session waits, all later runs wait too, to preserve their order. */
   blocks(peer: Peer, queue: Queue): boolean {

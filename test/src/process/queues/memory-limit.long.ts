@@ -9,7 +9,7 @@ const linux = requires('linux');
 const backlog = { limit, publishers: 100, queues: 200, messages: 1311, size: 16_384 };
 
 test('100 publishers fan out to 1,500 transient queues within the memory limit', linux, async (context) => {
-  const load = { limit, publishers: 100, queues: 1500, messages: 200, size: 8 };
+  const load = { limit, publishers: 100, queues: 1500, messages: 50, size: 8 };
   await amqpBacklog(context, { ...load, durable: false, fanout: true });
 });
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import type { TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { silentLog } from '@trunkline/proto';
 import { connect as connectPublisher } from '@trunkline/publisher';
 import { connect as connectSubscriber } from '@trunkline/subscriber';
 import amqplib from 'amqplib';
@@ -172,7 +173,7 @@ export async function nativeBacklog(
   let confirmed = false;
   const published = Promise.all(
     range(load.publishers).map(async (index) => {
-      const publisher = await connectPublisher(address);
+      const publisher = await connectPublisher(address, { log: silentLog });
       context.after(() => publisher.close());
       for (const round of range(rounds)) await publisher.publishMany(codes[(index + round) % codes.length]!, batch);
     }),

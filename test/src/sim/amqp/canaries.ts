@@ -1,4 +1,5 @@
 import { BrokerChannelImpl } from '../../../../dispatcher/dist/amqp/broker/channel.js';
+import { PublishScheduler } from '../../../../dispatcher/dist/amqp/broker/publish/publish-scheduler.js';
 import { DeadLetters } from '../../../../dispatcher/dist/amqp/broker/queues/dead-letters.js';
 import { LengthLimit } from '../../../../dispatcher/dist/amqp/broker/queues/length-limit.js';
 import { ChannelConsumer } from '../../../../dispatcher/dist/amqp/connection/channel-consumer.js';
@@ -12,6 +13,7 @@ import { Member } from '../../../../dispatcher/dist/queues/groups/member.js';
 import { MessageStates } from '../../../../dispatcher/dist/queues/groups/message-states.js';
 import { PublishBuffer } from '../../../../dispatcher/dist/queues/publish/publish-buffer.js';
 import type { Run } from '../../../../dispatcher/dist/queues/publish/publisher.js';
+import { SharedMessages } from '../../../../dispatcher/dist/queues/storage/shared-chunk.js';
 import type { Canary } from '../canaries.js';
 import { patch } from '../patch.js';
 
@@ -35,6 +37,22 @@ export const amqpCanaries: readonly Canary[] = [
           Object.assign(run, { confirm: { stored: ignore, refused: ignore } });
         }
         return batch;
+      }),
+  },
+  {
+    name: 'publishes are accepted during a memory alarm',
+    checkers: ['memory budget'],
+    world: 'amqp',
+    break: () => patch(PublishScheduler, 'admits', () => true),
+  },
+  {
+    name: 'the body of a fanned-out message is not accounted',
+    checkers: ['memory budget'],
+    world: 'amqp',
+    break: () =>
+      patch(SharedMessages, 'retain', (self, original) => {
+        original();
+        if (Reflect.get(self, 'references') === 1) Reflect.get(self, 'memory').queues.add(-256);
       }),
   },
   {

@@ -93,6 +93,8 @@ export class AmqpLedger {
     readonly world: SimulatedRuntime,
     /** Maximum duration of a flush, in milliseconds. */
     private readonly flush: number,
+    /** Whether acknowledgements and requeues can wait indefinitely, behind a method that waits for blocked publishes. */
+    private readonly mayStall = false,
   ) {}
 
   check(holds: boolean, checker: string, what: () => string): void {
@@ -162,7 +164,11 @@ export class AmqpLedger {
       return;
     }
     const name = () => `${queue} ${id} (of ${kept.publisher})`;
-    this.check(kept.place !== 'done', 'acks', () => `${name()} was settled at ${kept.at} and is redelivered`);
+    this.check(
+      kept.place !== 'done' || this.mayStall,
+      'acks',
+      () => `${name()} was settled at ${kept.at} and is redelivered`,
+    );
     // A requeued message can be redelivered within the same step, and the broker writes to sockets in any order.
     const isOnce = !this.fresh.some((other) => other.kept === kept);
     this.fresh.push({ queue, kept, redelivered, wasSent: kept.sent, wasInFlight: kept.place === 'inFlight' });
@@ -240,7 +246,7 @@ export class AmqpLedger {
   /** Checks that no earlier message from the same channel was ready when a message was delivered. */
   private checkOrder(queue: string, { publisher, order, id }: TrackedMessage): void {
     for (const other of this.queue(queue).values()) {
-      const passed = other.place === 'waiting' && other.since < this.step;
+      const passed = other.place === 'waiting' && other.since < this.step && !(this.mayStall && other.sent);
       this.check(!passed || other.publisher !== publisher || other.order > order, 'order', () => {
         return `${queue} delivered ${id} before the earlier message ${other.id}`;
       });

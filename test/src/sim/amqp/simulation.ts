@@ -1,6 +1,7 @@
 import { type SimProcess, SimulatedRuntime, Violation } from '../../support/simulated-runtime.js';
 import { SimulatedDisk } from '../../support/simulated-store.js';
 import { SimBroker } from './broker-process.js';
+import { BudgetChecker } from './budget-checker.js';
 import { type AmqpClientWorld, SimAmqpClient } from './client.js';
 import { AmqpLedger } from './ledger.js';
 import { type AmqpScenario, makeAmqpScenario } from './scenario.js';
@@ -17,6 +18,7 @@ export class AmqpSimulation implements AmqpClientWorld {
   readonly broker: SimBroker;
   readonly clients: readonly SimAmqpClient[];
   calm = false;
+  private readonly budget: BudgetChecker | undefined;
   private lastId = 0;
 
   constructor(readonly seed: number) {
@@ -24,13 +26,16 @@ export class AmqpSimulation implements AmqpClientWorld {
     this.world = world;
     this.scenario = makeAmqpScenario(seed);
     const { flush, clients } = this.scenario;
-    this.book = new AmqpLedger(world, flush[1]);
+    this.book = new AmqpLedger(world, flush[1], this.scenario.isMemoryLow);
     const disk = new SimulatedDisk(world.dice, (ms, run) => world.later(Math.ceil(ms), run, this.broker.process));
     disk.behaviour.flush = flush;
     this.broker = new SimBroker(world, disk, () => this.book.brokerDied());
     this.clients = clients.map((name) => new SimAmqpClient(name, this));
+    this.budget = this.scenario.isMemoryLow ? new BudgetChecker(world, this.broker) : undefined;
     world.afterStep = (process) => {
-      if (process === this.broker.process) this.book.brokerStep();
+      if (process !== this.broker.process) return;
+      this.book.brokerStep();
+      this.budget?.brokerStep();
     };
   }
 
@@ -74,6 +79,7 @@ export class AmqpSimulation implements AmqpClientWorld {
     for (const client of clients) client.leave();
     await world.run(world.now + 5000);
     this.checkNothingLeft();
+    this.budget?.checkReleased();
   }
 
   private nextFault(): void {

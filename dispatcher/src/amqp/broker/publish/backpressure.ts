@@ -3,6 +3,7 @@ import type { MemoryBudget } from '../../../memory/budget.js';
 import type { PublishRefusal, Queues } from '../../../queues/index.js';
 import { RECORDS } from '../definitions/records.js';
 import type { ConnectionFlow } from './connection-flow.js';
+import { LargeMessages } from './large-messages.js';
 import { PublishScheduler } from './publish-scheduler.js';
 
 /** Interval between write probes while the store is rejecting writes, in milliseconds. */
@@ -17,8 +18,7 @@ export class Backpressure {
   readonly memory: MemoryBudget;
   readonly scheduler: PublishScheduler;
   readonly flows = new Set<ConnectionFlow>();
-  /** Connections that buffer a large message or transaction, oldest first. */
-  readonly buffering = new Set<ConnectionFlow>();
+  readonly largeMessages: LargeMessages;
   /** Why the store is rejecting messages, or undefined if it accepts them. */
   storeFailure: string | undefined = undefined;
   /** Number of runs that the queues keep in memory until the store recovers. */
@@ -30,6 +30,7 @@ export class Backpressure {
   constructor(private readonly queues: Queues) {
     this.memory = queues.memory;
     this.scheduler = new PublishScheduler(this.memory, queues.timers, () => this.storeFailure !== undefined);
+    this.largeMessages = new LargeMessages(this.memory, queues.timers);
     this.memory.onChange = () => this.update();
   }
 
@@ -80,5 +81,6 @@ export class Backpressure {
     this.memory.onChange = undefined;
     this.queues.timers.stop(this.probe);
     this.scheduler.close();
+    this.largeMessages.close();
   }
 }

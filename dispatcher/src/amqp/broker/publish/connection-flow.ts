@@ -12,7 +12,7 @@ const MAX_UNCONFIRMED = 8 * MIB;
 const MAX_HELD = 256 * 1024;
 /** Fraction of the memory limit for the waiting publishes of all connections. */
 const ALL_HELD = 1 / 8;
-/** A connection that buffers more bytes than this for incomplete messages may have to wait under memory pressure. */
+/** A connection that buffers more bytes than this for incomplete messages may have to wait for other connections. */
 const LARGE = MIB;
 
 /** Tracks the memory that one connection's publishes use, and decides whether the connection may read its socket. */
@@ -21,6 +21,8 @@ export class ConnectionFlow implements PublishSource {
   private heldBytes = 0;
   private incomingBytes = 0;
   private paused = false;
+  /** Whether the connection has read its socket since the flag was last cleared. */
+  hasRead = false;
 
   constructor(
     readonly backpressure: Backpressure,
@@ -31,16 +33,16 @@ export class ConnectionFlow implements PublishSource {
 
   /** Whether the connection must stop reading. If so, `port.resume` follows later. */
   get congested(): boolean {
+    this.hasRead = true;
     this.paused = this.exceeds(MAX_UNCONFIRMED);
     return this.paused;
   }
 
   private exceeds(maxUnconfirmed: number): boolean {
-    const { memory, buffering } = this.backpressure;
+    const { memory, largeMessages } = this.backpressure;
     if (this.unconfirmedBytes > maxUnconfirmed || this.heldBytes > MAX_HELD) return true;
     if (this.heldBytes > 0 && memory.blocked.bytes > memory.limit * ALL_HELD) return true;
-    // The oldest connection always continues, because only a complete message can leave this buffer.
-    return this.incomingBytes > LARGE && memory.incoming.isFrozen && buffering.values().next().value !== this;
+    return this.incomingBytes > LARGE && !largeMessages.mayContinue(this);
   }
 
   /** Resumes a paused connection once its backlog has halved. */
@@ -63,11 +65,11 @@ export class ConnectionFlow implements PublishSource {
 
   /** Adjusts the bytes buffered for incomplete messages and uncommitted transactions. */
   incoming(change: number): void {
-    const { memory, buffering } = this.backpressure;
+    const { memory, largeMessages } = this.backpressure;
     this.incomingBytes += change;
     memory.incoming.add(change);
-    if (this.incomingBytes > LARGE) buffering.add(this);
-    else if (buffering.delete(this)) buffering.values().next().value?.review();
+    if (this.incomingBytes > LARGE) largeMessages.add(this);
+    else largeMessages.delete(this);
   }
 
   close(): void {
