@@ -49,7 +49,7 @@ export class Restorer {
   /** The next free queue ID, above the IDs of all stored queues including damaged ones. Set by `restore`. */
   nextId = 1;
   /** The stored queue clock. */
-  readonly time: Uint8Array | undefined;
+  readonly time: Uint8Array | undefined = undefined;
   /** The records that accompany each queue, by queue ID. */
   private readonly records = new Map<number, StoredRecord[]>();
   /** Keys of leftover records whose group or publisher no longer exists. */
