@@ -1,5 +1,5 @@
 import type { Chunk } from '../../queues/storage/store.js';
-import type { Database, Statement } from './library.js';
+import { type Database, prepare, type Statement } from './library.js';
 
 /** The metadata of one stored chunk (a block of consecutive messages). */
 export interface Row {
@@ -142,8 +142,7 @@ export class ChunkTable {
   private statement(name: keyof typeof SQL): Statement {
     let statement = this.statements[name];
     if (statement === undefined) {
-      statement = this.database.prepare(SQL[name](this.name));
-      statement.setReadBigInts(true);
+      statement = prepare(this.database, SQL[name](this.name));
       this.statements[name] = statement;
     }
     return statement;

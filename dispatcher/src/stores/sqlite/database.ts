@@ -4,7 +4,7 @@ import type { Chunk, Commit } from '../../queues/storage/store.js';
 import { CommitMarker } from './commit-marker.js';
 import { makeDirectory } from './directory.js';
 import { faultOf, isCorrupt, isFlushFailure, isFull, isLocked } from './faults.js';
-import { type Database, readRows, readValue, type Statement } from './library.js';
+import { type Database, prepare, readRows, readValue, type Statement } from './library.js';
 import type { Fault, PackedContents, SqliteOptions } from './messages.js';
 import { Migration } from './migration.js';
 import { QueueChunks } from './queue-chunks.js';
@@ -61,7 +61,7 @@ export class StoreDatabase {
       const tables = new TablePool(this.database, this.transactions);
       this.queues = new QueueChunks(this.database, this.transactions, tables);
       this.migration = new Migration(this.transactions, tables, this.queues);
-      this.writeNumber = this.database.prepare('UPDATE meta SET no = ?');
+      this.writeNumber = prepare(this.database, 'UPDATE meta SET no = ?');
     } catch (error) {
       this.database.close();
       throw error;

@@ -8,7 +8,6 @@ export interface Statement {
   /** Returns the first result row as an object. */
   get(...bound: Bound[]): unknown;
   all(...bound: Bound[]): unknown[];
-  /** Reads integers as bigints. Otherwise, a corrupt file with integers above 2^53 would make reads throw. */
   setReadBigInts(enabled: boolean): void;
 }
 
@@ -55,6 +54,17 @@ export function openFile(file: string): Database {
   return new DatabaseSync(file);
 }
 
+/**
+ * Prepares a statement that returns integers as bigints. With numbers, a corrupt file could make reads throw. Newer
+ * versions of `node:sqlite` would also throw in `run`, which returns the last inserted row key, because the keys of
+ * chunks exceed 2^53.
+ */
+export function prepare(database: Database, sql: string): Statement {
+  const statement = database.prepare(sql);
+  statement.setReadBigInts(true);
+  return statement;
+}
+
 /** Runs a pragma or query and returns its single result value. */
 export function readValue(database: Database, sql: string): unknown {
   return Object.values(database.prepare(sql).get() ?? {})[0];
@@ -62,7 +72,5 @@ export function readValue(database: Database, sql: string): unknown {
 
 /** Runs a query and returns all its rows, with integers as bigints. */
 export function readRows<Row>(database: Database, sql: string): Row[] {
-  const statement = database.prepare(sql);
-  statement.setReadBigInts(true);
-  return statement.all() as Row[];
+  return prepare(database, sql).all() as Row[];
 }

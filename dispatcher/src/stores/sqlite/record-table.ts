@@ -1,6 +1,6 @@
 import { TrunklineError } from '@trunkline/proto/errors';
 import { recordSum } from './checksum.js';
-import { type Database, readValue, type Statement } from './library.js';
+import { type Database, prepare, readValue, type Statement } from './library.js';
 import { PACK_RECORDS } from './record-batches.js';
 
 const BATCH_RECORDS = 512;
@@ -19,12 +19,13 @@ export class RecordTable {
   private readonly delete: Statement;
 
   constructor(private readonly database: Database) {
-    this.upsert = database.prepare(
+    this.upsert = prepare(
+      database,
       // The `ifnull` calls are needed because some versions of the SQLite binding convert an empty byte array to NULL.
       `INSERT INTO records (key, value, sum, no) VALUES (CAST(ifnull(?, x'') AS TEXT), ifnull(?, x''), ?, ?)
        ON CONFLICT (key) DO UPDATE SET value = excluded.value, sum = excluded.sum, no = excluded.no`,
     );
-    this.delete = database.prepare(`DELETE FROM records WHERE key = CAST(ifnull(?, x'') AS TEXT)`);
+    this.delete = prepare(database, `DELETE FROM records WHERE key = CAST(ifnull(?, x'') AS TEXT)`);
   }
 
   /** Writes a record as part of commit number `no`. A `null` value deletes the record. */
@@ -41,11 +42,11 @@ export class RecordTable {
    * @throws An SQLite error, or TrunklineError STORE_DAMAGED.
    */
   load(): { batches: Uint8Array[]; no: number } {
-    const select = this.database.prepare(
+    const select = prepare(
+      this.database,
       `SELECT ${PACK_RECORDS} AS batch, count(*) AS count, max(id) AS id, max(no) AS no
        FROM (SELECT * FROM records WHERE id > ? ORDER BY id LIMIT ${BATCH_RECORDS})`,
     );
-    select.setReadBigInts(true);
     const batches: Uint8Array[] = [];
     let no = 0;
     let missing = readValue(this.database, 'SELECT count(*) FROM records NOT INDEXED') as number;

@@ -1,4 +1,4 @@
-import { type Database, readRows, readValue, type Statement } from './library.js';
+import { type Database, prepare, readRows, readValue, type Statement } from './library.js';
 import { CREATE_SEALED } from './schema.js';
 import type { Segment } from './segment.js';
 import { type Place, placeId } from './table-pool.js';
@@ -69,7 +69,7 @@ export class SegmentList {
   private run(sql: string, ...values: bigint[]): void {
     let statement = this.statements.get(sql);
     if (statement === undefined) {
-      statement = this.database.prepare(sql);
+      statement = prepare(this.database, sql);
       this.statements.set(sql, statement);
     }
     statement.run(...values);

@@ -1,4 +1,4 @@
-import type { Database, Statement } from './library.js';
+import { type Database, prepare, type Statement } from './library.js';
 
 /** Runs write transactions, and keeps the in-memory state consistent with the database if a transaction fails. */
 export class Transactions {
@@ -9,8 +9,8 @@ export class Transactions {
   private flushing = true;
 
   constructor(private readonly database: Database) {
-    this.begin = database.prepare('BEGIN IMMEDIATE');
-    this.end = database.prepare('COMMIT');
+    this.begin = prepare(database, 'BEGIN IMMEDIATE');
+    this.end = prepare(database, 'COMMIT');
   }
 
   /** Runs a transaction and flushes it to disk. */

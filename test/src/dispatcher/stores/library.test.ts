@@ -3,8 +3,11 @@ import assert from 'node:assert/strict';
 import { isBuiltin } from 'node:module';
 import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { StoreDatabase } from '../../../../dispatcher/dist/stores/sqlite/database.js';
+import { type Database, openFile, type Statement } from '../../../../dispatcher/dist/stores/sqlite/library.js';
 import { runScript } from '../../support/command.js';
 import { folder } from './damaged-files.js';
+import { chunk, commit, put } from './helpers.js';
 
 const once = fileURLToPath(new URL('./once.js', import.meta.url));
 
@@ -30,6 +33,44 @@ test('prefers node:sqlite to the fallback package, and prints no warning', async
 
 test('uses the fallback package if node:sqlite is unavailable', async (context) => {
   assert.deepEqual(await storing(context, ...NO_SQLITE), { packaged: true, err: '' });
+});
+
+// In Node.js 26, `run` throws if the last inserted row key exceeds 2^53 and the statement returns numbers.
+test('runs only statements that return bigints, so that row keys may exceed 2^53', (context) => {
+  const probe = openFile(':memory:');
+  probe.close();
+  const Real = probe.constructor as new (file: string) => Database;
+  class DatabaseSync implements Database {
+    private readonly real: Database;
+    readonly exec = (sql: string) => this.real.exec(sql);
+    readonly close = () => this.real.close();
+
+    constructor(file: string) {
+      this.real = new Real(file);
+    }
+
+    prepare(sql: string): Statement {
+      const statement = this.real.prepare(sql);
+      let bigints = false;
+      return {
+        get: (...bound) => statement.get(...bound),
+        all: (...bound) => statement.all(...bound),
+        run: (...bound) => (bigints ? statement.run(...bound) : assert.fail(`returns numbers: ${sql}`)),
+        setReadBigInts(enabled) {
+          bigints = enabled;
+          statement.setReadBigInts(enabled);
+        },
+      };
+    }
+  }
+  context.mock.method(process, 'getBuiltinModule', () => ({ DatabaseSync }));
+  const directory = folder(context);
+  const store = new StoreDatabase({ directory });
+  store.load(directory);
+  const append = Array.from({ length: 300 }, (_, index) => chunk(index + 1, 1));
+  store.commit(commit({ append, put: put({ kept: 'a', deleted: null }), drop: [1] }));
+  store.commit(commit({ trim: [{ queue: 2, upTo: 1 }] }));
+  store.close();
 });
 
 test('explains the requirements if no SQLite library is available', async (context) => {
