@@ -18,8 +18,8 @@ import type {
 } from './ports.js';
 import { ChannelPublisher, type PublisherTerms, REPLY_TO } from './publish/channel-publisher.js';
 import type { ConnectionFlow } from './publish/connection-flow.js';
-import { Target } from './publish/publish-target.js';
-import type { AmqpQueue } from './queues/amqp-queue.js';
+import { ExchangeTarget, type Target } from './publish/publish-target.js';
+import { AmqpQueue } from './queues/amqp-queue.js';
 import { consumerPriority, QueueArguments } from './queues/queue-arguments.js';
 import { type PrefetchLimiter, QueueConsumer, UNLIMITED } from './queues/queue-consumer.js';
 import { QueueGetter } from './queues/queue-getter.js';
@@ -209,7 +209,11 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
 
   target(exchange: string, routingKey: string): PublishTarget {
     this.checkRight('write', 'exchange', exchange);
-    return new Target(this.host, exchange, routingKey);
+    return new ExchangeTarget(this.host, exchange, routingKey);
+  }
+
+  reserve(target: PublishTarget, content: PublishedContent): PublishTarget {
+    return this.publishing.reserve(target as Target, content);
   }
 
   publish(target: PublishTarget, content: PublishedContent): void {
@@ -225,11 +229,9 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
   // ---- Consuming ----
 
   setPrefetch(count: number, global: boolean): void {
-    if (!global) {
-      this.prefetch = count;
-      return;
-    }
-    this.limit = count;
+    if (!global) this.prefetch = count;
+    // As in RabbitMQ, setting the per-consumer limit removes the channel-wide limit.
+    this.limit = global ? count : 0;
     this.prefetchShare.resume();
   }
 
@@ -294,10 +296,21 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     if (consumer.queue.name === this.replyQueue) this.replyQueue = undefined;
   }
 
+  /** The queues from which the channel may have unacknowledged messages. */
+  get sources(): AmqpQueue[] {
+    return [...Array.from(this.consumers, ({ queue }) => queue), ...this.getters.keys()];
+  }
+
+  requeueTogether(work: () => void): void {
+    AmqpQueue.requeueTogether(this.sources, work);
+  }
+
   close(): void {
     this.flush();
-    for (const consumer of [...this.consumers]) consumer.leave();
-    for (const getter of this.getters.values()) getter.leave();
+    this.requeueTogether(() => {
+      for (const consumer of [...this.consumers]) consumer.leave();
+      for (const getter of this.getters.values()) getter.leave();
+    });
     this.getters.clear();
     this.buffered(0);
     this.connection.channels.delete(this);

@@ -4,7 +4,7 @@ import type { BrokerUser, QueueOwner } from './names.js';
 import type { BrokerChannel, BrokerConnection, ChannelPort, ConnectionPort, ConnectionTerms } from './ports.js';
 import type { Backpressure } from './publish/backpressure.js';
 import { ConnectionFlow } from './publish/connection-flow.js';
-import type { AmqpQueue } from './queues/amqp-queue.js';
+import { AmqpQueue } from './queues/amqp-queue.js';
 import type { QueueConsumer } from './queues/queue-consumer.js';
 import type { VirtualHost } from './virtual-host.js';
 
@@ -76,7 +76,14 @@ export class BrokerConnectionImpl implements BrokerConnection, QueueOwner {
   }
 
   async close(): Promise<void> {
-    for (const channel of [...this.channels]) channel.close();
+    this.flush();
+    const channels = [...this.channels];
+    AmqpQueue.requeueTogether(
+      channels.flatMap(({ sources }) => sources),
+      () => {
+        for (const channel of channels) channel.close();
+      },
+    );
     for (const queue of [...this.owned]) this.host.removeQueue(queue);
     this.flow.close();
     this.broker.closed(this);

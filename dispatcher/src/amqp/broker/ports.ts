@@ -135,6 +135,12 @@ export interface BrokerChannel {
    * @throws AmqpError if the message is rejected. Earlier messages are not affected.
    */
   publish(target: PublishTarget, content: PublishedContent): void;
+  /**
+   * Validates and routes a message of a transaction. Publishing the message to the returned target uses that route,
+   * even if exchanges or bindings change before the commit.
+   * @throws AmqpError if the message is rejected.
+   */
+  reserve(target: PublishTarget, content: PublishedContent): PublishTarget;
   /** Passes buffered publishes to the queues. Called after all frames from one socket read have been handled. */
   flush(): void;
   /**
@@ -151,10 +157,12 @@ export interface BrokerChannel {
   buffered(bytes: number): void;
 
   // ---- Consuming ----
-  /**
+
+  /** Runs `work`, which requeues several groups of the channel's deliveries, and redelivers them only afterwards. */
+  requeueTogether(work: () => void): void /**
    * Implements `basic.qos`. The count applies to each new consumer, or to the whole channel if `global` is set. 0 means
    * unlimited.
-   */
+   */;
   setPrefetch(count: number, global: boolean): void;
   /**
    * Registers a consumer. Deliveries begin only after `BrokerConsumer.start` is called, so that `consume-ok` is sent
@@ -206,6 +214,8 @@ export interface BindingTerms {
 export interface PublishTarget {
   readonly exchange: string;
   readonly routingKey: string;
+  /** For a target from `reserve`: whether a queue of its route has been deleted since. */
+  readonly hasLostQueue?: () => boolean;
 }
 
 /** A message received from a client. A channel may reuse one such object for all its messages. */

@@ -339,7 +339,8 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     const sink: SettledSink = transaction?.settle(outcome) ?? settlements;
     if (tag === 0 && multiple) this.unacknowledged.settleAll(sink);
     else if (!this.unacknowledged.settle(tag, multiple, sink)) return false;
-    if (outcome !== 'ack') settlements.flush((origin, ranges) => origin.nack(ranges, outcome === 'requeue'));
+    if (outcome === 'requeue' && multiple) this.requeue(settlements);
+    else if (outcome !== 'ack') settlements.flush((origin, ranges) => origin.nack(ranges, outcome === 'requeue'));
     return true;
   }
 
@@ -347,7 +348,11 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
   recover(): void {
     const settlements = new SettledDeliveries();
     this.unacknowledged.settleAll(settlements);
-    settlements.flush((origin, ranges) => origin.nack(ranges, true));
+    this.requeue(settlements);
+  }
+
+  private requeue(settlements: SettledDeliveries): void {
+    this.broker.requeueTogether(() => settlements.flush((origin, ranges) => origin.nack(ranges, true)));
   }
 
   delivered(delivery: DeliveredMessages, noAck: boolean): number {

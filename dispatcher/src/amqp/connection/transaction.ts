@@ -27,7 +27,7 @@ export class Transaction {
   constructor(private readonly broker: BrokerChannel) {}
 
   /**
-   * Buffers a copy of a published message.
+   * Validates, routes and buffers a copy of a published message.
    * @throws AmqpError
    */
   publish(target: PublishTarget, content: PublishedContent): void {
@@ -46,7 +46,7 @@ export class Transaction {
     bytes.set(content.bytes.subarray(bodyStart, bodyEnd), header);
     const number = this.publishes.length + 1;
     const kept = { bytes, headerStart: 0, headerEnd: header, bodyStart: header, bodyEnd: length, mandatory, number };
-    this.publishes.push({ target, content: kept });
+    this.publishes.push({ target: this.broker.reserve(target, kept), content: kept });
   }
 
   /**
@@ -66,7 +66,7 @@ export class Transaction {
     const { publishes, settlements } = this;
     this.clear();
     this.open = publishes.length;
-    this.refused = false;
+    this.refused = publishes.some(({ target }) => target.hasLostQueue?.());
     const known = new Promise<boolean>((resolve) => {
       this.done = resolve;
     });

@@ -21,6 +21,7 @@ export class ReadyMessages {
     const { group } = this;
     const { maxReady, maxReadyBytes, drained, checked } = group.rules;
     if (this.checking || (maxReady + maxReadyBytes === 0 && drained === undefined && checked === undefined)) return;
+    if (group.rules.defersLimits?.()) return;
     this.checking = true;
     let excess = maxReady === 0 ? 0 : group.readyCount - maxReady;
     if (maxReadyBytes > 0) excess = Math.max(excess, this.sizes.excess(maxReadyBytes));

@@ -261,6 +261,10 @@ class MemoryChannel implements BrokerChannel {
     return { exchange, routingKey };
   }
 
+  reserve(target: PublishTarget): PublishTarget {
+    return target;
+  }
+
   publish(target: PublishTarget, content: PublishedContent): void {
     const { exchange, routingKey } = target;
     const names = exchange === '' ? [routingKey] : [...this.broker.bound.get(exchange)!];
@@ -303,6 +307,10 @@ class MemoryChannel implements BrokerChannel {
       if (taken) this.port.confirmed(number, 1);
       else this.port.refused(number, 1);
     }
+  }
+
+  requeueTogether(work: () => void): void {
+    work();
   }
 
   setPrefetch(count: number): void {

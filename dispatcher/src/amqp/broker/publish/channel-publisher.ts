@@ -9,7 +9,7 @@ import type { AmqpQueue } from '../queues/amqp-queue.js';
 import { extractCopies } from './carbon-copies.js';
 import { type OutcomeListener, PublishOutcome } from './publish-outcome.js';
 import { PublishRun, storedSize } from './publish-run.js';
-import type { Target } from './publish-target.js';
+import { fixedTarget, type Target } from './publish-target.js';
 import { BROKER_PROPERTIES, PublishedProperties } from './published-properties.js';
 
 /** Maximum size of a message body, the same as in RabbitMQ. */
@@ -33,6 +33,8 @@ export class ChannelPublisher {
   private readonly run = new PublishRun();
   private readonly properties = new PublishedProperties();
   private readonly returned = new StoredMessages();
+  /** The result of the last `reserve`. Messages with the same target object can share a batch. */
+  private reserved: Target | undefined = undefined;
 
   constructor(
     private readonly terms: PublisherTerms,
@@ -51,19 +53,48 @@ export class ChannelPublisher {
     else this.add(target, content, 0, undefined);
   }
 
-  private publishWithProperties(target: Target, content: PublishedContent): void {
+  /**
+   * Validates and routes a message without publishing it. Returns a target that keeps the route.
+   * @throws AmqpError
+   */
+  reserve(target: Target, content: PublishedContent): Target {
     const { properties } = this;
     properties.read(content.bytes, content.headerStart);
-    const { userId, replyTo, timeToLive, priority } = properties;
+    this.checkSender(properties.replyTo);
+    const { timeToLive, mayHaveCopies } = properties;
+    let route = target.route();
+    if (mayHaveCopies || route.byHeaders) {
+      const addressed = extractCopies({ headers: properties.headers }, timeToLive);
+      route = target.route(addressed.properties.headers, addressed.copies);
+    }
+    properties.release();
+    const known = this.reserved?.encoded === target.encoded ? this.reserved.route().queues : undefined;
+    const { queues } = route;
+    const isSame = known === queues || (known?.length === 1 && queues.length === 1 && known[0] === queues[0]);
+    if (!isSame) this.reserved = fixedTarget(target, queues);
+    return this.reserved!;
+  }
+
+  /** @throws AmqpError PRECONDITION_FAILED if `user_id` or `reply_to` of the current message does not fit its sender. */
+  private checkSender(replyTo: string | undefined): void {
+    const { userId } = this.properties;
     const { user, replyQueue } = this.terms;
     if (userId !== undefined && userId !== user) {
       const text = `user_id property set to '${userId}' but authenticated user was '${user}'`;
       throw new AmqpError('PRECONDITION_FAILED', text);
     }
-    if (replyTo === REPLY_TO) {
-      if (replyQueue === undefined) throw new AmqpError('PRECONDITION_FAILED', 'fast reply consumer does not exist');
-      this.addAlone(target, content, timeToLive, { replyTo: replyQueue });
-    } else if (properties.mayHaveCopies) this.addAlone(target, content, timeToLive, {});
+    if (replyTo === REPLY_TO && replyQueue === undefined) {
+      throw new AmqpError('PRECONDITION_FAILED', 'fast reply consumer does not exist');
+    }
+  }
+
+  private publishWithProperties(target: Target, content: PublishedContent): void {
+    const { properties } = this;
+    properties.read(content.bytes, content.headerStart);
+    const { replyTo, timeToLive, priority } = properties;
+    this.checkSender(replyTo);
+    if (replyTo === REPLY_TO) this.addAlone(target, content, timeToLive, { replyTo: this.terms.replyQueue! });
+    else if (properties.mayHaveCopies) this.addAlone(target, content, timeToLive, {});
     else this.add(target, content, priority, timeToLive === undefined ? undefined : encodeMeta({ ttlMs: timeToLive }));
     properties.release();
   }

@@ -9,8 +9,25 @@ import type { Route } from '../routing/router.js';
 import type { VirtualHost } from '../virtual-host.js';
 
 /** An exchange and a routing key that a channel publishes to. */
-export class Target implements PublishTarget {
+export interface Target extends PublishTarget {
   /** The exchange name and routing key, encoded as they are stored in each message. */
+  readonly encoded: Uint8Array;
+  /**
+   * Returns the route for a message.
+   * @param copies Additional routing keys from the CC and BCC headers.
+   * @throws AmqpError NOT_FOUND if the exchange was deleted.
+   */
+  route(headers?: FieldTable, copies?: readonly string[]): Route<AmqpQueue>;
+}
+
+/** Returns a target that keeps a route, regardless of later changes to exchanges and bindings. */
+export function fixedTarget({ exchange, routingKey, encoded }: Target, queues: readonly AmqpQueue[]): Target {
+  const route = { queues, byHeaders: false, lasting: true };
+  return { exchange, routingKey, encoded, route: () => route, hasLostQueue: () => queues.some(({ closed }) => closed) };
+}
+
+/** A target whose route follows the current exchanges and bindings. */
+export class ExchangeTarget implements Target {
   readonly encoded: Uint8Array;
   private found: Exchange | undefined = undefined;
 
@@ -35,11 +52,6 @@ export class Target implements PublishTarget {
     return exchange;
   }
 
-  /**
-   * Returns the current route for a message.
-   * @param copies Additional routing keys from the CC and BCC headers.
-   * @throws AmqpError NOT_FOUND if the exchange was deleted.
-   */
   route(headers?: FieldTable, copies?: readonly string[]): Route<AmqpQueue> {
     const exchange = this.find();
     const { router } = this.host;

@@ -67,8 +67,10 @@ export class AmqpQueue implements QueueDestination {
   /** One internal queue for each message priority in use, highest priority first. */
   levels: PriorityLevel[] = [];
   closed = false;
-  /** Whether deliveries are suspended while a length limit is applied to requeued messages. */
+  /** Whether deliveries are suspended until all messages of one requeue are back in the queue. */
   isRequeuing = false;
+  /** Whether the length limits wait for the remaining messages of a requeue. */
+  defersLimits = false;
   /** Whether the log already reports that no service code was free for a message priority. */
   private lacksCode = false;
   private lastUse: number;
@@ -372,11 +374,34 @@ export class AmqpQueue implements QueueDestination {
    * `drop-head` queue drops them.
    */
   requeue(member: Member, ranges: readonly Range[]): void {
-    this.isRequeuing = this.isBounded;
-    member.nack(ranges, 0, '');
-    if (!this.isRequeuing) return;
+    if (this.isBounded) AmqpQueue.requeueTogether([this], () => member.nack(ranges, 0, ''));
+    else member.nack(ranges, 0, '');
+  }
+
+  /**
+   * Suspends deliveries from the queues while `work` requeues messages. The messages then count against length
+   * limits and are redelivered in queue order, and never to a consumer that `work` removes later.
+   */
+  static requeueTogether(queues: readonly AmqpQueue[], work: () => void): void {
+    const suspended = [...new Set(queues)].filter(({ isRequeuing }) => !isRequeuing);
+    for (const queue of suspended) {
+      queue.isRequeuing = true;
+      queue.defersLimits = true;
+    }
+    try {
+      work();
+    } finally {
+      for (const queue of suspended) queue.endRequeue();
+    }
+  }
+
+  private endRequeue(): void {
+    const levels = this.closed ? [] : this.levels;
+    this.defersLimits = false;
+    // A delivery round ends by applying the length limits, and this round cannot deliver anything yet.
+    if (this.isBounded) for (const level of levels) level.wake();
     this.isRequeuing = false;
-    for (const level of this.levels) level.wake();
+    for (const level of levels) level.wake();
   }
 
   /** Whether a higher priority level has ready messages, which must be delivered before those of `level`. */

@@ -67,7 +67,7 @@ export class LengthLimit {
       if (!consumer.isReceiving || !consumer.port.ready) continue;
       const { channel, terms, freePrefetch } = consumer;
       const shared = channels.get(channel) ?? channel.capacity;
-      const room = terms.noAck ? freePrefetch : Math.min(freePrefetch, shared);
+      const room = terms.noAck && shared > 0 ? freePrefetch : Math.min(freePrefetch, shared);
       if (!terms.noAck) channels.set(channel, shared - room);
       total += room;
     }

@@ -70,6 +70,7 @@ export class PriorityLevel {
       deal: 'turns',
       expireHead: true,
       sizeOf: bodySize,
+      defersLimits: () => owner.defersLimits,
       drained: () => owner.drained(this),
       pauseChanged: (paused) => owner.pauseChanged(this, paused),
       ...bounds,

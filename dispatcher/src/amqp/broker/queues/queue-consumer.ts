@@ -76,7 +76,10 @@ export class QueueConsumer implements BrokerConsumer, Contender {
     if (!this.isReceiving || queue.isRequeuing || (this.members.length > 1 && queue.isOutranked(level))) return 0;
     let room = this.freePrefetch;
     if (room > 0) room = Math.min(room, channel.socketShare.roomFor(this));
-    return room > 0 && !terms.noAck ? Math.min(room, channel.prefetchShare.roomFor(this)) : room;
+    if (room === 0) return 0;
+    const shared = channel.prefetchShare.roomFor(this);
+    // As in RabbitMQ, a no-ack consumer uses none of the channel-wide prefetch, but waits while that limit is reached.
+    return terms.noAck && shared > 0 ? room : Math.min(room, shared);
   }
 
   get isReceiving(): boolean {

@@ -1,6 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ack, int, MemoryAmqpBroker, nack, type Received, table, text } from '../../../support/memory-amqp-broker.js';
+import {
+  ack,
+  int,
+  MemoryAmqpBroker,
+  nack,
+  type Received,
+  TestChannel,
+  table,
+  text,
+} from '../../../support/memory-amqp-broker.js';
 
 const bodies = (messages: readonly Received[]) => messages.map(({ body }) => body).join(' ');
 const numbers = (count: number) => Array.from({ length: count }, (_, index) => `${index + 1}`);
@@ -259,4 +268,32 @@ test('pausing a queue applies to all priority levels, including levels created l
   main().groups.get('amqp')!.pause(false);
   await world.settle();
   assert.equal(next.bodies, 'p5 p1 p0');
+});
+
+test('a closing channel or connection does not requeue messages to its own remaining consumers', async () => {
+  for (const closes of ['channel', 'connection']) {
+    const { world, one } = await start();
+    const leaving = world.connect();
+    await leaving.consume('q');
+    await one.fill('q', 'a', 'b');
+    const sibling = closes === 'channel' ? leaving : new TestChannel(world, leaving.connection);
+    const noAck = await sibling.consume('q', { noAck: true });
+    if (closes === 'channel') leaving.close();
+    else await world.done(leaving.connection.close());
+    assert.deepEqual([noAck.bodies, await one.drain('q')], ['', 'a b']);
+  }
+});
+
+test('a channel-wide prefetch also holds back a no-ack consumer, until a per-consumer prefetch replaces it', async () => {
+  const { world, one } = await start();
+  await one.queue('other');
+  one.channel.setPrefetch(1, true);
+  await one.consume('q');
+  await one.fill('q', 'a');
+  const noAck = await one.consume('other', { noAck: true });
+  await one.fill('other', 'b', 'c');
+  assert.equal(noAck.bodies, '');
+  one.channel.setPrefetch(5, false);
+  await world.settle();
+  assert.equal(noAck.bodies, 'b c');
 });
