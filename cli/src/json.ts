@@ -23,6 +23,8 @@ export type PrintedMessage = DataMessage & {
   readonly removed?: boolean;
   readonly deliveries?: number;
   readonly redelivered?: boolean;
+  readonly publishedAt?: number | undefined;
+  readonly id?: string | undefined;
 };
 
 /**
@@ -30,13 +32,13 @@ export type PrintedMessage = DataMessage & {
  * @throws TrunklineError META_INVALID
  */
 export function messageJson(message: PrintedMessage): string {
-  const { deliveries, code, sequence, generation, snapshot = false, tag, key } = message;
+  const { deliveries, code, sequence, generation, snapshot = false, publishedAt, id, tag, key } = message;
   const attrs = attributesJson(message.attrs);
   const redelivered = message.redelivered || undefined;
   const contentType = message.contentType || undefined;
   const removed = message.removed || undefined;
   const place = { deliveries, redelivered, code, sequence, generation, snapshot, removed };
-  const fields = { ...place, tag, key, attrs, contentType };
+  const fields = { ...place, publishedAt, id, tag, key, attrs, contentType };
   const text = bodyText(message);
   if (text === undefined) return withBody(fields, toJson({ base64: Buffer.from(message.body).toString('base64') }));
   const json = message.isJson ? jsonLine(text) : undefined;

@@ -22,6 +22,10 @@ const placeholders: Readonly<Record<string, Placeholder>> = {
   g: { help: 'tag', field: ({ tag }) => tag },
   h: { help: 'attributes as name=value,name=value', field: ({ attrs }) => attributesText(attrs) },
   o: { help: 'sequence', field: ({ sequence }) => String(sequence) },
+  T: {
+    help: 'publish time of a queue message, in ms since the Unix epoch',
+    field: ({ publishedAt }) => String(publishedAt ?? -1),
+  },
   t: { help: 'service code', field: ({ code }) => String(code) },
 };
 

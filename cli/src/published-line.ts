@@ -3,7 +3,7 @@ import type { PublishMessage } from '@trunkline/publisher/core';
 import { fieldText, isMarked } from './json.js';
 
 const text = new TextDecoder('utf-8', { fatal: true });
-const known: readonly string[] = ['body', 'tag', 'key', 'attrs', 'contentType', 'ttlMs', 'delayMs', 'json'];
+const known: readonly string[] = ['body', 'id', 'tag', 'key', 'attrs', 'contentType', 'ttlMs', 'delayMs', 'json'];
 /** Fields printed by `consume --json` and `peek --json` that are ignored when a message is republished. */
 const ignored: readonly string[] = [
   'code',
@@ -14,6 +14,7 @@ const ignored: readonly string[] = [
   'deliveries',
   'redelivered',
   'ageMs',
+  'publishedAt',
 ];
 /** Fields that `peek --json` prints instead of `body` if the body is not JSON. */
 const otherBodies: readonly string[] = ['text', 'hex'];

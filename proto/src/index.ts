@@ -77,6 +77,7 @@ export {
   EMPTY_META,
   encodeMeta,
   isTimed,
+  MAX_MESSAGE_ID,
   MAX_META,
   type Meta,
 } from './wire/meta.js';

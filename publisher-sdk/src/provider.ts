@@ -185,6 +185,8 @@ export class Provider implements AsyncDisposable {
    * Publishes a message to a queue and resolves with its sequence once it is stored (for a disk queue, flushed to
    * disk). May be called while disconnected. Unconfirmed messages are resent after a reconnect, and the queue
    * deduplicates them.
+   *
+   * A message whose `id` the queue has recently stored is not stored again, and resolves with the original's sequence.
    * @param code Service code of the queue.
    * @param body Undefined (empty), bytes, a string (sent as UTF-8) or any other value (sent as JSON).
    * @throws TrunklineError The code shows whether the message was stored:

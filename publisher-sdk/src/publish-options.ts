@@ -1,4 +1,4 @@
-import { integer, KnownOptions, type Meta, TrunklineError } from '@trunkline/proto';
+import { integer, KnownOptions, MAX_MESSAGE_ID, type Meta, TrunklineError } from '@trunkline/proto';
 
 /** Metadata and options for `provider.publish()` and `provider.publishMany()`. */
 export interface PublishOptions extends Partial<Meta> {
@@ -17,6 +17,7 @@ export const knownToPublish = new KnownOptions<PublishOptions>('publish', {
   contentType: true,
   ttlMs: true,
   delayMs: true,
+  id: true,
   json: true,
   timeoutMs: true,
   signal: true,
@@ -28,6 +29,16 @@ const MAX_TIMEOUT = 2 ** 31 - 1;
 /** @throws TrunklineError OPTION_INVALID */
 export function timeoutOf({ timeoutMs = DEFAULT_TIMEOUT }: PublishOptions): number {
   return integer('timeoutMs', timeoutMs, 1, MAX_TIMEOUT);
+}
+
+/**
+ * Returns whether a message has an ID. An invalid ID is an error, because ignoring it would disable deduplication.
+ * @throws TrunklineError META_INVALID
+ */
+export function hasId({ id }: Partial<Meta>): boolean {
+  if (id === undefined) return false;
+  if (typeof id === 'string' && id !== '' && id.length <= MAX_MESSAGE_ID) return true;
+  throw new TrunklineError('META_INVALID', `id must be a string of 1 to ${MAX_MESSAGE_ID} characters`);
 }
 
 /** @throws TrunklineError ABORTED */

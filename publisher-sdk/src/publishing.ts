@@ -19,7 +19,7 @@ import {
 } from '@trunkline/proto';
 import { Backlog, type UnconfirmedPublish } from './publish-backlog.js';
 import { Batch, type PublishMessage } from './publish-many.js';
-import { checkSignal, type PublishOptions, timeoutOf } from './publish-options.js';
+import { checkSignal, hasId, type PublishOptions, timeoutOf } from './publish-options.js';
 
 /**
  * Maximum number of unconfirmed messages per provider, across all queues. At this limit, `publish` rejects with
@@ -102,12 +102,16 @@ export class Publishing {
     const { signal } = options;
     checkSignal(signal);
     if (!Array.isArray(messages)) throw new TrunklineError('OPTION_INVALID', 'messages must be an array');
+    if (options.id !== undefined) {
+      throw new TrunklineError('OPTION_INVALID', 'set id on each message: messages that share an ID are duplicates');
+    }
     this.backlog(code);
     for (const message of messages) {
       if (typeof message !== 'object' || message === null) {
         throw new TrunklineError('OPTION_INVALID', 'a message must be an object');
       }
       const { body, ...meta } = message;
+      hasId(meta);
       this.checkSize(HEADER_BYTES + this.encoder.encode(body, { ...options, ...meta }));
     }
     if (messages.length === 0) return Promise.resolve([]);
@@ -214,11 +218,12 @@ export class Publishing {
     failed: (error: TrunklineError) => void,
   ): UnconfirmedPublish {
     const backlog = this.backlog(code);
+    const idFlag = hasId(meta) ? Flag.ID : 0;
     const length = HEADER_BYTES + this.encoder.encode(body, meta);
     this.checkSize(length);
     const start = this.reserve(length);
     const { metaLength } = this.encoder;
-    const flags = this.encoder.flags | (meta.json === true ? Flag.JSON : 0);
+    const flags = this.encoder.flags | idFlag | (meta.json === true ? Flag.JSON : 0);
     const sequence = backlog.end;
     writeHeader(this.slab, start, length, { type: Type.PUBLISH, code, line: this.index, sequence, flags, metaLength });
     this.encoder.write(this.slab, start + HEADER_BYTES);
@@ -328,6 +333,12 @@ export class Publishing {
               `the message is too large: the dispatcher accepts at most ${max} bytes`,
             ),
           );
+        } else if (
+          (entry.buffer[entry.start + OFFSET.flags]! & Flag.ID) !== 0 &&
+          !session.peerFeatures.includes('ids')
+        ) {
+          const message = 'the dispatcher cannot deduplicate by id: upgrade the dispatcher, or publish without an id';
+          this.settle(entry)?.failed(new TrunklineError('OPTION_INVALID', message));
         } else if (session.credit <= keep) {
           // A failed reservation makes the session call `onCredit` when more flow-control credit arrives. Reserve zero
           // bytes just to request that call.

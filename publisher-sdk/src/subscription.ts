@@ -31,7 +31,7 @@ import type { Registration } from './registrations.js';
 export type Handler = (subscription: Subscription) => unknown;
 
 /** Metadata and options for `subscription.respond()`. */
-export interface RespondOptions extends Partial<Meta> {
+export interface RespondOptions extends Partial<Omit<Meta, 'id'>> {
   /** Completes the stream with this response (rule 10). Default: false. */
   readonly final?: boolean;
   /** Marks a string or byte body as already encoded JSON, which is sent unchanged. Default: false. */

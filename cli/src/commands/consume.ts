@@ -35,8 +35,9 @@ export const consume: Command = {
   },
   details: `A message is acknowledged after it has been written to the output. Unwritten messages return to the group.
 
-With --json, a message has the format of \`sub --json\`, plus "deliveries" (the delivery count) and "redelivered"
-(a consumer may have received it before). Other lines are events, with "event" set to gap, error or end.
+With --json, a message has the format of \`sub --json\`, plus "deliveries" (the delivery count), "redelivered"
+(a consumer may have received it before), "publishedAt" (ms since the Unix epoch) and "id".
+Other lines are events, with "event" set to gap, error or end.
 
 ${outputHelp}
 

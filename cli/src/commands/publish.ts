@@ -30,6 +30,7 @@ export const publish: Command = {
   count: { min: 1, max: 1 },
   options: {
     json: { help: 'read each line as a JSON object that describes the message (see below)' },
+    id: { value: 'ID', help: 'message ID for deduplication; line N gets ID:N, except that line 1 gets ID' },
     key: { value: 'KEY', help: 'default key for the messages' },
     tag: { value: 'TAG', help: 'default tag for the messages' },
     'in-flight': { value: 'N', help: `maximum number of unconfirmed messages (default: ${DEFAULT_IN_FLIGHT})` },
@@ -38,12 +39,13 @@ export const publish: Command = {
     ...connectionOptions,
   },
   details: `Exits when the input ends and all messages are confirmed. If the dispatcher is unavailable, the command waits.
-Unconfirmed messages are resent after a reconnection and are stored only once.
+Unconfirmed messages are resent after a reconnection and are stored only once. With --id, running the command
+again on the same input stores no message twice within the queue's deduplication window.
 
 Each line is published unchanged, without its line ending (LF or CRLF). UTF-16 input with a byte order mark is
 converted to UTF-8.
 
-With --json, the optional fields are "body", "tag", "key", "attrs", "contentType", "ttlMs" and "delayMs".
+With --json, the optional fields are "body", "id", "tag", "key", "attrs", "contentType", "ttlMs" and "delayMs".
 A string body is published as text, {"base64": …} as bytes and any other value as JSON. Set
 "json": true to publish the first two as JSON as well. An attribute can be {"base64": …}, or {"double": …} with
 "NaN", "Infinity", "-Infinity" or "-0". Blank lines are skipped. The output of \`consume --json\` and
@@ -62,6 +64,7 @@ class LinePublisher {
   private readonly code: number;
   private readonly json: boolean;
   private readonly retry: boolean;
+  private readonly id: string | undefined;
   private readonly maxInFlight: number;
   private readonly common: PublishMessage;
   private readonly commonBytes: number;
@@ -92,6 +95,7 @@ class LinePublisher {
     this.code = input.code();
     this.json = input.flag('json');
     this.retry = input.flag('retry');
+    this.id = input.text('id');
     this.maxInFlight = input.integer('in-flight', 1, 65_536) ?? DEFAULT_IN_FLIGHT;
     const timeoutMs = input.duration('timeout');
     this.more = timeoutMs === undefined ? {} : { timeoutMs };
@@ -242,7 +246,9 @@ class LinePublisher {
       const message = this.json ? publishedLine(bytes) : { body: bytes };
       if (message === undefined) return false;
       this.messages++;
-      this.publish({ ...this.common, ...message }, this.lines, bytes.length + this.commonBytes);
+      const { id, lines } = this;
+      const numbered = id === undefined ? undefined : { id: lines === 1 ? id : `${id}:${lines}` };
+      this.publish({ ...this.common, ...numbered, ...message }, lines, bytes.length + this.commonBytes);
     } catch (error) {
       this.fail(new Failure(Exit.USAGE, `line ${this.lines}: ${(error as Error).message}`));
     }

@@ -63,10 +63,11 @@ function peekedJson({ json = false, ...item }: Peeked): string {
   return body === undefined ? toJson(item) : withJsonBody(fields, body);
 }
 
-function peeked({ sequence, ageMs, tag = '', key = '', attrs = {}, body, text, hex, size }: Peeked): string {
+function peeked({ sequence, ageMs, id, tag = '', key = '', attrs = {}, body, text, hex, size }: Peeked): string {
   const parts = [
     String(sequence),
     `${Math.round(ageMs / 1000)}s`,
+    id === undefined ? '' : `id=${id}`,
     tag === '' ? '' : `tag=${tag}`,
     key === '' ? '' : `key=${key}`,
     Object.keys(attrs).length === 0 ? '' : toJson(attrs),

@@ -19,6 +19,7 @@ import {
   amqpDefaults,
   backoffDefaults,
   type ConfigurationInput,
+  deduplicationDefaults,
   drainDefault,
   type KeepInput,
   type LimitsInput,
@@ -177,6 +178,7 @@ function buildQueue({ code, name, amqp, home, ...input }: ServiceInput): Configu
 export function buildQueueOptions(input: Partial<QueueOptionsInput>): QueueOptions {
   const { maxMessages = 0, deadLetter = 0, ...rest } = input;
   const options = { ...queueOptionDefaults, ...rest };
+  const { window, maxIds } = { ...deduplicationDefaults, ...options.deduplication };
   return {
     storage: options.storage,
     maxMessages,
@@ -189,6 +191,7 @@ export function buildQueueOptions(input: Partial<QueueOptionsInput>): QueueOptio
     retry: buildRetry(options.retry),
     maxDeliveries: options.maxDeliveries,
     deadLetter,
+    deduplication: { window: milliseconds(window), maxIds },
     maxMessage: bytes(options.maxMessage),
   };
 }

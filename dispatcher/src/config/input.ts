@@ -190,6 +190,7 @@ export interface QueueOptionsInput {
   retry?: 'immediate' | Partial<BackoffInput>;
   maxDeliveries: number;
   deadLetter: number;
+  deduplication?: { window?: string; maxIds?: number };
   maxMessage: SizeInput;
 }
 
@@ -269,6 +270,10 @@ export const backoffDefaults: Readonly<BackoffInput> = {
   jitter: 0.2,
 };
 
+export const deduplicationDefaults = { window: '10m', maxIds: 100_000 };
+/** Upper limit of `deduplication.maxIds`. A JavaScript Map holds at most 2^24 entries, including deleted ones. */
+export const maxMessageIds = 5_000_000;
+
 /**
  * Default queue options. By default, a queue has no message count limit and no dead letter queue.
  * @internal
@@ -283,6 +288,7 @@ export const queueOptionDefaults: Readonly<Omit<Required<QueueOptionsInput>, 'ma
   ackTimeout: '30s',
   retry: backoffDefaults,
   maxDeliveries: 0,
+  deduplication: deduplicationDefaults,
   maxMessage: '50MiB',
 };
 /** @internal */

@@ -1,7 +1,7 @@
 import { TrunklineError } from '@trunkline/proto';
 import type { QueueOptions } from '../queues/index.js';
 import { buildQueueOptions } from './build.js';
-import { backoffDefaults, queueOptionNames } from './input.js';
+import { backoffDefaults, deduplicationDefaults, maxMessageIds, queueOptionNames } from './input.js';
 import { maxCode, maxDuration, maxQueueSize, maxSize, parseDuration, parseSize } from './units.js';
 
 type Test = (value: unknown) => boolean;
@@ -53,8 +53,20 @@ export function readQueueOptions(given: unknown): QueueOptions {
   options.check('maxDeliveries', integerBetween(0, 1_000_000), 'an integer from 0 to 1000000');
   options.check('deadLetter', integerBetween(1, maxCode), 'a service code');
   options.check('retry', (value) => value === 'immediate' || isObject(value), '"immediate" or an object');
-  const { retry } = options.values;
-  return buildQueueOptions({ ...options.values, ...(isObject(retry) && { retry: readBackoff(retry) }) });
+  options.check('deduplication', isObject, 'an object');
+  const { retry, deduplication } = options.values;
+  return buildQueueOptions({
+    ...options.values,
+    ...(isObject(retry) && { retry: readBackoff(retry) }),
+    ...(isObject(deduplication) && { deduplication: readDeduplication(deduplication) }),
+  });
+}
+
+function readDeduplication(given: object): object {
+  const options = new GivenOptions(given, Object.keys(deduplicationDefaults), 'deduplication.');
+  options.check('window', duration(1), 'a duration such as "10m", above zero');
+  options.check('maxIds', integerBetween(1, maxMessageIds), `an integer from 1 to ${maxMessageIds}`);
+  return options.values;
 }
 
 function readBackoff(given: object): object {

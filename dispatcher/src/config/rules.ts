@@ -182,6 +182,7 @@ function checkQueue(document: JsonDocument, root: Dictionary, { at, options }: O
   }
   for (const name of ['maxAge', 'retain', 'messageTtl', 'ackTimeout'])
     checkDuration(document, [...at, name], own(options, name));
+  checkDuration(document, [...at, 'deduplication', 'window'], own(dictionary(own(options, 'deduplication')), 'window'));
   checkRetry(document, [...at, 'retry'], dictionary(own(options, 'retry')));
   checkSize(document, [...at, 'maxBytes'], own(options, 'maxBytes'), 1, maxQueueSize);
   checkSize(document, [...at, 'maxMessage'], own(options, 'maxMessage'), 1);

@@ -4,7 +4,9 @@ import {
   backoffDefaults,
   builtInReturnHandlers,
   builtInSendHandlers,
+  deduplicationDefaults,
   lastPerKeyDefault,
+  maxMessageIds,
   queueOptionDefaults,
   serviceDefaults,
 } from './input.js';
@@ -282,6 +284,12 @@ const queueOptions: Record<string, Schema> = {
     minimum: 1,
     maximum: maxCode,
   },
+  deduplication: object('Limits of the window in which the queue stores a message with a given id only once.', {
+    window: duration('How long the queue remembers a message ID.', { default: deduplicationDefaults.window }),
+    maxIds: count('Maximum number of remembered IDs. Above the limit, the oldest IDs are forgotten.', maxMessageIds, {
+      default: deduplicationDefaults.maxIds,
+    }),
+  }),
   maxMessage: size('Maximum size of a message in the queue, including its header. session.maxMessage also applies.', {
     default: q.maxMessage,
   }),

@@ -118,6 +118,13 @@ const queueMetrics: readonly Metric<QueueEntry>[] = [
     'Messages published to the queue and stored.',
     ({ queue }) => queue.counters.published,
   ],
+  [
+    'queue_duplicates_total',
+    'counter',
+    '',
+    'Publishes that were not stored because the queue already had their message ID.',
+    ({ queue }) => queue.counters.duplicates,
+  ],
   ['queue_dropped_total', 'counter', '', 'Messages dropped from the queue.', ({ queue }) => queue.counters.dropped],
   [
     'queue_acknowledged_total',

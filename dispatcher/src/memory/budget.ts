@@ -46,7 +46,7 @@ export interface MemoryUsage {
   readonly accounts: Readonly<Record<AccountName, number>>;
 }
 
-export type AccountName = 'queues' | 'publishing' | 'blocked' | 'cache' | 'incoming' | 'outboxes' | 'retained';
+export type AccountName = 'queues' | 'publishing' | 'blocked' | 'cache' | 'incoming' | 'outboxes' | 'retained' | 'ids';
 
 /** The number of bytes used for one purpose. */
 export class MemoryAccount {
@@ -84,6 +84,8 @@ export class MemoryBudget implements Flushable {
   readonly outboxes = new MemoryAccount(this);
   /** Responses that streams retain for late subscribers. */
   readonly retained = new MemoryAccount(this);
+  /** Message IDs that queues remember to detect duplicates. */
+  readonly ids = new MemoryAccount(this);
   readonly cache = new ReadCache(new MemoryAccount(this));
   readonly pages: PageArena;
   limit = Number.POSITIVE_INFINITY;
@@ -160,6 +162,7 @@ export class MemoryBudget implements Flushable {
       incoming: incoming.bytes,
       outboxes: outboxes.bytes,
       retained: retained.bytes,
+      ids: this.ids.bytes,
     };
     return {
       limit,
@@ -188,7 +191,7 @@ export class MemoryBudget implements Flushable {
 
   /** Sum of the accounts whose real size only a probe can tell. */
   private get estimated(): number {
-    return this.incoming.bytes + this.outboxes.bytes + this.retained.bytes;
+    return this.incoming.bytes + this.outboxes.bytes + this.retained.bytes + this.ids.bytes;
   }
 
   /** Reviews usage at the end of the step, so that eviction and callbacks never interrupt the code that allocates. */

@@ -4,7 +4,7 @@ import type { Peer, QueueReader } from '../peers/peer.js';
 import type { Contender, FairShare } from '../queues/groups/fair-share.js';
 import type { DeliveryTerms, Member, MemberPort } from '../queues/groups/member.js';
 import type { Range } from '../queues/ranges.js';
-import { deliveryCopy } from '../queues/storage/stored-message.js';
+import { deliveryCopy, storedAt } from '../queues/storage/stored-message.js';
 
 /** Maximum number of ranges in one RECALL message. */
 const MAX_RECALLED = 512;
@@ -33,6 +33,8 @@ export class Consumer implements MemberPort, QueueReader, Contender {
    * match the report to its consumer.
    */
   private early: Partial<payload.Gap> & { count: number } = { count: 0 };
+  /** Storage time of the last delivery, on the queue's clock. */
+  private lastTime = -1;
   readonly flow = new ReaderFlow();
 
   constructor(
@@ -67,8 +69,19 @@ export class Consumer implements MemberPort, QueueReader, Contender {
     const { readNative } = this.member.group.queue.host;
     const copy = deliveryCopy(bytes, start, end, { code, line, count: delivery, redelivered }, readNative);
     this.flow.spend(copy.length);
+    // The messages of one delivery belong to one chunk, so they were stored at the same time.
+    this.announceTime(storedAt(bytes, start));
     this.credit.delivered(count);
     this.peer.session.sendData(copy, 0, copy.length, count);
+  }
+
+  /** Tells the client the publish time of the following deliveries, if the time has changed. */
+  private announceTime(time: number): void {
+    if (time === this.lastTime) return;
+    this.lastTime = time;
+    const { code, line, peer, member } = this;
+    if (!peer.session.peerFeatures.includes('timestamp')) return;
+    peer.session.send({ type: Type.TIMESTAMP, code, line, sequence: member.group.queue.host.dateOf(time) });
   }
 
   /** Starts deliveries once the consumer has been accepted. First reports any messages that were lost before that. */

@@ -95,7 +95,11 @@ export class Declaration implements QueueDeclaration {
   encode({ last, floor, freed = 0 }: Omit<QueueState, 'removed'> & { readonly removed?: Iterable<Range> }): Uint8Array {
     const { code, name, amqp, options, by } = this;
     // Omit nested options that have their default, because this record is rewritten whenever messages are deleted.
-    const stored = { ...options, retry: unlessDefault(options, 'retry') };
+    const stored = {
+      ...options,
+      retry: unlessDefault(options, 'retry'),
+      deduplication: unlessDefault(options, 'deduplication'),
+    };
     const record = { version: 1, code, name, amqp, by, options: stored, last, floor, freed };
     return encoder.encode(JSON.stringify(record));
   }

@@ -24,6 +24,8 @@ export interface QueueOptions {
   readonly maxDeliveries: number;
   /** Service code of the dead letter queue. If 0, dead letters are dropped. */
   readonly deadLetter: number;
+  /** For how long, and up to which number, the queue remembers message IDs to detect duplicates. */
+  readonly deduplication?: { readonly window: number; readonly maxIds: number };
   /** Maximum size of a message including its header, in bytes. */
   readonly maxMessage: number;
 }
@@ -59,6 +61,7 @@ export const queueDefaults: Required<QueueOptions> = {
   retry: { immediateRetries: 2, initialDelay: 100, factor: 2, maxDelay: 30_000, jitter: 0.2 },
   maxDeliveries: 0,
   deadLetter: 0,
+  deduplication: { window: 600_000, maxIds: 100_000 },
   maxMessage: 50 * MIB,
 };
 

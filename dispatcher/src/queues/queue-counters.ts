@@ -1,6 +1,8 @@
 /** Message totals of a queue since the dispatcher started, including those of deleted consumer groups. */
 export class QueueCounters {
   published = 0;
+  /** Publishes that were not stored because the queue already had their message ID. */
+  duplicates = 0;
   dropped = 0;
   acknowledged = 0;
   redelivered = 0;

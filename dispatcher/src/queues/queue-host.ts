@@ -20,6 +20,10 @@ export interface QueueHost {
    * system clock is set back.
    */
   time(): number;
+  /** Converts a value of `time` to the system date at that moment, in ms since the Unix epoch. */
+  dateOf(time: number): number;
+  /** Writes a store record in the next commit. A `null` value deletes the record. */
+  record(key: string, value: Uint8Array | null): void;
   /** Returns the reason why the store currently rejects messages, or undefined if the store is healthy. */
   refusal(): PublishRefusal | undefined;
   /** Schedules the queue for the next commit. A change that is not `urgent` may wait for another commit. */

@@ -11,6 +11,11 @@ const MIN_SLEEP = 5000;
 /** A warning is logged if the system date turns out to have been wrong by at least this much, in ms. */
 const MIN_DATE_ERROR_MS = 60_000;
 
+/** Number of changes of the difference between the system date and the queue clock that are remembered. */
+const MAX_LEADS = 64;
+/** Differences between two readings of the system date up to this size are rounding errors, in ms. */
+const ROUNDING = 2;
+
 export interface TimeSources {
   readonly clock: Clock;
   /** Returns the system date in ms since the Unix epoch. The date may be wrong and can jump at any time. */
@@ -36,6 +41,8 @@ export class QueueTime {
   private storedLead: number;
   /** Downtime that was estimated from the system date at startup and added to the queue clock, in ms. */
   private assumedDowntime = 0;
+  /** How far the system date was ahead of the queue clock from each time on, oldest first. */
+  private leads = [{ from: 0, lead: 0 }];
 
   constructor(private readonly sources: TimeSources) {
     const { clock, date } = sources;
@@ -46,6 +53,21 @@ export class QueueTime {
 
   now(): number {
     return Math.floor(this.offset + this.sources.clock.now());
+  }
+
+  /** Converts a time on the queue clock to the system date at that moment. */
+  dateOf(time: number): number {
+    const { leads } = this;
+    let index = leads.length - 1;
+    while (index > 0 && leads[index]!.from > time) index--;
+    return Math.max(0, time + leads[index]!.lead);
+  }
+
+  /** Records that the system date has moved against the queue clock, if it has by more than `tolerance` ms. */
+  noteDate(tolerance = STEP - 1): void {
+    const { lead, leads } = this;
+    if (Math.abs(lead - leads.at(-1)!.lead) <= tolerance) return;
+    if (leads.push({ from: this.now(), lead }) > MAX_LEADS) leads.shift();
   }
 
   private get lead(): number {
@@ -68,12 +90,20 @@ export class QueueTime {
     // The oldest record format has no separate system date, because the queue clock was then equal to the date.
     const then = reader.done ? time : reader.integer();
     const [ms, run] = reader.done ? [0, ''] : [reader.integer(), reader.text()];
+    const leads = [];
+    while (!reader.done) {
+      const from = reader.integer();
+      const zigzag = reader.integer();
+      leads.push({ from, lead: zigzag % 2 === 0 ? zigzag / 2 : -(zigzag + 1) / 2 });
+    }
+    this.leads = leads.length > 0 ? leads : [{ from: 0, lead: then - time }];
     const up = uptime?.();
     const isSameRun = up !== undefined && run !== '' && up.run === run && up.ms >= ms;
     const passed = Math.max(STEP, isSameRun ? up.ms - ms : date() - then);
     this.assumedDowntime = isSameRun ? 0 : passed;
     this.offset = time + passed - clock.now();
     this.storedLead = this.lead;
+    this.noteDate(ROUNDING);
   }
 
   /**
@@ -100,12 +130,14 @@ export class QueueTime {
     this.storedTime = time;
     this.storedLead = lead;
     const { ms = 0, run = '' } = uptime?.() ?? {};
-    return new RecordWriter()
+    this.noteDate();
+    const writer = new RecordWriter()
       .integer(time)
       .integer(Math.max(0, Math.floor(date())))
       .integer(Math.floor(ms))
-      .text(run)
-      .finish();
+      .text(run);
+    for (const { from, lead } of this.leads) writer.integer(from).integer(lead >= 0 ? 2 * lead : -2 * lead - 1);
+    return writer.finish();
   }
 
   /** Forces a rewrite of the time record after a failed commit. */

@@ -3,6 +3,7 @@ import { DeprecatedQueue } from '../deprecated.js';
 import type { QueueState } from './declaration.js';
 import type { Group } from './groups/group.js';
 import { type QueueOptions, queueDefaults } from './options.js';
+import { MessageIds } from './publish/message-ids.js';
 import { type PublishBatch, PublishBuffer } from './publish/publish-buffer.js';
 import type { Confirm, PublishRefusal } from './publish/publisher.js';
 import { QueueCounters } from './queue-counters.js';
@@ -36,6 +37,7 @@ export class Queue extends DeprecatedQueue {
   readonly chunks: ChunkSource;
   readonly settledPieces: SettledPieces;
   private readonly retention: Retention;
+  private ids: MessageIds | undefined = undefined;
   private storedFloor = 0;
   private lastStored = 0;
   private lastAssigned = 0;
@@ -95,6 +97,12 @@ export class Queue extends DeprecatedQueue {
     return this.damageReason;
   }
 
+  /** The deduplication window for message IDs. Created on first use, so that other queues pay nothing for it. */
+  get messageIds(): MessageIds {
+    this.ids ??= new MessageIds(this);
+    return this.ids;
+  }
+
   get durable(): boolean {
     return this.options.storage === 'disk';
   }
@@ -152,6 +160,7 @@ export class Queue extends DeprecatedQueue {
   /** Applies changed options, enforcing any lower limits immediately. */
   reconfigure(options: QueueOptions): void {
     this.currentOptions = { ...queueDefaults, ...options };
+    this.ids?.sweep();
     this.retention.watch();
     this.retention.enforceBounds();
     for (const group of this.allGroups()) {
@@ -186,6 +195,7 @@ export class Queue extends DeprecatedQueue {
   /** Records that a batch ending at sequence number `last` has entered a commit. */
   assignUpTo(last: number): void {
     this.lastAssigned = last;
+    this.ids?.writeAssigned();
   }
 
   /** Confirms and delivers a batch that has been stored. Batches must be reported in commit order. */
@@ -291,6 +301,7 @@ export class Queue extends DeprecatedQueue {
   }
 
   stopTimers(): void {
+    this.ids?.stop();
     this.retention.stop();
     this.settledPieces.stop();
     this.groupSet.stopTimers();
@@ -299,6 +310,7 @@ export class Queue extends DeprecatedQueue {
   /** Closes the queue, ends its consumers and rejects the messages that have not been stored yet. */
   close(reason: string): void {
     this.isClosed = true;
+    this.ids?.clear();
     this.retention.stop();
     this.settledPieces.stop();
     this.groupSet.end(reason);

@@ -108,6 +108,14 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     return this.queueTime.now();
   }
 
+  dateOf(time: number): number {
+    return this.queueTime.dateOf(time);
+  }
+
+  record(key: string, value: Uint8Array | null): void {
+    this.committer.record(key, value);
+  }
+
   refusal(): PublishRefusal | undefined {
     return this.committer.refusal;
   }
@@ -210,6 +218,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
   private checkTime(): void {
     this.timers.start(this.timeTimer, TIME_CHECK);
     if (this.queueTime.addSleep()) for (const { queue } of this.entries) queue.arm();
+    this.queueTime.noteDate();
     this.storeTime();
   }
 

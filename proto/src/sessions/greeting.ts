@@ -20,6 +20,8 @@ export const FEATURES = [
   'node',
   'sync',
   'selector',
+  'ids',
+  'timestamp',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 

@@ -70,6 +70,7 @@ export const Type = {
   RECALL: 54,
   FLOW: 55,
   AGAIN: 56,
+  TIMESTAMP: 57,
 } as const;
 /** @internal */
 export const FIRST_APPLICATION_TYPE = 128;
@@ -85,6 +86,8 @@ export const Flag = {
   TIMED: 32,
   /** The response is a tombstone that deletes its key from the retained responses. */
   REMOVED: 64,
+  /** The metadata of a PUBLISH contains a message ID. */
+  ID: 128,
 } as const;
 
 const names = new Map<number, string>(Object.entries(Type).map(([name, type]) => [type, name]));

@@ -2,7 +2,7 @@ import { decodeMeta } from './meta.js';
 
 /*
  * Protobuf tag bytes, as in meta-writer.ts:
- * Meta: tag 0a, key 12, attrs 1a { name 0a, value 12 }, content type 22
+ * Meta: tag 0a, key 12, attrs 1a { name 0a, value 12 }, content type 22, id 3a
  * Value: string 0a, int 10, double 21, bool 28
  */
 
@@ -40,7 +40,7 @@ function isTypical(bytes: Uint8Array, start: number, end: number): boolean {
 }
 
 function isTextField(field: number): boolean {
-  return field === 0x0a || field === 0x12 || field === 0x22;
+  return field === 0x0a || field === 0x12 || field === 0x22 || field === 0x3a;
 }
 
 function isTypicalAttribute(bytes: Uint8Array, start: number, end: number): boolean {

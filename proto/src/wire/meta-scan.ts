@@ -5,6 +5,7 @@ const TAG = 0x0a;
 const KEY = 0x12;
 const ATTRS = 0x1a;
 const CONTENT_TYPE = 0x22;
+const ID = 0x3a;
 
 /**
  * Extracts only the tag and key from typical metadata, for indexing. Other metadata needs `decodeMeta`.
@@ -40,7 +41,7 @@ export class MetaScan {
       } else if (field === KEY) {
         this.keyAt = from;
         this.keyEnd = to;
-      } else if (field !== ATTRS && field !== CONTENT_TYPE) return false;
+      } else if (field !== ATTRS && field !== CONTENT_TYPE && field !== ID) return false;
       at = to;
     }
     return this.isAscii(this.tagAt, this.tagEnd) && this.isAscii(this.keyAt, this.keyEnd);

@@ -11,7 +11,7 @@ const MAX_INTEGER = 2 ** 51;
 
 /*
  * Protobuf tag bytes (field number and wire type) from schemas/trunkline.proto:
- * Meta: tag 0a, key 12, attrs 1a { name 0a, value 12 }, content type 22
+ * Meta: tag 0a, key 12, attrs 1a { name 0a, value 12 }, content type 22, id 3a
  * Value: string 0a, int 10 (zigzag), double 21, bool 28
  */
 
@@ -38,11 +38,11 @@ export class MetaWriter {
     }
   }
 
-  private writeMeta({ tag, key, attrs, contentType }: Partial<Meta>): boolean {
+  private writeMeta({ tag, key, attrs, contentType, id }: Partial<Meta>): boolean {
     this.at = 0;
     if (!this.text(0x0a, tag, true) || !this.text(0x12, key, true)) return false;
     if (attrs !== undefined && !this.attributes(attrs)) return false;
-    return this.text(0x22, contentType, true);
+    return this.text(0x22, contentType, true) && this.text(0x3a, id, true);
   }
 
   private attributes(attrs: unknown): boolean {

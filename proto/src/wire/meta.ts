@@ -33,6 +33,11 @@ export interface Meta {
   readonly ttlMs?: number;
   /** Delay before a queue message is delivered, in milliseconds after it is stored. */
   readonly delayMs?: number;
+  /**
+   * ID of a queue message, of 1 to 255 characters. The queue stores only the first message with each ID within its
+   * deduplication window.
+   */
+  readonly id?: string;
 }
 
 /**
@@ -40,6 +45,12 @@ export interface Meta {
  * @internal
  */
 export const MAX_META = 65535;
+
+/**
+ * Maximum length of a message ID, in UTF-16 code units.
+ * @internal
+ */
+export const MAX_MESSAGE_ID = 255;
 
 /** Attribute objects have no prototype, so names such as `constructor` exist only if the sender set them. */
 const NO_ATTRIBUTES: Attributes = Object.freeze(Object.create(null));
@@ -59,13 +70,15 @@ const MAX_UINT = 2n ** 64n - 1n;
 export function encodeMeta(meta: Partial<Meta>): Uint8Array {
   const { tag, key, attrs, contentType } = meta;
   const timed = isTimed(meta);
-  if (isAbsent(tag) && isAbsent(key) && isAbsent(attrs) && isAbsent(contentType) && !timed) return NOTHING;
+  const id = typeof meta.id === 'string' ? meta.id : '';
+  if (isAbsent(tag) && isAbsent(key) && isAbsent(attrs) && isAbsent(contentType) && !timed && id === '') return NOTHING;
   const message: trunkline.Meta.$Properties = {};
   if (!isAbsent(tag)) message.tag = text('tag', tag);
   if (!isAbsent(key)) message.key = text('key', key);
   if (!isAbsent(contentType)) message.contentType = text('contentType', contentType);
   if (!isAbsent(attrs)) message.attrs = encodeAttributes(attrs);
   if (timed) encodeTimes(message, meta);
+  if (id !== '') message.id = text('id', id);
   const bytes = trunkline.Meta.encode(message as trunkline.Meta).finish();
   if (bytes.length > MAX_META)
     throw new TrunklineError('META_INVALID', `the metadata is ${bytes.length} bytes, but the maximum is ${MAX_META}`);
@@ -157,7 +170,9 @@ export function decodeMeta(bytes: Uint8Array, start: number, end: number): Meta 
   const meta = { tag: message.tag ?? '', key: message.key ?? '', attrs, contentType: message.contentType ?? '' };
   const ttlMs = Number(integer((message.ttlMs ?? 0) as never, false));
   const delayMs = Number(integer((message.delayMs ?? 0) as never, false));
-  return ttlMs + delayMs === 0 ? meta : { ...meta, ...(ttlMs > 0 && { ttlMs }), ...(delayMs > 0 && { delayMs }) };
+  const id = message.id ?? '';
+  if (ttlMs + delayMs === 0 && id === '') return meta;
+  return { ...meta, ...(ttlMs > 0 && { ttlMs }), ...(delayMs > 0 && { delayMs }), ...(id !== '' && { id }) };
 }
 
 /** Decodes an attribute value. If the sender set several fields of the protobuf oneof, the last field wins. */

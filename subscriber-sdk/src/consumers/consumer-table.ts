@@ -125,7 +125,7 @@ export class ConsumerTable {
   control(session: Session, type: number, batch: Uint8Array, at: number): boolean {
     // If the client has no consumers, return before decoding. The message would otherwise be decoded twice, once here
     // and once by its actual recipient.
-    if (this.entries.size === 0 && type !== Type.SETTLED) return false;
+    if (this.entries.size === 0 && type !== Type.SETTLED && type !== Type.TIMESTAMP) return false;
     if (type === Type.ACCEPTED) return this.accepted(session, batch, at);
     if (type === Type.REFUSED) return this.refused(session, batch, at);
     if (type === Type.AGAIN) return this.again(session, batch, at);
@@ -134,6 +134,10 @@ export class ConsumerTable {
     if (type === Type.SETTLED) {
       const settled = session.decode(payload.settled, batch, at);
       if (settled !== undefined) consumer?.settledBy(settled);
+      return true;
+    }
+    if (type === Type.TIMESTAMP) {
+      if (consumer !== undefined) consumer.publishedAt = readU53(batch, at + OFFSET.sequence);
       return true;
     }
     // Of the remaining message types, handle only GAP, END and RECALL, whose `line` header field identifies a consumer.

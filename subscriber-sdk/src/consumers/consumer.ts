@@ -85,6 +85,11 @@ export class Consumer
    * @internal
    */
   target: ConsumerTarget | undefined = undefined;
+  /**
+   * Publish time of the next messages from the dispatcher, or undefined if the dispatcher has not reported one.
+   * @internal
+   */
+  publishedAt: number | undefined = undefined;
   private readonly waiting = new Fifo<QueueMessage>();
   /** Messages whose processing has started and that are not yet acknowledged or rejected. */
   private readonly unsettled = new Set<QueueMessage>();
@@ -418,6 +423,7 @@ export class Consumer
   acceptedIn(target: ConsumerTarget, accepted: AcceptedEvent): void {
     this.life++;
     this.target = target;
+    this.publishedAt = undefined;
     Object.assign(this.progress, { begun: 0, received: 0 });
     if (this.private) this.checkHistory(accepted.epoch, accepted.sequence);
     this.wasAccepted = true;

@@ -54,6 +54,13 @@ export interface QueueOptions {
   readonly maxDeliveries?: number;
   /** Service code of the dead letter queue. Default: none. */
   readonly deadLetter?: number;
+  /** Limits of the window in which a message with a known `id` is recognized as a duplicate. */
+  readonly deduplication?: {
+    /** How long an ID is remembered. Default: `"10m"`. */
+    readonly window?: string;
+    /** Maximum number of remembered IDs. Above the limit, the oldest IDs are forgotten. Default: 100,000. */
+    readonly maxIds?: number;
+  };
   /** Maximum size of one message including its header, in bytes or as a size string. Default: `"50MiB"`. */
   readonly maxMessage?: number | string;
 }
@@ -125,6 +132,10 @@ export interface PeekedMessage {
   readonly sequence: number;
   /** Time since the message was stored, in milliseconds. */
   readonly ageMs: number;
+  /** Time at which the message was stored, in milliseconds since the Unix epoch. */
+  readonly publishedAt?: number;
+  /** ID set by the publisher. */
+  readonly id?: string;
   /** Tag set by the publisher. */
   readonly tag?: string;
   /** Key set by the publisher. */

@@ -31,6 +31,12 @@ export class QueueMessage extends DataMessage {
   /** Whether the message has been acknowledged or rejected, explicitly or automatically. */
   settled = false;
 
+  /**
+   * Time at which the queue stored the message, in milliseconds since the Unix epoch by the dispatcher's clock.
+   * Undefined if the dispatcher is too old to report the time.
+   */
+  readonly publishedAt: number | undefined = undefined;
+
   private readonly [CONSUMER]: Consumer;
 
   constructor(
@@ -44,6 +50,15 @@ export class QueueMessage extends DataMessage {
   ) {
     super(batch, at);
     this[CONSUMER] = consumer;
+    this.publishedAt = consumer.publishedAt;
+  }
+
+  /**
+   * The ID that the publisher gave the message, if any.
+   * @throws TrunklineError META_INVALID
+   */
+  get id(): string | undefined {
+    return this.meta.id;
   }
 
   /**

@@ -52,7 +52,7 @@ test('--output writes only messages to standard output, as body, json or a templ
 
 test('rejects an invalid --output format and an empty --group', async (context) => {
   const cases = [
-    [['sub', '1', '--output', '%s %T'], /unknown sequence %T in --output; the valid sequences are\n {2}%s {2}body\n/],
+    [['sub', '1', '--output', '%s %Q'], /unknown sequence %Q in --output; the valid sequences are\n {2}%s {2}body\n/],
     [['sub', '1', '--output', '%s\\q'], /unknown sequence \\q in --output; the valid sequences are/],
     [
       ['consume', '1', '--output', 'bodies'],

@@ -74,6 +74,16 @@ test('queues keep their guarantees when used through other nodes', requires('nat
     assert.deepEqual([homes[41], homes[42], homes[60]], ['a', 'b', 'a']);
   });
 
+  await t.test('message IDs and publish times work through every node', async () => {
+    const sequence = await publisher.publish(42, 'once', { id: 'a' });
+    assert.equal(await (await a.publisher()).publish(42, 'twice', { id: 'a' }), sequence);
+    const [peeked] = await client.queues.peek(42);
+    const consumer = client.consume(42, { start: 'earliest' });
+    const { id, publishedAt } = (await consumer[Symbol.asyncIterator]().next()).value!;
+    assert.deepEqual([id, typeof publishedAt, publishedAt], ['a', 'number', peeked!.publishedAt]);
+    await consumer.close();
+  });
+
   await t.test('errors from the home node reach the client', async () => {
     await assert.rejects(publisher.publish(99, 'x'), { code: 'UNKNOWN_SERVICE' });
     await assert.rejects(client.consume(99, {}, () => {}).accepted(), { code: 'UNKNOWN_SERVICE' });

@@ -57,7 +57,15 @@ test('every configuration key in docs/limits.md exists', () => {
   const service = Object.keys(serviceDefaults).map((name) => `services.${name}`);
   const limits = Object.keys(serviceDefaults.limits).map((name) => `services.limits.${name}`);
   const rates = Object.keys(rateDefaults).map((name) => `limits.${name}`);
-  const known = new Set([...session, ...service, ...limits, ...rates, 'drain', 'memory.limit']);
+  const known = new Set([
+    ...session,
+    ...service,
+    ...limits,
+    ...rates,
+    'drain',
+    'memory.limit',
+    'services.deduplication',
+  ]);
   assert.ok(options.length >= 10);
   assert.deepEqual(
     options.filter((name) => !known.has(name)),

@@ -208,11 +208,19 @@ function messageView(queue: Queue, bytes: Uint8Array, at: number, form: Form): o
   const own = nativeCopy(bytes, at, at + readU32(bytes, at), queue.host.readNative);
   const message = new DataMessage(own, 0);
   const ageMs = Math.max(0, queue.time() - storedAt(bytes, at));
-  const head = { sequence: message.sequence, ageMs };
+  const head = { sequence: message.sequence, ageMs, publishedAt: queue.host.dateOf(storedAt(bytes, at)) };
   try {
-    const { tag, key, attrs, contentType, ttlMs, delayMs } = message.meta;
+    const { id, tag, key, attrs, contentType, ttlMs, delayMs } = message.meta;
     const values = Object.entries(attrs).map(([name, value]) => [name, attributeForms[form](value)]);
-    const meta = { tag, key, attrs: Object.fromEntries(values), contentType: contentType || undefined, ttlMs, delayMs };
+    const meta = {
+      id,
+      tag,
+      key,
+      attrs: Object.fromEntries(values),
+      contentType: contentType || undefined,
+      ttlMs,
+      delayMs,
+    };
     return { ...head, ...meta, ...bodyView(message, form) };
   } catch (error) {
     return { ...head, unreadable: String(error) };

@@ -247,10 +247,8 @@ export class PublishBuffer {
       const flags = run.publisher === undefined ? OWN_FLAGS : PUBLISHER_FLAGS;
       sequence = stamp(chunk.bytes, at, at + run.end - run.start, { sequence, time, flags });
       at += run.end - run.start;
-      if (run.publisher === undefined) {
-        run.confirm.assigned?.();
-        continue;
-      }
+      run.confirm.assigned?.(run.sequence);
+      if (run.publisher === undefined) continue;
       run.publisher.ranges.add(run.number, run.count, run.sequence);
       queue.host.publisherChanged(queue, run.publisher);
     }
@@ -373,6 +371,10 @@ const FORGOTTEN: PublishRefusal = Object.freeze({
 /** Combines two callbacks, for a message that was resent before the original was stored. */
 function both(one: Confirm, other: Confirm): Confirm {
   return {
+    assigned(sequence) {
+      one.assigned?.(sequence);
+      other.assigned?.(sequence);
+    },
     stored(...outcome) {
       one.stored(...outcome);
       other.stored(...outcome);

@@ -9,10 +9,11 @@ import { PublishedRanges } from './published-ranges.js';
  */
 export interface Confirm {
   /**
-   * Called when messages that the dispatcher itself published are added to a commit. Any state that the callback
-   * changes is stored atomically with those messages.
+   * Called when messages are added to a commit. Any state that the callback changes is stored atomically with those
+   * messages.
+   * @param sequence Sequence number of the first message, if the messages go to a single queue.
    */
-  assigned?(): void;
+  assigned?(sequence?: number): void;
   stored(number: number, count: number, sequence: number): void;
   /** Called when the messages were rejected. None of them was stored. */
   refused(number: number, count: number, reason: PublishRefusal): void;

@@ -10,6 +10,7 @@ import {
 import { MessagePage } from '../groups/message-page.js';
 import { MessageStates } from '../groups/message-states.js';
 import type { MessageFilter } from '../options.js';
+import { decodeIds, type IdBlock } from '../publish/message-ids.js';
 import { PublishedRanges } from '../publish/published-ranges.js';
 import { Publisher } from '../publish/publisher.js';
 import { Queue } from '../queue.js';
@@ -19,7 +20,7 @@ import { RecordList, type RecordSet } from './record-set.js';
 import type { Damage, StoreContents } from './store.js';
 
 /** The kinds of records that accompany a queue's own record. Each key starts with the kind and the queue ID. */
-const KINDS = ['publisher', 'published', 'group', 'page', 'removed'] as const;
+const KINDS = ['publisher', 'published', 'group', 'page', 'removed', 'ids'] as const;
 const QUEUE_PREFIX = 'queue/';
 type RecordKind = (typeof KINDS)[number];
 
@@ -122,6 +123,19 @@ export class Restorer {
     return restored;
   }
 
+  /** Restores a queue's deduplication window, without the IDs of messages that the store has lost. */
+  private restoreIds(queue: Queue, records: Records): void {
+    const blocks: IdBlock[] = [];
+    for (const { kind, key, bytes } of records) {
+      if (kind !== 'ids') continue;
+      const block = this.decoded(key, () => decodeIds(bytes));
+      if (block === undefined || block.sequences.at(-1)! > queue.last) this.orphans.push(key);
+      else blocks.push(block);
+    }
+    blocks.sort((one, other) => one.sequences[0]! - other.sequences[0]!);
+    for (const block of blocks) queue.messageIds.remember(block);
+  }
+
   private restoreContents(queue: Queue, records: Records, damage: Damage | undefined): void {
     const publishers = this.readPublishers(records);
     const groups = this.read(records, 'group', decodeGroup);
@@ -136,6 +150,7 @@ export class Restorer {
       // that state, because new messages will reuse their sequence numbers.
       if (forgot) this.host.publisherChanged(queue, publisher);
     }
+    this.restoreIds(queue, records);
     const pages = this.readPages(records, groups);
     for (const [name, head] of groups) {
       const state = this.stateOf(queue, name, head, pages?.get(name) ?? []);

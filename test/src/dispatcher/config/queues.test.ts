@@ -39,6 +39,7 @@ test('separates queues from live services and applies the queue defaults', () =>
         messageTtl: 0,
         full: 'refuse',
         ackTimeout: 30_000,
+        deduplication: { window: 600_000, maxIds: 100_000 },
         retry: { immediateRetries: 2, initialDelay: 100, factor: 2, maxDelay: 30_000, jitter: 0.2 },
         maxDeliveries: 0,
         deadLetter: 0,

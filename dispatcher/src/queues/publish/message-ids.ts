@@ -1,0 +1,245 @@
+import { Fifo, MAX_DELAY, MAX_MESSAGE_ID, readU32, Timer } from '@trunkline/proto';
+import type { Queue } from '../queue.js';
+import { RecordReader, RecordWriter } from '../storage/record-bytes.js';
+import { metaOf } from '../storage/stored-message.js';
+import type { Confirm, Publisher, PublishRefusal } from './publisher.js';
+
+/** Heap size of a remembered ID without its characters, and of an `IdBlock` without its IDs, in bytes. */
+const ID_BYTES = 96;
+const BLOCK_BYTES = 256;
+/** Minimum interval between the timer events that discard expired IDs, in ms. */
+const MIN_SWEEP = 1000;
+
+/** The IDs of the messages in one commit, which share one store record. */
+export interface IdBlock {
+  /** Time of the commit, on the queue's clock. */
+  readonly time: number;
+  readonly ids: string[];
+  readonly sequences: number[];
+  state: 'committing' | 'stored' | 'failed';
+}
+
+/** Consecutive messages from one publisher, numbered from `number`. */
+export interface NumberedMessages {
+  readonly bytes: Uint8Array;
+  readonly number: number;
+}
+
+/** The first message with an ID, until it is stored. Duplicates that arrive in the meantime share its outcome. */
+class PendingId implements Confirm {
+  private block: IdBlock | undefined = undefined;
+  private duplicates: { readonly number: number; readonly confirm: Confirm }[] | undefined = undefined;
+
+  constructor(
+    private readonly owner: MessageIds,
+    private readonly id: string,
+    private readonly confirm: Confirm,
+  ) {}
+
+  addDuplicate(number: number, confirm: Confirm): void {
+    this.duplicates ??= [];
+    this.duplicates.push({ number, confirm });
+  }
+
+  assigned(sequence = 0): void {
+    this.block = this.owner.assigned(this.id, sequence);
+  }
+
+  stored(number: number, count: number, sequence: number): void {
+    this.owner.settled(this.id, this.block, 'stored');
+    this.confirm.stored(number, count, sequence);
+    for (const each of this.duplicates ?? []) this.owner.confirmDuplicate(each.confirm, each.number, sequence);
+  }
+
+  refused(number: number, count: number, reason: PublishRefusal): void {
+    this.owner.settled(this.id, this.block, 'failed');
+    this.confirm.refused(number, count, reason);
+    for (const each of this.duplicates ?? []) each.confirm.refused(each.number, 1, reason);
+  }
+}
+
+/**
+ * A queue's deduplication window: the caller-supplied IDs of its recent messages. An ID is committed together with its
+ * message, so after a crash the store has either both or neither.
+ */
+export class MessageIds {
+  private readonly sequences = new Map<string, number>();
+  private readonly pending = new Map<string, PendingId>();
+  /** Stored blocks, oldest first. The first `forgotten` IDs of the oldest block have left the window. */
+  private readonly blocks = new Fifo<IdBlock>();
+  private forgotten = 0;
+  /** The block for the commit that is being assembled. */
+  private open: IdBlock | undefined = undefined;
+  /** Blocks whose store records must be deleted. The deletion waits for another write, to save a commit. */
+  private obsolete: IdBlock[] = [];
+  private readonly timer = new Timer({ onTimer: () => this.sweep() });
+
+  constructor(private readonly queue: Queue) {}
+
+  get size(): number {
+    return this.sequences.size;
+  }
+
+  /** Publishes the messages whose IDs are new, and confirms the others with the sequence number of their original. */
+  publish(publisher: Publisher, { bytes, number: first }: NumberedMessages, confirm: Confirm): void {
+    const { queue } = this;
+    this.evict();
+    for (let at = 0, number = first; at < bytes.length; at += readU32(bytes, at), number++) {
+      const { id } = metaOf(bytes, at) ?? {};
+      const target = id === undefined ? confirm : this.admit(id, number, confirm);
+      if (target === undefined) continue;
+      queue.publishBuffer.publish(publisher, bytes, at, at + readU32(bytes, at), 1, number, target);
+    }
+  }
+
+  /** Returns the callback with which to publish a new message, or undefined if the message must not be published. */
+  private admit(id: string, number: number, confirm: Confirm): Confirm | undefined {
+    const original = this.pending.get(id) ?? this.sequences.get(id);
+    if (typeof original === 'number') this.confirmDuplicate(confirm, number, original);
+    else if (original !== undefined) original.addDuplicate(number, confirm);
+    else if (id.length > MAX_MESSAGE_ID) confirm.refused(number, 1, TOO_LONG);
+    // Forgetting IDs early would silently admit duplicates, so reject the messages that would enlarge the window.
+    else if (this.queue.host.memory.ids.isFrozen && this.size < this.queue.options.deduplication.maxIds) {
+      confirm.refused(number, 1, NO_MEMORY);
+    } else {
+      const pending = new PendingId(this, id, confirm);
+      this.pending.set(id, pending);
+      return pending;
+    }
+    return undefined;
+  }
+
+  confirmDuplicate(confirm: Confirm, number: number, sequence: number): void {
+    this.queue.counters.duplicates++;
+    confirm.stored(number, 1, sequence);
+  }
+
+  /** Adds an ID to the commit that is being assembled. */
+  assigned(id: string, sequence: number): IdBlock {
+    this.open ??= { time: this.queue.time(), ids: [], sequences: [], state: 'committing' };
+    this.open.ids.push(id);
+    this.open.sequences.push(sequence);
+    return this.open;
+  }
+
+  /** Writes the IDs of the commit that is being assembled. Called once all its messages have sequence numbers. */
+  writeAssigned(): void {
+    const { open } = this;
+    if (open === undefined) return;
+    this.open = undefined;
+    this.write(open, true);
+    this.deleteObsolete();
+  }
+
+  /** Records the outcome of a message. All messages of a block have the same outcome. */
+  settled(id: string, block: IdBlock | undefined, state: 'stored' | 'failed'): void {
+    this.pending.delete(id);
+    if (block?.state !== 'committing') return;
+    block.state = state;
+    if (state === 'stored' && !this.queue.closed) this.remember(block);
+    // The records of a failed commit are written again unless they are replaced.
+    else this.write(block, false);
+  }
+
+  /** Adds a stored block to the window. Blocks must be added in the order of their sequence numbers. */
+  remember(block: IdBlock): void {
+    const { ids, sequences } = block;
+    for (let index = 0; index < ids.length; index++) this.sequences.set(ids[index]!, sequences[index]!);
+    this.blocks.push(block);
+    this.queue.host.memory.ids.add(sizeOf(block));
+    this.evict();
+    if (!this.timer.active) this.arm();
+  }
+
+  /** Forgets the IDs that exceed the window's age or count limit. */
+  private evict(): void {
+    const { window, maxIds } = this.queue.options.deduplication;
+    const oldest = this.queue.time() - window;
+    for (let block = this.blocks.peek(); block !== undefined; block = this.blocks.peek()) {
+      if (block.time > oldest && this.size <= maxIds) return;
+      const id = block.ids[this.forgotten]!;
+      // After a restart, an ID that had left the window and was published again can be in two blocks.
+      if (this.sequences.get(id) === block.sequences[this.forgotten]) this.sequences.delete(id);
+      if (++this.forgotten === block.ids.length) this.dropOldest();
+    }
+  }
+
+  private dropOldest(): void {
+    const block = this.blocks.shift()!;
+    this.forgotten = 0;
+    this.queue.host.memory.ids.add(-sizeOf(block));
+    this.obsolete.push(block);
+  }
+
+  /** Applies the window's limits and deletes the store records of forgotten IDs. */
+  sweep(): void {
+    this.evict();
+    this.deleteObsolete();
+    this.arm();
+  }
+
+  private arm(): void {
+    const { queue } = this;
+    if (this.blocks.size + this.obsolete.length === 0) return;
+    const left = (this.blocks.peek()?.time ?? 0) + queue.options.deduplication.window - queue.time();
+    queue.timers.start(this.timer, Math.min(MAX_DELAY, Math.max(MIN_SWEEP, left)));
+  }
+
+  private deleteObsolete(): void {
+    for (const block of this.obsolete.splice(0)) this.write(block, false);
+  }
+
+  private write(block: IdBlock, exists: boolean): void {
+    const { durable, host, id } = this.queue;
+    if (durable) host.record(`ids/${id}/${block.sequences[0]}`, exists ? encodeIds(block) : null);
+  }
+
+  stop(): void {
+    this.queue.timers.stop(this.timer);
+  }
+
+  /** Forgets all IDs of a deleted queue. */
+  clear(): void {
+    this.stop();
+    this.sequences.clear();
+    while (this.blocks.size > 0) this.dropOldest();
+    this.deleteObsolete();
+  }
+}
+
+function sizeOf({ ids }: IdBlock): number {
+  return ids.reduce((sum, id) => sum + ID_BYTES + id.length, BLOCK_BYTES);
+}
+
+function encodeIds({ time, ids, sequences }: IdBlock): Uint8Array {
+  const writer = new RecordWriter().integer(1).integer(time);
+  for (const [index, id] of ids.entries()) writer.integer(sequences[index]! - (sequences[index - 1] ?? 0)).text(id);
+  return writer.finish();
+}
+
+/**
+ * Decodes the record of one block of message IDs.
+ * @throws TrunklineError STORE_DAMAGED if the record is malformed.
+ */
+export function decodeIds(bytes: Uint8Array): IdBlock {
+  const reader = new RecordReader(bytes);
+  reader.integer();
+  const block: IdBlock = { time: reader.integer(), ids: [], sequences: [], state: 'stored' };
+  do {
+    block.sequences.push((block.sequences.at(-1) ?? 0) + reader.integer());
+    block.ids.push(reader.text());
+  } while (!reader.done);
+  return block;
+}
+
+const TOO_LONG: PublishRefusal = {
+  code: 'META_INVALID',
+  message: `the message ID is longer than ${MAX_MESSAGE_ID} characters`,
+  retryable: false,
+};
+const NO_MEMORY: PublishRefusal = {
+  code: 'LIMIT_EXCEEDED',
+  message:
+    "the dispatcher has no memory for more message IDs: raise memory.limit or shrink the queues' deduplication windows",
+  retryable: true,
+};
