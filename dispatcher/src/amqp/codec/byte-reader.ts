@@ -75,7 +75,7 @@ export class ByteReader {
   shortText(): string {
     const length = this.u8();
     const at = this.take(length);
-    return decodeText(this.bytes.subarray(at, at + length));
+    return shortAscii(this.bytes, at, length) ?? decodeText(this.bytes.subarray(at, at + length));
   }
 
   /** Reads a length-prefixed byte array. The result is a copy that does not share the input buffer. */
@@ -92,6 +92,21 @@ export class ByteReader {
     const bytes = this.bytes.subarray(at, at + length);
     return decodeUtf8(bytes) ?? new Uint8Array(bytes);
   }
+}
+
+/** V8 represents a longer concatenation as a tree of strings, which is slower to use and takes more memory. */
+const MAX_CONCATENATED = 12;
+
+/** Decodes a few ASCII characters without a call into native code. Returns undefined for any other input. */
+function shortAscii(bytes: Uint8Array, at: number, length: number): string | undefined {
+  if (length > MAX_CONCATENATED) return undefined;
+  let text = '';
+  for (let index = at; index < at + length; index++) {
+    const byte = bytes[index]!;
+    if (byte > 127) return undefined;
+    text += String.fromCharCode(byte);
+  }
+  return text;
 }
 
 /** Converts a bigint to a number if the conversion is exact. */
