@@ -15,7 +15,10 @@ export type LinkState =
   | { readonly kind: 'login'; readonly reason: string }
   | { readonly kind: 'refused'; readonly reason: string };
 
-const TOKEN = 'trunkline-token';
+/** The root URL of the dispatcher's HTTP port, which a reverse proxy may serve under any path. */
+const root = new URL('..', import.meta.url);
+/** Storage key of the token. The key includes the path, because one site can serve several dispatchers. */
+const TOKEN = `trunkline-token${root.pathname.slice(0, -1)}`;
 
 let client: Client | undefined;
 let link: LinkState = { kind: 'connecting', reason: '' };
@@ -43,7 +46,7 @@ export async function logIn(token?: string): Promise<void> {
   setLink({ kind: 'connecting', reason: '' });
   const shown = sessionStorage.getItem(TOKEN) ?? '';
   try {
-    client = await connect(location.origin.replace(/^http/, 'ws'), {
+    client = await connect(`${root.href.replace(/^http/, 'ws')}trunkline`, {
       name: 'console',
       onWaiting: ({ message }) => {
         if (link.kind !== 'connected') setLink(link.kind === 'away' ? link : { kind: 'connecting', reason: message });

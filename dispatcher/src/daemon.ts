@@ -72,7 +72,7 @@ export class Daemon extends DeprecatedDaemon {
     const curve = curveOf(configuration.curve, configuration);
     const { helloWithin } = configuration.session;
     const handshakeTimeout = helloWithin === undefined ? {} : { strangerMs: helloWithin };
-    const transport = openTransport({ log, curve, web: webOf(configuration), ...handshakeTimeout });
+    const transport = openTransport({ log, curve, ...handshakeTimeout });
     const cluster = await openNodes(configuration, transport, log);
     let dispatcher: Dispatcher | undefined;
     let daemon: Daemon | undefined;
@@ -109,6 +109,7 @@ export class Daemon extends DeprecatedDaemon {
       ...prover,
     };
     dispatcher = new Dispatcher({ context, transport, configuration, handlers, log, ...more, ...node });
+    transport.setWeb(webOf(dispatcher));
     const { counters } = dispatcher.core;
     if (output !== undefined) output.onDropped = () => counters.droppedLogLines++;
     let http: HttpServer | Scrapes | undefined;
@@ -118,7 +119,10 @@ export class Daemon extends DeprecatedDaemon {
       http = server ?? (await openScrapes(dispatcher));
       await dispatcher.start();
       amqp = await openAmqp(dispatcher);
-      if (server !== undefined) server.remoteApi = amqp?.management;
+      if (server !== undefined) {
+        server.remoteApi = amqp?.management;
+        server.otherListenersOpen = true;
+      }
     } catch (error) {
       if (dispatcher.isReady) await dispatcher.stop();
       await http?.close();
@@ -132,6 +136,10 @@ export class Daemon extends DeprecatedDaemon {
     log.info({ file, services, queues, pid: process.pid }, 'dispatcher started');
     daemon = new Daemon(file, log as PinoLogger, dispatcher, transport, handlers, audit, http, amqp, cluster);
     return daemon;
+  }
+
+  private get httpServer(): HttpServer | undefined {
+    return this.http !== undefined && 'address' in this.http ? this.http : undefined;
   }
 
   /** Like `reloadOrThrow`, but never rejects. Resolves with undefined if the reload failed. */
@@ -174,7 +182,8 @@ export class Daemon extends DeprecatedDaemon {
       const curve = curveOf(keptCurve(this.dispatcher.configuration.curve, configuration.curve), configuration);
       if (curve !== undefined) this.transport.setCurve(curve);
       const report = this.dispatcher.reload(configuration, this.handlers);
-      this.transport.setWeb(webOf(this.dispatcher.configuration));
+      this.transport.setWeb(webOf(this.dispatcher));
+      this.httpServer?.reload();
       this.log.level = configuration.log.level;
       this.audit.use(configuration.auditFile);
       this.amqp?.reload();
@@ -222,6 +231,7 @@ export class Daemon extends DeprecatedDaemon {
 
   private async stopNow(): Promise<StopReport> {
     this.log.info({}, 'stopping');
+    if (this.httpServer !== undefined) this.httpServer.otherListenersOpen = false;
     await this.amqp?.close();
     // Keep the HTTP listener open during the drain, so that readiness checks report the shutdown.
     const report = await this.dispatcher.stop();
@@ -260,6 +270,7 @@ async function openHttp(dispatcher: Dispatcher, log: Log): Promise<HttpServer | 
   const { helloWithin } = dispatcher.configuration.session;
   const limits = helloWithin === undefined ? httpLimits : { ...httpLimits, requestMs: helloWithin };
   const server = await HttpServer.listen(http, dispatcher, log, limits);
+  server.otherListenersOpen = false;
   dispatcher.httpAddress = server.address;
   log.info({ http: server.address }, 'HTTP port open');
   return server;
@@ -299,9 +310,13 @@ function curveOf(curve: CurveDefinition | undefined, { serverKeys }: Configurati
 }
 
 /** Builds the WebSocket options of each listen address. */
-function webOf({ listen, tokens, access }: Configuration): WebOptions {
+function webOf({ configuration, core }: Dispatcher): WebOptions {
+  const { listen, tokens, access, trustedProxies } = configuration;
   const direct = tokens.length === 0 && access === undefined;
-  return Object.fromEntries(listen.map(({ address, origins, tls }) => [address, { origins, tls, direct }]));
+  const onRefusedOrigin = (value: string, address: string) =>
+    core.refusedOrigins.note({ header: 'origin', value, setting: 'listen.origins', address });
+  const shared = { direct, trustedProxies, onRefusedOrigin };
+  return Object.fromEntries(listen.map(({ address, origins, tls }) => [address, { origins, tls, ...shared }]));
 }
 
 function contextOf({ session }: Configuration, onFault: (error: unknown) => void): SessionContext {

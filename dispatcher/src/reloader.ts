@@ -16,7 +16,7 @@ import type { Recorder } from './streams/recorder.js';
 import type { Registry } from './streams/registry.js';
 import { type CodeClash, type CodeOwners, withoutClashes } from './table/code-owners.js';
 import type { Configuration } from './table/configuration.js';
-import { diffConfigurations, keptAmqp, keptCurve, keptListen } from './table/configuration-diff.js';
+import { diffConfigurations, keptAmqp, keptCurve, keptHttp, keptListen } from './table/configuration-diff.js';
 import { QueueHomes } from './table/queue-homes.js';
 
 /** The components of a dispatcher that depend on its configuration. */
@@ -130,8 +130,9 @@ export class Reloader {
  * therefore reports those settings as changed again.
  */
 function withRestartSettings(next: Configuration, running: Configuration): Configuration {
-  const { http, cluster, session, modules, dataDirectory } = running;
+  const { cluster, session, modules, dataDirectory } = running;
   const listen = keptListen(running.listen, next.listen);
+  const http = keptHttp(running.http, next.http);
   const curve = keptCurve(running.curve, next.curve);
   const amqp = keptAmqp(running.amqp, next.amqp);
   return { ...next, listen, http, amqp, cluster, session, modules, dataDirectory, curve };

@@ -1,9 +1,10 @@
 // Subscribes to the services of the demo (`npm start`) from a web page, without a bundler.
-import { connect } from '/trunkline.js';
+import { connect } from '../trunkline.js';
 
 const byId = (id) => document.getElementById(id);
 // To use another dispatcher, pass its address in the URL: index.html?ws://127.0.0.1:7401
-const address = decodeURIComponent(location.search.slice(1)) || location.origin.replace('http', 'ws');
+const own = new URL('../trunkline', location.href).href.replace('http', 'ws');
+const address = decodeURIComponent(location.search.slice(1)) || own;
 /** The same requests as those of the demo's subscribers, so the page needs no additional upstream subscriptions. */
 const services = [
   { code: 2001, name: 'cpu', intervalMs: 1000 },

@@ -57,7 +57,7 @@ const advice: Readonly<Record<string, (file: string, message: string) => string>
 };
 
 /** Returns the configuration key that holds the address mentioned in an error message. */
-const keyOf = (message: string): string => (message.includes('http://') ? 'http' : 'listen');
+const keyOf = (message: string): string => (/https?:\/\//.test(message) ? 'http' : 'listen');
 
 /** Adds a second line with a suggested remedy to a startup error, keeping its exit code. */
 function withAdvice(error: unknown, file: string): unknown {

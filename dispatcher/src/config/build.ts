@@ -42,7 +42,7 @@ import { addressOf, serverKeysOf } from './key-files.js';
 import { secureAddress } from './listen-rules.js';
 import { isRelay, relayTokensOf } from './relays.js';
 import { parseCode, parseDuration, parseSize } from './units.js';
-import { AMQP, type Certificates } from './web-listen.js';
+import { AMQP, type Certificates, HTTP } from './web-listen.js';
 
 /** Builds the configuration from validated input and applies the defaults. */
 export function buildConfiguration(
@@ -62,7 +62,8 @@ export function buildConfiguration(
   const providers = [input.defaults, ...input.services].map((owner) => owner?.providers);
   return {
     listen: input.listen.map((entry) => buildListen(entry, certificates)),
-    http: buildHttp(input.http),
+    http: buildHttp(input.http, certificates.get(HTTP)),
+    trustedProxies: input.trustedProxies ?? [],
     amqp: buildAmqp(input.amqp, certificates.get(AMQP)),
     cluster: buildCluster(input.cluster, baseDirectory),
     services: input.services
@@ -109,10 +110,12 @@ function buildListen(entry: ListenInput, certificates: Certificates): ListenDefi
   return { address, ...(origins === undefined ? {} : { origins }), ...(tls === undefined ? {} : { tls }) };
 }
 
-function buildHttp(http: ConfigurationInput['http']): HttpDefinition | undefined {
+function buildHttp(http: ConfigurationInput['http'], tls: TlsDefinition | undefined): HttpDefinition | undefined {
   if (http === undefined) return undefined;
-  const { address, hosts = [], origins = [], ifTaken = 'fail' } = typeof http === 'string' ? { address: http } : http;
-  return { address, hosts, origins, ifTaken };
+  const input = typeof http === 'string' ? { address: http } : http;
+  const { address, hosts = [], origins = [], ifTaken = 'fail' } = input;
+  const basePath = input.basePath?.replace(/\/$/, '');
+  return { address, hosts, origins, ifTaken, ...(basePath ? { basePath } : {}), ...(tls && { tls }) };
 }
 
 function buildAmqp(input: ConfigurationInput['amqp'], secrets: TlsDefinition | undefined): AmqpDefinition | undefined {

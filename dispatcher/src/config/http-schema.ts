@@ -1,4 +1,4 @@
-import type { Schema } from './schema-parts.js';
+import { object, type Schema, text } from './schema-parts.js';
 import { patterns } from './units.js';
 
 const address: Schema = {
@@ -18,6 +18,13 @@ const names = (title: string, description: string, item: Schema): Schema => ({
 });
 
 const httpText = 'HOST:PORT such as "127.0.0.1:7480", or {"address": "HOST:PORT", …}';
+
+/** Schema of the `trustedProxies` setting. */
+export const trustedProxiesSchema = names(
+  'a list of IP addresses and ranges such as ["127.0.0.1", "10.0.0.0/8"]',
+  'Reverse proxies whose X-Forwarded-For and Forwarded headers give the client address, on the HTTP listener and on WebSocket listeners.',
+  { title: 'an IP address or a range such as "10.0.0.0/8"', description: 'An IP address or a CIDR range.' },
+);
 
 /** Schema of the `http` section. */
 export const httpSchema: Schema = {
@@ -50,6 +57,25 @@ export const httpSchema: Schema = {
             description: 'An allowed origin: the scheme, host and optional port of a web page.',
             pattern: patterns.origin,
           },
+        ),
+        basePath: {
+          title: 'a path such as "/trunkline"',
+          description:
+            'Prefix of all paths of the HTTP listener, for a reverse proxy that serves the dispatcher under a sub-path. The health checks also answer without the prefix.',
+          type: 'string',
+          pattern: patterns.basePath,
+          default: '/',
+        },
+        tls: object(
+          'Certificate for HTTPS. If set, the listener accepts only TLS connections.',
+          {
+            certificateFile: text(
+              'a path',
+              'PEM file with the certificate and its chain, relative to the configuration file.',
+            ),
+            keyFile: text('a path', 'PEM file with the private key of the certificate.'),
+          },
+          { required: ['certificateFile', 'keyFile'] },
         ),
         ifTaken: {
           title: '"fail" or "anyPort"',

@@ -6,6 +6,7 @@ export interface ConfigurationInput {
   $schema?: string;
   listen: ListenInput[];
   http?: string | HttpInput;
+  trustedProxies?: string[];
   amqp?: AmqpInput;
   cluster?: ClusterInput;
   dataDirectory?: string;
@@ -29,6 +30,8 @@ export interface HttpInput {
   hosts?: string[];
   origins?: string[];
   ifTaken?: 'fail' | 'anyPort';
+  basePath?: string;
+  tls?: { certificateFile: string; keyFile: string };
 }
 
 /** @internal */

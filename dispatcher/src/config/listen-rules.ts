@@ -1,5 +1,6 @@
 import { TrunklineError } from '@trunkline/proto';
 import { type Address, parseAddress } from '@trunkline/proto/address';
+import { TrustedProxies } from '@trunkline/proto/ws';
 import { conflicts, isLoopback } from './address-rules.js';
 import type { Dictionary } from './dictionary.js';
 import type { JsonDocument } from './document.js';
@@ -71,6 +72,10 @@ export function checkHttp(document: JsonDocument, root: Dictionary, listening: L
   const http = own(root, 'http');
   const [at, value] = typeof http === 'string' ? [['http'], http] : [['http', 'address'], dictionary(http).address];
   checkPort(document, root, listening, at, value);
+  for (const [index, entry] of list(own(root, 'trustedProxies')).entries()) {
+    if (typeof entry !== 'string' || TrustedProxies.isValid(entry)) continue;
+    document.report(['trustedProxies', index], 'must be an IP address or a CIDR range such as "10.0.0.0/8"');
+  }
 }
 
 export function checkAmqp(document: JsonDocument, root: Dictionary, listening: Listening[]): void {

@@ -1,7 +1,7 @@
 import { accessSchema } from './access-schema.js';
 import { amqpSchema } from './amqp-schema.js';
 import { clusterSchema } from './cluster-schema.js';
-import { httpSchema } from './http-schema.js';
+import { httpSchema, trustedProxiesSchema } from './http-schema.js';
 import { drainDefault, logLevelDefault, logLevels, rateDefaults, sessionDefaults } from './input.js';
 import { billion, count, duration, durationOrZero, list, object, type Schema, size, text } from './schema-parts.js';
 import { serviceOptions, serviceSchema } from './service-schema.js';
@@ -164,6 +164,7 @@ export const configurationSchema: Schema = {
         items: listening,
       },
       http: httpSchema,
+      trustedProxies: trustedProxiesSchema,
       amqp: amqpSchema,
       cluster: clusterSchema,
       dataDirectory: text(

@@ -32,6 +32,7 @@ export const patterns = {
   hostAndPort: '^(\\*|\\[[0-9A-Fa-f:.]+\\]|[A-Za-z0-9._-]+):[0-9]{1,5}$',
   hostName: '^(\\[[0-9A-Fa-f:.]+\\]|[A-Za-z0-9._-]+)(:[0-9]{1,5})?$',
   origin: '^https?://(\\[[0-9A-Fa-f:.]+\\]|[A-Za-z0-9._-]+)(:[0-9]{1,5})?$',
+  basePath: '^(/|(/[A-Za-z0-9_~-][A-Za-z0-9._~-]*)+/?)$',
   nodeName: '^[A-Za-z0-9_-]{1,32}$',
   natsAddress: '^(nats|tls)://[^\\s/?#]+$',
   moduleName: '^[A-Za-z][A-Za-z0-9_.-]{0,63}$',

@@ -8,9 +8,10 @@ import type { JsonDocument } from './document.js';
 import type { Path } from './problems.js';
 import type { RuleOptions } from './rules.js';
 
-/** TLS certificates, keyed by listen address as written in the file. The AMQP certificate has the key `AMQP`. */
+/** TLS certificates, keyed by listen address as written in the file. The other listeners have the keys `AMQP` and `HTTP`. */
 export type Certificates = ReadonlyMap<string, TlsDefinition>;
 export const AMQP = 'amqp';
+export const HTTP = 'http';
 
 /**
  * One address from the `listen` setting. `entry` holds its options, and is empty if the address was given as a plain
@@ -64,7 +65,7 @@ function isOrigin(text: string): boolean {
 }
 
 /**
- * Reads the certificates of `listen` and `amqp.tls`, and reports problems at the corresponding configuration keys.
+ * Reads the certificates of `listen`, `http.tls` and `amqp.tls`, and reports problems at the corresponding configuration keys.
  * Error messages never include file contents.
  */
 export function loadCertificates(document: JsonDocument, options: RuleOptions): Certificates {
@@ -75,9 +76,10 @@ export function loadCertificates(document: JsonDocument, options: RuleOptions): 
     const found = readCertificate(document, options, ['listen', index], entry);
     if (found !== undefined && typeof entry.address === 'string') certificates.set(entry.address, found);
   }
-  const tls = dictionary(dictionary(root.amqp).tls);
-  const found = readCertificate(document, options, ['amqp', 'tls'], tls);
-  if (found !== undefined) certificates.set(AMQP, found);
+  for (const section of [AMQP, HTTP]) {
+    const found = readCertificate(document, options, [section, 'tls'], dictionary(dictionary(root[section]).tls));
+    if (found !== undefined) certificates.set(section, found);
+  }
   return certificates;
 }
 
@@ -99,6 +101,14 @@ function readCertificate(
     report('keyFile', 'the file contains no PEM private key that can be read without a password');
   else if (parsed?.checkPrivateKey(secret) === false) {
     report('keyFile', 'the private key does not match the certificate');
+  } else if (parsed !== undefined) {
+    // OpenSSL also rejects a damaged chain and a weak key, which must not first show when a listener loads the files.
+    try {
+      // Load the TLS module only here, so that a dispatcher without certificates does not pay for its memory.
+      process.getBuiltinModule('node:tls').createSecureContext({ cert: certificate, key });
+    } catch (error) {
+      report('certificateFile', `the certificate chain cannot be used for TLS: ${(error as Error).message}`);
+    }
   }
   if (clientCertificates === undefined) return { certificate, key };
   if (attempt(() => new X509Certificate(clientCertificates)) === undefined) {

@@ -1,5 +1,6 @@
 import type { Flushable, Log, Session, SessionContext } from '@trunkline/proto';
 import { AuditTrail } from '../access/audit.js';
+import { RefusedOrigins } from '../access/refused-origins.js';
 import { FilterCompiler } from '../filters/index.js';
 import { MemoryBudget, type MemoryProbe } from '../memory/budget.js';
 import { Background } from './background.js';
@@ -54,6 +55,7 @@ export class Core implements Flushable {
   readonly lines = new LineTable<object>();
   readonly filters: FilterCompiler;
   readonly limits: Limits;
+  readonly refusedOrigins: RefusedOrigins;
   readonly bulkTasks: BulkTaskQueue;
   readonly background: Background;
   readonly memory: MemoryBudget;
@@ -82,6 +84,7 @@ export class Core implements Flushable {
     this.bulkTasks = new BulkTaskQueue(context);
     this.background = new Background(context);
     this.limits = new Limits(context.clock, log, audit);
+    this.refusedOrigins = new RefusedOrigins(context.clock, log, audit);
     this.scratch.set(context.random.bytes(8));
     this.filters = new FilterCompiler({ onEvaluationError: () => this.counters.filterErrors++ });
   }

@@ -1,37 +1,35 @@
 import type { IncomingMessage } from 'node:http';
-import { isForwarded } from '@trunkline/proto/ws';
+import type { RefusedOrigin } from '../access/refused-origins.js';
 
 /** HTTP status and message for a rejected request. */
 export interface GuardRefusal {
   readonly status: 400 | 403 | 415 | 421;
   readonly message: string;
+  /** The header that a configuration setting could allow. */
+  readonly cause?: Omit<RefusedOrigin, 'address'>;
 }
+
+/**
+ * Host headers that DNS rebinding cannot produce, because a browser does not look them up in DNS. Any port is accepted,
+ * since tunnels and container runtimes forward from other port numbers.
+ */
+const LITERAL_HOST = /^(localhost|\d{1,3}(\.\d{1,3}){3}|\[[0-9a-f:.]+\])(:\d+)?$/i;
 
 /**
  * Protects the HTTP listener against cross-site requests and DNS rebinding. Any web page can make a local browser send
  * requests to the listener, so the Host, Origin and Sec-Fetch headers are checked first.
  */
 export class Guards {
-  /** Accepted values of the Host header, in lower case. */
+  /** The listener's own names with their ports, in lower case. */
   private readonly hosts = new Set<string>();
   /** Host names that are accepted with any port. */
   private readonly names = new Set<string>();
   private readonly origins: ReadonlySet<string>;
 
-  /** @param port The port that was actually bound. */
-  constructor(
-    host: string,
-    port: number,
-    more: { readonly hosts: readonly string[]; readonly origins: readonly string[] },
-  ) {
-    for (const name of [
-      '127.0.0.1',
-      'localhost',
-      '[::1]',
-      host.includes(':') ? `[${host.replace(/^\[|\]$/g, '')}]` : host,
-    ]) {
-      this.addHost(name, port);
-    }
+  /** @param address HOST:PORT with the port that was actually bound. */
+  constructor(address: string, more: { readonly hosts: readonly string[]; readonly origins: readonly string[] }) {
+    const [, host, port] = /^(.*):(\d+)$/.exec(address)!;
+    for (const name of ['127.0.0.1', 'localhost', '[::1]', host!]) this.addHost(name, Number(port));
     for (const name of more.hosts) {
       if (/:\d+$/.test(name)) this.hosts.add(name.toLowerCase());
       else this.names.add(name.toLowerCase());
@@ -42,26 +40,31 @@ export class Guards {
   private addHost(name: string, port: number): void {
     this.hosts.add(`${name.toLowerCase()}:${port}`);
     // Browsers omit the default port from the Host header.
-    if (port === 80) this.hosts.add(name.toLowerCase());
+    if (port === 80 || port === 443) this.hosts.add(name.toLowerCase());
   }
 
-  /**
-   * Returns the reason to reject a request, or undefined if the request is allowed.
-   * @param shared Whether pages of any origin may load the resource.
-   */
-  check(request: IncomingMessage, shared: boolean): GuardRefusal | undefined {
-    const { host, origin } = request.headers;
-    if (!this.isOwn(host, request)) {
-      // Reject unknown host names to prevent DNS rebinding, in which an attacker's domain resolves to this listener's
-      // address. Only the Host header shows which name the browser used.
-      return {
-        status: 421,
-        message: `host ${host ?? '(missing)'} is not allowed: add the name to "http.hosts"`,
-      };
-    }
-    if (shared) return undefined;
+  /** Returns the reason to reject a request because of its Host header, or undefined if the host is allowed. */
+  checkHost(request: IncomingMessage): GuardRefusal | undefined {
+    const { host = '(missing)' } = request.headers;
+    if (LITERAL_HOST.test(host) || this.isOwn(host, request)) return undefined;
+    // Reject unknown host names to prevent DNS rebinding, in which an attacker's domain resolves to this listener's
+    // address. Only the Host header shows which name the browser used.
+    return {
+      status: 421,
+      message: `host ${host} is not allowed: add the name to "http.hosts"`,
+      cause: { header: 'host', value: host, setting: 'http.hosts' },
+    };
+  }
+
+  /** Returns the reason to reject a request because of the page that sent it, or undefined if the page is allowed. */
+  checkOrigin(request: IncomingMessage): GuardRefusal | undefined {
+    const { origin } = request.headers;
     if (origin !== undefined && !this.allowsOrigin(origin, request)) {
-      return { status: 403, message: `origin ${origin} is not allowed: add the origin to "http.origins"` };
+      return {
+        status: 403,
+        message: `origin ${origin} is not allowed: add the origin to "http.origins"`,
+        cause: { header: 'origin', value: origin, setting: 'http.origins' },
+      };
     }
     return origin === undefined || request.method !== 'GET' ? crossSite(request) : undefined;
   }
@@ -81,7 +84,8 @@ export class Guards {
     if (this.origins.has(given)) return true;
     const [, scheme, host] = /^(https?):\/\/([^/]+)$/.exec(given) ?? [];
     if (scheme === undefined) return false;
-    return this.isOwn(host, request);
+    // A page that was loaded through a forwarded port has that port in both headers. Other ports are other sites.
+    return this.isOwn(host, request) || (host === request.headers.host?.toLowerCase() && LITERAL_HOST.test(host!));
   }
 }
 
@@ -103,11 +107,4 @@ function crossSite({ headers, method }: IncomingMessage): GuardRefusal | undefin
 export function checkAction({ headers }: IncomingMessage): GuardRefusal | undefined {
   const type = headers['content-type']?.split(';')[0]?.trim().toLowerCase();
   return type === 'application/json' ? undefined : { status: 415, message: 'Content-Type must be application/json' };
-}
-
-/** Whether a request comes directly from a local process. A request forwarded by a local proxy is not local. */
-export function isLocal({ headers, socket }: IncomingMessage): boolean {
-  const address = socket.remoteAddress?.replace(/^::ffff:/, '') ?? '';
-  if (address !== '::1' && !address.startsWith('127.')) return false;
-  return !isForwarded(headers);
 }

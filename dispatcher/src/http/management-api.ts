@@ -22,6 +22,7 @@ export interface ApiResponse {
   readonly status: number;
   /** JSON text, or empty. */
   readonly body: string;
+  readonly headers?: Readonly<Record<string, string>>;
 }
 
 /**

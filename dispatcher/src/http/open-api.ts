@@ -50,7 +50,7 @@ function listSchema(columns: RowMembers): ApiObject {
 }
 
 /** Builds the OpenAPI document from the same tables and schemas that serve and validate requests. */
-export function openApi(version: string): ApiObject {
+export function openApi(version: string, basePath = ''): ApiObject {
   const paths: Record<string, ApiObject> = {};
   for (const [name, { summary, inputs, columns }] of Object.entries(views)) {
     const parameters = Object.entries({ ...inputs, ...everyInput, ...nodeInput } as Inputs).map(([input, schema]) => ({
@@ -81,6 +81,7 @@ export function openApi(version: string): ApiObject {
   return {
     openapi: '3.1.0',
     info: { title: 'Trunkline dispatcher', version },
+    ...(basePath === '' ? {} : { servers: [{ url: basePath }] }),
     paths,
     components: { securitySchemes: { token: { type: 'http', scheme: 'bearer' } } },
     security: [{}, { token: [] }],

@@ -3,8 +3,15 @@ import { type ErrorCode, TrunklineError, writeJson } from '@trunkline/proto';
 
 /** Memory and time limits for HTTP clients. */
 export interface HttpLimits {
-  /** Maximum number of concurrent connections. At the limit, idle keep-alive connections are closed. */
+  /**
+   * Maximum number of requests in progress, including live views. Further requests get status 503, except for health
+   * checks and metrics. The same number of idle keep-alive connections may stay open.
+   */
   readonly connections: number;
+  /** Maximum number of open connections, not counting WebSocket sessions. */
+  readonly sockets: number;
+  /** Maximum total memory of pipelined requests that wait for an earlier response, in bytes. */
+  readonly pipelinedBytes: number;
   /** Timeout for receiving a request including its body, in milliseconds. */
   readonly requestMs: number;
   /** Timeout for a client to read a response, in milliseconds. */
@@ -15,6 +22,8 @@ export interface HttpLimits {
 
 export const httpLimits: HttpLimits = {
   connections: 256,
+  sockets: 4096,
+  pipelinedBytes: 32 * 1024 * 1024,
   requestMs: 10_000,
   takeMs: 30_000,
   unsentBytes: 64 * 1024 * 1024,
@@ -22,6 +31,9 @@ export const httpLimits: HttpLimits = {
 
 /** Maximum size of a request body, in bytes. */
 export const MAX_BODY = 64 * 1024;
+
+/** Responses up to this many bytes, such as health checks and errors, are sent even at the limit on unsent bytes. */
+const SMALL_BODY = 1024;
 
 /** Default headers of every response. They forbid active content, framing and caching. */
 const common = {
@@ -61,7 +73,7 @@ export class HttpResponder {
   ): void {
     if (response.destroyed || response.headersSent) return;
     const bytes = typeof body === 'string' ? Buffer.from(body) : body;
-    if (this.unsent > 0 && this.unsent + bytes.length > this.limits.unsentBytes) {
+    if (bytes.length > SMALL_BODY && this.unsent > 0 && this.unsent + bytes.length > this.limits.unsentBytes) {
       response.writeHead(503, { ...common, 'retry-after': '5', 'content-length': '0' }).end();
       return;
     }
@@ -77,7 +89,8 @@ export class HttpResponder {
 
   /** Starts a streaming response that lasts until the client disconnects. */
   begin(response: ServerResponse, type: string): void {
-    response.writeHead(200, { ...common, 'content-type': type });
+    // Without X-Accel-Buffering, nginx holds the lines back until its buffer is full.
+    response.writeHead(200, { ...common, 'content-type': type, 'x-accel-buffering': 'no' });
     response.flushHeaders();
   }
 
@@ -92,6 +105,7 @@ export class HttpResponder {
       401: { 'www-authenticate': 'Bearer realm="trunkline"' },
       // Close the connection, because the rest of the request body is not read.
       413: { connection: 'close' },
+      503: { 'retry-after': '1' },
     };
     this.send(response, status, 'application/json', `${text}\n`, more[status]);
   }

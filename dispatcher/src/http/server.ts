@@ -1,27 +1,28 @@
-import { once } from 'node:events';
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import type { Socket } from 'node:net';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { type Log, TrunklineError, writeJson } from '@trunkline/proto';
-import { admit, connectionLimit } from '@trunkline/proto/transport';
+import { TrustedProxies } from '@trunkline/proto/ws';
 import type { Principal } from '../access/access.js';
 import type { Authenticator } from '../access/authenticator.js';
 import type { AdminContext } from '../admin/context.js';
 import { type Admin, authorize, type Caller, views } from '../admin/index.js';
 import type { HttpDefinition } from '../table/configuration.js';
 import { dispatcherVersion } from '../version.js';
-import { checkAction, Guards, isLocal } from './guards.js';
+import { checkAction, type GuardRefusal, Guards } from './guards.js';
 import { LiveResponse } from './live-response.js';
 import { credentialsOf, type RemoteApi } from './management-api.js';
 import { openApi } from './open-api.js';
+import { HttpPort } from './port.js';
 import { jsonOf, paramsOf } from './query.js';
 import { bodyOf, type HttpLimits, HttpResponder, httpLimits, MAX_BODY } from './responses.js';
 import { Scrapes } from './scrapes.js';
 import { CONSOLE, contentOf, PAGE_POLICY, type StaticFile, staticFiles } from './static-files.js';
 import { type UpgradeRefusal, WEB_SOCKET_PATH, WebSockets } from './web-sockets.js';
 
-/** Keep-alive timeout in milliseconds, longer than the usual Prometheus scrape interval. */
-const IDLE_MS = 65_000;
+const AT_FILE_LIMIT = 'the dispatcher has reached its limit of open files: retry later';
+
+const HEALTH_PATHS: readonly string[] = ['/healthz', '/readyz'];
+const METRICS_PATHS: readonly string[] = ['/metrics', '/metrics/cluster'];
 
 /** Path prefix shared by the RabbitMQ management API and the dispatcher's own views. */
 const REMOTE_PATH = '/api/';
@@ -43,35 +44,34 @@ type HttpHandler = (request: IncomingMessage, response: ServerResponse, url: URL
 
 /** The HTTP listener for the admin API, the console, health checks and metrics. */
 export class HttpServer {
-  private readonly server: Server;
+  private port!: HttpPort;
   private readonly responder: HttpResponder;
+  /** Metrics have their own limit on unsent bytes, so that slow readers of other responses cannot block a scrape. */
+  private readonly metricsResponder: HttpResponder;
   private readonly scrapes: Scrapes;
   /** The management API, which handles requests with HTTP Basic credentials. */
   remoteApi: RemoteApi | undefined = undefined;
   private longBodies = 0;
   private guards: Guards | undefined = undefined;
+  private proxies: TrustedProxies;
   private webSockets: WebSockets | undefined = undefined;
+  /** HOST:PORT with the port that was actually bound. */
+  private bound = '';
+  /** The listener's URL, with the port that was actually bound and the base path. */
+  address = '';
+  /** False while the daemon opens or closes the listeners that the dispatcher core does not own, such as AMQP. */
+  otherListenersOpen = true;
 
   private constructor(
     private readonly subject: HttpContext,
     private readonly log: Log,
     private readonly limits: HttpLimits,
-    maxConnections: number | undefined,
+    private readonly basePath: string,
   ) {
     this.responder = new HttpResponder(limits);
+    this.metricsResponder = new HttpResponder(limits);
     this.scrapes = new Scrapes(subject);
-    const options = {
-      headersTimeout: limits.requestMs,
-      requestTimeout: limits.requestMs,
-      connectionsCheckingInterval: Math.min(1000, limits.requestMs),
-      keepAliveTimeout: IDLE_MS,
-      maxHeaderSize: 16 * 1024,
-      noDelay: true,
-    };
-    this.server = createServer(options, (request, response) => this.answer(request, response));
-    this.server.maxConnections = limits.connections;
-    this.server.on('drop', () => this.server.closeIdleConnections());
-    this.server.on('connection', (socket: Socket) => void admit(socket, maxConnections));
+    this.proxies = new TrustedProxies(subject.configuration.trustedProxies);
   }
 
   /** @throws TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID */
@@ -81,7 +81,9 @@ export class HttpServer {
     log: Log,
     limits = httpLimits,
   ): Promise<HttpServer> {
-    const server = new HttpServer(subject, log, limits, await connectionLimit());
+    const server = new HttpServer(subject, log, limits, definition.basePath ?? '');
+    const handlers = { request: server.answer.bind(server), webSocket: server.upgrade.bind(server) };
+    server.port = await HttpPort.create(definition, handlers, limits, log);
     try {
       await server.bind(definition);
       return server;
@@ -92,59 +94,61 @@ export class HttpServer {
   }
 
   private async bind(definition: HttpDefinition): Promise<void> {
-    const [, name, digits] = /^(.*):(\d+)$/.exec(definition.address)!;
-    const host = name!.replace(/^\[|\]$/g, '');
-    const listen = async (port: number) => {
-      this.server.listen({ host: host === '*' ? '0.0.0.0' : host, port, exclusive: true });
-      await once(this.server, 'listening');
-    };
-    try {
-      await listen(Number(digits));
-    } catch (error) {
-      const { code, message } = error as NodeJS.ErrnoException;
-      if (code !== 'EADDRINUSE')
-        throw new TrunklineError('ADDRESS_INVALID', `http://${definition.address}: ${message}`);
-      if (definition.ifTaken === 'fail') {
-        throw new TrunklineError('ADDRESS_IN_USE', `http://${definition.address} is already in use`);
-      }
-      await listen(0);
-    }
-    this.server.on('error', (error) => this.log.warn({ error: error.message }, 'the HTTP listener failed'));
-    this.guards = new Guards(host, this.port, definition);
+    this.bound = await this.port.bind(definition);
+    this.guards = new Guards(this.bound, definition);
+    this.address = `${definition.tls === undefined ? 'http' : 'https'}://${this.bound}${this.basePath}`;
     const { helloWithin } = this.subject.configuration.session;
     const options = { log: this.log, ...(helloWithin === undefined ? {} : { strangerMs: helloWithin }) };
-    this.webSockets = new WebSockets(`ws://${name}:${this.port}${WEB_SOCKET_PATH}`, this.subject.host, options);
-    this.server.on('upgrade', (request, socket, head) => this.upgrade(request, socket, head));
-    this.address = `http://${host === '*' ? '0.0.0.0' : name}:${this.port}`;
+    this.webSockets = new WebSockets(this.address.replace('http', 'ws') + WEB_SOCKET_PATH, this.subject.host, options);
   }
 
-  /** The listener's address, with the port that was actually bound. */
-  address = '';
+  /** Applies the hosts, origins, trusted proxies and TLS certificate of a reloaded configuration. */
+  reload(): void {
+    const { http, trustedProxies } = this.subject.configuration;
+    this.guards = new Guards(this.bound, http!);
+    this.proxies = new TrustedProxies(trustedProxies);
+    if (http?.tls !== undefined) this.port.renew(http.tls);
+  }
 
-  private get port(): number {
-    const bound = this.server.address();
-    return typeof bound === 'object' && bound !== null ? bound.port : 0;
+  private get isReady(): boolean {
+    return this.subject.isReady && this.otherListenersOpen;
+  }
+
+  /** Checks the Host and Origin headers, and records a refusal in the log and the audit log. */
+  private guard(request: IncomingMessage, anyHost = false, anyOrigin = false): GuardRefusal | undefined {
+    const refused =
+      (anyHost ? undefined : this.guards!.checkHost(request)) ??
+      (anyOrigin ? undefined : this.guards!.checkOrigin(request));
+    if (refused?.cause !== undefined) {
+      this.subject.core.refusedOrigins.note({ ...refused.cause, address: this.proxies.clientOf(request) });
+    }
+    return refused;
   }
 
   private upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const sockets = this.webSockets!;
-    socket.on('error', () => {});
     const refusal = this.upgradeRefusal(request);
-    if (refusal !== undefined) sockets.refuse(socket, refusal);
-    else sockets.take(request, socket, head).catch(() => socket.destroy());
+    if (refusal !== undefined) {
+      sockets.refuse(socket, refusal);
+      return;
+    }
+    this.port.connections.release(request.socket);
+    sockets.take(request, socket, head, this.proxies.clientOf(request)).catch(() => socket.destroy());
   }
 
   private upgradeRefusal(request: IncomingMessage): UpgradeRefusal | undefined {
-    const refused = this.guards!.check(request, false);
+    const refused = this.guard(request);
     if (refused !== undefined) return { status: `${refused.status} Refused`, message: refused.message };
-    if (request.url?.replace(/\?.*/s, '') !== WEB_SOCKET_PATH) {
-      return { status: '404 Not Found', message: `WebSocket connections must use the path ${WEB_SOCKET_PATH}` };
+    const path = this.basePath + WEB_SOCKET_PATH;
+    if (request.url?.replace(/\?.*/s, '') !== path) {
+      return { status: '404 Not Found', message: `WebSocket connections must use the path ${path}` };
     }
-    if (!this.subject.isReady) return { status: '503 Service Unavailable', message: 'the dispatcher is not ready' };
+    if (!this.port.mayStayOpen(request.socket)) return { status: '503 Service Unavailable', message: AT_FILE_LIMIT };
+    if (!this.isReady) return { status: '503 Service Unavailable', message: 'the dispatcher is not ready' };
     // If authentication is configured, allow remote WebSocket connections too, because the client must then
     // authenticate in its HELLO message.
     const { tokens, access } = this.subject.configuration;
-    if (isLocal(request) || tokens.length > 0 || access !== undefined) return undefined;
+    if (this.proxies.isLocal(request) || tokens.length > 0 || access !== undefined) return undefined;
     return {
       status: '403 Forbidden',
       message: 'remote and proxied connections require authentication: set "access" or "tokens"',
@@ -164,27 +168,47 @@ export class HttpServer {
   private async route(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { method = '', url: target = '' } = request;
     const url = URL.canParse(target, 'http://trunkline') ? new URL(target, 'http://trunkline') : undefined;
-    const path = url?.pathname ?? '';
+    const fullPath = url?.pathname ?? '';
+    const isInside = fullPath.startsWith(`${this.basePath}/`);
+    const path = isInside ? fullPath.slice(this.basePath.length) : fullPath;
+    const isHealthCheck = HEALTH_PATHS.includes(path);
     const file = Object.hasOwn(staticFiles, path) ? staticFiles[path] : undefined;
-    const refused = this.guards!.check(request, file?.shared === true);
+    const refused = this.guard(request, isHealthCheck, file?.shared);
     if (refused !== undefined) {
       this.responder.fail(response, refused.status, 'FORBIDDEN', refused.message);
       return;
     }
+    // HAProxy's health check uses OPTIONS by default.
+    if (isHealthCheck && ['GET', 'HEAD', 'OPTIONS'].includes(method)) {
+      await this.handlers[path]!(request, response, url!);
+      return;
+    }
+    if (url === undefined || !isInside) {
+      this.outsideBasePath(response, fullPath);
+      return;
+    }
+    url.pathname = path;
+    if (this.port.connections.isOverloaded && !METRICS_PATHS.includes(path)) {
+      const message = `more than ${this.limits.connections} HTTP requests are in progress: retry later`;
+      this.responder.fail(response, 503, 'LIMIT_EXCEEDED', message, true);
+      return;
+    }
+    // Check readiness before the credentials, because the management API that verifies them may not exist yet.
+    if (path.startsWith(REMOTE_PATH) && credentialsOf(request.headers.authorization)) this.checkReady();
     const credentials = this.remoteApi && credentialsOf(request.headers.authorization);
-    if (url !== undefined && credentials !== undefined && path.startsWith(REMOTE_PATH)) {
+    if (credentials !== undefined && path.startsWith(REMOTE_PATH)) {
       await this.answerRemote(request, response, url, credentials);
       return;
     }
     const view = /^\/api\/([a-z]+)$/i.exec(path)?.[1] ?? '';
     const isAction = path === '/api/do';
     const handler = isAction ? this.act : Object.hasOwn(views, view) ? this.view : this.handlers[path];
-    if (url === undefined || (handler === undefined && file === undefined)) {
+    if (handler === undefined && file === undefined) {
       this.responder.fail(
         response,
         404,
         'OPTION_INVALID',
-        `${path} not found; see /openapi.json for the available paths`,
+        `${fullPath} not found; see ${this.basePath}/openapi.json for the available paths`,
       );
     } else if (isAction ? method !== 'POST' : method !== 'GET' && method !== 'HEAD') {
       this.responder.fail(response, 405, 'OPTION_INVALID', `${path} requires the method ${isAction ? 'POST' : 'GET'}`);
@@ -192,19 +216,27 @@ export class HttpServer {
     else await handler!.call(this, request, response, url);
   }
 
+  private outsideBasePath(response: ServerResponse, path: string): void {
+    const location = `${this.basePath}/`;
+    // The console's links are relative, so its URL needs the trailing slash.
+    if (path === '/' || (path !== '' && path === this.basePath)) {
+      this.responder.send(response, 302, 'text/plain; charset=utf-8', '', { location });
+    } else this.responder.fail(response, 404, 'OPTION_INVALID', `${path} not found; all paths start with ${location}`);
+  }
+
   private readonly handlers: Readonly<Record<string, HttpHandler | undefined>> = Object.assign(Object.create(null), {
     '/': (request: IncomingMessage, response: ServerResponse) => this.root(request, response),
     // The liveness check always returns 200, because being able to respond shows that the event loop is running.
     '/healthz': (_: IncomingMessage, response: ServerResponse) => this.state(response, 200, 'ok'),
     '/readyz': (_: IncomingMessage, response: ServerResponse) => {
-      const { isReady } = this.subject;
+      const { isReady } = this;
       this.state(response, isReady ? 200 : 503, isReady ? 'ready' : 'not ready');
     },
     '/metrics': (request: IncomingMessage, response: ServerResponse) => this.scrape(request, response, 'own'),
     '/metrics/cluster': (request: IncomingMessage, response: ServerResponse) =>
       this.scrape(request, response, 'ofCluster'),
     '/openapi.json': (_: IncomingMessage, response: ServerResponse) =>
-      this.responder.json(response, JSON.stringify(openApi(dispatcherVersion), undefined, 1)),
+      this.responder.json(response, JSON.stringify(openApi(dispatcherVersion, this.basePath), undefined, 1)),
   });
 
   private state(response: ServerResponse, status: number, text: string): void {
@@ -219,7 +251,11 @@ export class HttpServer {
 
   private index(response: ServerResponse): void {
     const paths = [...Object.keys(views).map((name) => `/api/${name}`), '/api/do', ...Object.keys(this.handlers)];
-    this.state(response, 200, `Trunkline dispatcher ${dispatcherVersion}\n\n${paths.join('\n')}`);
+    this.state(
+      response,
+      200,
+      `Trunkline dispatcher ${dispatcherVersion}\n\n${paths.map((path) => this.basePath + path).join('\n')}`,
+    );
   }
 
   private async file(request: IncomingMessage, response: ServerResponse, file: StaticFile): Promise<void> {
@@ -247,31 +283,33 @@ export class HttpServer {
    * authentication is not configured, only local requests count as authenticated.
    * @throws TrunklineError UNAUTHENTICATED if the token is invalid, or is required but missing.
    */
-  private async callerOf(request: IncomingMessage): Promise<Caller> {
+  private async callerOf(request: IncomingMessage, quota = ''): Promise<Caller> {
     const token = /^Bearer +(.+)$/i.exec(request.headers.authorization ?? '')?.[1] ?? '';
-    const address = request.socket.remoteAddress ?? '';
-    this.count(address, '', '');
+    const address = this.proxies.clientOf(request);
+    this.count(address, '', '', quota);
     const principal = await this.subject.authenticator.identify(token, 'http', address);
     if (principal instanceof TrunklineError) throw principal;
-    return this.callerFor(request, principal);
+    return this.callerFor(request, principal, quota);
   }
 
   /** @throws TrunklineError LIMIT_EXCEEDED */
-  private callerFor(request: IncomingMessage, principal: Principal): Caller {
-    const address = request.socket.remoteAddress ?? '';
-    if (principal.name !== '') this.count('', principal.name, principal.role.name);
-    const local = isLocal(request);
+  private callerFor(request: IncomingMessage, principal: Principal, quota = ''): Caller {
+    const address = this.proxies.clientOf(request);
+    if (principal.name !== '') this.count('', principal.name, principal.role.name, quota);
+    const local = this.proxies.isLocal(request);
     const authenticated = local || principal.by !== 'nothing';
     return { via: 'http', name: address, address, authenticated, local, principal };
   }
 
   /**
    * Counts a request against the rate limit of an address or user.
+   * @param quota Name of a separate quota, or an empty string for the quota that ordinary requests share.
    * @throws TrunklineError LIMIT_EXCEEDED
    */
-  private count(address: string, name: string, role: string): void {
+  private count(address: string, name: string, role: string, quota = ''): void {
     const { limits } = this.subject.core;
-    const refused = limits.count('requests', limits.quotasFor(address, name), {
+    const key = (text: string) => (text === '' || quota === '' ? text : `${quota}\n${text}`);
+    const refused = limits.count('requests', limits.quotasFor(key(address), key(name)), {
       subject: { session: 0, name, role, address },
     });
     if (refused !== undefined) throw refused;
@@ -293,7 +331,7 @@ export class HttpServer {
       send(refused.status, writeJson({ error: 'bad_request', reason: refused.message })!);
       return;
     }
-    const address = request.socket.remoteAddress ?? '';
+    const address = this.proxies.clientOf(request);
     this.count(address, '', '');
     const login = await this.remoteApi!.logIn(name, password, address);
     if (login === undefined) {
@@ -306,7 +344,7 @@ export class HttpServer {
     const body = hasBody ? await this.remoteBody(request) : '';
     const path = url.pathname.slice(REMOTE_PATH.length).split('/');
     const answer = await this.remoteApi!.answer({ method, path, query: url.searchParams, body, caller, login });
-    send(answer.status, answer.body);
+    send(answer.status, answer.body, answer.headers);
   }
 
   /**
@@ -331,8 +369,9 @@ export class HttpServer {
   }
 
   private async scrape(request: IncomingMessage, response: ServerResponse, which: 'own' | 'ofCluster'): Promise<void> {
-    authorize(await this.callerOf(request), 'metrics', this.subject.tokens);
-    this.responder.send(response, 200, 'text/plain; version=0.0.4; charset=utf-8', await this.scrapes[which]());
+    // Scrapes have their own rate limit, so that a busy client with the same address cannot use it up.
+    authorize(await this.callerOf(request, 'metrics'), 'metrics', this.subject.tokens);
+    this.metricsResponder.send(response, 200, 'text/plain; version=0.0.4; charset=utf-8', await this.scrapes[which]());
   }
 
   private async view(request: IncomingMessage, response: ServerResponse, url: URL): Promise<void> {
@@ -341,6 +380,12 @@ export class HttpServer {
     const question = paramsOf(url.pathname.slice('/api/'.length), url.searchParams);
     if (question.every === undefined || request.method === 'HEAD') {
       this.responder.json(response, await this.subject.admin.ask(caller, question));
+      return;
+    }
+    // The client may have disconnected during authentication, in which case no `close` event would end the view.
+    if (response.destroyed) return;
+    if (!this.port.mayStayOpen(request.socket)) {
+      this.responder.fail(response, 503, 'LIMIT_EXCEEDED', AT_FILE_LIMIT, true);
       return;
     }
     const end = this.subject.admin.watch(caller, question, new LiveResponse(response, this.limits.takeMs));
@@ -364,17 +409,11 @@ export class HttpServer {
   }
 
   private checkReady(): void {
-    if (!this.subject.isReady)
-      throw new TrunklineError('SHUTTING_DOWN', 'the dispatcher is not ready', { retryable: true });
+    if (!this.isReady) throw new TrunklineError('SHUTTING_DOWN', 'the dispatcher is not ready', { retryable: true });
   }
 
   async close(): Promise<void> {
     this.scrapes.close();
-    if (!this.server.listening) return;
-    const closed = once(this.server, 'close');
-    this.server.close();
-    this.server.closeAllConnections();
-    await this.webSockets?.close();
-    await closed;
+    await Promise.all([this.port.close(), this.webSockets?.close()]);
   }
 }

@@ -41,8 +41,8 @@ export const staticFiles: Readonly<Record<string, StaticFile>> = {
   '/example/page.js': { name: 'example/page.js', type: 'text/javascript; charset=utf-8', shared: false },
 };
 
-/** The console page, which browsers get at the root path. */
-export const CONSOLE = staticFiles['/console/']!;
+/** The console page that browsers get at the root path. Its links are relative to the root instead of `/console/`. */
+export const CONSOLE: StaticFile = { ...staticFiles['/console/']!, name: 'console/root.html' };
 
 /** A file's content, its gzipped content and its ETag. */
 interface StaticContent {
@@ -59,7 +59,11 @@ const compress = promisify<Buffer, Buffer>(gzip);
 export function contentOf({ name }: StaticFile): Promise<StaticContent | undefined> {
   let content = loaded.get(name);
   if (content === undefined) {
-    content = load(name).catch(() => undefined);
+    content = load(name).catch(() => {
+      // Retry on the next request, because the failure may be temporary, such as a lack of file descriptors.
+      loaded.delete(name);
+      return undefined;
+    });
     loaded.set(name, content);
   }
   return content;

@@ -25,9 +25,9 @@ export class WebSockets {
     private readonly options: { readonly log: Log; readonly strangerMs?: number },
   ) {}
 
-  async take(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
+  async take(request: IncomingMessage, socket: Duplex, head: Buffer, client: string): Promise<void> {
     this.acceptor ??= acceptUpgrades(this.address, this.events, this.options);
-    (await this.acceptor).upgrade(request, socket, head);
+    (await this.acceptor).upgrade(request, socket, head, client);
   }
 
   refuse(socket: Duplex, { status, message }: UpgradeRefusal): void {

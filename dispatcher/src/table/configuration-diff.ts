@@ -2,6 +2,7 @@ import type {
   AmqpDefinition,
   Configuration,
   CurveDefinition,
+  HttpDefinition,
   ListenDefinition,
   ModuleReference,
 } from './configuration.js';
@@ -63,9 +64,9 @@ export function changedFields(a: ServiceDefinition, b: ServiceDefinition): strin
 export interface ConfigurationDiff {
   readonly services: TableDiff;
   /**
-   * Changed settings outside the forwarding table that a reload applies: `access`, `limits`, `queues`, `drain` and
-   * `log.level`, and for new connections `tokens`, `token`, `serverKey`, `curve.allowedKeysFile`, `listen.origins`,
-   * `listen.certificateFile` and `amqp.tls.certificateFile`.
+   * Changed settings outside the forwarding table that a reload applies: `access`, `limits`, `queues`, `drain`,
+   * `trustedProxies`, `http.hosts`, `http.origins` and `log.level`, and for new connections `tokens`, `token`, `serverKey`, `curve.allowedKeysFile`, `listen.origins`,
+   * `listen.certificateFile`, `http.tls.certificateFile` and `amqp.tls.certificateFile`.
    */
   readonly live: readonly string[];
   /**
@@ -98,7 +99,12 @@ export function diffConfigurations(before: Configuration, after: Configuration):
   if (before.log.level !== after.log.level) live.push('log.level');
   const restart: string[] = [];
   if (!sameValue(addressesOf(before), addressesOf(after))) restart.push('listen');
-  if (!sameValue(before.http, after.http)) restart.push('http');
+  const http = keptHttp(before.http, after.http);
+  if (!sameValue(http, after.http)) restart.push('http');
+  if (!sameValue(http?.hosts, before.http?.hosts)) live.push('http.hosts');
+  if (!sameValue(http?.origins, before.http?.origins)) live.push('http.origins');
+  if (!sameValue(http?.tls, before.http?.tls)) live.push('http.tls.certificateFile');
+  if (!sameValue(before.trustedProxies ?? [], after.trustedProxies ?? [])) live.push('trustedProxies');
   if (!sameValue(before.cluster, after.cluster)) restart.push('cluster');
   const amqp = keptAmqp(before.amqp, after.amqp);
   if (!sameValue(amqp, after.amqp)) restart.push('amqp');
@@ -160,6 +166,19 @@ export function keptAmqp(
 ): AmqpDefinition | undefined {
   if (before?.tls === undefined || after?.tls === undefined) return before;
   return { ...before, tls: { ...after.tls, address: before.tls.address } };
+}
+
+/**
+ * Returns the HTTP settings in effect after a reload. The accepted hosts and origins and the TLS certificate can change.
+ * @internal
+ */
+export function keptHttp(
+  before: HttpDefinition | undefined,
+  after: HttpDefinition | undefined,
+): HttpDefinition | undefined {
+  if (before === undefined || after === undefined) return before;
+  const { hosts, origins, tls } = after;
+  return { ...before, hosts, origins, ...(before.tls && tls && { tls }) };
 }
 
 function changedModules(before: readonly ModuleReference[], after: readonly ModuleReference[]): string[] {

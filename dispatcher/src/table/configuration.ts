@@ -95,6 +95,10 @@ export interface HttpDefinition {
   readonly origins: readonly string[];
   /** Whether to fail or to use any free port if the port is already in use. */
   readonly ifTaken: 'fail' | 'anyPort';
+  /** Prefix of all paths, such as `/trunkline`, without a trailing slash. */
+  readonly basePath?: string;
+  /** The certificate for HTTPS. If undefined, the listener uses plain HTTP. */
+  readonly tls?: TlsDefinition;
 }
 
 /**
@@ -130,6 +134,8 @@ export interface Configuration {
   readonly listen: readonly ListenDefinition[];
   /** The HTTP listener. Undefined if HTTP is disabled. */
   readonly http?: HttpDefinition | undefined;
+  /** IP addresses and CIDR ranges of the reverse proxies that may report the address of a client. */
+  readonly trustedProxies?: readonly string[];
   /** The AMQP listeners. Undefined if AMQP is disabled. */
   readonly amqp?: AmqpDefinition | undefined;
   /** The cluster settings. Undefined for a standalone dispatcher. */

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 
-/** Number of file descriptors reserved for files, outgoing sockets and the runtime. */
+/** Number of file descriptors reserved for files, outgoing sockets, health checks and the runtime. */
 const RESERVE = 64;
 
 /**
@@ -26,16 +26,23 @@ interface AcceptedSocket {
 }
 
 /**
- * Counts a new connection against the connection limit, which all listeners of the process share. If the limit is
- * reached, destroys the connection and returns false.
+ * Counts a connection against the connection limit, which all listeners of the process share. Returns false if the
+ * limit is reached.
  * @internal
  */
-export function admit(socket: AcceptedSocket, maxConnections: number | undefined): boolean {
-  if (maxConnections !== undefined && accepted >= maxConnections) {
-    socket.destroy();
-    return false;
-  }
+export function takeDescriptor(socket: AcceptedSocket, maxConnections: number | undefined): boolean {
+  if (maxConnections !== undefined && accepted >= maxConnections) return false;
   accepted++;
   socket.once('close', () => void accepted--);
   return true;
+}
+
+/**
+ * Like `takeDescriptor`, but destroys the connection if the limit is reached.
+ * @internal
+ */
+export function admit(socket: AcceptedSocket, maxConnections: number | undefined): boolean {
+  if (takeDescriptor(socket, maxConnections)) return true;
+  socket.destroy();
+  return false;
 }

@@ -6,7 +6,7 @@ import { ZmqTransport } from './zmq/transport.js';
 import { ZmtpTransport } from './zmtp/transport.js';
 
 export { collectAll } from './collect-young.js';
-export { admit, connectionLimit } from './open-files.js';
+export { admit, connectionLimit, takeDescriptor } from './open-files.js';
 export { type CurveOptions, settingsOf, type TransportOptions } from './settings.js';
 export { SocketStep } from './step.js';
 export type { Certificate, WebListenOptions, WebOptions } from './ws/settings.js';

@@ -6,6 +6,7 @@ const pauseMs = 1000;
 /**
  * Rate-limits warnings that unauthenticated peers can trigger, so that they cannot flood the log. Counters still record
  * every occurrence.
+ * @internal
  */
 export class RateLimitedWarnings {
   private readonly pauses = new Map<string, NodeJS.Timeout>();

@@ -104,6 +104,8 @@ export const requirements = {
   'amqp-tools': programs(['amqp-publish'], ['amqp-tools']),
   'nats-server': programs(['nats-server'], ['nats-server'], SERVER_PATH),
   'redis-server': programs(['redis-server'], ['redis-server'], SERVER_PATH),
+  nginx: programs(['nginx'], ['nginx'], SERVER_PATH),
+  haproxy: programs(['haproxy'], ['haproxy'], SERVER_PATH),
   mosquitto: programs(['mosquitto'], ['mosquitto'], SERVER_PATH),
   'rabbitmq-server': programs(['rabbitmq-server', 'epmd'], ['rabbitmq-server'], SERVER_PATH),
   python: pythonModules([], ['python3']),

@@ -3,6 +3,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createSecureServer, type Server as SecureServer, type TLSSocket } from 'node:tls';
 import { type Log, TrunklineError } from '@trunkline/proto';
 import { admit, connectionLimit } from '@trunkline/proto/transport';
+import { RateLimitedWarnings } from '@trunkline/proto/ws';
 import type { AmqpDefinition, AmqpTlsDefinition } from '../../table/configuration.js';
 
 /** Time that AMQP connections are given to close during shutdown, in milliseconds. */
@@ -16,7 +17,8 @@ export class AmqpPorts {
   /** Listen addresses with the actual port numbers, as `amqp://HOST:PORT` or `amqps://HOST:PORT`. */
   readonly addresses: string[] = [];
   private readonly servers: Server[] = [];
-  private secure: SecureServer | undefined = undefined;
+  private readonly secure: SecureServer[] = [];
+  private readonly warnings: RateLimitedWarnings;
   private maxConnections: number | undefined = undefined;
 
   /**
@@ -26,13 +28,15 @@ export class AmqpPorts {
   constructor(
     private readonly log: Log,
     private readonly onClient: (socket: Socket, peer: string, certificateName: string) => void,
-  ) {}
+  ) {
+    this.warnings = new RateLimitedWarnings(log);
+  }
 
   /** @throws TrunklineError ADDRESS_IN_USE or ADDRESS_INVALID. No port stays open after a failure. */
   async listen({ address, tls, ifTaken }: AmqpDefinition): Promise<void> {
     this.maxConnections = await connectionLimit();
     try {
-      await this.bind(address, ifTaken, 'amqp', () => createServer(SOCKET, (socket) => this.accept(socket)));
+      await this.bind(address, ifTaken, 'amqp', () => this.plainServer());
       if (tls !== undefined) await this.bind(tls.address, ifTaken, 'amqps', () => this.secureServer(tls));
     } catch (error) {
       this.close();
@@ -40,20 +44,28 @@ export class AmqpPorts {
     }
   }
 
+  private plainServer(): Server {
+    return createServer(SOCKET, (socket) => {
+      if (this.admit(socket)) this.accept(socket);
+    });
+  }
+
   private secureServer(tls: AmqpTlsDefinition): Server {
     const options = { ...SOCKET, ...secrets(tls), handshakeTimeout: TLS_MS };
     const clients = { requestCert: tls.clientCertificates !== undefined, rejectUnauthorized: false };
     const server = createSecureServer({ ...options, ...clients }, (socket) => this.accept(socket, nameOf(socket)));
+    // Count the connection before the handshake, because the connection already uses a file descriptor.
+    server.on('connection', (socket: Socket) => this.admit(socket));
     server.on('tlsClientError', (error) => {
-      this.log.warn({ error: error.message }, 'TLS handshake with an AMQP client failed');
+      this.warnings.warn('TLS handshake with an AMQP client failed', { error: error.message });
     });
-    this.secure = server;
+    this.secure.push(server);
     return server;
   }
 
   /** Replaces the TLS certificate for future connections. */
   renew({ tls }: AmqpDefinition): void {
-    if (tls !== undefined) this.secure?.setSecureContext(secrets(tls));
+    if (tls !== undefined) for (const server of this.secure) server.setSecureContext(secrets(tls));
   }
 
   private async bind(
@@ -94,15 +106,19 @@ export class AmqpPorts {
     server.on('error', (error) => this.log.warn({ error: error.message }, 'AMQP listener failed'));
   }
 
+  private admit(socket: Socket): boolean {
+    const { maxConnections } = this;
+    if (admit(socket, maxConnections)) return true;
+    this.warnings.warn('AMQP client rejected: connection limit reached', { maxConnections });
+    return false;
+  }
+
   private accept(socket: Socket, certificateName = ''): void {
-    if (!admit(socket, this.maxConnections)) {
-      this.log.warn({ maxConnections: this.maxConnections }, 'AMQP client rejected: connection limit reached');
-      return;
-    }
     this.onClient(socket, `${socket.remoteAddress ?? ''}:${socket.remotePort ?? ''}`, certificateName);
   }
 
   close(): void {
+    this.warnings.close();
     for (const server of this.servers) server.close();
   }
 }

@@ -129,19 +129,23 @@ export class WsAcceptor implements StepOwner {
     return new WsAcceptor(address, new WebSocketServer(options), events, settings, warnings);
   }
 
-  /** Handles an HTTP `upgrade` event. The caller must have checked the origin and the path. */
-  upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
+  /**
+   * Handles an HTTP `upgrade` event. The caller must have checked the origin and the path.
+   * @param client The IP address of the client, which differs from the socket's peer behind a trusted proxy.
+   */
+  upgrade(request: IncomingMessage, socket: Duplex, head: Buffer, client = request.socket.remoteAddress): void {
     const offered = request.headers['sec-websocket-protocol']?.split(',').map((name) => name.trim()) ?? [];
     if (!offered.includes(SUBPROTOCOL)) {
       this.refused(`the client did not request the subprotocol ${SUBPROTOCOL}`);
       refuseUpgrade(socket, '400 Bad Request', `the WebSocket subprotocol ${SUBPROTOCOL} is required`);
       return;
     }
-    const { remoteAddress, remotePort } = request.socket;
+    const { remoteAddress = '', remotePort } = request.socket;
+    const via = remoteAddress === client || remoteAddress === `::ffff:${client}` ? '' : `${client} via `;
     this.server.handleUpgrade(request, socket, head, (accepted) => {
       this.accepted++;
-      const label = `${this.address()}#${this.accepted} ${remoteAddress}:${remotePort}`;
-      this.links.add(new WsAcceptedLink(label, remoteAddress, accepted, socket, this, this.step, this.settings));
+      const label = `${this.address()}#${this.accepted} ${via}${remoteAddress}:${remotePort}`;
+      this.links.add(new WsAcceptedLink(label, client, accepted, socket, this, this.step, this.settings));
     });
   }
 

@@ -8,7 +8,8 @@ import type { WebAddress } from '../address.js';
 import { admit, connectionLimit } from '../open-files.js';
 import { SocketListener } from '../socket-listener.js';
 import { refuseUpgrade, WsAcceptor } from './acceptor.js';
-import { isForwarded, Origins, ownHosts } from './origins.js';
+import { Origins, ownHosts } from './origins.js';
+import { TrustedProxies } from './proxies.js';
 import { certificateOf, type WsSettings } from './settings.js';
 
 /** Interval at which the HTTP server checks for timed-out requests, in milliseconds. */
@@ -20,6 +21,7 @@ export class WsListener extends SocketListener<WsSettings> {
   private server: Server | SecureServer | undefined = undefined;
   private acceptor: WsAcceptor | undefined = undefined;
   private origins: Origins | undefined = undefined;
+  private proxies = new TrustedProxies();
   private readonly path: string;
 
   constructor(
@@ -66,7 +68,7 @@ export class WsListener extends SocketListener<WsSettings> {
       headersTimeout: strangerMs,
       requestTimeout: strangerMs,
       connectionsCheckingInterval: Math.min(checkIntervalMs, strangerMs),
-      maxHeaderSize: 16 * 1024,
+      maxHeaderSize: 32 * 1024,
       keepAlive: true,
       keepAliveInitialDelay: keepAliveMs,
       noDelay: true,
@@ -85,10 +87,11 @@ export class WsListener extends SocketListener<WsSettings> {
     return server;
   }
 
-  /** Applies changed origins and certificates to new connections. */
+  /** Applies changed origins, trusted proxies and certificates to new connections. */
   renew(): void {
     const { host, port, scheme } = this.place;
     this.origins = new Origins(ownHosts(host, port), this.settings.web[this.text]?.origins ?? []);
+    this.proxies = new TrustedProxies(this.settings.web[this.text]?.trustedProxies);
     if (scheme === 'ws' || this.server === undefined || !('setSecureContext' in this.server)) return;
     const { certificate, key } = certificateOf(this.settings, this.text);
     this.server.setSecureContext({ cert: certificate, key });
@@ -97,10 +100,13 @@ export class WsListener extends SocketListener<WsSettings> {
   private upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const { origin } = request.headers;
     const path = request.url?.replace(/\?.*/s, '');
+    const options = this.settings.web[this.text];
+    const client = this.proxies.clientOf(request);
     if (this.origins?.allows(origin) !== true) {
+      options?.onRefusedOrigin?.(origin ?? '', client);
       this.acceptor?.refused(`the origin ${origin} is not allowed`);
       refuseUpgrade(socket, '403 Forbidden', 'this origin is not allowed');
-    } else if (this.settings.web[this.text]?.direct === true && isForwarded(request.headers)) {
+    } else if (options?.direct === true && !this.proxies.isLocal(request)) {
       this.acceptor?.refused('the request came through a proxy, but authentication is not configured');
       refuseUpgrade(
         socket,
@@ -110,7 +116,7 @@ export class WsListener extends SocketListener<WsSettings> {
     } else if (path !== this.path) {
       this.acceptor?.refused(`unknown path ${path}`);
       refuseUpgrade(socket, '404 Not Found', `the WebSocket path is ${this.path}`);
-    } else this.acceptor?.upgrade(request, socket, head);
+    } else this.acceptor?.upgrade(request, socket, head, client);
   }
 
   protected async end(): Promise<void> {

@@ -1,4 +1,3 @@
-import type { IncomingHttpHeaders } from 'node:http';
 import { hostText } from '../address.js';
 
 /** Returns the listener's own `host:port` names: the loopback names and the host that it listens on. */
@@ -31,14 +30,4 @@ export class Origins {
   allows(origin: string | undefined): boolean {
     return origin === undefined || this.allowed.has(origin);
   }
-}
-
-const FORWARDED = /^(forwarded|via|x-forwarded-.*|x-real-ip)$/;
-
-/**
- * Returns true if the headers show that the request came through a proxy.
- * @internal
- */
-export function isForwarded(headers: IncomingHttpHeaders): boolean {
-  return Object.keys(headers).some((name) => FORWARDED.test(name));
 }

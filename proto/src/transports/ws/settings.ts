@@ -24,6 +24,10 @@ export interface WebListenOptions {
    * they are unsafe without authentication. Default: false.
    */
   readonly direct?: boolean | undefined;
+  /** IP addresses and CIDR ranges of the proxies that may report the address of a client. */
+  readonly trustedProxies?: readonly string[] | undefined;
+  /** Called when a page is refused because of its origin. `address` is the IP address of the client. */
+  readonly onRefusedOrigin?: ((origin: string, address: string) => void) | undefined;
 }
 
 /**

@@ -8,8 +8,9 @@ import { WsOutgoingLink } from './outgoing-link.js';
 import { MAX_GREETING, type WebOptions, type WsSettings, type WsTransportOptions, wsSettings } from './settings.js';
 
 export { refuseUpgrade, WsAcceptor } from './acceptor.js';
-export { isForwarded } from './origins.js';
+export { isForwarded, TrustedProxies } from './proxies.js';
 export type { WsTransportOptions } from './settings.js';
+export { RateLimitedWarnings };
 
 /**
  * Transport for `ws://` and `wss://` addresses, with one batch per binary frame. The `ws` library is loaded on first

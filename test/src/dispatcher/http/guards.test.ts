@@ -5,7 +5,7 @@ import { MemoryHttpDispatcher } from '../../support/memory-http-dispatcher.js';
 
 const services = [{ code: 100 }];
 
-test('rejects an unknown Host header on every path', async (context) => {
+test('rejects an unknown Host header on every path except the health checks', async (context) => {
   const port = await MemoryHttpDispatcher.open(
     context,
     services,
@@ -13,17 +13,27 @@ test('rejects an unknown Host header on every path', async (context) => {
     { hosts: ['trunkline.example.com', 'other.example.com:8443'] },
   );
   const status = async (host: string, path = '/api/status') => (await port.request(path, { headers: { host } })).status;
-  for (const path of ['/api/status', '/metrics', '/healthz', '/trunkline.js', '/openapi.json', '/nowhere']) {
+  for (const path of ['/api/status', '/metrics', '/trunkline.js', '/openapi.json', '/nowhere']) {
     assert.equal(await status('rebound.example.com', path), 421, path);
     assert.equal(await status(`rebound.example.com:${port.port}`, path), 421, path);
   }
   for (const host of ['127.0.0.1', 'localhost', '[::1]', 'LOCALHOST']) {
     assert.equal(await status(`${host}:${port.port}`), 200, host);
-    assert.equal(await status(`${host}:1`), 421, host);
+    assert.equal(await status(`${host}:1`), 200, `${host} through a forwarded port`);
   }
   const own = ['trunkline.example.com', 'trunkline.example.com:443', 'other.example.com:8443'];
-  for (const host of own) assert.equal(await status(host), 200, host);
+  for (const host of own) assert.equal(await status(host, '/openapi.json'), 200, host);
   assert.equal(await status('other.example.com'), 421);
+});
+
+test('a page that was loaded through a forwarded port may send requests, but pages on other ports may not', async (t) => {
+  const port = await MemoryHttpDispatcher.open(t, services, { tokens: ['right'] });
+  const status = async (host: string, origin: string) =>
+    (await port.request('/api/status', { headers: { host, origin, authorization: 'Bearer right' } })).status;
+  for (const host of ['localhost:8080', 'localhost', '[::1]:8080', '192.0.2.1:8080']) {
+    assert.equal(await status(host, `http://${host}`), 200, host);
+    assert.equal(await status(host, 'http://localhost:5173'), 403, host);
+  }
 });
 
 test('rejects foreign origins, and accepts allowed origins and non-browser clients', async (context) => {
@@ -82,6 +92,8 @@ test('a proxied request is not treated as local and requires a token', async (co
     { forwarded: 'for=127.0.0.1' },
     { via: '1.1 proxy' },
     { 'x-forwarded-host': 'a' },
+    { 'cf-connecting-ip': '192.0.2.1' },
+    { host: '192.0.2.1' },
   ];
   for (const headers of forwarded) {
     for (const path of ['/api/status', '/metrics']) {

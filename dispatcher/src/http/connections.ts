@@ -1,0 +1,168 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import { takeDescriptor } from '@trunkline/proto/transport';
+import type { HttpLimits } from './responses.js';
+
+/** Number of connections that the HTTP port accepts after the process has reached its connection limit. */
+const SPARE_CONNECTIONS = 16;
+/** Estimated memory of the request and response objects of one pipelined request, in bytes. */
+const REQUEST_BYTES = 2048;
+/** Maximum part of a request body that Node.js buffers before the body is read, in bytes. */
+const BUFFERED_BODY_BYTES = 128 * 1024;
+
+interface PendingRequest {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  readonly bytes: number;
+}
+
+interface Connection {
+  /** The TCP socket, also under TLS. */
+  readonly socket: Socket;
+  readonly endpoints: string;
+  /** Pipelined requests that wait for the response to an earlier request. */
+  readonly pipelined: PendingRequest[];
+}
+
+/**
+ * Limits the connections of the HTTP port so that a health check always gets through. A new connection is never
+ * refused, because its purpose is unknown until its request arrives. At a limit, the connection that has waited longest
+ * for a request is closed instead.
+ */
+export class HttpConnections {
+  /** All connections by their endpoints, which are the only public link from a TLS socket to its TCP socket. */
+  private readonly all = new Map<string, Connection>();
+  /** Connections whose first request has not arrived yet, oldest first. */
+  private readonly opening = new Set<Connection>();
+  /** Keep-alive connections between two requests, oldest first. */
+  private readonly idle = new Set<Connection>();
+  /** Connections with a request in progress, oldest first. */
+  private readonly busy = new Set<Connection>();
+  /** Connections that use one of the file descriptors kept for health checks, oldest first. */
+  private readonly spare = new Set<Connection>();
+  private pipelinedBytes = 0;
+
+  /** @param processLimit Maximum number of connections on all listeners of the process. */
+  constructor(
+    private readonly limits: HttpLimits,
+    private readonly processLimit: number | undefined,
+    private readonly handle: (request: IncomingMessage, response: ServerResponse) => void,
+  ) {}
+
+  /** Whether more requests are in progress than the limit allows. */
+  get isOverloaded(): boolean {
+    return this.busy.size > this.limits.connections;
+  }
+
+  accept(socket: Socket): void {
+    if (socket.remoteAddress === undefined) {
+      socket.destroy();
+      return;
+    }
+    if (this.all.size >= this.limits.sockets) this.closeFirst(this.idle, this.opening, this.busy);
+    const connection: Connection = { socket, endpoints: endpointsOf(socket), pipelined: [] };
+    if (!takeDescriptor(socket, this.processLimit)) {
+      if (this.spare.size >= SPARE_CONNECTIONS) {
+        const waiting = [...this.spare].filter((other) => !this.busy.has(other));
+        this.closeFirst(waiting, this.spare);
+      }
+      this.spare.add(connection);
+    }
+    this.all.set(connection.endpoints, connection);
+    this.opening.add(connection);
+    socket.once('close', () => this.forget(connection));
+  }
+
+  /**
+   * Handles a request once the earlier requests of its connection have been answered. Pipelined requests therefore take
+   * effect in order, and hold nothing that would have to be released if the client disconnects. Node.js emits no
+   * `close` event for a response that is still queued.
+   */
+  enqueue(request: IncomingMessage, response: ServerResponse): void {
+    const connection = this.all.get(endpointsOf(request.socket));
+    if (connection === undefined) request.socket.destroy();
+    else if (!this.busy.has(connection)) this.start(connection, request, response);
+    else {
+      const bytes = memoryOf(request);
+      connection.pipelined.push({ request, response, bytes });
+      this.pipelinedBytes += bytes;
+      if (this.pipelinedBytes > this.limits.pipelinedBytes) this.closeFirst([connection]);
+    }
+  }
+
+  private start(connection: Connection, request: IncomingMessage, response: ServerResponse): void {
+    this.opening.delete(connection);
+    this.idle.delete(connection);
+    this.busy.add(connection);
+    response.once('close', () => this.finished(connection));
+    const handle = () => {
+      if (response.socket?.destroyed === false) this.handle(request, response);
+    };
+    // A response still waits for the socket if Node.js has answered an earlier request itself, as it does with 417.
+    if (response.socket === null) response.once('socket', () => process.nextTick(handle));
+    else handle();
+  }
+
+  private finished(connection: Connection): void {
+    if (!this.busy.delete(connection)) return;
+    const next = connection.pipelined.shift();
+    if (next !== undefined) {
+      this.pipelinedBytes -= next.bytes;
+      this.start(connection, next.request, next.response);
+      return;
+    }
+    this.idle.add(connection);
+    if (this.idle.size > this.limits.connections) this.closeFirst(this.idle);
+  }
+
+  /** Whether a connection may stay open indefinitely. The spare file descriptors are only for short requests. */
+  mayStayOpen(socket: Socket): boolean {
+    const connection = this.all.get(endpointsOf(socket));
+    if (connection === undefined) return false;
+    if (this.spare.has(connection) && takeDescriptor(connection.socket, this.processLimit)) {
+      this.spare.delete(connection);
+    }
+    return !this.spare.has(connection);
+  }
+
+  /** Whether a response is in progress on a connection. */
+  isBusy(socket: Socket): boolean {
+    const connection = this.all.get(endpointsOf(socket));
+    return connection !== undefined && this.busy.has(connection);
+  }
+
+  /** Stops counting a connection that has become a WebSocket. The session limits apply to the connection instead. */
+  release(socket: Socket): void {
+    const connection = this.all.get(endpointsOf(socket));
+    if (connection !== undefined) this.forget(connection);
+  }
+
+  closeAll(): void {
+    for (const connection of this.all.values()) this.closeFirst([connection]);
+  }
+
+  /** Closes the first connection of the first group that has one. */
+  private closeFirst(...groups: Iterable<Connection>[]): void {
+    for (const [connection] of groups) {
+      if (connection === undefined) continue;
+      this.forget(connection);
+      connection.socket.destroy();
+      return;
+    }
+  }
+
+  private forget(connection: Connection): void {
+    if (this.all.get(connection.endpoints) === connection) this.all.delete(connection.endpoints);
+    for (const group of [this.opening, this.idle, this.busy, this.spare]) group.delete(connection);
+    for (const { bytes } of connection.pipelined.splice(0)) this.pipelinedBytes -= bytes;
+  }
+}
+
+const endpointsOf = ({ remoteAddress, remotePort, localAddress }: Socket): string =>
+  `${remoteAddress} ${remotePort} ${localAddress}`;
+
+function memoryOf({ url = '', rawHeaders, headers }: IncomingMessage): number {
+  const body = headers['transfer-encoding'] === undefined ? Number(headers['content-length'] ?? 0) : Infinity;
+  const head = rawHeaders.reduce((sum, text) => sum + text.length + 32, url.length);
+  return REQUEST_BYTES + head + Math.min(body, BUFFERED_BODY_BYTES);
+}

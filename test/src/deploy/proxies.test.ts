@@ -1,0 +1,104 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
+import { request } from 'node:https';
+import { text } from 'node:stream/consumers';
+import { type TestContext, test } from 'node:test';
+import { WebSocket } from 'ws';
+import { trunkline } from '../support/command.js';
+import { InProcessDaemon } from '../support/in-process-daemon.js';
+import { helloBatch } from '../support/raw-http.js';
+import { requires } from '../support/requirements.js';
+import { until } from '../support/wait.js';
+import { CERTIFICATE, type ProxyName, shippedFile, startProxy } from './proxy-process.js';
+
+const TOKEN = 'a-token-0123456789';
+const SITE = 'trunkline.example.com';
+/** A loopback address that differs from the address of the proxy. */
+const CLIENT = '127.0.0.7';
+const forged = { 'x-forwarded-for': '198.51.100.1', forwarded: 'for=198.51.100.2' };
+const connection = { ca: readFileSync(CERTIFICATE), servername: 'localhost', localAddress: CLIENT, agent: false };
+
+/** Starts a dispatcher with the settings in the comment of a shipped file, and the proxy in front of it. */
+async function start(t: TestContext, name: ProxyName, more: object) {
+  const lines = [...shippedFile(name).matchAll(/^# {3}(".*)$/gm)].map(([, line]) => line);
+  const settings = JSON.parse(`{${lines.join('').replace(':7480', ':0')}}`) as object;
+  const local = await InProcessDaemon.start(t, [{ code: 1001 }], { ...settings, ...more });
+  const proxy = await startProxy(t, name, new URL(local.dispatcher.httpAddress!).host);
+  const send = async (path: string, given: object = {}, method = 'GET', body = '') => {
+    const headers = { host: `${SITE}:${proxy.port}`, authorization: `Bearer ${TOKEN}`, ...given };
+    const sent = request({ ...connection, host: '127.0.0.1', port: proxy.port, path, method, headers }).end(body);
+    t.after(() => sent.on('error', () => {}).destroy());
+    const [response] = (await once(sent, 'response')) as [IncomingMessage];
+    return response.on('error', () => {});
+  };
+  return { local, proxy, send, status: async (...args: Parameters<typeof send>) => (await send(...args)).statusCode };
+}
+
+for (const name of ['nginx', 'haproxy'] as const) {
+  test(`the shipped ${name} configuration serves the HTTP port over TLS`, requires('linux', name), async (t) => {
+    const { local, proxy, send, status } = await start(t, name, { tokens: [TOKEN], amqp: { address: '127.0.0.1:0' } });
+    const json = { 'content-type': 'application/json' };
+
+    await t.test('health checks, metrics and the console are under the sub-path', async () => {
+      for (const path of ['healthz', 'readyz', 'metrics', 'console/main.js', 'trunkline.js']) {
+        assert.equal(await status(`/bus/${path}`), 200, path);
+      }
+      assert.match(await text(await send('/bus/', { accept: 'text/html' })), /src="\.\/console\/main\.js"/);
+      assert.equal((await send('/bus')).headers.location, '/bus/');
+      assert.equal(await status('/api/status'), 404);
+    });
+
+    await t.test('the management API receives encoded names, large bodies and large headers', async () => {
+      const basic = { authorization: `Basic ${btoa(`deploy:${TOKEN}`)}`, ...json };
+      assert.equal(await status('/bus/api/queues/%2F/orders', basic, 'PUT', '{}'), 201);
+      assert.equal(await status('/bus/api/definitions', basic, 'POST', `{${' '.repeat(2_000_000)}}`), 200);
+      const large = await send('/bus/api/queues', { authorization: `Basic ${btoa(`a:${'t'.repeat(16 * 1024)}`)}` });
+      assert.match(await text(large), /not_authorised/);
+    });
+
+    await t.test('a live view is not buffered', async () => {
+      let lines = '';
+      (await send('/bus/api/sessions?every=1s')).on('data', (part) => {
+        lines += part;
+      });
+      await until(() => lines.split('\n').length > 2, 'two updates have arrived');
+    });
+
+    await t.test('a client subscribes over WebSocket', async () => {
+      const address = `wss://127.0.0.1:${proxy.port}/bus/trunkline`;
+      const env = { NODE_EXTRA_CA_CERTS: CERTIFICATE, TRUNKLINE_TOKEN: TOKEN };
+      const command = trunkline(t, ['sessions', '--dispatcher', address, '--json'], { env });
+      assert.equal(await command.exited, 0, command.err);
+      assert.match(command.out, /\/bus\/trunkline#/);
+    });
+
+    await t.test('the dispatcher sees the client address, which the client cannot forge', async () => {
+      assert.equal(await status('/bus/api/do', { ...json, ...forged }, 'POST', '{"do":"kick","session":99}'), 200);
+      const kick = local.dispatcher.core.audit.newest().find(({ action }) => action === 'kick');
+      assert.equal(kick?.address, CLIENT);
+
+      const host = `${SITE}:${proxy.port}`;
+      const options = { ...connection, origin: `https://${host}`, headers: { host, ...forged } };
+      const page = new WebSocket(`wss://127.0.0.1:${proxy.port}/bus/trunkline`, 'trunkline.1', options);
+      t.after(() => page.terminate());
+      await once(page, 'open');
+      page.send(helloBatch(TOKEN));
+      await until(() => local.logged.some(({ peer }) => peer === 'page'), 'the session is open');
+      assert.match(await text(await send('/bus/api/sessions')), /#\d+ 127\.0\.0\.7 via 127\.0\.0\.1:/);
+    });
+
+    if (name !== 'haproxy') return;
+    await t.test('the health check takes a dispatcher that shuts down out of rotation', async () => {
+      assert.doesNotMatch(proxy.output(), /is DOWN/);
+      await local.dispatcher.stop();
+      await until(() => /node1 is DOWN.*503/.test(proxy.output()), 'HAProxy has marked the node as down', 20_000);
+    });
+  });
+
+  test(`a request through the shipped ${name} configuration is never local`, requires('linux', name), async (t) => {
+    const { status } = await start(t, name, { trustedProxies: [] });
+    assert.equal(await status('/bus/api/status', { host: 'localhost', authorization: '' }), 401);
+  });
+}

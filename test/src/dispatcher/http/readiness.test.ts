@@ -1,0 +1,48 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { Daemon } from '@trunkline/dispatcher';
+import { pino } from 'pino';
+import { folder, InProcessDaemon } from '../../support/in-process-daemon.js';
+import { until } from '../../support/wait.js';
+
+const listeners = { http: '127.0.0.1:0', amqp: { address: '127.0.0.1:0' } };
+
+test('/readyz and the management API answer 503 until the AMQP port is open', async (t) => {
+  const file = join(folder(t), 'trunkline.json');
+  const amqp = { ...listeners.amqp, definitions: { queues: [{ name: 'orders', durable: true }] } };
+  const more = { dataDirectory: 'data', tokens: ['right'], services: [] };
+  writeFileSync(file, JSON.stringify({ listen: ['tcp://127.0.0.1:0'], ...listeners, amqp, ...more }));
+  const logged: { http?: string; amqp?: string[] }[] = [];
+  await fetch('data:,');
+  const starting = Daemon.start({ file, log: pino({}, { write: (line) => void logged.push(JSON.parse(line)) }) });
+  t.after(async () => (await starting).stop());
+  const address = () => logged.find(({ http }) => http !== undefined)?.http;
+  await until(() => address() !== undefined, 'the HTTP port is open');
+  const headers = { authorization: `Basic ${btoa('deploy:right')}` };
+  const poll = (path: string) =>
+    until(async () => {
+      const { status } = await fetch(address() + path, { headers, method: 'HEAD' });
+      if (status === 503) return false;
+      assert.deepEqual([status, logged.some((line) => line.amqp !== undefined)], [200, true], path);
+      return true;
+    }, `${path} answers`);
+  await Promise.all([poll('/readyz'), poll('/api/overview')]);
+});
+
+test('/readyz answers 503 as soon as a shutdown closes the AMQP port', async (t) => {
+  const local = await InProcessDaemon.start(t, [], listeners);
+  // A client that does not answer connection.close keeps the shutdown in its first phase.
+  const port = Number(new URL(local.dispatcher.amqpAddresses[0]!).port);
+  const client = connect({ port, host: '127.0.0.1', allowHalfOpen: true }).on('error', () => {});
+  client.write('AMQP\x00\x00\x09\x01');
+  await once(client, 'data');
+  const stopped = local.daemon.stop();
+  const status = await fetch(`${local.dispatcher.httpAddress}/readyz`).then((response) => response.status, String);
+  client.destroy();
+  await stopped;
+  assert.notEqual(status, 200);
+});
