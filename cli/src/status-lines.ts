@@ -59,6 +59,7 @@ const memoryMeanings: Readonly<Record<string, string>> = {
   incoming: 'bytes in partly received AMQP messages and open transactions',
   outboxes: 'bytes waiting for slow subscribers',
   retained: 'bytes in responses retained for late subscribers',
+  ids: 'bytes in message IDs that queues remember to detect duplicates',
 };
 
 /** Formats the `status` view as a table with a description of each field, most important fields first. */

@@ -89,7 +89,8 @@ export class QueueGroups {
       return own.join(port, terms);
     }
     const { queue } = this;
-    const from = this.isAmqpGroup(name) ? 'earliest' : start;
+    // A later start would discard messages that belong to AMQP clients, or that the consumer may not see.
+    const from = this.isAmqpGroup(name) || terms.selector !== undefined ? 'earliest' : start;
     const after = from === 'earliest' ? queue.floor : from === 'latest' ? queue.last : from.after;
     return this.open(name, compiled, after).join(port, terms);
   }

@@ -63,6 +63,16 @@ test('a redrive applies its filter, group and limit, and a dry run moves nothing
   assert.equal((await redrive({}, QUEUE)).redriven, 22, 'the code of the original queue selects its dead letters');
 });
 
+test('a redrive reads the dead letters from the store after a restart, and skips a damaged range', async () => {
+  const { system, billed, redrive } = await start(1000);
+  await system.server.restart();
+  await system.advance(3000);
+  system.server.disk.damage(system.server.dispatcher.queues.find(DEAD)!.id, 300, 300);
+  const { redriven, skipped, reasons } = await redrive();
+  assert.deepEqual(reasons, [{ reason: 'the message cannot be read from the store', messages: skipped }]);
+  assert.deepEqual([redriven + skipped, billed.length, billed.at(-1)!.json()], [1000, redriven, 999]);
+});
+
 test('a redrive ignores messages that fail again while it runs', async () => {
   const { state, redrive, dead } = await start(1200);
   state.broken = true;

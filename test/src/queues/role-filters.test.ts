@@ -61,6 +61,13 @@ for (const filter of ['', 'false']) {
   });
 }
 
+test('a consumer with a role filter cannot create a group that skips the existing messages', async () => {
+  const { consume, publish } = await start();
+  await publish('us', 'us');
+  await consume('eu', { start: 'latest' });
+  assert.deepEqual((await consume('')).sequences(), [1, 2]);
+});
+
 test('consumers with different role filters share a group, and each receives only its own messages', async () => {
   const { system, consume, publish, queue } = await start();
   const eu = await consume('eu', { window: 3 });

@@ -70,7 +70,8 @@ class Redrive {
   private readonly report: RedriveReport;
   /** Sequence number of the last message examined. */
   private position: number;
-  private chunks: readonly CachedChunk[] = [];
+  /** Chunks that were read from the store, newest first. */
+  private fetched: CachedChunk[] = [];
   /** Number of messages that their destinations have neither stored nor rejected. */
   private moving = 0;
   private onIdle: () => void = () => {};
@@ -119,9 +120,10 @@ class Redrive {
   }
 
   private chunkOf(sequence: number): CachedChunk | undefined {
-    return (
-      this.chunks.find(({ first, last }) => first <= sequence && last >= sequence) ?? this.source.chunks.find(sequence)
-    );
+    const { fetched } = this;
+    while (fetched.length > 0 && fetched.at(-1)!.last < sequence) fetched.pop();
+    const chunk = fetched.at(-1);
+    return chunk !== undefined && chunk.first <= sequence ? chunk : this.source.chunks.find(sequence);
   }
 
   /** Ensures that the next message is in memory. Returns false after skipping unreadable messages instead. */
@@ -130,8 +132,8 @@ class Redrive {
     if (this.chunkOf(nextSequence) !== undefined) return true;
     let unreadable: number;
     try {
-      this.chunks = await source.chunks.read(nextSequence);
-      unreadable = (this.chunks[0]?.first ?? source.last + 1) - 1;
+      this.fetched = (await source.chunks.read(nextSequence)).reverse();
+      unreadable = (this.fetched.at(-1)?.first ?? source.last + 1) - 1;
     } catch (error) {
       unreadable = damageOf(error)?.last ?? 0;
       if (unreadable < nextSequence) throw error;
