@@ -13,7 +13,9 @@ import { Credentials } from './access/credentials.js';
 import type { AmqpEndpoint } from './amqp/index.js';
 import { AuditFile } from './audit-file.js';
 import type { ClusterRuntime } from './cluster/nats/index.js';
+import { FileWatcher } from './config/file-watcher.js';
 import { readConfiguration, readQueueOptions } from './config/index.js';
+import { ConfigurationSnapshot } from './config/snapshot.js';
 import { createLog, type DaemonLog } from './daemon-log.js';
 import { DeprecatedDaemon } from './deprecated.js';
 import { Dispatcher, type ReloadReport, type StopReport } from './dispatcher.js';
@@ -38,11 +40,18 @@ export interface DaemonOptions {
 
 /** Runs a dispatcher from a configuration file, together with its transports, HTTP and AMQP listeners, and logs. */
 export class Daemon extends DeprecatedDaemon {
-  private reloading: Promise<ReloadReport | undefined> = Promise.resolve(undefined);
+  private reloading: Promise<unknown> = Promise.resolve();
+  private readonly keyFileWatcher = new FileWatcher(
+    () => (this.stopped === undefined ? this.snapshot.keyFiles : []),
+    (paths) => this.serialized(() => this.renewKeyFiles(paths)),
+  );
+  /** The problems with changed key files that were logged last. */
+  private keyFileProblems = '';
   private stopped: Promise<StopReport> | undefined = undefined;
 
   private constructor(
     private readonly file: string,
+    private snapshot: ConfigurationSnapshot,
     /** The pino logger, or the logger that was passed to `start`, which may have only the methods of `DaemonLog`. */
     readonly log: PinoLogger,
     readonly dispatcher: Dispatcher,
@@ -54,6 +63,7 @@ export class Daemon extends DeprecatedDaemon {
     private readonly cluster: ClusterRuntime | undefined,
   ) {
     super();
+    this.keyFileWatcher.update();
   }
 
   /**
@@ -65,7 +75,8 @@ export class Daemon extends DeprecatedDaemon {
   static async start(options: DaemonOptions): Promise<Daemon> {
     const { file } = options;
     const { log, output } = logOf(options);
-    const { configuration, warnings } = await readConfiguration(file);
+    const snapshot = await ConfigurationSnapshot.read(file);
+    const { configuration, warnings } = snapshot.loaded;
     log.level = configuration.log.level;
     for (const { path, message } of warnings) log.warn({ file, path }, message);
     const handlers = await loadHandlers(configuration);
@@ -134,7 +145,7 @@ export class Daemon extends DeprecatedDaemon {
     const queues = configuration.queues.length;
     const services = configuration.services.length + queues;
     log.info({ file, services, queues, pid: process.pid }, 'dispatcher started');
-    daemon = new Daemon(file, log as PinoLogger, dispatcher, transport, handlers, audit, http, amqp, cluster);
+    daemon = new Daemon(file, snapshot, log as PinoLogger, dispatcher, transport, handlers, audit, http, amqp, cluster);
     return daemon;
   }
 
@@ -153,7 +164,11 @@ export class Daemon extends DeprecatedDaemon {
    * @throws TrunklineError CONFIG_INVALID if the change cannot be applied without a restart, or SHUTTING_DOWN.
    */
   reloadOrThrow(): Promise<ReloadReport> {
-    const run = this.reloading.then(() => this.reloadNow());
+    return this.serialized(() => this.reloadNow());
+  }
+
+  private serialized<T>(change: () => Promise<T>): Promise<T> {
+    const run = this.reloading.then(change);
     this.reloading = run.catch(() => undefined);
     return run;
   }
@@ -171,28 +186,9 @@ export class Daemon extends DeprecatedDaemon {
 
   private async reloadNow(): Promise<ReloadReport> {
     try {
-      const { configuration, warnings } = await readConfiguration(this.file);
-      for (const { path, message } of warnings) this.log.warn({ file: this.file, path }, message);
-      // Shutdown may have started while the file was being read.
-      if (this.stopped !== undefined) throw new TrunklineError('SHUTTING_DOWN', 'the dispatcher is stopping');
-      this.checkModules(configuration);
-      this.checkKeys(configuration);
-      // Install the new CURVE encryption keys before reloading, because the reload may connect to an address that needs
-      // them.
-      const curve = curveOf(keptCurve(this.dispatcher.configuration.curve, configuration.curve), configuration);
-      if (curve !== undefined) this.transport.setCurve(curve);
-      const report = this.dispatcher.reload(configuration, this.handlers);
-      this.transport.setWeb(webOf(this.dispatcher));
-      this.httpServer?.reload();
-      this.log.level = configuration.log.level;
-      this.audit.use(configuration.auditFile);
-      this.amqp?.reload();
-      await this.dispatcher.core.bulkTasks.settled();
-      const { diff, removed, ended, moved } = report;
-      if (diff.unchanged) this.log.info({}, 'reload: no change');
-      else this.log.info({ services: summary(diff), live: diff.live, removed, ended, moved }, 'reload: applied');
-      if (diff.restart.length > 0) this.log.warn({ restart: diff.restart }, 'reload: some changes need a restart');
-      return report;
+      const snapshot = await ConfigurationSnapshot.read(this.file);
+      for (const { path, message } of snapshot.loaded.warnings) this.log.warn({ file: this.file, path }, message);
+      return await this.apply(snapshot);
     } catch (error) {
       const problems = error instanceof Error && 'problems' in error ? error.problems : undefined;
       this.log.error(
@@ -200,6 +196,51 @@ export class Daemon extends DeprecatedDaemon {
         'reload: refused, keeping the previous configuration',
       );
       throw error;
+    }
+  }
+
+  private async apply(snapshot: ConfigurationSnapshot): Promise<ReloadReport> {
+    const { configuration } = snapshot.loaded;
+    // Shutdown may have started while the file was being read.
+    if (this.stopped !== undefined) throw new TrunklineError('SHUTTING_DOWN', 'the dispatcher is stopping');
+    this.checkModules(configuration);
+    this.checkKeys(configuration);
+    // Install the new CURVE encryption keys before reloading, because the reload may connect to an address that needs
+    // them.
+    const curve = curveOf(keptCurve(this.dispatcher.configuration.curve, configuration.curve), configuration);
+    if (curve !== undefined) this.transport.setCurve(curve);
+    const report = this.dispatcher.reload(configuration, this.handlers);
+    this.snapshot = snapshot;
+    this.keyFileWatcher.update();
+    this.transport.setWeb(webOf(this.dispatcher));
+    this.httpServer?.reload();
+    this.log.level = configuration.log.level;
+    this.audit.use(configuration.auditFile);
+    this.amqp?.reload();
+    await this.dispatcher.core.bulkTasks.settled();
+    const { diff, removed, ended, moved } = report;
+    if (diff.unchanged) this.log.info({}, 'reload: no change');
+    else this.log.info({ services: summary(diff), live: diff.live, removed, ended, moved }, 'reload: applied');
+    if (diff.restart.length > 0) this.log.warn({ restart: diff.restart }, 'reload: some changes need a restart');
+    return report;
+  }
+
+  /** Applies changed certificates and key files. Resolves with false if a file should be read again. Never rejects. */
+  private async renewKeyFiles(paths: readonly string[]): Promise<boolean> {
+    try {
+      const { snapshot, accepted, problems, incomplete } = this.snapshot.renew(paths);
+      if (problems.length > 0 && problems.join() !== this.keyFileProblems) {
+        this.log.warn({ problems }, 'a changed key file cannot be used yet: keeping its previous contents');
+      }
+      this.keyFileProblems = problems.join();
+      if (accepted.length > 0) {
+        this.log.info({ files: accepted }, 'key files changed: reloading them');
+        await this.apply(snapshot);
+      }
+      return !incomplete;
+    } catch (error) {
+      this.log.error({ error: (error as Error).message }, 'reloading the changed key files failed');
+      return true;
     }
   }
 
@@ -231,6 +272,7 @@ export class Daemon extends DeprecatedDaemon {
 
   private async stopNow(): Promise<StopReport> {
     this.log.info({}, 'stopping');
+    this.keyFileWatcher.stop();
     if (this.httpServer !== undefined) this.httpServer.otherListenersOpen = false;
     await this.amqp?.close();
     // Keep the HTTP listener open during the drain, so that readiness checks report the shutdown.

@@ -44,6 +44,15 @@ groups:
           summary: "Subscribers of {{ $labels.service }} lost {{ $value | humanize }} responses in the last 5 minutes."
           action: trunkline sessions --where 'lost > 0' --sort -lost
 
+      - alert: TrunklineCertificateExpiring
+        expr: trunkline_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The certificate {{ $labels.subject }} for {{ $labels.usage }} has {{ $value | humanizeDuration }} left before it expires."
+          action: Replace the certificate and key files, and check the dispatcher's log for a rejected renewal.
+
       - alert: TrunklineQueueStuck
         expr: >-
           trunkline_queue_oldest_age_seconds > 600

@@ -155,7 +155,7 @@ const jwt: Schema = {
     },
     keysFile: text(
       'a path',
-      'File with the public keys that verify tokens, in JWKS or PEM format. Read at startup and on every reload.',
+      'File with the public keys that verify tokens, in JWKS or PEM format. Reread when the file changes.',
       {
         maxLength: 4096,
       },

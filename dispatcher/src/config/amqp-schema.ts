@@ -106,7 +106,7 @@ export const amqpSchema: Schema = {
       properties: {
         address: address('Address of the TLS listener. Defaults to port 5671 on the host of amqp.address.'),
         certificateFile: path(
-          'PEM file with the server certificate and its chain, relative to the configuration file. Read at startup and on every reload.',
+          'PEM file with the server certificate and its chain, relative to the configuration file. Reread when the file changes.',
         ),
         keyFile: path('PEM file with the private key of the server certificate.'),
         clientCaFile: path(

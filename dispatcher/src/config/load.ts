@@ -59,7 +59,14 @@ const byPlace = (a: ConfigurationProblem, b: ConfigurationProblem): number =>
  * @internal
  */
 export async function readConfiguration(file: string): Promise<LoadedConfiguration> {
-  const bytes = await readBytes(file);
+  return parseFile(file, await readBytes(file), readKeyFile);
+}
+
+/**
+ * Like `readConfiguration`, for a file that has been read already.
+ * @param readKeyFile Returns the contents of a file that the configuration refers to.
+ */
+export function parseFile(file: string, bytes: Uint8Array, readKeyFile: (path: string) => string): LoadedConfiguration {
   try {
     return parseConfiguration(bytes, { baseDirectory: dirname(resolve(file)), moduleExists: existsSync, readKeyFile });
   } catch (error) {
@@ -67,7 +74,7 @@ export async function readConfiguration(file: string): Promise<LoadedConfigurati
   }
 }
 
-async function readBytes(file: string): Promise<Uint8Array> {
+export async function readBytes(file: string): Promise<Uint8Array> {
   let handle: FileHandle | undefined;
   try {
     handle = await open(file, 'r');

@@ -29,7 +29,7 @@ const listening: Schema = {
           ),
           certificateFile: text(
             'a path',
-            'PEM file with the certificate and its chain for a wss:// address, relative to the configuration file. Read at startup and on every reload.',
+            'PEM file with the certificate and its chain for a wss:// address, relative to the configuration file. Reread when the file changes.',
           ),
           keyFile: text('a path', 'PEM file with the private key of the certificate for a wss:// address.'),
         },
@@ -203,7 +203,7 @@ export const configurationSchema: Schema = {
         writeOnly: true,
       }),
       curve: object(
-        'ZeroMQ CURVE encryption and mutual authentication for all tcp:// and ipc:// listeners. Key files are read at startup and on every reload.',
+        'ZeroMQ CURVE encryption and mutual authentication for all tcp:// and ipc:// listeners. The allowlist is reread when its file changes.',
         {
           publicKeyFile: text('a path', "File with the dispatcher's public key, relative to the configuration file."),
           secretKeyFile: text('a path', "File with the dispatcher's secret key."),

@@ -4,6 +4,7 @@ import type { Provider } from '../providers/provider.js';
 import type { QueueEntry } from '../queues/index.js';
 import type { Service } from '../streams/services.js';
 import { dispatcherVersion } from '../version.js';
+import { addCertificates } from './certificate-metrics.js';
 import { type EventLoopDelay, quantiles } from './event-loop-delay.js';
 import { label, type MetricSample, MetricsText, type MetricType } from './metrics-text.js';
 
@@ -225,6 +226,7 @@ export async function metricsOf(dispatcher: AdminContext, delay: EventLoopDelay)
   await addQueues(text, dispatcher);
   await addSessions(text, dispatcher);
   addNodes(text, dispatcher);
+  await addCertificates(text, dispatcher.configuration);
   addMemory(text, dispatcher);
   addProcess(text, dispatcher, delay, await openFiles());
   return text.toString();

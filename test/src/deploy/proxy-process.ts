@@ -2,11 +2,12 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
-import { type AddressInfo, connect, createServer } from 'node:net';
+import { connect } from 'node:net';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { repository } from '../support/command.js';
+import { freePort } from '../support/process-system.js';
 import { findPrograms, SERVER_PATH } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
@@ -25,14 +26,6 @@ function replaced(text: string, parts: Readonly<Record<string, string>>): string
     assert.ok(result.includes(part), part);
     return result.replace(part, replacement);
   }, text);
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), 'close');
-  return port;
 }
 
 function nginxArguments(folder: string, port: number, upstream: string): string[] {
