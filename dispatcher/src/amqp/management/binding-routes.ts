@@ -2,7 +2,13 @@ import { bindingInputs } from '../../admin/amqp/inputs.js';
 import type { NamedKind } from '../broker/names.js';
 import type { Binding } from '../broker/routing/exchange.js';
 import type { VirtualHost } from '../broker/virtual-host.js';
-import { type ManagementOperation, type ManagementRequest, NotFoundError, type RouteOperations } from './operation.js';
+import {
+  Created,
+  type ManagementOperation,
+  type ManagementRequest,
+  NotFoundError,
+  type RouteOperations,
+} from './operation.js';
 import { argumentsIn, exchangeIn, hostsOf, list, mapped } from './route-helpers.js';
 import { bindingRow, defaultBindingRow, keyOf, type ManagementRow } from './rows.js';
 
@@ -44,9 +50,11 @@ const pair = (kind: NamedKind): RouteOperations => ({
     run: async ({ enter, names, fields, broker }) => {
       const { host, user } = enter(names[0]!);
       const terms = { source: exchangeIn(names[1]!), destination: names[2]!, routingKey: fields.routing_key as string };
-      host.bind(kind, { ...terms, arguments: argumentsIn(fields) }, user);
+      const args = argumentsIn(fields);
+      host.bind(kind, { ...terms, arguments: args }, user);
       await broker.stored();
-      return 201;
+      // Terraform's provider takes the ID of a binding from the last segment of the location.
+      return new Created([terms.destination, keyOf({ ...terms, args })].map(encodeURIComponent).join('/'));
     },
   },
 });

@@ -9,7 +9,7 @@ import type { VirtualHost } from '../broker/virtual-host.js';
 import { AmqpError } from '../codec/reply.js';
 import type { AmqpUser } from '../connection/connection-settings.js';
 import { AuthenticatedUser, logIn } from '../login.js';
-import { HealthCheckError, type ManagementContext, NotFoundError } from './operation.js';
+import { Created, HealthCheckError, type ManagementContext, NotFoundError } from './operation.js';
 import { routes } from './routes.js';
 
 /** Implements the subset of RabbitMQ's HTTP management API that its tools need. */
@@ -57,6 +57,7 @@ export class ManagementApi implements RemoteApi {
       const enter = (vhost: string) => enterAs(broker, user, vhost);
       const result = await operation.run({ broker, operator, subject, names, fields, body, user, caller, enter });
       note('ok');
+      if (result instanceof Created) return { status: 201, body: '', headers: { location: result.location } };
       if (typeof result === 'number') return { status: result, body: '' };
       return { status: 200, body: typeof result === 'string' ? result : validJson(result) };
     } catch (error) {

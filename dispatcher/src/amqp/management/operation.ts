@@ -50,6 +50,11 @@ export type RouteOperations = Readonly<Record<string, ManagementOperation>>;
 /** Result of an operation: a JSON body as text or object, or the status code of an empty response. */
 export type ManagementResult = string | object | 201 | 204;
 
+/** Result of an operation that created a resource at `location`, which is relative to the URL of the request. */
+export class Created {
+  constructor(readonly location: string) {}
+}
+
 /** Error for a missing resource, returned as RabbitMQ's 404 response. */
 export class NotFoundError extends Error {}
 
