@@ -81,7 +81,7 @@ test('publish preserves bytes and large integers, and accepts the output of cons
   assert.equal(await again.exited, 0, again.err);
   const second = start(['consume', '4002', '--start', 'after:3', '--json', '--count', '3']);
   assert.equal(await second.exited, 0, second.err);
-  const without = (line: string) => line.replace(/"sequence":\d+/, '');
+  const without = (line: string) => line.replace(/"(sequence|publishedAt)":\d+/g, '');
   assert.deepEqual(second.lines.map(without), first.lines.map(without));
 });
 
@@ -99,7 +99,7 @@ test('republishing preserves the content type, ambiguous JSON bodies and non-fin
     assert.equal(await publish.exited, 0, publish.err);
     const consume = start(['consume', code, '--start', 'earliest', '--json', '--count', '4']);
     assert.equal(await consume.exited, 0, consume.err);
-    return consume.lines.map((line) => line.replace(/"code":\d+/, ''));
+    return consume.lines.map((line) => line.replace(/"code":\d+|"publishedAt":\d+,/g, ''));
   };
   const first = await copied('4001', messages);
   for (const [index, message] of messages.entries()) {
@@ -149,7 +149,7 @@ test('publish preserves the text of a JSON body and accepts the output of peek',
   const consume = async (code: string) => {
     const command = start(['consume', code, '--start', 'earliest', '--json', '--count', '8']);
     assert.equal(await command.exited, 0, command.err);
-    return command.lines.map((line) => line.replace(/"code":\d+,/, ''));
+    return command.lines.map((line) => line.replace(/"(code|publishedAt)":\d+,/g, ''));
   };
   await publish('4001', messages);
   const peeked = start(['peek', '4001', '--json']);
