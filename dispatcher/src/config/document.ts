@@ -45,8 +45,8 @@ export class JsonDocument {
    */
   #text: string;
   readonly #lines: LineMap;
-  /** Text ranges with syntax errors. Later checks do not report the values in these ranges again. */
-  #damaged: readonly TextRange[] = [];
+  /** Text ranges with syntax errors or unusable values. Later checks do not report the values in these ranges again. */
+  #damaged: TextRange[] = [];
 
   constructor(bytes: Uint8Array) {
     const { text, problem } = decodeText(bytes);
@@ -75,6 +75,13 @@ export class JsonDocument {
     const node = this.#find(path, place);
     if (node !== undefined && this.#isDamaged(node)) return;
     this.#report(node?.offset ?? 0, path, message);
+  }
+
+  /** Reports a value that cannot be validated further. Later checks do not report the value again. */
+  reportUnusable(path: Path, message: string): void {
+    this.report(path, message);
+    const node = this.#find(path, 'value');
+    if (node !== undefined) this.#damaged.push({ start: node.offset, end: node.offset + node.length });
   }
 
   /** Formats a location as `$.services[2].code (line 12)`, for messages that refer to a second location. */

@@ -9,6 +9,7 @@ import { JsonDocument } from './document.js';
 import { describeFileError } from './file-errors.js';
 import type { ConfigurationInput } from './input.js';
 import { loadCurve, readKeyFile } from './key-files.js';
+import { Placeholders } from './placeholders.js';
 import { ConfigurationError, type ConfigurationProblem } from './problems.js';
 import { checkRules, type RuleOptions } from './rules.js';
 import { type Certificates, loadCertificates } from './web-listen.js';
@@ -33,6 +34,7 @@ export interface LoadedConfiguration {
  */
 export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): LoadedConfiguration {
   const document = new JsonDocument(bytes);
+  const placeholders = new Placeholders(document, options);
   let curve: CurveDefinition | undefined;
   let certificates: Certificates = new Map();
   let jwtKeys = '';
@@ -43,10 +45,14 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
     certificates = loadCertificates(document, options);
     jwtKeys = checkAccess(document, options, curve);
   }
-  if (document.problems.length > 0) throw new ConfigurationError([...document.problems].sort(byPlace));
+  if (document.problems.length > 0) throw new ConfigurationError(placeholders.redact(document.problems).sort(byPlace));
   const input = document.value as ConfigurationInput;
   const configuration = buildConfiguration(input, options.baseDirectory, curve, certificates, jwtKeys);
-  return { configuration, warnings: document.warnings };
+  const { hidden } = placeholders;
+  return {
+    configuration: hidden.size === 0 ? configuration : { ...configuration, placeholders: hidden },
+    warnings: placeholders.redact(document.warnings),
+  };
 }
 
 const byPlace = (a: ConfigurationProblem, b: ConfigurationProblem): number =>

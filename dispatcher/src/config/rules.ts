@@ -39,6 +39,8 @@ export interface RuleOptions {
    * a key file is rejected.
    */
   readonly readKeyFile?: (path: string) => string;
+  /** The variables for `${NAME}` placeholders. Default: `process.env`. */
+  readonly environment?: Readonly<Record<string, string | undefined>>;
 }
 
 /**

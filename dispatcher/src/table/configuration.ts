@@ -188,6 +188,8 @@ export interface Configuration {
   readonly serverKeys: Readonly<Record<string, string>>;
   /** Timeout for graceful shutdown, in ms. */
   readonly drain: number;
+  /** Values that came from the environment or from files, each with its placeholder. Views show the placeholder. */
+  readonly placeholders?: ReadonlyMap<string, string>;
   /** Memory limit of the process, in bytes. Undefined selects a share of the container's or the machine's memory. */
   readonly memoryLimit?: number | undefined;
   readonly log: { readonly level: 'debug' | 'info' | 'warn' | 'error' };

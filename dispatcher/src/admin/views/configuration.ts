@@ -4,7 +4,25 @@ import type { Configuration } from '../../table/configuration.js';
 const HIDDEN = '(hidden)';
 
 /** Returns the active configuration, with defaults applied and secrets redacted. */
-export function configurationOf({ access, curve, http, modules, ...rest }: Configuration): object {
+export function configurationOf(configuration: Configuration): object {
+  const { placeholders } = configuration;
+  const sections = sectionsOf(configuration);
+  return placeholders === undefined ? sections : (withPlaceholders(sections, placeholders) as object);
+}
+
+/** Returns a copy in which values from the environment or from files are replaced by their placeholders. */
+function withPlaceholders(value: unknown, placeholders: ReadonlyMap<string, string>): unknown {
+  if (typeof value === 'string') {
+    let text = value;
+    for (const [secret, placeholder] of placeholders) text = text.split(secret).join(placeholder);
+    return text;
+  }
+  if (Array.isArray(value)) return value.map((item) => withPlaceholders(item, placeholders));
+  if (typeof value !== 'object' || value === null) return value;
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, withPlaceholders(item, placeholders)]));
+}
+
+function sectionsOf({ access, curve, http, modules, ...rest }: Configuration): object {
   const withoutOptions = (list: Configuration['modules']['sendHandlers']) =>
     list.map(({ name, path }) => ({ name, path }));
   return {

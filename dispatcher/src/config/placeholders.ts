@@ -1,0 +1,151 @@
+import { resolve } from 'node:path';
+import { shown } from '@trunkline/proto';
+import type { JsonDocument } from './document.js';
+import type { ConfigurationProblem, Path } from './problems.js';
+import type { RuleOptions } from './rules.js';
+
+const NAME = /[A-Za-z_]\w*/y;
+const FILE = 'file:';
+const MAX_NESTING = 8;
+const FORMS = `use \${NAME}, \${NAME:-default} or \${file:PATH}, or write $\${ for the literal text \${`;
+/** Matches a value that was probably meant as a placeholder, such as `$TOKEN`, `$(TOKEN)`, `%TOKEN%` or `{{ token }}`. */
+const OTHER_SYNTAX = /^(\$[A-Z_][A-Z\d_]*|\$\([A-Za-z_]\w*\)|%[A-Z_][A-Z\d_]*%|\{\{.*\}\})$/;
+/** Substituted values shorter than this are too common to be searched for in unrelated text. */
+const MIN_SECRET = 6;
+
+class PlaceholderError extends Error {}
+
+/** Expands the placeholders in one string. Substituted text is never expanded again. */
+class Expansion {
+  /** The substituted values, each with the placeholder that it replaced. */
+  readonly values = new Map<string, string>();
+  private at = 0;
+
+  constructor(
+    private readonly text: string,
+    private readonly options: RuleOptions,
+  ) {}
+
+  /**
+   * Reads to the end of the text, or inside a placeholder to its closing brace.
+   * @param isUsed False for a default that does not apply, whose variables and files need not exist.
+   * @throws PlaceholderError
+   */
+  read(depth = 0, isUsed = true): string {
+    const { text } = this;
+    let result = '';
+    while (this.at < text.length && (depth === 0 || text[this.at] !== '}')) {
+      if (this.skip('$${')) result += '${';
+      else if (text.startsWith('${', this.at)) result += this.placeholder(depth + 1, isUsed);
+      else result += text[this.at++];
+    }
+    return result;
+  }
+
+  private skip(prefix: string): boolean {
+    const found = this.text.startsWith(prefix, this.at);
+    if (found) this.at += prefix.length;
+    return found;
+  }
+
+  private placeholder(depth: number, isUsed: boolean): string {
+    if (depth > MAX_NESTING) throw new PlaceholderError(`placeholders are nested more than ${MAX_NESTING} levels deep`);
+    const start = this.at;
+    this.skip('${');
+    const value = this.skip(FILE) ? this.file(depth, isUsed) : this.variable(depth, isUsed);
+    if (depth === 1) this.values.set(value, this.text.slice(start, this.at));
+    return value;
+  }
+
+  private close(): void {
+    if (!this.skip('}')) throw new PlaceholderError(`invalid placeholder; ${FORMS}`);
+  }
+
+  private variable(depth: number, isUsed: boolean): string {
+    NAME.lastIndex = this.at;
+    const name = NAME.exec(this.text)?.[0];
+    if (name === undefined) throw new PlaceholderError(`invalid placeholder; ${FORMS}`);
+    this.at += name.length;
+    const { environment = process.env } = this.options;
+    const value = Object.hasOwn(environment, name) ? environment[name] : undefined;
+    const fallback = this.skip(':-') ? this.read(depth, isUsed && !value) : undefined;
+    this.close();
+    if (fallback !== undefined) return value || fallback;
+    if (value === undefined && isUsed) throw new PlaceholderError(`the environment variable ${name} is not set`);
+    return value ?? '';
+  }
+
+  private file(depth: number, isUsed: boolean): string {
+    const { baseDirectory, readKeyFile } = this.options;
+    const path = resolve(baseDirectory, this.read(depth, isUsed));
+    this.close();
+    if (!isUsed) return '';
+    try {
+      if (readKeyFile === undefined) throw new Error('files cannot be read without the readKeyFile option');
+      return withoutFinalLineBreaks(readKeyFile(path));
+    } catch (error) {
+      throw new PlaceholderError(`${path}: ${(error as Error).message}`);
+    }
+  }
+}
+
+function withoutFinalLineBreaks(text: string): string {
+  let end = text.length;
+  while (text[end - 1] === '\n' || text[end - 1] === '\r') end--;
+  return text.slice(0, end);
+}
+
+/**
+ * Replaces `${NAME}`, `${NAME:-default}` and `${file:PATH}` in the string values of a parsed configuration. Because the
+ * document is already parsed, a substituted value can never change its structure.
+ */
+export class Placeholders {
+  /** The values that may be secrets, each with the text to show instead. */
+  readonly hidden = new Map<string, string>();
+  /** Every substituted value, including short ones, for hiding where it is quoted. */
+  private readonly quoted = new Map<string, string>();
+
+  constructor(
+    private readonly document: JsonDocument,
+    private readonly options: RuleOptions,
+  ) {
+    this.expandAll(document.value, []);
+  }
+
+  private expandAll(parent: unknown, path: (string | number)[]): void {
+    if (typeof parent !== 'object' || parent === null) return;
+    for (const [key, value] of Array.isArray(parent) ? parent.entries() : Object.entries(parent)) {
+      path.push(key);
+      if (typeof value !== 'string') this.expandAll(value, path);
+      else if (value.includes('${')) Reflect.set(parent, key, this.expand(value, path));
+      else if (OTHER_SYNTAX.test(value))
+        this.document.warn(path, `this value is used literally; a variable is written \${NAME}`);
+      path.pop();
+    }
+  }
+
+  private expand(text: string, path: Path): string {
+    const expansion = new Expansion(text, this.options);
+    try {
+      const result = expansion.read();
+      if (expansion.values.size > 0) this.quoted.set(shown(result), shown(text));
+      for (const [value, placeholder] of expansion.values) {
+        if (value.length >= MIN_SECRET) this.hidden.set(value, placeholder);
+      }
+      return result;
+    } catch (error) {
+      if (!(error instanceof PlaceholderError)) throw error;
+      this.document.reportUnusable(path, error.message);
+      return text;
+    }
+  }
+
+  /** Returns the problems with every substituted value replaced by its placeholder. */
+  redact(problems: readonly ConfigurationProblem[]): ConfigurationProblem[] {
+    return problems.map((problem) => {
+      let { message } = problem;
+      for (const [value, text] of [...this.quoted, ...this.hidden]) message = message.split(value).join(text);
+      return { ...problem, message };
+    });
+  }
+}
