@@ -1,7 +1,8 @@
-import { type Dealer, Router, type SocketOptions } from 'zeromq';
+import type { Dealer, Router, SocketOptions } from 'zeromq';
 import { TrunklineError } from '../../errors.js';
 import { curveKeyBytes, z85 } from '../keys.js';
 import type { CurveOptions } from '../settings.js';
+import { zeromq } from './library.js';
 import { receiveLoop } from './receive.js';
 import type { ZmqSettings } from './settings.js';
 
@@ -64,7 +65,7 @@ export class KeyGuard {
   /** Starts handling ZAP requests. The handler keeps the process alive until `close`. */
   start(): void {
     if (this.#socket !== undefined) return;
-    this.#socket = new Router({ context: this.#settings.context, linger: 0, sendTimeout: 0 });
+    this.#socket = new (zeromq().Router)({ context: this.#settings.context, linger: 0, sendTimeout: 0 });
     this.#socket.bindSync('inproc://zeromq.zap.01');
     void receiveLoop(this.#socket, this, this.#settings);
   }

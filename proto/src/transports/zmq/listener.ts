@@ -1,9 +1,10 @@
 import { randomInt } from 'node:crypto';
-import { type Event, Router, type SocketOptions } from 'zeromq';
+import type { Event, Router, SocketOptions } from 'zeromq';
 import { TrunklineError } from '../../errors.js';
 import type { Link, LinkEvents } from '../../ports.js';
 import { type Bindable, SEVERAL_FRAMES } from '../listening.js';
 import { RateLimitedWarnings } from '../rate-limited-warnings.js';
+import { zeromq } from './library.js';
 import { ended, monitorLoop, plainBytes, receiveLoop } from './receive.js';
 import { socketOptions, type ZmqSettings } from './settings.js';
 
@@ -32,7 +33,8 @@ let scattered = false;
 function scatterRoutingIds(settings: ZmqSettings): void {
   if (scattered) return;
   scattered = true;
-  for (let left = randomInt(1024); left >= 0; left--) new Router({ context: settings.context, linger: 0 }).close();
+  for (let left = randomInt(1024); left >= 0; left--)
+    new (zeromq().Router)({ context: settings.context, linger: 0 }).close();
 }
 
 class ZmqAcceptedLink implements Link {
@@ -102,7 +104,7 @@ export class ZmqListener implements Bindable {
     this.#warnings = new RateLimitedWarnings(settings.log);
     this.encrypted = more.curveServer === true;
     scatterRoutingIds(settings);
-    this.#socket = new Router({ ...socketOptions(settings), mandatory: true, handover: true, ...more });
+    this.#socket = new (zeromq().Router)({ ...socketOptions(settings), mandatory: true, handover: true, ...more });
   }
 
   get address(): string {

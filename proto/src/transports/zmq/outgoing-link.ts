@@ -1,10 +1,11 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { Dealer, type Event, type SocketOptions } from 'zeromq';
+import type { Dealer, Event, SocketOptions } from 'zeromq';
 import { HANDSHAKE_REFUSED, type LinkEvents } from '../../ports.js';
 import { type Address, formatAddress, hostText, isIPv6 } from '../address.js';
 import { NO_CONNECTION, reconnectPause, spread, UNANSWERED } from '../reconnect.js';
 import { numericHost } from '../resolve.js';
 import type { Dialled } from '../socket-transport.js';
+import { zeromq } from './library.js';
 import { ended, monitorLoop, plainBytes, type Receiver, receiveLoop } from './receive.js';
 import { socketOptions, type ZmqSettings } from './settings.js';
 
@@ -106,7 +107,7 @@ export class ZmqOutgoingLink implements Dialled {
 
   #connect(endpoint: string, ipv6: boolean): void {
     const settings = this.#settings;
-    const socket = new Dealer({
+    const socket = new (zeromq().Dealer)({
       ...socketOptions(settings),
       ipv6,
       // Enable ZeroMQ's `immediate` option only for polled sockets. These get no monitor events, so they detect a

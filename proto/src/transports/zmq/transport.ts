@@ -1,15 +1,18 @@
-import { Context, context as shared } from 'zeromq';
 import { TrunklineError } from '../../errors.js';
 import type { LinkEvents } from '../../ports.js';
 import { type Address, formatAddress, hostText, isIPv6 } from '../address.js';
 import type { CurveOptions } from '../settings.js';
 import { type Dialled, SocketTransport, zmqSchemes } from '../socket-transport.js';
 import { checkCurve, clientSecurity, KeyGuard, serverSecurity } from './curve.js';
+import { zeromq } from './library.js';
 import { ZmqListener } from './listener.js';
 import { ZmqOutgoingLink } from './outgoing-link.js';
 import { type ZmqSettings, type ZmqTransportOptions, zmqSettings } from './settings.js';
 
-export { curveKeyPair } from 'zeromq';
+/** Generates a CURVE key pair. Each key is 40 characters of Z85. */
+export function curveKeyPair(): { publicKey: string; secretKey: string } {
+  return zeromq().curveKeyPair();
+}
 export { type Address, formatAddress, parseAddress } from '../address.js';
 export { z85 } from '../keys.js';
 export type { CurveOptions, TransportCounters } from '../settings.js';
@@ -35,6 +38,7 @@ export class ZmqTransport extends SocketTransport<ZmqSettings> {
     const { curve, ioThreads } = options;
     if (curve !== undefined) checkCurve(curve);
     // A ZeroMQ context has only one ZAP handler, so a transport with a key allowlist needs its own context.
+    const { Context, context: shared } = zeromq();
     const context = curve?.allowedKeys === undefined ? shared : new Context();
     super(zmqSettings(options, context));
     this.#curve = curve;
