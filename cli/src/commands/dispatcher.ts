@@ -3,6 +3,7 @@ import type { ConfigurationError } from '@trunkline/dispatcher';
 import { TrunklineError } from '@trunkline/proto';
 import type { Command, Input } from '../command.js';
 import { Exit, Failure, failureOf } from '../exit.js';
+import { stopWithNpx } from '../npx.js';
 import { printError } from '../output.js';
 
 /**
@@ -31,6 +32,7 @@ Exit codes: 1 address in use, 2 invalid configuration (printed as FILE:LINE:COLU
   async run(input: Input): Promise<number> {
     const file = input.text('config') ?? defaultFile();
     const { ConfigurationError, formatChecks, runDaemon } = await import('@trunkline/dispatcher');
+    stopWithNpx();
     try {
       await runDaemon({ file });
     } catch (error) {

@@ -46,6 +46,8 @@ and prints how to run them. Existing files are not overwritten.`,
       '  npx trunkline dispatcher',
       '  node provide.mjs',
       '  node subscribe.mjs',
+      '',
+      'The console is then at http://127.0.0.1:7480',
     ];
     stdout.line(lines.join('\n'));
     return Exit.OK;

@@ -20,7 +20,10 @@ test('init creates a working dispatcher configuration, provider and subscriber',
   const init = trunkline(context, ['init'], { cwd });
   assert.equal(await init.exited, 0, init.err);
   for (const name of names) assert.match(init.out, new RegExp(`^ {2}wrote ${name} `, 'm'));
-  assert.match(init.out, /\n {2}npx trunkline dispatcher\n {2}node provide.mjs\n {2}node subscribe.mjs\n$/);
+  assert.match(
+    init.out,
+    /\n {2}npx trunkline dispatcher\n {2}node provide.mjs\n {2}node subscribe.mjs\n\nThe console is/,
+  );
   const use = (from: string, to: string) => {
     for (const name of names) {
       writeFileSync(join(cwd, name), readFileSync(join(cwd, name), 'utf8').replaceAll(from, to));
@@ -29,6 +32,7 @@ test('init creates a working dispatcher configuration, provider and subscriber',
 
   // Replace the default port with a free port.
   use('tcp://127.0.0.1:7400', 'tcp://127.0.0.1:0');
+  use('127.0.0.1:7480', '127.0.0.1:0');
   const dispatcher = trunkline(context, ['dispatcher'], { cwd });
   const listening = () => logOf(dispatcher).find(({ msg }) => msg === 'listening');
   await dispatcher.until(() => listening() !== undefined, 'the dispatcher listens');
@@ -39,6 +43,9 @@ test('init creates a working dispatcher configuration, provider and subscriber',
   const subscriber = runScript(context, ['subscribe.mjs'], { cwd });
   await subscriber.until(() => subscriber.lines.length >= 3, 'prices arrive');
   assert.match(subscriber.lines[0]!, /^ACME \d+\.\d\d$/);
+  const { http } = logOf(dispatcher).find(({ msg }) => msg === 'HTTP port open')!;
+  const page = await fetch(http as string, { headers: { accept: 'text/html' } });
+  assert.match(await page.text(), /<title>.*Trunkline/);
 });
 
 test('init keeps existing files and links the configuration to its schema', async (context) => {

@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
+import { RunningCommand } from '../support/command.js';
 import { requires } from '../support/requirements.js';
+import { until } from '../support/wait.js';
 import { assertWorks, exported, Installation, packBuilt, run } from './installation.js';
 import { assertCompiles } from './types.js';
 
@@ -28,6 +31,19 @@ test('the tarball installs into an empty folder without running scripts', requir
       message: /unknown command nothing/,
     });
   });
+
+  await t.test(
+    'a dispatcher shuts down when the npx that started it is terminated',
+    requires('npx', 'linux'),
+    async () => {
+      const file = installation.write('npx.json', JSON.stringify({ listen: ['tcp://127.0.0.1:0'], services: [] }));
+      const npx = spawn('npx', ['--no', 'trunkline', 'dispatcher', '--config', file], { cwd: installation.folder });
+      const daemon = new RunningCommand(npx);
+      await daemon.until(() => daemon.err.includes('dispatcher started'), 'the dispatcher has started');
+      npx.kill('SIGTERM');
+      await until(() => daemon.err.includes('dispatcher stopped'), 'the dispatcher has stopped', 30_000);
+    },
+  );
 
   await t.test('a strict TypeScript program compiles without additional type packages', () => {
     const typescript = createRequire(import.meta.url).resolve('typescript/package.json');

@@ -1,0 +1,150 @@
+# A cluster of three dispatchers. It needs a NATS server with JetStream, your own build of deploy/Dockerfile, and a Secret
+# named "trunkline" with the keys "token" and "nats-url". See docs/deployment.md.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: trunkline
+data:
+  trunkline.json: |
+    {
+      "listen": ["tcp://0.0.0.0:7400"],
+      "http": "0.0.0.0:7480",
+      "dataDirectory": "/var/lib/trunkline",
+      "tokens": ["${file:/run/secrets/trunkline/token}"],
+      "drain": "20s",
+      "cluster": {
+        "name": "trunkline",
+        "node": "${POD_NAME}",
+        "address": "tcp://${POD_NAME}.trunkline-nodes:7400",
+        "home": "trunkline-0",
+        "nats": ["${file:/run/secrets/trunkline/nats-url}"]
+      },
+      "services": [
+        { "code": 1001, "name": "prices", "keep": "last" },
+        { "code": 4001, "name": "jobs", "kind": "queue" }
+      ]
+    }
+---
+# Clients connect to this service.
+apiVersion: v1
+kind: Service
+metadata:
+  name: trunkline
+spec:
+  selector:
+    app.kubernetes.io/name: trunkline
+  ports:
+    - { name: trunkline, port: 7400 }
+    - { name: http, port: 7480 }
+---
+# Gives each pod a DNS name, which the other nodes and the providers use.
+apiVersion: v1
+kind: Service
+metadata:
+  name: trunkline-nodes
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: trunkline
+  ports:
+    - { name: trunkline, port: 7400 }
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: trunkline
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: trunkline
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: trunkline
+spec:
+  serviceName: trunkline-nodes
+  replicas: 3
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: trunkline
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: trunkline
+    spec:
+      automountServiceAccountToken: false
+      # Service links would set TRUNKLINE_PORT and similar variables in the container.
+      enableServiceLinks: false
+      # Longer than the preStop hook and "drain" together.
+      terminationGracePeriodSeconds: 40
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: trunkline
+      containers:
+        - name: trunkline
+          image: registry.example.com/trunkline:1
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: { fieldPath: metadata.name }
+          ports:
+            - { name: trunkline, containerPort: 7400 }
+            - { name: http, containerPort: 7480 }
+          # Opening a large store can take a while, so startup may take up to five minutes.
+          startupProbe:
+            httpGet: { path: /healthz, port: http }
+            periodSeconds: 2
+            failureThreshold: 150
+          livenessProbe:
+            httpGet: { path: /healthz, port: http }
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: http }
+            periodSeconds: 5
+            timeoutSeconds: 5
+          lifecycle:
+            # Keeps accepting connections until the service has stopped routing to this pod.
+            preStop:
+              exec:
+                command: ["sleep", "5"]
+          resources:
+            requests: { cpu: "1", memory: 1Gi }
+            # The dispatcher uses 70% of this limit unless the configuration sets memory.limit.
+            limits: { memory: 1Gi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts:
+            - { name: configuration, mountPath: /etc/trunkline, readOnly: true }
+            - { name: secrets, mountPath: /run/secrets/trunkline, readOnly: true }
+            - { name: data, mountPath: /var/lib/trunkline }
+      volumes:
+        - name: configuration
+          configMap: { name: trunkline }
+        - name: secrets
+          secret: { secretName: trunkline, defaultMode: 0440 }
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: { storage: 10Gi }

@@ -1,0 +1,37 @@
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { parseConfiguration } from '@trunkline/dispatcher';
+import { read, root } from '../docs/repository.js';
+import { temporaryFolder } from '../support/cli-daemon.js';
+import { requires } from '../support/requirements.js';
+import { argumentsOf, checkEntryPoint } from './dockerfile.js';
+
+test('systemd accepts the unit without warnings', requires('systemd'), () => {
+  const unit = join(root, 'deploy/trunkline.service');
+  const { status, stderr } = spawnSync('systemd-analyze', ['verify', '--man=no', unit], { encoding: 'utf8' });
+  assert.equal(status, 0, stderr);
+  assert.doesNotMatch(stderr, /trunkline\.service/);
+});
+
+test('the unit and the image start the same command', () => {
+  const command = [...argumentsOf('ENTRYPOINT'), ...argumentsOf('CMD')].join(' ');
+  assert.ok(read('deploy/trunkline.service').includes(`\nExecStart=/usr/bin/env ${command}\n`));
+});
+
+test("the image's entry point runs the shipped configuration and receives signals", requires('linux'), (context) =>
+  checkEntryPoint(context, temporaryFolder(context), (text) =>
+    text.replace('/opt/trunkline/node_modules/trunkline', root).replace('/etc/trunkline', join(root, 'deploy')),
+  ),
+);
+
+test('each pod of the StatefulSet gets its own node name and address from one file', () => {
+  const [, file] = /trunkline\.json: \|\n(.*?)\n---/s.exec(read('deploy/kubernetes.yaml'))!;
+  const readKeyFile = (path: string) => (path.endsWith('/nats-url') ? 'nats://nats:4222' : 'a-long-enough-token');
+  for (const pod of ['trunkline-0', 'trunkline-2']) {
+    const options = { baseDirectory: '/etc/trunkline', readKeyFile, environment: { POD_NAME: pod } };
+    const { node, address } = parseConfiguration(new TextEncoder().encode(file), options).configuration.cluster!;
+    assert.deepEqual([node, address], [pod, `tcp://${pod}.trunkline-nodes:7400`]);
+  }
+});
