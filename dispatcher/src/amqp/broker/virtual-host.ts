@@ -72,7 +72,7 @@ export class VirtualHost {
 
   declareExchange(terms: ExchangeTerms, user: BrokerUser): Exchange {
     const type = exchangeTypes.find((known) => known === terms.type);
-    if (type === undefined) throw new AmqpError('PRECONDITION_FAILED', `unknown exchange type '${terms.type}'`);
+    if (type === undefined) throw unknownType(terms.type);
     const name = cleanName(terms.name);
     checkNotDefault(name);
     this.checkRight(user, 'configure', 'exchange', name);
@@ -389,6 +389,12 @@ export class VirtualHost {
     const place = describeResource(kind, name === '' ? 'amq.default' : name, this.name);
     throw new AmqpError('ACCESS_REFUSED', `${right} access to ${place} refused for user '${user}'`);
   }
+}
+
+/** RabbitMQ words this error differently for names that are Erlang atoms, and clients match the text for these names. */
+function unknownType(type: string): AmqpError {
+  const kind = type === 'none' || type === 'invalid' ? 'invalid' : 'unknown';
+  return new AmqpError('PRECONDITION_FAILED', `${kind} exchange type '${type}'`);
 }
 
 function notFound(place: string): AmqpError {

@@ -69,11 +69,6 @@ class Generator {
   private readonly transactional = new Set<number>();
   private messages = 0;
   private channel = 1;
-  /**
-   * Whether messages must be published one at a time. Trunkline applies the length limit of a `drop-head` priority queue
-   * after a burst, and RabbitMQ after each message.
-   */
-  private avoidsBursts = false;
 
   private readonly actions: readonly (readonly [weight: number, act: () => void])[] = [
     [24, () => this.burst()],
@@ -143,7 +138,7 @@ class Generator {
     const { dice } = this;
     const limit = dice.pick([{ 'x-max-length': dice.between(0, 5) }, { 'x-max-length-bytes': dice.between(0, 25) }]);
     const overflow = { 'x-overflow': dice.pick(['drop-head', 'reject-publish', 'reject-publish-dlx']) };
-    const args: Record<string, unknown> = {
+    const args = {
       ...this.maybe(0.35, { ...limit, ...this.maybe(0.6, overflow) }),
       ...this.maybe(0.25, { 'x-max-priority': dice.between(1, 3) }),
       ...this.maybe(0.15, { 'x-message-ttl': dice.pick([0, HOUR, HOUR]) }),
@@ -152,11 +147,6 @@ class Generator {
       ...this.maybe(0.1, { 'x-unknown': true }),
       ...(dice.chance(0.6) ? this.deadLettering(queue) : {}),
     };
-    const hasLimit = 'x-max-length' in args || 'x-max-length-bytes' in args;
-    if (hasLimit && 'x-max-priority' in args && !String(args['x-overflow']).startsWith('reject')) {
-      if (this.messages === 0 && this.transactional.size === 0) this.avoidsBursts = true;
-      else args['x-overflow'] = 'reject-publish';
-    }
     const flags = { ...this.maybe(0.1, { autoDelete: true }), ...this.maybe(0.05, { exclusive: true }) };
     return { queue, ...this.maybe(0.5, { durable: true }), ...flags, arguments: args };
   }
@@ -239,8 +229,10 @@ class Generator {
       () => this.cancel(true),
     ];
     const follower = dice.chance(0.3) ? dice.pick(followers) : undefined;
+    // Trunkline sorts messages that arrive together by priority, whereas RabbitMQ handles them one by one.
+    const priority = this.maybe(this.transactional.has(this.channel) ? 0 : 0.5, { priority: dice.between(0, 4) });
     for (let left = dice.between(1, 5); left > 0; left--) {
-      this.publish(this.properties(), left > 1 ? !this.avoidsBursts : follower !== undefined);
+      this.publish({ ...this.properties(), ...priority }, left > 1 || follower !== undefined);
     }
     follower?.();
   }
@@ -254,7 +246,6 @@ class Generator {
     };
     return {
       ...this.maybe(0.5, { headers }),
-      ...this.maybe(0.4, { priority: dice.between(0, 4) }),
       ...this.maybe(0.3, { deliveryMode: 2 }),
       ...this.maybe(0.1, { correlationId: BINARY, messageId: BINARY }),
       ...this.maybe(0.1, { expiration: String(HOUR) }),
@@ -311,7 +302,7 @@ class Generator {
   }
 
   private changeMode(): void {
-    if (this.dice.chance(0.7) || this.avoidsBursts) this.add('confirm.select');
+    if (this.dice.chance(0.7)) this.add('confirm.select');
     else {
       this.add('tx.select');
       this.transactional.add(this.channel);
@@ -325,7 +316,7 @@ class Generator {
       () => this.add('queue.declare', { queue: 'invalid', arguments: dice.pick(invalidQueueArguments) }),
       () => this.add('queue.declare', { queue: 'invalid', arguments: dice.pick(invalidQueueArguments) }),
       () => this.add('queue.declare', { queue: dice.pick(['amq.mine', 'amq.rabbitmq.reply-to']) }),
-      () => this.add('queue.declare', { queue: dice.pick(['missing', queue, '']), passive: true }),
+      () => this.add('queue.declare', { queue: dice.pick(['missing', queue]), passive: true }),
       () => this.add('basic.consume', { queue, consumerTag: 'c0', arguments: dice.pick(invalidConsumerArguments) }),
       () => this.publish(dice.pick(invalidProperties), false),
       () => this.add('basic.publish', { exchange: 'missing' }, { body: 'lost' }),

@@ -79,3 +79,10 @@ test('without a free service code, a queue is rejected and a new priority uses t
     [0],
   );
 });
+
+test('rejects an unknown exchange type with the text that RabbitMQ uses', async () => {
+  const world = await MemoryAmqpBroker.start();
+  const one = world.connect();
+  await assert.rejects(one.exchange('x', 'none'), /invalid exchange type 'none'/);
+  await assert.rejects(one.exchange('x', 'x-delayed-message'), /unknown exchange type 'x-delayed-message'/);
+});
