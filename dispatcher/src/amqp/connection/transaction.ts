@@ -74,7 +74,8 @@ export class Transaction {
     for (const { target, content } of publishes) this.broker.publish(target, content);
     this.broker.flush();
     // As in RabbitMQ, the publishes of a transaction take effect before its acknowledgements.
-    if (this.broker.feedsItself) await known;
+    const returnsMessages = publishes.length > 0 && settlements.some(({ outcome }) => outcome !== 'ack');
+    if (this.broker.feedsItself || returnsMessages) await known;
     for (const { outcome, runs } of settlements) for (const run of runs) settle(outcome, run);
     return known;
   }

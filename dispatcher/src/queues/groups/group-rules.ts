@@ -20,7 +20,7 @@ export interface GroupRules {
   /** Maximum total size of ready messages in bytes, or 0 for no limit. Uses `sizeOf`, or else the stored size. */
   readonly maxReadyBytes: number;
   sizeOf?(bytes: Uint8Array, at: number): number;
-  /** Whether the length limits must wait, because further messages are about to be requeued. */
+  /** Whether the length limits are suspended, for example while further messages are about to be requeued. */
   defersLimits?(): boolean;
   /** Called when the group's backlog of ready messages becomes empty. */
   drained?(): void;

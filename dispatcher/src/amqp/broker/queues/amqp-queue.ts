@@ -437,11 +437,14 @@ export class AmqpQueue implements QueueDestination {
     }
   }
 
-  /** @throws AmqpError ACCESS_REFUSED if the queue already has a consumer and either consumer is exclusive. */
+  /**
+   * @throws AmqpError ACCESS_REFUSED if the queue already has a consumer and either consumer is exclusive, or for an
+   * exclusive consumer of a queue with `x-single-active-consumer`.
+   */
   add(consumer: QueueConsumer): void {
     const { consumers } = this;
     const [first] = consumers;
-    if (first !== undefined && (consumer.exclusive || first.exclusive)) {
+    if (first?.exclusive || (consumer.exclusive && (first !== undefined || this.args.singleActiveConsumer))) {
       throw new AmqpError('ACCESS_REFUSED', `${this.place} in exclusive use`);
     }
     consumers.add(consumer);

@@ -297,3 +297,9 @@ test('a channel-wide prefetch also holds back a no-ack consumer, until a per-con
   await world.settle();
   assert.equal(noAck.bodies, 'b c');
 });
+
+test('a queue with a single active consumer rejects an exclusive consumer', async () => {
+  const { world, one } = await start();
+  await one.queue('single', { args: table({ 'x-single-active-consumer': { type: 't', value: true } }) });
+  assert.equal(await world.code(() => one.consume('single', { exclusive: true })), 403);
+});

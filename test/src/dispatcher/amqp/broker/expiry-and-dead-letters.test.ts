@@ -250,3 +250,13 @@ test('a new consumer receives all priority levels immediately, without a commit 
   consumer.start();
   assert.deepEqual(levels, [6, 3, 0]);
 });
+
+test('with a TTL of 0, a burst expires instead of exceeding the length limit', async () => {
+  for (const priority of [0, 1]) {
+    const args = { 'x-message-ttl': int(0), 'x-max-length': int(1), 'x-max-priority': int(priority) };
+    const { world, one } = await start({ ...args, ...dlx }, { durable: true });
+    await one.fill('q', 'a', 'b');
+    await world.advance(100);
+    assert.deepEqual(summary((await one.get('dead'))!), ['q expired 1']);
+  }
+});
