@@ -138,7 +138,7 @@ class Generator {
     const { dice } = this;
     const limit = dice.pick([{ 'x-max-length': dice.between(0, 5) }, { 'x-max-length-bytes': dice.between(0, 25) }]);
     const overflow = { 'x-overflow': dice.pick(['drop-head', 'reject-publish', 'reject-publish-dlx']) };
-    const args = {
+    const args: Record<string, unknown> = {
       ...this.maybe(0.35, { ...limit, ...this.maybe(0.6, overflow) }),
       ...this.maybe(0.25, { 'x-max-priority': dice.between(1, 3) }),
       ...this.maybe(0.15, { 'x-message-ttl': dice.pick([0, HOUR, HOUR]) }),
@@ -147,6 +147,8 @@ class Generator {
       ...this.maybe(0.1, { 'x-unknown': true }),
       ...(dice.chance(0.6) ? this.deadLettering(queue) : {}),
     };
+    // The brokers report different reasons for a message that has a TTL of 0 and alone exceeds the size limit.
+    if (args['x-message-ttl'] === 0 && Number(args['x-max-length-bytes']) < 8) args['x-max-length-bytes'] = 8;
     const flags = { ...this.maybe(0.1, { autoDelete: true }), ...this.maybe(0.05, { exclusive: true }) };
     return { queue, ...this.maybe(0.5, { durable: true }), ...flags, arguments: args };
   }
@@ -228,7 +230,9 @@ class Generator {
       () => this.unbind(),
       () => this.cancel(true),
     ];
-    const follower = dice.chance(0.3) ? dice.pick(followers) : undefined;
+    let follower = dice.chance(0.3) ? dice.pick(followers) : undefined;
+    // RabbitMQ 3.10 looks up the queues of a transaction's messages at the commit, so nothing may change before it.
+    if (!this.isCurrent && this.transactional.has(this.channel)) follower = () => this.add('tx.commit');
     // Trunkline sorts messages that arrive together by priority, whereas RabbitMQ handles them one by one.
     const priority = this.maybe(this.transactional.has(this.channel) ? 0 : 0.5, { priority: dice.between(0, 4) });
     for (let left = dice.between(1, 5); left > 0; left--) {

@@ -458,10 +458,20 @@ export class AmqpQueue implements QueueDestination {
     this.touch();
     if (this.closed) return;
     if (this.autoDelete && this.consumers.size === 0) this.host.removeQueue(this);
-    else if (wasActive) for (const level of this.levels) level.wake();
+    else if (wasActive) this.activateNext();
   }
 
-  /** Whether a consumer may receive messages. With `x-single-active-consumer`, only the oldest consumer is active. */
+  /** Makes the oldest consumer of the highest priority the single active consumer, by moving it to the front. */
+  private activateNext(): void {
+    const sorted = [...this.consumers].sort((one, other) => other.terms.priority - one.terms.priority);
+    for (const consumer of sorted) {
+      this.consumers.delete(consumer);
+      this.consumers.add(consumer);
+    }
+    for (const level of this.levels) level.wake();
+  }
+
+  /** Whether a consumer may receive messages. With `x-single-active-consumer`, only the first consumer is active. */
   isActive(consumer: QueueConsumer): boolean {
     if (!this.args.singleActiveConsumer) return true;
     const [first] = this.consumers;

@@ -70,8 +70,8 @@ export class PriorityLevel {
       deal: 'turns',
       expireHead: true,
       sizeOf: bodySize,
-      // With a TTL of 0, a message that no consumer takes expires before it can exceed a length limit.
-      defersLimits: () => owner.defersLimits || owner.args.messageTtl === 0,
+      // With a TTL of 0, a message that no consumer takes expires before it can exceed a length limit above 0.
+      defersLimits: () => owner.defersLimits || (owner.args.messageTtl === 0 && owner.args.maxLength !== 0),
       drained: () => owner.drained(this),
       pauseChanged: (paused) => owner.pauseChanged(this, paused),
       ...bounds,
