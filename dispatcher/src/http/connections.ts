@@ -9,6 +9,8 @@ const SPARE_CONNECTIONS = 16;
 const REQUEST_BYTES = 2048;
 /** Maximum part of a request body that Node.js buffers before the body is read, in bytes. */
 const BUFFERED_BODY_BYTES = 128 * 1024;
+/** Number of pipelined requests after which the event loop gets a turn, so that a long pipeline delays no session. */
+const MAX_PIPELINED_RUN = 16;
 
 interface PendingRequest {
   readonly request: IncomingMessage;
@@ -41,6 +43,7 @@ export class HttpConnections {
   /** Connections that use one of the file descriptors kept for health checks, oldest first. */
   private readonly spare = new Set<Connection>();
   private pipelinedBytes = 0;
+  private pipelinedRun = 0;
 
   /** @param processLimit Maximum number of connections on all listeners of the process. */
   constructor(
@@ -104,6 +107,14 @@ export class HttpConnections {
   }
 
   private finished(connection: Connection): void {
+    if (!this.busy.has(connection)) return;
+    if (connection.pipelined.length > 0 && ++this.pipelinedRun >= MAX_PIPELINED_RUN) {
+      this.pipelinedRun = 0;
+      setImmediate(() => this.next(connection));
+    } else this.next(connection);
+  }
+
+  private next(connection: Connection): void {
     if (!this.busy.delete(connection)) return;
     const next = connection.pipelined.shift();
     if (next !== undefined) {

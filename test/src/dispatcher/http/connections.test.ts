@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { test } from 'node:test';
 import { MemoryHttpDispatcher } from '../../support/memory-http-dispatcher.js';
 import { RawHttp, requestText, statusOf, WEB_SOCKET_HEADERS } from '../../support/raw-http.js';
@@ -80,6 +81,14 @@ test('pipelined requests are answered in order', async (t) => {
   ];
   const client = new RawHttp(t, port, round.join('').repeat(40));
   assert.deepEqual(await client.statuses(200), Array(40).fill([200, 404, 200, 417, 200]).flat());
+});
+
+test('a long pipeline does not block the event loop until its end', async (t) => {
+  const { port } = await MemoryHttpDispatcher.open(t, services);
+  const client = new RawHttp(t, port, `${requestText('HEAD /healthz').repeat(79)}${requestText('HEAD /nowhere')}`);
+  await once(client.socket, 'data');
+  assert.doesNotMatch(client.received, / 404 /);
+  assert.equal((await client.statuses(80)).at(-1), 404);
 });
 
 test('requests that are pipelined behind a live view hold no memory after the client disconnects', async (t) => {
