@@ -43,6 +43,7 @@ import { ProviderMessages } from './protocol/provider-messages.js';
 import { ProviderSessions } from './protocol/provider-sessions.js';
 import { compileFor, QueueMessages } from './protocol/queue-messages.js';
 import { Relays } from './protocol/relay/relays.js';
+import { SessionAccess } from './protocol/session-access.js';
 import { Subscriptions } from './protocol/subscriptions.js';
 import { StaticProviders } from './providers/static-providers.js';
 import { type QueueOptions, Queues } from './queues/index.js';
@@ -145,7 +146,8 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     this.core = new Core(context, log, configuration.session.outboxBytes, audit, options.memoryProbe);
     const { memory } = this.core;
     memory.setLimit(configuration.memoryLimit);
-    this.authenticator = new Authenticator(log, this.core.audit, credentials, configuration);
+    const { bulkTasks } = this.core;
+    this.authenticator = new Authenticator({ context, log, audit, bulkTasks, credentials, date }, configuration);
     if (configuration.limits !== undefined) this.core.limits.rates = configuration.limits;
     this.events = {
       onOpen: (session) => void this.peerTable.opened(session),
@@ -177,7 +179,9 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     const { maxSubscriptions } = configuration.session;
     this.queueMessages = new QueueMessages(this.core, this.queues, maxSubscriptions);
     this.providers = new ProviderMessages(this.core);
-    this.peerTable = new PeerTable(this.core, this.providers.currentHold, date);
+    this.peerTable = new PeerTable(this.core, this.providers.currentHold, (peer, principal) =>
+      this.authenticator.principals.add(principal, new SessionAccess(peer)),
+    );
     this.peers = this.peerTable.present;
     this.subscriptions = new Subscriptions(this.core, this.registry, this.peerTable.former, configuration.session);
     this.application = new ApplicationMessages(this.core, this.registry, handlers.application);

@@ -6,7 +6,6 @@ import type { Core } from './core/core.js';
 import type { Handlers } from './handlers/handlers.js';
 import type { Peer } from './peers/peer.js';
 import type { ApplicationMessages } from './protocol/application.js';
-import { applyAccess } from './protocol/apply-access.js';
 import type { OfferMessages } from './protocol/offer-messages.js';
 import type { Relays } from './protocol/relay/relays.js';
 import { type CodeUse, noticeChangedOffers } from './protocol/unused-offers.js';
@@ -94,19 +93,15 @@ export class Reloader {
     authenticator.reload(configuration);
     core.memory.setLimit(configuration.memoryLimit);
     if (configuration.limits !== undefined) core.limits.rates = configuration.limits;
-    this.updateSessions(before);
+    this.notifyProviders(before);
     return Object.assign(applied, { diff });
   }
 
-  /**
-   * Rechecks the permissions of every session. Also notifies providers if the reload added or removed services that
-   * they offer.
-   */
-  private updateSessions(before: CodeUse): void {
-    const { core, peers, authenticator, registry, offers } = this.parts;
+  /** Notifies providers if the reload added or removed services that they offer. */
+  private notifyProviders(before: CodeUse): void {
+    const { core, peers, registry, offers } = this.parts;
     const { codeUse } = offers;
     core.bulkTasks.each(peers.values(), (peer) => {
-      applyAccess(peer, authenticator);
       const { provider } = peer;
       if (provider !== undefined) noticeChangedOffers(peer, provider, registry.offers.by(provider), before, codeUse);
     });

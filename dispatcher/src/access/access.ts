@@ -1,5 +1,6 @@
 import { sameText, TrunklineError } from '@trunkline/proto';
-import { AccessRole, FULL_ROLE, type RoleDefinition } from './role.js';
+import { type AccessRole, FULL_ROLE, type RoleDefinition } from './role.js';
+import { RoleTable } from './role-table.js';
 
 export interface TokenDefinition {
   /** Display name used in the audit log and admin views, which never show the token itself. */
@@ -43,7 +44,8 @@ export interface AccessDefinition {
 export interface Claims {
   /** Display name, taken from the `sub` claim. */
   readonly name: string;
-  readonly role: string;
+  /** The role name or names in the token. Names that the configuration does not define are ignored. */
+  readonly role: string | readonly string[];
   /** Expiry time in milliseconds since the Unix epoch, or undefined if the token does not expire. */
   readonly expires: number | undefined;
 }
@@ -73,10 +75,13 @@ export interface Principal {
   readonly unlimited?: boolean;
   /** Name of the token, key, certificate or JWT subject. Empty for an anonymous client. */
   readonly name: string;
+  /** The union of the client's roles. */
   readonly role: AccessRole;
+  /** The role names in a JWT, including those that the configuration does not define yet. */
+  readonly claimedRoles?: readonly string[];
   /** Authentication method, which determines how the client is checked again after a reload. */
   readonly by: 'nothing' | 'text' | 'hash' | 'signature' | 'key' | 'certificate';
-  /** The token hash or public key that the client authenticated with. Empty for other authentication methods. */
+  /** The token, token hash or public key with which the client is checked again. Never show or log this value. */
   readonly proof: string;
   /** Expiry time in milliseconds since the Unix epoch, or undefined if the credentials do not expire. */
   readonly expires: number | undefined;
@@ -98,7 +103,7 @@ export const NODE: Principal = { ...PLAIN_TOKEN_HOLDER, unlimited: true };
  * client has full access.
  */
 export class Access {
-  private readonly roles: ReadonlyMap<string, AccessRole>;
+  private readonly roles: RoleTable;
   private readonly hashes: ReadonlyMap<string, TokenDefinition>;
   private readonly keys: ReadonlyMap<string, KeyDefinition>;
 
@@ -107,7 +112,7 @@ export class Access {
     private readonly plainTokens: readonly string[],
     private readonly tools: CredentialTools | undefined,
   ) {
-    this.roles = new Map(definition?.roles.map((role) => [role.name, new AccessRole(role)]));
+    this.roles = new RoleTable(definition?.roles ?? []);
     this.hashes = new Map(definition?.tokens.map((token) => [token.sha256, token]));
     this.keys = new Map(definition?.keys?.map((known) => [known.key, known]));
   }
@@ -126,11 +131,15 @@ export class Access {
     if (this.open) return ANYBODY;
     if (token === '') return (shown && this.findKey(shown)) ?? this.anonymous ?? unauthenticated();
     if (token.length > MAX_TOKEN) return unauthenticated();
-    if (this.plainTokens.some((text) => sameText(token, text))) return PLAIN_TOKEN_HOLDER;
+    if (this.isShared(token)) return { ...PLAIN_TOKEN_HOLDER, proof: token };
     const known = this.hashes.size === 0 ? undefined : this.hashes.get(this.tools!.sha256(token));
     if (known !== undefined) return this.principal(known, 'hash', known.sha256);
     const { jwt } = this.definition ?? {};
     return jwt !== undefined && JWT_PATTERN.test(token) ? this.verify(token, jwt) : unauthenticated();
+  }
+
+  private isShared(token: string): boolean {
+    return this.plainTokens.some((text) => sameText(token, text));
   }
 
   /** Authenticates a public key. Returns undefined if the key is not listed in `access.keys`. */
@@ -148,13 +157,16 @@ export class Access {
   }
 
   private roleOfCertificate(name: string): AccessRole | undefined {
-    return this.roles.get(this.definition?.certificates?.find((one) => one.name === name)?.role ?? '');
+    return this.roles.find([this.definition?.certificates?.find((one) => one.name === name)?.role ?? '']);
   }
 
   private async verify(token: string, jwt: JwtDefinition): Promise<Principal | TrunklineError> {
     try {
-      const claims = await this.tools!.verify(token, jwt);
-      return this.principal(claims, 'signature', '', claims.expires);
+      const { name, role: claimed, expires } = await this.tools!.verify(token, jwt);
+      const roles = [claimed].flat();
+      const role = this.roles.find(roles);
+      if (role === undefined) return unauthenticated();
+      return { name, role, claimedRoles: roles, by: 'signature', proof: token, expires };
     } catch (error) {
       return error instanceof TrunklineError ? error : unauthenticated();
     }
@@ -164,35 +176,37 @@ export class Access {
     { name, role }: { readonly name: string; readonly role: string },
     by: Principal['by'],
     proof: string,
-    expires?: number,
   ): Principal | TrunklineError {
-    const found = this.roles.get(role);
-    return found === undefined ? unauthenticated() : { name, role: found, by, proof, expires };
+    const found = this.roles.find([role]);
+    return found === undefined ? unauthenticated() : { name, role: found, by, proof, expires: undefined };
   }
 
   private get anonymous(): Principal | undefined {
-    const role = this.roles.get(this.definition?.anonymous ?? '');
+    const role = this.roles.find([this.definition?.anonymous ?? '']);
     return role && { name: '', role, by: 'nothing', proof: '', expires: undefined };
   }
 
   /**
-   * Checks an authenticated client against the reloaded configuration. Returns undefined if the client must
-   * authenticate again. A client that used a plain token from the `tokens` setting stays authenticated until its
-   * session ends.
+   * Checks an authenticated client against this configuration, and returns its current principal. Returns undefined if
+   * the client must authenticate again. The signature and claims of a JWT are not verified again.
    */
   recheck(principal: Principal): Principal | undefined {
-    const { by, proof, role } = principal;
-    if (by === 'text') return principal;
+    const { by, proof, name, claimedRoles = [] } = principal;
+    if (principal === NODE) return principal;
+    if (by === 'text') return this.open || this.isShared(proof) ? principal : undefined;
     if (by === 'nothing') return this.open ? ANYBODY : this.anonymous;
-    if (by === 'certificate') {
-      const found = this.identifyCertificate(principal.name);
-      return found instanceof TrunklineError ? undefined : found;
+    if (by === 'certificate') return accepted(this.identifyCertificate(name));
+    if (by === 'signature') {
+      const role = this.definition?.jwt && this.roles.find(claimedRoles);
+      return role && { ...principal, role };
     }
-    if (by === 'signature' && this.definition?.jwt === undefined) return undefined;
-    const known = by === 'hash' ? this.hashes.get(proof) : by === 'key' ? this.keys.get(proof) : { role: role.name };
-    const found = this.roles.get(known?.role ?? '');
-    return found && { ...principal, role: found };
+    const known = by === 'hash' ? this.hashes.get(proof) : this.keys.get(proof);
+    return known && accepted(this.principal(known, by, proof));
   }
+}
+
+function accepted(found: Principal | TrunklineError): Principal | undefined {
+  return found instanceof TrunklineError ? undefined : found;
 }
 
 function unauthenticated(): TrunklineError {

@@ -1,6 +1,7 @@
 import { type Log, TrunklineError } from '@trunkline/proto';
 import { Access, type AccessDefinition, type CredentialTools, type PresentedKey, type Principal } from './access.js';
 import type { AuditTrail } from './audit.js';
+import { type ExpiryClock, LivePrincipals } from './live-principals.js';
 
 /** The authenticated principal, or the reason why authentication failed. */
 export type AuthResult = Principal | TrunklineError;
@@ -11,24 +12,63 @@ interface AuthSettings {
   readonly tokens: readonly string[];
 }
 
-/** Authenticates clients on every listener and writes failures to the audit log. */
+/** The dispatcher services that authentication uses. */
+interface AuthServices extends ExpiryClock {
+  readonly log: Log;
+  readonly audit: AuditTrail;
+  readonly bulkTasks: { each<Item>(items: Iterator<Item>, run: (item: Item) => void): void };
+  readonly credentials: CredentialTools | undefined;
+}
+
+/**
+ * Authenticates clients on every listener, writes failures to the audit log, and keeps the principals of connected
+ * clients current.
+ */
 export class Authenticator {
   /** Optional hook that is tried before the configured tokens. The cluster uses it to authenticate other nodes. */
   extension: ((token: string) => AuthResult | undefined) | undefined = undefined;
+  readonly principals: LivePrincipals;
   private access: Access;
+  /** Changes with every reload and every change of the signing keys. */
+  private version = 0;
 
   constructor(
-    private readonly log: Log,
-    private readonly audit: AuditTrail,
-    private readonly credentials: CredentialTools | undefined,
-    { access, tokens }: AuthSettings,
+    private readonly services: AuthServices,
+    private settings: AuthSettings,
   ) {
-    this.access = new Access(access, tokens, credentials);
+    this.access = new Access(settings.access, settings.tokens, services.credentials);
+    this.principals = new LivePrincipals(services);
   }
 
-  /** Applies the authentication settings of a reloaded configuration. */
-  reload({ access, tokens }: AuthSettings): void {
-    this.access = new Access(access, tokens, this.credentials);
+  /** Applies the authentication settings of a reloaded configuration, to connected clients too. */
+  reload(settings: AuthSettings): void {
+    const { credentials, bulkTasks } = this.services;
+    const isSameJwt = JSON.stringify(settings.access?.jwt) === JSON.stringify(this.settings.access?.jwt);
+    this.settings = settings;
+    this.access = new Access(settings.access, settings.tokens, credentials);
+    this.version++;
+    bulkTasks.each(this.principals.values(), (live) => {
+      const found = this.access.recheck(live.current);
+      if (found === undefined) live.revoke('the configuration has changed');
+      else live.update(found);
+    });
+    if (!isSameJwt) this.signingKeysChanged();
+  }
+
+  /** Verifies the JWTs of all connected clients again, and disconnects the clients whose token is now rejected. */
+  signingKeysChanged(): void {
+    this.version++;
+    this.principals
+      .verifyTokens(async (token) => this.check(token))
+      .catch((error) => this.services.log.error({ error: String(error) }, 'verifying the tokens in use failed'));
+  }
+
+  /** Checks credentials. An asynchronous check is repeated if a reload or a key change has overtaken it. */
+  private check(token: string, shown?: PresentedKey): AuthResult | Promise<AuthResult> {
+    const { version } = this;
+    const found = this.access.identify(token, shown);
+    if (!(found instanceof Promise)) return found;
+    return found.then((result) => (version === this.version ? result : this.check(token, shown)));
   }
 
   /**
@@ -37,7 +77,7 @@ export class Authenticator {
    * @param shown The client's public key, used only if there is no token.
    */
   identify(token: string, name: string, address: string, shown?: PresentedKey): AuthResult | Promise<AuthResult> {
-    const found = this.extension?.(token) ?? this.access.identify(token, shown);
+    const found = this.extension?.(token) ?? this.check(token, shown);
     const audited = (result: AuthResult) => {
       if (result instanceof TrunklineError) this.logFailure(result, name, address);
       return result;
@@ -52,13 +92,14 @@ export class Authenticator {
     return found;
   }
 
-  /** Checks a principal against the reloaded configuration. Returns undefined if the client must authenticate again. */
-  identifyAgain(principal: Principal): Principal | undefined {
-    return this.access.recheck(principal);
+  /** Returns the current form of a principal that is not in `principals`, such as that of a slow HTTP request. */
+  async refresh(principal: Principal): Promise<AuthResult> {
+    if (principal.by === 'signature') return this.check(principal.proof);
+    return this.access.recheck(principal) ?? new TrunklineError('UNAUTHENTICATED');
   }
 
   private logFailure({ message, code }: TrunklineError, name: string, address: string): void {
-    this.log.warn({ peer: name, address, reason: message }, 'authentication failed');
-    this.audit.note({ session: 0, name: '', role: '', address }, 'enter', name, code);
+    this.services.log.warn({ peer: name, address, reason: message }, 'authentication failed');
+    this.services.audit.note({ session: 0, name: '', role: '', address }, 'enter', name, code);
   }
 }

@@ -1,3 +1,5 @@
+import { Pattern } from '../filters/pattern.js';
+
 /** Permissions that apply to service codes. */
 export const verbs = ['subscribe', 'provide', 'publish', 'consume'] as const;
 export type Verb = (typeof verbs)[number];
@@ -5,6 +7,9 @@ export type Verb = (typeof verbs)[number];
 /** Administrative permissions on the dispatcher. */
 export const rights = ['view', 'kick', 'reload', 'queues', 'audit', 'metrics'] as const;
 export type Right = (typeof rights)[number];
+
+/** Permission on a queue or exchange: `configure` to declare and delete, `write` to publish, and `read` to consume. */
+export type VirtualHostRight = 'configure' | 'write' | 'read';
 
 export interface AllowedCodes {
   readonly from: number;
@@ -39,16 +44,74 @@ export interface RoleDefinition {
 const MAX_CODE = 0xffff_ffff;
 const ALL_CODES: readonly AllowedCodes[] = [{ from: 1, to: MAX_CODE }];
 
-/** The permissions of an access control role. They are checked once per request or per batch of messages. */
+/**
+ * The permissions of one role, or the union of several roles. They are checked once per request or per batch of
+ * messages.
+ */
 export class AccessRole {
-  constructor(readonly definition: RoleDefinition) {}
+  private readonly patterns = new Map<string, Pattern>();
+  /** The single roles that make up this role. */
+  private readonly parts: readonly AccessRole[];
+  private text: string | undefined = undefined;
 
+  constructor(
+    readonly definition: RoleDefinition,
+    parts?: readonly AccessRole[],
+  ) {
+    this.parts = parts ?? [this];
+  }
+
+  /** Returns a role that allows everything that at least one of the given single roles allows. */
+  static unite(parts: readonly AccessRole[]): AccessRole {
+    const all = parts.map(({ definition }) => definition);
+    const codes = verbs.map((verb) => [verb, joinedCodes(all.flatMap((role) => role.codes[verb]))]);
+    const hosts = all.flatMap(({ amqp = [] }) => (amqp === 'all' ? [] : amqp));
+    const definition: RoleDefinition = {
+      name: all.map(({ name }) => name).join(', '),
+      codes: Object.fromEntries(codes),
+      admin: rights.filter((right) => parts.some((role) => role.may(right))),
+      filter: '',
+      amqp: all.some(({ amqp }) => amqp === 'all') ? 'all' : hosts,
+    };
+    return new AccessRole(definition, parts);
+  }
+
+  /** Name of the role. The names of united roles are separated by commas. */
   get name(): string {
     return this.definition.name;
   }
 
-  get filter(): string {
-    return this.definition.filter;
+  /** Whether both roles have the same definition. */
+  equals(other: AccessRole): boolean {
+    return this === other || this.asText() === other.asText();
+  }
+
+  private asText(): string {
+    this.text ??= JSON.stringify(this.parts.map(({ definition }) => definition));
+    return this.text;
+  }
+
+  /** Returns the code ranges for which the role has a permission. */
+  codes(verb: Verb): readonly AllowedCodes[] {
+    return this.definition.codes[verb];
+  }
+
+  /** Returns the filter that messages of a service must pass, or an empty string if the role may see all messages. */
+  filterFor(verb: 'subscribe' | 'consume', code: number): string {
+    if (this.parts.length === 1) return this.definition.filter;
+    return this.filterOf(this.parts.filter((role) => role.allows(verb, code)));
+  }
+
+  /** The filter that limits the messages that admin actions on queues may touch, or an empty string. */
+  get adminFilter(): string {
+    return this.filterOf(this.parts.filter((role) => role.may('queues')));
+  }
+
+  /** Only the roles that grant a permission count, so a role without a filter cannot widen another role's services. */
+  private filterOf(granting: readonly AccessRole[]): string {
+    const filters = [...new Set(granting.map(({ definition }) => definition.filter))];
+    if (filters.includes('')) return '';
+    return filters.length === 1 ? filters[0]! : filters.map((filter) => `(${filter}\n)`).join(' || ');
   }
 
   allows(verb: Verb, code: number): boolean {
@@ -78,6 +141,28 @@ export class AccessRole {
 
   may(right: Right): boolean {
     return this.definition.admin.includes(right);
+  }
+
+  /** Whether the role has access to an AMQP virtual host. */
+  mayEnter(vhost: string): boolean {
+    const { amqp = [] } = this.definition;
+    return amqp === 'all' || amqp.some((allowed) => allowed.vhost === vhost);
+  }
+
+  /** Whether the role has a permission on a queue or exchange of a virtual host. */
+  allowsIn(vhost: string, right: VirtualHostRight, name: string): boolean {
+    const { amqp = [] } = this.definition;
+    return amqp === 'all' || amqp.some((allowed) => allowed.vhost === vhost && this.matches(allowed[right], name));
+  }
+
+  private matches(text: string, name: string): boolean {
+    if (text === '') return false;
+    let pattern = this.patterns.get(text);
+    if (pattern === undefined) {
+      pattern = new Pattern(text);
+      this.patterns.set(text, pattern);
+    }
+    return pattern.test(name);
   }
 }
 

@@ -74,7 +74,8 @@ export class AmqpService {
       log,
       version: dispatcherVersion,
       maxMessage: MAX_MESSAGE,
-      date,
+      principals: subject.authenticator.principals,
+      audit: core.audit,
       logIn: (login) => logIn(subject.authenticator, log, login),
     });
     log.info({ amqp: listener.addresses }, 'AMQP port open');
@@ -90,10 +91,9 @@ export class AmqpService {
     return this.listener.addresses;
   }
 
-  /** Applies a reloaded configuration: replaces the TLS certificate and disconnects users that lost access. */
+  /** Applies the TLS certificate of a reloaded configuration. */
   reload(): void {
     this.listener.ports.renew(this.subject.configuration.amqp!);
-    this.listener.review();
   }
 
   async close(): Promise<void> {

@@ -1,7 +1,7 @@
 import type { Session, TrunklineError } from '@trunkline/proto';
-import { ANYBODY, type Principal } from '../access/access.js';
+import type { Principal } from '../access/access.js';
+import type { LivePrincipal } from '../access/live-principals.js';
 import type { Core } from '../core/core.js';
-import { Expiry } from './expiry.js';
 import { FormerPeers } from './former-peers.js';
 import type { CreditHold } from './outbox/credit-hold.js';
 import { Peer } from './peer.js';
@@ -16,8 +16,8 @@ export class PeerTable {
   constructor(
     private readonly core: Core,
     private readonly currentHold: () => CreditHold | undefined,
-    /** Returns the wall-clock time, in ms since the Unix epoch. */
-    private readonly date: () => number,
+    /** Keeps the principal of a session current. */
+    private readonly track: (peer: Peer, principal: Principal) => LivePrincipal,
   ) {
     this.former = new FormerPeers(core);
   }
@@ -26,13 +26,12 @@ export class PeerTable {
     const { core } = this;
     const peer = new Peer(session, this.next++, core, this.currentHold);
     session.owner = peer;
-    peer.principal = (session.admission as Principal | undefined) ?? ANYBODY;
-    const { expires } = peer.principal;
+    // A session that the dispatcher opened itself, such as one to a static provider, has no admission and is trusted.
+    if (session.admission !== undefined) peer.login = this.track(peer, session.admission as Principal);
     // Cluster nodes are exempt from rate limits, because a node sends requests on behalf of all its subscribers.
     if (peer.principal.unlimited !== true) {
       peer.setQuotas(core.limits.quotasFor(session.link.remoteAddress ?? '', peer.principal.name));
     }
-    if (expires !== undefined) peer.expiry = new Expiry(session, core, expires - this.date());
     this.present.set(peer.id, peer);
     this.former.opened(peer);
     core.log.info({ session: peer.id, peer: peer.name, link: session.link.label }, 'session open');

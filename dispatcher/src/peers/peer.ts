@@ -12,12 +12,12 @@ import {
 } from '@trunkline/proto';
 import { ANYBODY, type Principal } from '../access/access.js';
 import type { AuditSubject } from '../access/audit.js';
+import type { LivePrincipal } from '../access/live-principals.js';
 import type { ClientQuota } from '../access/rate-limits.js';
 import type { Verb } from '../access/role.js';
 import type { Core } from '../core/core.js';
 import type { LimitName } from '../core/limits.js';
 import type { Provider } from '../providers/provider.js';
-import type { Expiry } from './expiry.js';
 import type { CreditHold } from './outbox/credit-hold.js';
 import { Outbox } from './outbox/outbox.js';
 import type { ReaderFlow } from './outbox/reader-flow.js';
@@ -79,10 +79,8 @@ export class Peer implements TimerOwner {
    */
   unreported: Map<string, number> | undefined = undefined;
   readonly since: number;
-  /** The authenticated identity of the session and its access role. */
-  principal: Principal = ANYBODY;
-  /** Set if the session's token has an expiry time. */
-  expiry: Expiry | undefined = undefined;
+  /** The session's credentials, which `renew` replaces. Undefined if the dispatcher opened the session. */
+  login: LivePrincipal | undefined = undefined;
   /** The rate limit quotas charged for this session's requests: one for its address and one for its name. */
   private quotas: readonly ClientQuota[] = NO_QUOTAS;
   /** Number of requests rejected because of a limit. */
@@ -148,6 +146,11 @@ export class Peer implements TimerOwner {
 
   get name(): string {
     return this.session.peer.name;
+  }
+
+  /** The authenticated identity of the session and its current permissions. */
+  get principal(): Principal {
+    return this.login === undefined ? ANYBODY : this.login.current;
   }
 
   /** Identifies the session in the audit log. */
@@ -323,7 +326,7 @@ export class Peer implements TimerOwner {
    * @param returns True if the client is expected to reconnect, in which case its losses are tracked.
    */
   close(lost: boolean, returns: boolean): void {
-    this.expiry?.close();
+    this.login?.release();
     this.setQuotas(NO_QUOTAS);
     this.outbox.close();
     if (this.busyTimer !== undefined) this.core.context.timers.stop(this.busyTimer);

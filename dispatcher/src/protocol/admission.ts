@@ -24,7 +24,7 @@ export interface Admission {
    * Returns the subscription's filter and delivery options. The caller must release the filter.
    * @throws TrunklineError to refuse the request.
    */
-  laneOptions(peer: Peer, service: Service, fields: payload.Request): LaneOptions;
+  laneOptions(peer: Peer, service: Service, fields: payload.Request, code: number): LaneOptions;
 }
 
 /** @throws TrunklineError LIMIT_EXCEEDED if the params exceed the service's `maxParams`. */
@@ -87,8 +87,8 @@ export class ClientAdmission implements Admission {
     return hasCapacity();
   }
 
-  laneOptions(peer: Peer, service: Service, fields: payload.Request): LaneOptions {
-    const required = peer.principal.role.filter;
+  laneOptions(peer: Peer, service: Service, fields: payload.Request, code: number): LaneOptions {
+    const required = peer.principal.role.filterFor('subscribe', code);
     const { returnHandlers, latestRate } = service.definition;
     const returnHandler = fields.returnHandler === '' ? returnHandlers[0]! : fields.returnHandler;
     if (!returnHandlers.includes(returnHandler)) {

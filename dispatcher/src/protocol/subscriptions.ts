@@ -99,7 +99,7 @@ export class Subscriptions {
 
   private enter(peer: Peer, service: Service, code: number, fields: payload.KeyedRequest, admission: Admission): void {
     const overflow = admission.admit(peer, service, code, fields);
-    const options = admission.laneOptions(peer, service, fields);
+    const options = admission.laneOptions(peer, service, fields, code);
     const stream = this.stream(service, code, fields.key, options);
     const other = stream.findLane(options)?.find(peer);
     // Identical requests of one session share a subscription. A request with a different overflow policy needs a

@@ -1,4 +1,5 @@
 // Fuzzes an in-memory broker with randomly mutated AMQP client conversations.
+
 import assert from 'node:assert/strict';
 import type { Socket } from 'node:net';
 import { silentLog } from '@trunkline/proto';
@@ -7,6 +8,7 @@ import { EMPTY_TABLE, type FieldTable } from '../../../dispatcher/dist/amqp/code
 import { AmqpConnection } from '../../../dispatcher/dist/amqp/connection/connection.js';
 import type { AmqpSettings } from '../../../dispatcher/dist/amqp/connection/connection-settings.js';
 import { FrameReader, frame, HEADER, method, publish } from '../support/amqp-frames.js';
+import { openLogins } from '../support/amqp-logins.js';
 import { MemoryAmqpBroker } from '../support/memory-amqp-broker.js';
 import { below, mutate, pick, randomBytes } from './random.js';
 
@@ -105,15 +107,12 @@ function randomFrame(random: () => number, channel: number): Uint8Array {
 export async function fuzzAmqp(random: () => number, rounds: number): Promise<void> {
   const harness = await MemoryAmqpBroker.start();
   const faults: unknown[] = [];
-  const guest = { name: 'guest', expires: undefined, rightsIn: () => () => true, review: () => true };
   const settings: AmqpSettings = {
     broker: harness.broker,
-    context: { ...harness.queues.runtime.context(), onFault: (error: unknown) => void faults.push(error) },
+    ...openLogins({ ...harness.queues.runtime.context(), onFault: (error) => void faults.push(error) }, () => 0),
     log: silentLog,
     version: '0',
     maxMessage: 100_000,
-    date: () => 0,
-    logIn: async () => guest,
   };
   const other = harness.connect();
   await other.queue('other');

@@ -1,7 +1,7 @@
 import { Flag, messageKey, OFFSET, readU32, Session, Turns, Type } from '@trunkline/proto';
+import { LivePrincipal } from '../../../dispatcher/dist/access/live-principals.js';
 import { AccessRole } from '../../../dispatcher/dist/access/role.js';
 import { Drain } from '../../../dispatcher/dist/peers/drain.js';
-import { Expiry } from '../../../dispatcher/dist/peers/expiry.js';
 import { Outbox } from '../../../dispatcher/dist/peers/outbox/outbox.js';
 import { GapEntry, type OutboxEntry } from '../../../dispatcher/dist/peers/outbox/outbox-entry.js';
 import type { Missed } from '../../../dispatcher/dist/peers/outbox/recipient.js';
@@ -387,7 +387,7 @@ export const canaries: readonly Canary[] = [
   {
     name: 'a session outlives its token (Access)',
     checkers: ['access'],
-    break: () => patch(Expiry, 'onTimer', ignore),
+    break: () => patch(LivePrincipal, 'onTimer', ignore),
   },
   ...queueCanaries,
   ...amqpCanaries,

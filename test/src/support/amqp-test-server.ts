@@ -1,11 +1,13 @@
 import type { TestContext } from 'node:test';
 import { silentLog } from '@trunkline/proto';
 import { nodeContext } from '@trunkline/proto/connect';
+import { ANYBODY } from '../../../dispatcher/dist/access/access.js';
 import type { AmqpSettings } from '../../../dispatcher/dist/amqp/connection/connection-settings.js';
 import { AmqpListener } from '../../../dispatcher/dist/amqp/connection/listener.js';
 import type { AmqpDefinition } from '../../../dispatcher/dist/table/configuration.js';
 import { MemoryBroker } from '../dispatcher/amqp/memory-broker.js';
 import { RawClient } from '../dispatcher/amqp/raw-client.js';
+import { openLogins } from './amqp-logins.js';
 
 /** An AMQP listener on a free port, backed by a fake in-memory broker. Password logins succeed only for `guest`. */
 export class AmqpTestServer {
@@ -24,14 +26,13 @@ export class AmqpTestServer {
       { address: '127.0.0.1:0', tls: undefined, ifTaken: 'fail', codes: { from: 1, to: 2 }, ...definition },
       {
         broker,
-        context: nodeContext({ name: 'test' }),
+        ...openLogins(nodeContext({ name: 'test' }), Date.now),
         log: silentLog,
         version: '0.0.0',
         maxMessage: 1_000_000,
-        date: () => Date.now(),
         logIn: async ({ user, password, mechanism }) => {
           if (mechanism !== 'EXTERNAL' && (user !== 'guest' || password !== 'guest')) return undefined;
-          return { name: user, expires: undefined, rightsIn: () => () => true, review: () => true };
+          return { name: user, principal: ANYBODY };
         },
         ...settings,
       },

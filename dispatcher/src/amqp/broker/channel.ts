@@ -165,6 +165,13 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     this.host.checkRight(this.connection.user, right, kind, name);
   }
 
+  checkPermissions(pending: readonly PublishTarget[]): void {
+    for (const { queue, isCancelled } of this.consumers) {
+      if (!isCancelled && queue.name !== this.replyQueue) this.checkRight('read', 'queue', queue.name);
+    }
+    for (const name of new Set(pending.map(({ exchange }) => exchange))) this.checkRight('write', 'exchange', name);
+  }
+
   // ---- Publishing ----
 
   get user(): string {

@@ -1,7 +1,7 @@
 import type { Random } from '@trunkline/proto';
 import { AmqpError } from '../codec/reply.js';
 import { canonicalText, fitsShortString, MAX_SHORT } from '../codec/text.js';
-import type { VirtualHostRight } from './ports.js';
+import type { PermissionCheck } from './ports.js';
 
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 
@@ -14,12 +14,12 @@ export interface QueueOwner {
 
 /** The user that performs a broker operation, with its permissions. */
 export interface BrokerUser {
-  /** Login name of the user. */
+  /** Authenticated name of the user. */
   readonly name: string;
   /** The user's connection, which owns the exclusive queues that the user declares. */
   readonly connection: QueueOwner | undefined;
   /** Permission check. If undefined, the user has all permissions. */
-  readonly allows?: ((right: VirtualHostRight, name: string) => boolean) | undefined;
+  readonly allows?: PermissionCheck | undefined;
 }
 
 /** Built-in user with all permissions, used for admin actions and for declarations in the configuration. */

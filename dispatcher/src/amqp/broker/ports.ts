@@ -1,3 +1,4 @@
+import type { VirtualHostRight } from '../../access/role.js';
 import type { Range } from '../../queues/index.js';
 import type { AmqpError } from '../codec/reply.js';
 import type { FieldTable } from '../codec/table.js';
@@ -19,8 +20,10 @@ export interface BrokerPort {
   connect(terms: ConnectionTerms, port: ConnectionPort): BrokerConnection;
 }
 
-/** Permission on a queue or exchange: `configure` to declare and delete, `write` to publish, and `read` to consume. */
-export type VirtualHostRight = 'configure' | 'write' | 'read';
+export type { VirtualHostRight };
+
+/** Checks a user's permission on a queue or exchange of one virtual host, and writes a denial to the audit log. */
+export type PermissionCheck = (right: VirtualHostRight, name: string, kind: 'queue' | 'exchange') => boolean;
 
 /** Connection details shown in the admin views and the management API. */
 export interface ConnectionDetails {
@@ -38,7 +41,7 @@ export interface ConnectionDetails {
 
 export interface ConnectionTerms {
   readonly vhost: string;
-  /** Login name of the user. The `user_id` property of a published message must match this name. */
+  /** Authenticated name of the user. The `user_id` property of a published message must match this name. */
   readonly user: string;
   /** Address of the client, for display. */
   readonly peer: string;
@@ -46,7 +49,7 @@ export interface ConnectionTerms {
    * Checks the user's permission on an exchange or queue in this virtual host. If undefined, the user has all
    * permissions.
    */
-  readonly allows?: ((right: VirtualHostRight, name: string) => boolean) | undefined;
+  readonly allows?: PermissionCheck | undefined;
   readonly details?: ConnectionDetails;
 }
 
@@ -122,10 +125,16 @@ export interface BrokerChannel {
   /** Purges a queue, and resolves with the number of ready messages deleted. */
   purgeQueue(name: string): Promise<number>;
 
+  /**
+   * Checks that the user may still read the queues of the channel's consumers, and write to the given targets.
+   * @throws AmqpError ACCESS_REFUSED
+   */
+  checkPermissions(pending: readonly PublishTarget[]): void;
+
   // ---- Publishing ----
   /**
-   * Resolves an exchange and routing key to a publish target. The target can be cached, and stays valid when exchanges
-   * or bindings change.
+   * Resolves an exchange and routing key to a publish target. The target can be cached until the user's permissions
+   * change, and stays valid when exchanges or bindings change.
    * @throws AmqpError NOT_FOUND, ACCESS_REFUSED
    */
   target(exchange: string, routingKey: string): PublishTarget;

@@ -385,7 +385,7 @@ export class VirtualHost {
   // ---- Permissions ----
 
   checkRight({ name: user, allows }: BrokerUser, right: VirtualHostRight, kind: NamedKind, name: string): void {
-    if (allows === undefined || allows(right, name === '' ? 'amq.default' : name)) return;
+    if (allows === undefined || allows(right, name === '' ? 'amq.default' : name, kind)) return;
     const place = describeResource(kind, name === '' ? 'amq.default' : name, this.name);
     throw new AmqpError('ACCESS_REFUSED', `${right} access to ${place} refused for user '${user}'`);
   }

@@ -451,6 +451,17 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     if (this.busy || this.owner.broker.blockedReason !== undefined || !this.awaitPublishes(close)) close();
   }
 
+  /** Closes the channel at once if the user has lost a permission that a consumer or an unfinished publish needs. */
+  permissionsChanged(): void {
+    if (this.state !== 'open') return;
+    try {
+      this.broker.checkPermissions(this.publishes.forgetTargets());
+    } catch (error) {
+      if (!(error instanceof AmqpError)) throw error;
+      this.closeWith(error, 0);
+    }
+  }
+
   private closeWith({ code, message }: AmqpError, method: number): void {
     if (this.state !== 'open') return;
     this.end('closing');

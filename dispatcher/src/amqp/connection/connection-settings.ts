@@ -1,23 +1,19 @@
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Log, SessionContext } from '@trunkline/proto';
-import type { BrokerPort, VirtualHostRight } from '../broker/ports.js';
+import type { Principal } from '../../access/access.js';
+import type { AuditTrail } from '../../access/audit.js';
+import type { LivePrincipals } from '../../access/live-principals.js';
+import type { BrokerPort } from '../broker/ports.js';
 
 /** A client's socket, or a tunnel from the cluster node that the client is connected to. */
 export type ClientSocket = Duplex & Pick<Socket, 'localAddress' | 'localPort'>;
 
 /** An authenticated AMQP user. */
 export interface AmqpUser {
+  /** The authenticated name. For a JWT, this is the subject, whatever user name the client gave. */
   readonly name: string;
-  /** Expiry time of the credentials in milliseconds since the Unix epoch, or undefined if they do not expire. */
-  readonly expires: number | undefined;
-  /**
-   * Returns the user's permission check for a virtual host, or undefined if the user has no access to that virtual
-   * host.
-   */
-  rightsIn(vhost: string): ((right: VirtualHostRight, name: string) => boolean) | undefined;
-  /** Checks the user against the reloaded configuration. Returns false if the user must authenticate again. */
-  review(): boolean;
+  readonly principal: Principal;
 }
 
 /** Credentials presented by an AMQP client, independent of the SASL mechanism. */
@@ -39,8 +35,8 @@ export interface AmqpSettings {
   readonly version: string;
   /** Maximum size of a message body, in bytes. */
   readonly maxMessage: number;
-  /** Returns the time in milliseconds since the Unix epoch. */
-  date(): number;
+  readonly principals: LivePrincipals;
+  readonly audit: AuditTrail;
   /** Authenticates a client. Resolves with undefined if authentication fails, and never rejects. */
   logIn(login: AmqpLogin): Promise<AmqpUser | undefined>;
 }

@@ -1,12 +1,14 @@
 import { Timer, type TimerOwner } from '@trunkline/proto';
+import type { LivePrincipal, PrincipalHolder } from '../../access/live-principals.js';
 import type { BrokerConnection, ConnectionDetails, ConnectionPort } from '../broker/ports.js';
 import { readU16BE } from '../codec/big-endian.js';
 import { decodeMethod, type Method, type MethodArguments } from '../codec/methods.js';
 import { AmqpError } from '../codec/reply.js';
 import { EMPTY_TABLE, type FieldTable } from '../codec/table.js';
+import { AmqpPermissions } from '../permissions.js';
 import { methodIn, replyText } from './channel.js';
 import { type ChannelHost, Channels } from './channels.js';
-import type { AmqpSettings, AmqpUser, ClientSocket } from './connection-settings.js';
+import type { AmqpSettings, ClientSocket } from './connection-settings.js';
 import { FRAME_EXTRA, FRAME_HEAD, FRAME_TYPE, FrameDecoder, type FrameSink } from './frames.js';
 import {
   capabilitiesOf,
@@ -63,15 +65,17 @@ const MISSED_HEARTBEATS = 2;
 /** Timer kinds, which distinguish the connection's timers in `onTimer`. */
 const TIMEOUT = 0;
 const HEARTBEAT = 1;
-const EXPIRY = 2;
 
 /** An AMQP client connection. Handles the handshake, channel 0 methods, heartbeats and closing. */
-export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, TimerOwner {
+export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, PrincipalHolder, TimerOwner {
   phase: ConnectionPhase = 'header';
   readonly output: FrameOutput;
   readonly channels = new Channels(this);
   clientProperties: FieldTable = EMPTY_TABLE;
-  user: AmqpUser | undefined = undefined;
+  private login: LivePrincipal | undefined = undefined;
+  private permissions: AmqpPermissions | undefined = undefined;
+  /** The latest `connection.update-secret`. Renewals apply in the order in which the client sent them. */
+  private renewal: Promise<void> | undefined = undefined;
   vhost = '';
   maxBody: number = MIN_FRAME - FRAME_EXTRA;
   channelMax: number = TUNE.channelMax;
@@ -85,7 +89,6 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
   private heartbeat = 0;
   private readonly timeout = new Timer(this, TIMEOUT);
   private readonly heartbeats = new Timer(this, HEARTBEAT);
-  private readonly expiry = new Timer(this, EXPIRY);
   private lastReceived: number;
   /** Whether reading from the socket is paused. */
   paused = false;
@@ -247,7 +250,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     else if (method.name === 'connection.tune-ok' && phase === 'tune') this.tuned(method.args);
     else if (method.name === 'connection.open' && phase === 'open') this.open(method.args.virtualHost);
     else if (method.name === 'connection.update-secret' && phase === 'running') {
-      this.guard(() => this.updateSecret(method.args.newSecret));
+      this.renewal = this.updateSecret(method.args.newSecret, this.renewal).catch((error) => this.fail(error, 0));
     } else {
       throw new AmqpError('CHANNEL_ERROR', `unexpected method in connection state ${phase}: ${method.name}`);
     }
@@ -270,13 +273,13 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
   private async logIn(user: string, password: string): Promise<void> {
     const { mechanism, peer } = this;
     const found = await this.settings.logIn({ mechanism, user, password, peer });
-    if (this.phase !== 'login') return;
+    if (this.phase !== 'login' || this.output.closed) return;
     if (found === undefined) {
       this.refuse();
       return;
     }
-    this.user = found;
-    this.watchExpiry();
+    this.login = this.settings.principals.add(found.principal, this);
+    this.permissions = new AmqpPermissions(found.name, this.login, peer, this.settings.audit);
     this.transition('tune');
     this.output.method(0, 'connection.tune', TUNE);
   }
@@ -300,17 +303,14 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
 
   private open(vhost: string): void {
     const { broker, context, log } = this.settings;
-    const user = this.user!;
-    const allows = user.rightsIn(vhost);
-    if (allows === undefined) {
-      throw new AmqpError('NOT_ALLOWED', `access to vhost '${vhost}' refused for user '${user.name}'`);
-    }
-    this.opened = broker.connect({ vhost, user: user.name, peer: this.peer, allows, details: this.details() }, this);
+    const { user } = this.permissions!;
+    const allows = this.permissions!.enter(vhost);
+    this.opened = broker.connect({ vhost, user, peer: this.peer, allows, details: this.details() }, this);
     this.vhost = vhost;
     context.timers.stop(this.timeout);
     this.transition('running');
     this.output.method(0, 'connection.open-ok', {});
-    log.info({ peer: this.peer, user: user.name, vhost }, 'AMQP connection open');
+    log.info({ peer: this.peer, user, vhost }, 'AMQP connection open');
   }
 
   private details(): ConnectionDetails {
@@ -326,41 +326,32 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     };
   }
 
-  /**
-   * Handles `connection.update-secret`, which replaces an expiring token. If the current credentials never expire, the
-   * new secret is accepted and ignored.
-   */
-  private async updateSecret(secret: string | Uint8Array): Promise<void> {
+  /** Handles `connection.update-secret`, which replaces a JWT. For other credentials, the new secret is ignored. */
+  private async updateSecret(secret: string | Uint8Array, previous: Promise<void> | undefined): Promise<void> {
     const { peer, mechanism } = this;
-    const { name, expires } = this.user!;
-    if (expires !== undefined) {
+    if (previous !== undefined) await previous;
+    if (this.phase === 'running' && this.login!.current.by === 'signature') {
       const password = typeof secret === 'string' ? secret : '';
-      const found = await this.settings.logIn({ mechanism, user: name, password, peer });
-      if (this.phase !== 'running') return;
-      if (found === undefined) {
-        this.close(new AmqpError('NOT_ALLOWED', 'the new secret was rejected'), 0);
-        return;
+      const found = await this.settings.logIn({ mechanism, user: this.permissions!.user, password, peer });
+      if (found === undefined) throw new AmqpError('NOT_ALLOWED', 'the new secret was rejected');
+      if (!this.login!.renew(found.principal)) {
+        this.settings.audit.note(this.permissions!.subject, 'renew', found.name, 'FORBIDDEN');
+        throw new AmqpError('NOT_ALLOWED', 'the new secret belongs to a different user');
       }
-      this.user = found;
-      this.watchExpiry();
     }
-    this.output.method(0, 'connection.update-secret-ok', {});
+    if (this.phase === 'running') this.output.method(0, 'connection.update-secret-ok', {});
   }
 
-  /** Closes the connection if, after a reload, its user no longer exists or has lost access to the virtual host. */
-  review(): void {
-    const { user, vhost } = this;
-    if (this.phase !== 'running' || user === undefined) return;
-    if (user.review() && user.rightsIn(vhost) !== undefined) return;
-    this.close(new AmqpError('CONNECTION_FORCED', 'access was revoked by a configuration change'), 0);
+  permissionsChanged(): void {
+    if (this.phase !== 'running') return;
+    if (!this.login!.current.role.mayEnter(this.vhost)) this.accessRevoked('the role has changed');
+    else for (const channel of this.channels) this.guard(() => channel.permissionsChanged());
   }
 
-  private watchExpiry(): void {
-    const { context, date } = this.settings;
-    const { expires } = this.user!;
-    context.timers.stop(this.expiry);
-    // Cap the delay at the timer maximum of 24.8 days.
-    if (expires !== undefined) context.timers.start(this.expiry, Math.min(2 ** 31 - 1, Math.max(0, expires - date())));
+  accessRevoked(reason: string): void {
+    if (this.phase === 'closing' || this.phase === 'closed') return;
+    this.settings.audit.note(this.permissions!.subject, 'revoke', reason, 'UNAUTHENTICATED');
+    this.close(new AmqpError('CONNECTION_FORCED', `access was revoked: ${reason}`), 0);
   }
 
   // ---- Flow control ----
@@ -419,8 +410,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
   }
 
   onTimer({ kind }: Timer): void {
-    if (kind === EXPIRY) this.close(new AmqpError('CONNECTION_FORCED', 'the token has expired'), 0);
-    else if (kind === TIMEOUT) this.timedOut();
+    if (kind === TIMEOUT) this.timedOut();
     else this.beat();
   }
 
@@ -476,7 +466,10 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     const { phase } = this;
     if (phase === 'closing' || phase === 'closed' || phase === 'header') return;
     const { log, context } = this.settings;
-    log.warn({ peer: this.peer, user: this.user?.name, error: error.message }, 'AMQP connection closed by the server');
+    log.warn(
+      { peer: this.peer, user: this.permissions?.user, error: error.message },
+      'AMQP connection closed by the server',
+    );
     this.guard(() => this.finish());
     this.output.method(0, 'connection.close', {
       replyCode: error.code,
@@ -531,8 +524,8 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, T
     const { timers } = this.settings.context;
     this.output.closed = true;
     timers.stop(this.heartbeats);
-    timers.stop(this.expiry);
     if (this.phase === 'running') await this.leave();
+    this.login?.release();
     timers.stop(this.timeout);
     if (this.phase !== 'closed') this.transition('closed');
     this.over(this);

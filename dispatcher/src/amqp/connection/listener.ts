@@ -35,11 +35,6 @@ export class AmqpListener {
     return [...this.connections].filter((connection) => !connection.paused).length;
   }
 
-  /** Closes the connections whose users lost access in a configuration reload. */
-  review(): void {
-    for (const connection of this.connections) connection.review();
-  }
-
   accept(socket: ClientSocket, peer: string, certificateName: string): AmqpConnection {
     const connection = new AmqpConnection(socket, peer, this.settings, certificateName, () => {
       this.connections.delete(connection);

@@ -41,6 +41,12 @@ export class PublishTargets {
     return found;
   }
 
+  /** Empties the cache, so that the next publish to each target checks the user's permission again. */
+  clear(): void {
+    this.slots.length = 0;
+    this.last = undefined;
+  }
+
   private read(bytes: Uint8Array): CachedPublish {
     const reader = new ByteReader(bytes);
     reader.u16();

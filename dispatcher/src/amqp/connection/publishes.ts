@@ -151,6 +151,12 @@ export class Publishes {
     this.broker.publish(target, current);
   }
 
+  /** Forgets the cached permission checks. Returns the targets of the incomplete and uncommitted messages. */
+  forgetTargets(): PublishTarget[] {
+    this.targets.clear();
+    return [...(this.transaction?.targets ?? []), ...(this.incoming === undefined ? [] : [this.incoming.target])];
+  }
+
   /** Makes the broker pass the buffered publishes to the queues. */
   flush(): void {
     // Drop the reference to the last message, which may be large.

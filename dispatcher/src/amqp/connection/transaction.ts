@@ -49,6 +49,11 @@ export class Transaction {
     this.publishes.push({ target: this.broker.reserve(target, kept), content: kept });
   }
 
+  /** The targets of the uncommitted messages. */
+  get targets(): PublishTarget[] {
+    return this.publishes.map(({ target }) => target);
+  }
+
   /**
    * Returns a collector for acknowledged or rejected deliveries. The outcome is applied when the transaction commits.
    */

@@ -8,7 +8,7 @@ import type { BrokerOperator } from '../broker/operator.js';
 import type { VirtualHost } from '../broker/virtual-host.js';
 import { AmqpError } from '../codec/reply.js';
 import type { AmqpUser } from '../connection/connection-settings.js';
-import { AuthenticatedUser, logIn } from '../login.js';
+import { logIn } from '../login.js';
 import { Created, HealthCheckError, type ManagementContext, NotFoundError } from './operation.js';
 import { routes } from './routes.js';
 
@@ -40,7 +40,7 @@ export class ManagementApi implements RemoteApi {
     const operation = route?.methods[method === 'HEAD' ? 'GET' : method];
     if (route === undefined) throw new NotFoundError();
     if (operation === undefined) return failure(405, 'method_not_allowed', `${method} is not supported for this path`);
-    const user = new AuthenticatedUser(login.name, login.principal, subject.authenticator);
+    const user = login;
     const names = parts.filter((_, index) => route.parts[index] === '*');
     const action = `${method} ${route.parts.join('/')}`;
     const note = (result: string) => {
@@ -75,7 +75,7 @@ export async function logInManagementClient(
   peer: string,
 ): Promise<RemoteLogin | undefined> {
   const found = await logIn(authenticator, core.log, { mechanism: 'PLAIN', user, password, peer });
-  return found && { name: user, principal: found.principal };
+  return found;
 }
 
 const fits = (wanted: readonly string[], parts: readonly string[]): boolean =>
@@ -89,8 +89,9 @@ function enterAs(
 ): { readonly host: VirtualHost; readonly user: BrokerUser } {
   const host = vhosts.get(vhost);
   if (host === undefined) throw new NotFoundError();
-  const allows = user.rightsIn(vhost);
-  if (allows !== undefined) return { host, user: { name: user.name, connection: undefined, allows } };
+  const { role } = user.principal;
+  const allows: BrokerUser['allows'] = (right, name) => role.allowsIn(vhost, right, name);
+  if (role.mayEnter(vhost)) return { host, user: { name: user.name, connection: undefined, allows } };
   throw new AmqpError('ACCESS_REFUSED', `access to vhost '${vhost}' refused for user '${user.name}'`);
 }
 

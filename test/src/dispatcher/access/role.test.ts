@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AccessRole, allCodes, joinedCodes } from '../../../../dispatcher/dist/access/role.js';
-import { Expiry } from '../../../../dispatcher/dist/peers/expiry.js';
 import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
 
 test('permission checks on merged code ranges agree with a linear search of the original ranges', () => {
@@ -35,7 +34,7 @@ test('closes a session when its token expires', async () => {
   const made = await MemoryDispatcher.start([{ code: 100 }]);
   const peer = await made.peer();
   const [state] = made.dispatcher.peers.values();
-  state!.expiry = new Expiry(state!.session, made.dispatcher.core, 5000);
+  state!.login!.update({ ...state!.principal, expires: made.dispatcher.date() + 5000 });
   await made.advance(4900);
   assert.equal(peer.closed, undefined);
   await made.advance(200);

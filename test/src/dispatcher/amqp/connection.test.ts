@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ANYBODY } from '../../../../dispatcher/dist/access/access.js';
 import type { MethodArguments } from '../../../../dispatcher/dist/amqp/codec/methods.js';
 import { encodeTable } from '../../../../dispatcher/dist/amqp/codec/table.js';
 import type { AmqpSettings } from '../../../../dispatcher/dist/amqp/connection/connection-settings.js';
@@ -189,7 +190,7 @@ test('update-secret renews an expiring token, and is ignored for credentials tha
   const logIn: AmqpSettings['logIn'] = async ({ user, password }) =>
     password === 'wrong'
       ? undefined
-      : { name: user, expires: Date.now() + 60_000, rightsIn: () => () => true, review: () => true };
+      : { name: user, principal: { ...ANYBODY, by: 'signature', expires: Date.now() + 60_000 } };
   const [expiring, lasting] = [await AmqpTestServer.open(context, {}, { logIn }), await AmqpTestServer.open(context)];
   for (const server of [expiring, lasting]) {
     const client = await server.client(context);

@@ -256,6 +256,8 @@ class MemoryChannel implements BrokerChannel {
     return this.broker.find(name).ready.splice(0).length;
   }
 
+  checkPermissions(): void {}
+
   target(exchange: string, routingKey: string): PublishTarget {
     if (exchange !== '') this.checkExchange(exchange);
     return { exchange, routingKey };

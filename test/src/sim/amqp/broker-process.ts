@@ -5,6 +5,7 @@ import { Broker } from '../../../../dispatcher/dist/amqp/broker/broker.js';
 import { toNative } from '../../../../dispatcher/dist/amqp/broker/format/native-form.js';
 import { AmqpConnection } from '../../../../dispatcher/dist/amqp/connection/connection.js';
 import type { AmqpSettings } from '../../../../dispatcher/dist/amqp/connection/connection-settings.js';
+import { openLogins } from '../../support/amqp-logins.js';
 import { SimProcess, type SimulatedRuntime } from '../../support/simulated-runtime.js';
 import type { SimulatedDisk } from '../../support/simulated-store.js';
 import { SimTcp, type TcpTap } from './tcp.js';
@@ -66,9 +67,7 @@ export class SimBroker {
       broker.open();
       this.queues = queues;
       this.broker = broker;
-      const guest = { name: 'guest', expires: undefined, rightsIn: () => () => true, review: () => true };
-      const logIn = async () => guest;
-      this.settings = { broker, context, log, version: '0', maxMessage: 1_000_000, date, logIn };
+      this.settings = { broker, log, version: '0', maxMessage: 1_000_000, ...openLogins(context, date) };
     };
     open().catch((error) => world.fail(error));
   }

@@ -208,7 +208,7 @@ export class NothingLeft extends Checker {
     // share one timer, and so do the former peers.
     const timers = this.sim.dispatcherProcess!.timers.size;
     const own = ([...dispatcher.queues.all()].length > 0 ? 1 : 0) + (peerTable.former.size > 0 ? 1 : 0);
-    const expiring = peersOf(dispatcher).filter(({ expiry }) => expiry !== undefined).length;
+    const expiring = peersOf(dispatcher).filter(({ principal }) => principal.expires !== undefined).length;
     this.check(timers === 2 * peers.size + expiring + own, () => `${timers} timers, ${peers.size} sessions`);
     for (const { name, outbox, requests } of peers.values()) {
       this.check(

@@ -20,7 +20,7 @@ export const REPLY_TO = 'amq.rabbitmq.reply-to';
 
 /** The connection state and callbacks that a channel's publisher uses. */
 export interface PublisherTerms extends OutcomeListener {
-  /** Login name of the user. The `user_id` property of a published message must match this name. */
+  /** Authenticated name of the user. The `user_id` property of a published message must match this name. */
   readonly user: string;
   /** Name of the queue that `amq.rabbitmq.reply-to` resolves to, if the channel consumes direct replies. */
   readonly replyQueue: string | undefined;

@@ -82,6 +82,10 @@ export class QueueConsumer implements BrokerConsumer, Contender {
     return terms.noAck && shared > 0 ? room : Math.min(room, shared);
   }
 
+  get isCancelled(): boolean {
+    return this.stopped;
+  }
+
   get isReceiving(): boolean {
     return this.started && !this.stopped && this.queue.isActive(this);
   }

@@ -1,0 +1,36 @@
+import type { Principal } from '../access/access.js';
+import type { AuditSubject, AuditTrail } from '../access/audit.js';
+import { describeResource } from './broker/names.js';
+import type { PermissionCheck } from './broker/ports.js';
+import { AmqpError } from './codec/reply.js';
+
+/** Checks the virtual host permissions of an AMQP client, and writes denials to the audit log. */
+export class AmqpPermissions {
+  /** @param login Provides the client's principal at the time of each check. */
+  constructor(
+    readonly user: string,
+    private readonly login: { readonly current: Principal },
+    private readonly address: string,
+    private readonly audit: AuditTrail,
+  ) {}
+
+  get subject(): AuditSubject {
+    return { session: 0, name: this.user, role: this.login.current.role.name, address: this.address };
+  }
+
+  /**
+   * Returns the permission check for the queues and exchanges of a virtual host.
+   * @throws AmqpError NOT_ALLOWED if the client has no access to the virtual host.
+   */
+  enter(vhost: string): PermissionCheck {
+    if (!this.login.current.role.mayEnter(vhost)) {
+      this.audit.note(this.subject, 'open', `vhost '${vhost}'`, 'FORBIDDEN');
+      throw new AmqpError('NOT_ALLOWED', `access to vhost '${vhost}' refused for user '${this.user}'`);
+    }
+    return (right, name, kind) => {
+      if (this.login.current.role.allowsIn(vhost, right, name)) return true;
+      this.audit.note(this.subject, right, describeResource(kind, name, vhost), 'FORBIDDEN');
+      return false;
+    };
+  }
+}
