@@ -113,3 +113,12 @@ test('a damaged chain and a missing key do not hold back a new JWT key', async (
   assert.match(warnings(), /chain cannot be used/);
   assert.equal(await subjects(), OLD);
 });
+
+test('a token that is read from a file changes with the file', async (t) => {
+  const file = join(folder(t), 'token');
+  writeFileSync(file, 'first-token\n');
+  const local = await InProcessDaemon.start(t, [], { tokens: [`\${file:${file}}`] });
+  writeFileSync(file, 'second-token\n');
+  await until(() => local.dispatcher.tokens.join() === 'second-token', 'the new token is in use');
+  assert.doesNotMatch(JSON.stringify(local.logged), /(first|second)-token/);
+});
