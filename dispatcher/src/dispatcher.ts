@@ -70,7 +70,7 @@ export interface DispatcherOptions {
   /** Returns the wall-clock time in ms since the Unix epoch. Used for timestamps that outlive the process. */
   readonly date?: () => number;
   readonly uptime?: () => Uptime;
-  /** Measures the process. Without it, only `memory.limit` from the configuration applies, to the accounted bytes. */
+  /** Measures the memory of the process. If omitted, only message buffers count against `memory.limit`. */
   readonly memoryProbe?: MemoryProbe;
   /** Proves to another dispatcher that this dispatcher holds its private key. */
   readonly prove?: ConnectionOptions['prove'];

@@ -203,7 +203,7 @@ function buildRetry(input: Required<QueueOptionsInput>['retry']): RetryPolicy {
   if (input === 'immediate') return input;
   const { immediateRetries, factor, jitter, ...delays } = { ...backoffDefaults, ...input };
   const initialDelay = milliseconds(delays.initialDelay);
-  // The default maximum must not shorten a longer initial delay.
+  // Raise the default `maxDelay` if `initialDelay` is longer.
   const maxDelay = Math.max(initialDelay, milliseconds(delays.maxDelay));
   return { immediateRetries, initialDelay, factor, maxDelay, jitter };
 }

@@ -10,7 +10,9 @@ const MAX_NESTING = 8;
 const FORMS = `use \${NAME}, \${NAME:-default} or \${file:PATH}, or write $\${ for the literal text \${`;
 /** Matches a value that was probably meant as a placeholder, such as `$TOKEN`, `$(TOKEN)`, `%TOKEN%` or `{{ token }}`. */
 const OTHER_SYNTAX = /^(\$[A-Z_][A-Z\d_]*|\$\([A-Za-z_]\w*\)|%[A-Z_][A-Z\d_]*%|\{\{.*\}\})$/;
-/** Substituted values shorter than this are too common to be searched for in unrelated text. */
+/**
+ * Minimum length of a substituted value that is redacted everywhere. Shorter values would also match unrelated text.
+ */
 const MIN_SECRET = 6;
 
 class PlaceholderError extends Error {}
@@ -27,8 +29,8 @@ class Expansion {
   ) {}
 
   /**
-   * Reads to the end of the text, or inside a placeholder to its closing brace.
-   * @param isUsed False for a default that does not apply, whose variables and files need not exist.
+   * Expands the text up to its end or, inside a placeholder, up to the closing brace.
+   * @param isUsed False while skipping a default value that is not needed, whose variables and files need not exist.
    * @throws PlaceholderError
    */
   read(depth = 0, isUsed = true): string {
@@ -102,7 +104,7 @@ function withoutFinalLineBreaks(text: string): string {
 export class Placeholders {
   /** The values that may be secrets, each with the text to show instead. */
   readonly hidden = new Map<string, string>();
-  /** Every substituted value, including short ones, for hiding where it is quoted. */
+  /** Maps each expanded string, as error messages quote it, to its original text. */
   private readonly quoted = new Map<string, string>();
 
   constructor(

@@ -5,12 +5,12 @@ import { ConfigurationError, formatProblem } from './problems.js';
 /** The contents of files, by absolute path. */
 type Contents = ReadonlyMap<string, string>;
 
-/** Maximum number of changed files for which `renew` tries every pair. */
+/** Maximum number of changed files for which every pair of files is tried as a certificate and its key. */
 const MAX_PAIRED_FILES = 8;
 
 export interface Renewal {
   readonly snapshot: ConfigurationSnapshot;
-  /** The changed files whose new contents `snapshot` has. */
+  /** The changed files whose new contents were accepted. */
   readonly accepted: readonly string[];
   /** The reasons why other changed files keep their previous contents. */
   readonly problems: readonly string[];
@@ -19,8 +19,8 @@ export interface Renewal {
 }
 
 /**
- * A valid configuration together with the contents of all files that it was built from. Renewed key files are applied
- * to this copy of the configuration file, so that a renewal never applies an edit that nobody has reloaded yet.
+ * A valid configuration together with the contents of all files that it was built from. A renewed certificate is
+ * combined with this saved copy, so that edits to the configuration file take effect only on a reload.
  */
 export class ConfigurationSnapshot {
   readonly loaded: LoadedConfiguration;

@@ -3,30 +3,37 @@ import { PageArena } from './page-arena.js';
 import { ReadCache } from './read-cache.js';
 
 const MIB = 1024 * 1024;
-/** Fraction of the limit above which memory is under pressure. The rest absorbs garbage and data already in transit. */
+/**
+ * Fraction of the memory limit above which caches are evicted and publishers are blocked. The rest is headroom for
+ * garbage and for data that is already in transit.
+ */
 const HIGH_WATERMARK = 0.8;
-/** Fraction of the limit above which measured memory triggers a garbage collection. */
+/** Fraction of the memory limit above which a garbage collection is forced. */
 const COLLECT_AT = 0.85;
-/** Fraction of the limit that queued messages may always use, so that other uses cannot block publishers forever. */
+/**
+ * Fraction of the memory limit that queued messages may always use, so that other uses cannot block publishers forever.
+ */
 const MIN_ALLOWANCE = 1 / 8;
-/** The alarm clears when queued messages have dropped to this fraction of their allowance. */
+/** The memory alarm clears when queued messages have dropped to this fraction of the size that raised it. */
 const CLEAR_AT = 0.9;
-/** Fraction of the limit for published messages that are not stored yet. */
+/** Maximum fraction of the memory limit for published messages that are not stored yet. */
 export const MAX_UNSTORED = 1 / 3;
-/** Fraction of the limit that the read cache may use. */
+/** Maximum fraction of the memory limit for the read cache. */
 const CACHE_SHARE = 1 / 8;
-/** Under pressure, an account that exceeds this fraction of the limit stops growing. */
+/**
+ * When memory is low, subscriber buffers or retained responses stop growing if they exceed this fraction of the limit.
+ */
 const FAIR_SHARE = 1 / 16;
 /** Forced garbage collections are separated by this multiple of their duration, and by at least `MIN_PAUSE` ms. */
 const PAUSE_FACTOR = 9;
 const MIN_PAUSE = 100;
-/** An idle process collects garbage after releasing at least this many bytes, to return them to the system. */
+/** Minimum number of released bytes for which an idle process forces a garbage collection. */
 const MIN_RELEASE = 32 * MIB;
 const TICK_MS = 1000;
 /** Minimum time between two logged alarms, in milliseconds. */
 const LOG_INTERVAL = 10_000;
 
-/** Measures the memory of the process. Without a probe, the budget relies on its accounts alone. */
+/** Measures the actual memory use of the process. */
 export interface MemoryProbe {
   /** The limit in bytes that applies if the configuration has none. */
   readonly defaultLimit: number;
@@ -60,7 +67,7 @@ export class MemoryAccount {
     this.budget.changed(bytes);
   }
 
-  /** Whether memory is under pressure and this account is a major cause, so that its users must stop growing. */
+  /** Whether buffers of this kind must stop growing, because memory is low and they use a large share of it. */
   get isFrozen(): boolean {
     const { budget } = this;
     return budget.underPressure && this.bytes > budget.limit * FAIR_SHARE;
@@ -76,7 +83,7 @@ export class MemoryBudget implements Flushable {
   readonly queues = new MemoryAccount(this);
   /** Published messages that a queue has accepted but not yet stored. */
   readonly publishing = new MemoryAccount(this);
-  /** Published messages that were received but are held back before their queues. */
+  /** Messages received from publishers that are currently blocked. */
   readonly blocked = new MemoryAccount(this);
   /** AMQP messages that have only partly arrived, and uncommitted transactions. */
   readonly incoming = new MemoryAccount(this);
@@ -95,23 +102,23 @@ export class MemoryBudget implements Flushable {
   alarms = 0;
   /** The time at which the current alarm was raised, on the monotonic clock. */
   alarmSince = 0;
-  /** Whether total usage is above the high watermark even after the cache was evicted. */
+  /** Whether memory use is close to the limit even without the read cache. */
   underPressure = false;
-  /** Called after the alarm or the pressure has changed. */
+  /** Called when `alarm` or `underPressure` has changed. */
   onChange: (() => void) | undefined = undefined;
-  /** Bytes that queued messages may use. */
+  /** Size that queued messages may reach before publishers are blocked, in bytes. */
   private allowance = Number.POSITIVE_INFINITY;
   /** Credit granted to publishers, which they can still send after the alarm is raised. */
   private reserved = 0;
-  /** Measured bytes that are in none of the exact accounts, without garbage. */
+  /** Memory used by everything except queued and cached messages, in bytes. Excludes garbage. */
   private other = 0;
-  /** Bytes added and released since the last review, and the amount that triggers the next review. */
+  /** Bytes allocated and released since the last check of memory use, and the amount that triggers the next check. */
   private turnover = 0;
   private reviewAfter = Number.POSITIVE_INFINITY;
   private scheduled = false;
   private idle = true;
   private closed = false;
-  /** Highest sum of the accounts since the last garbage collection. */
+  /** Peak size of all tracked buffers since the last garbage collection, in bytes. */
   private peak = 0;
   private nextCollection = 0;
   private nextLog = Number.NEGATIVE_INFINITY;
@@ -135,12 +142,12 @@ export class MemoryBudget implements Flushable {
     this.schedule();
   }
 
-  /** Whether new publishes must wait. Unlike `alarm`, the value is also current in the middle of a burst. */
+  /** Whether new publishes must wait. Unlike `alarm`, which is updated periodically, this value is always current. */
   get isFull(): boolean {
     return this.alarm || this.backlog > this.allowance;
   }
 
-  /** Calls `resume` once, in a later step, when publishes are accepted again. */
+  /** Calls `resume` once, asynchronously, when there is memory for new publishes again. */
   whenAvailable(resume: () => void): void {
     this.waiting.push(resume);
     this.schedule();
@@ -173,28 +180,34 @@ export class MemoryBudget implements Flushable {
     };
   }
 
-  /** Called by the accounts. */
+  /** Schedules a check of memory use once enough bytes have been allocated or released. */
   changed(bytes: number): void {
     this.turnover += Math.abs(bytes);
     if (this.turnover > this.reviewAfter) this.schedule();
   }
 
-  /** Bytes that publishers have added. Blocked messages are left out, or they would keep their own alarm raised. */
+  /**
+   * Size of the messages that queues hold in memory. Messages from blocked publishers are excluded, or the alarm could
+   * never clear.
+   */
   private get backlog(): number {
     return this.queues.bytes + this.publishing.bytes;
   }
 
-  /** Sum of the accounts that count each byte once. */
+  /** Total size of the queued, blocked and cached messages, which is known exactly. */
   private get exact(): number {
     return this.backlog + this.blocked.bytes + this.cache.bytes;
   }
 
-  /** Sum of the accounts whose real size only a probe can tell. */
+  /** Estimated size of the remaining tracked buffers, some of which share their memory. */
   private get estimated(): number {
     return this.incoming.bytes + this.outboxes.bytes + this.retained.bytes + this.ids.bytes;
   }
 
-  /** Reviews usage at the end of the step, so that eviction and callbacks never interrupt the code that allocates. */
+  /**
+   * Schedules a check of memory use after the current event, so that cache eviction never interrupts the code that
+   * allocates.
+   */
   private schedule(): void {
     if (this.scheduled || this.closed) return;
     this.scheduled = true;
@@ -221,7 +234,7 @@ export class MemoryBudget implements Flushable {
     this.alarm = alarm;
     this.underPressure = underPressure;
     this.turnover = 0;
-    // While the alarm is raised, any release may clear it.
+    // During an alarm, check after every change, so that publishers are unblocked promptly.
     this.reviewAfter = alarm ? 0 : Math.min(4 * MIB, limit / 128);
     if (this.probe !== undefined && !this.idle && !this.timer.active) this.ports.timers.start(this.timer, TICK_MS);
     if (hasChanged) this.onChange?.();
@@ -234,7 +247,7 @@ export class MemoryBudget implements Flushable {
     if (alarm) {
       this.alarms++;
       this.alarmSince = now;
-      // With a slow consumer, the alarm is raised and cleared continually.
+      // Rate-limit the log, because with a slow consumer the alarm is raised and cleared continually.
       this.isLogged = now >= this.nextLog;
       if (this.isLogged) this.nextLog = now + LOG_INTERVAL;
     }
@@ -243,7 +256,10 @@ export class MemoryBudget implements Flushable {
     else this.log.info(fields, 'memory alarm cleared');
   }
 
-  /** Updates `other`. A measurement may include garbage, so only a garbage collection can prove that `other` has grown. */
+  /**
+   * Estimates the memory used by everything except messages. A measurement includes garbage, so the estimate normally
+   * rises only after a garbage collection.
+   */
   private measure(): void {
     const { probe, limit } = this;
     if (probe === undefined) {
@@ -254,7 +270,7 @@ export class MemoryBudget implements Flushable {
     const used = probe.used(limit, this.pages);
     const unaccounted = Math.max(0, used - this.exact);
     if (used > limit * COLLECT_AT && this.ports.clock.now() >= this.nextCollection) this.collect(probe);
-    // Above the limit there is no time to wait for the next collection.
+    // Above the limit, trust the measurement without waiting for a garbage collection.
     else if (this.other === 0 || unaccounted < this.other || used > limit) this.other = unaccounted;
   }
 
@@ -268,7 +284,9 @@ export class MemoryBudget implements Flushable {
     this.peak = this.exact + this.estimated;
   }
 
-  /** V8 does not collect an idle process, which would keep the memory of a purged queue, or a stale alarm, forever. */
+  /**
+   * Collects garbage when the process is idle. V8 would not, so the memory of a purged queue would never be released.
+   */
   private tick(): void {
     const wasIdle = this.idle;
     const released = this.peak - this.exact - this.estimated;

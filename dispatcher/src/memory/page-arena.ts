@@ -13,7 +13,7 @@ const Resizable = ArrayBuffer as unknown as new (bytes: number, options: { maxBy
 /** Allocates memory pages from the operating system. `resize(0)` returns them immediately. */
 const allocatePages = (bytes: number): ResizableBuffer => new Resizable(bytes, { maxByteLength: bytes });
 
-/** A byte range in the arena. The range moves when its slab is compacted. */
+/** The location of stored bytes within a slab of memory. The location changes when the slab is compacted. */
 export interface PageBlock {
   readonly length: number;
   slab: Slab | undefined;
@@ -33,9 +33,9 @@ class Slab {
 }
 
 /**
- * Holds the backlog of in-memory queues in pages that can be returned to the operating system. Ordinary buffers come from
- * `malloc`, which keeps freed memory in the process. Data is only copied in and out, because code that also sees views of
- * resizable buffers becomes slower.
+ * Allocator for the backlog of in-memory queues, whose memory can be returned to the operating system. Ordinary buffers
+ * come from `malloc`, which keeps freed memory in the process. Callers get copies instead of views, because views of
+ * resizable buffers slow down the code that reads them.
  */
 export class PageArena {
   /** Total size of the slabs in use, in bytes. */
@@ -57,7 +57,7 @@ export class PageArena {
     return this.unused.reduce((sum, { bytes }) => sum + bytes.length, 0);
   }
 
-  /** Copies bytes into the arena. */
+  /** Stores a copy of the bytes and returns its location. */
   store(bytes: Uint8Array): PageBlock {
     const block: PageBlock = { length: bytes.length, slab: undefined, offset: 0 };
     this.write(block, bytes);

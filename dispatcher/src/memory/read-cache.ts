@@ -3,13 +3,13 @@ const MAX_TAIL_BYTES = 64 * 1024 * 1024;
 /** Maximum number of concurrent reads from the store. Their results use memory before the cache can count them. */
 const MAX_READS = 8;
 
-/** Holds copies of messages that can be read again from the store, or rebuilt from shared memory. */
+/** An owner of cached messages, which can be loaded again after eviction. */
 export interface CacheHolder {
-  /** Drops all copies. The cache has already subtracted their size. */
+  /** Drops all cached messages. The cache has already subtracted their size. */
   evict(): void;
 }
 
-/** Holders and their sizes in bytes, least recently used first. */
+/** The owners of cached messages and their sizes in bytes, least recently used first. */
 class Tier {
   readonly sizes = new Map<CacheHolder, number>();
   bytes = 0;
@@ -32,7 +32,7 @@ export class ReadCache {
     return this.tails.bytes + this.readers.bytes;
   }
 
-  /** The number of bytes that each reader can hold without evicting the others. */
+  /** The number of bytes that each consumer group can cache without evicting the messages of other groups. */
   get readerShare(): number {
     return this.capacity / (2 * (this.readers.sizes.size + 1));
   }
@@ -61,7 +61,10 @@ export class ReadCache {
     }
   }
 
-  /** Records the size of a holder. If the holder grew, it becomes the most recently used and others may be evicted. */
+  /**
+   * Records how many bytes an owner has cached. If the size grew, the owner becomes the most recently used, and other
+   * owners may be evicted.
+   */
   resize(tier: Tier, holder: CacheHolder, bytes: number): void {
     const change = bytes - (tier.sizes.get(holder) ?? 0);
     if (change === 0) return;

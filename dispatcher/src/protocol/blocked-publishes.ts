@@ -14,7 +14,7 @@ interface BlockedRun {
  * because storing a message on disk releases its memory.
  */
 export class BlockedPublishes {
-  /** The blocked runs of each session. The map is in round-robin order. */
+  /** The blocked message batches of each session. The map is in round-robin order. */
   private readonly blocked = new Map<Peer, Fifo<BlockedRun>>();
   /** Sessions whose receive window is reserved in the memory budget. */
   private readonly publishers = new WeakSet<Peer>();
@@ -34,7 +34,9 @@ export class BlockedPublishes {
     return publishing.bytes + blocked.bytes > limit * MAX_UNSTORED;
   }
 
-  /** Whether a publish must wait. Once one run of a session waits, all later runs wait too, to preserve their order. */
+  /**
+   * Whether a publish must wait. Once one publish of a session waits, all later ones wait too, to preserve their order.
+   */
   blocks(peer: Peer, queue: Queue): boolean {
     if (this.blocked.size > 0 && this.blocked.has(peer)) return true;
     if (queue.durable) return false;

@@ -46,7 +46,7 @@ export class Consumer implements MemberPort, QueueReader, Contender {
      * group, a random consumer ID is appended.
      */
     readonly epoch: Uint8Array,
-    /** Divides the session's credit among its consumers. */
+    /** Shares the session's flow-control credit fairly among its consumers. */
     private readonly credit: FairShare<Consumer>,
   ) {
     this.line = peer.core.lines.allocate(this);

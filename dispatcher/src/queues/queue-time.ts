@@ -11,7 +11,7 @@ const MIN_SLEEP = 5000;
 /** A warning is logged if the system date turns out to have been wrong by at least this much, in ms. */
 const MIN_DATE_ERROR_MS = 60_000;
 
-/** Number of changes of the difference between the system date and the queue clock that are remembered. */
+/** Maximum number of system clock adjustments that are remembered for computing publish times. */
 const MAX_LEADS = 64;
 /** Differences between two readings of the system date up to this size are rounding errors, in ms. */
 const ROUNDING = 2;
@@ -41,7 +41,7 @@ export class QueueTime {
   private storedLead: number;
   /** Downtime that was estimated from the system date at startup and added to the queue clock, in ms. */
   private assumedDowntime = 0;
-  /** How far the system date was ahead of the queue clock from each time on, oldest first. */
+  /** History of the offset between the system date and the queue's monotonic clock, oldest first. */
   private leads = [{ from: 0, lead: 0 }];
 
   constructor(private readonly sources: TimeSources) {
@@ -63,7 +63,10 @@ export class QueueTime {
     return Math.max(0, time + leads[index]!.lead);
   }
 
-  /** Records that the system date has moved against the queue clock, if it has by more than `tolerance` ms. */
+  /**
+   * Records a change of the offset between the system date and the queue's monotonic clock, if the change exceeds
+   * `tolerance` ms.
+   */
   noteDate(tolerance = STEP - 1): void {
     const { lead, leads } = this;
     if (Math.abs(lead - leads.at(-1)!.lead) <= tolerance) return;

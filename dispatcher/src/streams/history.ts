@@ -34,7 +34,7 @@ export abstract class History {
 
   /** Retains consecutive responses for late subscribers. Returns the number of keys evicted to stay within the limits. */
   add(buffer: Uint8Array, start: number, end: number, account: MemoryAccount): number {
-    // Under memory pressure the history stops growing, but it can always hold one response.
+    // When memory is low, retain no more bytes than before, but always at least one response.
     const frozen = account.isFrozen ? Math.max(this.bytes, readU32(buffer, start)) : this.maxBytes;
     const evicted = this.retain(buffer, start, end, Math.min(this.maxBytes, frozen));
     this.report(account, this.bytes + this.size * RESPONSE_OVERHEAD);
@@ -43,7 +43,7 @@ export abstract class History {
 
   protected abstract retain(buffer: Uint8Array, start: number, end: number, maxBytes: number): number;
 
-  /** Sets the history's entry in the memory account. Pass 0 when the history is discarded. */
+  /** Reports the size of the retained responses to the memory budget. Pass 0 when they are discarded. */
   report(account: MemoryAccount, bytes: number): void {
     account.add(bytes - this.reported);
     this.reported = bytes;

@@ -60,7 +60,10 @@ export async function runRedrive({ queues, broker }: AdminContext, fields: Field
   return { deadLetterQueue, ...report };
 }
 
-/** Returns the code of the queue to read. A queue that receives no dead letters stands for its own dead letter queue. */
+/**
+ * Returns the code of the dead letter queue to read. The user may name either that queue or the queue whose messages
+ * failed.
+ */
 function deadLetterQueueOf(queues: Queues, code: number): number {
   const deadLetter = queues.find(code)?.options.deadLetter ?? 0;
   if (deadLetter === 0) return code;

@@ -29,7 +29,7 @@ export class BrokerConnectionImpl implements BrokerConnection, QueueOwner {
   /** Channels with buffered publishes that have not been passed to the queues yet. */
   readonly publishing = new Set<BrokerChannelImpl>();
   readonly flow: ConnectionFlow;
-  /** Divides the socket among the connection's consumers. */
+  /** Gives the connection's consumers fair turns at writing to the socket. */
   readonly socketShare = new FairShare<QueueConsumer>(({ port }) => (port.ready ? Number.POSITIVE_INFINITY : 0));
 
   constructor(

@@ -145,8 +145,8 @@ export interface BrokerChannel {
    */
   publish(target: PublishTarget, content: PublishedContent): void;
   /**
-   * Validates and routes a message of a transaction. Publishing the message to the returned target uses that route,
-   * even if exchanges or bindings change before the commit.
+   * Validates and routes a message that is published in a transaction. The result remembers the destination queues, so
+   * changes to exchanges or bindings before the commit do not affect the message.
    * @throws AmqpError if the message is rejected.
    */
   reserve(target: PublishTarget, content: PublishedContent): PublishTarget;
@@ -167,7 +167,7 @@ export interface BrokerChannel {
 
   // ---- Consuming ----
 
-  /** Runs `work`, which requeues several groups of the channel's deliveries, and redelivers them only afterwards. */
+  /** Runs a callback that requeues messages, and delays their redelivery until the callback has returned. */
   requeueTogether(work: () => void): void /**
    * Implements `basic.qos`. The count applies to each new consumer, or to the whole channel if `global` is set. 0 means
    * unlimited.
@@ -223,7 +223,7 @@ export interface BindingTerms {
 export interface PublishTarget {
   readonly exchange: string;
   readonly routingKey: string;
-  /** For a target from `reserve`: whether a queue of its route has been deleted since. */
+  /** In a transaction, whether one of the message's destination queues was deleted before the commit. */
   readonly hasLostQueue?: () => boolean;
 }
 

@@ -152,7 +152,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     return end;
   }
 
-  /** Makes the channel wait if the frame must not overtake earlier publishes. Returns true in that case. */
+  /** Defers a frame that must wait for the channel's earlier publishes. Returns true if the frame was deferred. */
   private stopsAt(bytes: Uint8Array, at: number): boolean {
     return this.barrier.applies(methodIn(bytes, at)) && this.awaitPublishes();
   }
@@ -213,7 +213,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
       case REJECT:
         if (end - at !== SETTLEMENT_FRAME)
           throw new AmqpError('SYNTAX_ERROR', 'the payload of an acknowledgement must be 13 bytes');
-        // Rejections are not batched, so they must not overtake the batched publishes and acknowledgements.
+        // Flush the buffered publishes and acknowledgements first, because a rejection takes effect immediately.
         if (id !== ACK) this.passBatches();
         if (this.acknowledge(id, bytes, at)) return end;
         throw new AmqpError('PRECONDITION_FAILED', `unknown delivery tag ${readU64BE(bytes, payload + 4)}`);
@@ -269,7 +269,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     // If one of the queued frames started another asynchronous method, the rest must keep waiting.
     this.waiting = waiting.slice(next);
     this.flushInput();
-    // Reading may resume here, so the frames that are left must already be back in `waiting`.
+    // Put the unprocessed frames back first, because this call may resume reading from the socket.
     this.owner.deferred(-handled);
     if (!this.busy) this.owner.wentIdle();
   }
@@ -298,7 +298,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
   }
 
   private passBatches(): void {
-    // If the order matters, the barrier has held back every acknowledgement that followed a publish.
+    // Acknowledgements can go first here, because any that depend on an earlier publish have already waited for it.
     if (this.broker.feedsItself) this.acks.flush(ack);
     this.publishes.flush();
     this.acks.flush(ack);
@@ -307,8 +307,8 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
   // ---- Acknowledgements ----
 
   /**
-   * Applies the acknowledgements that wait behind a method at the barrier. Only consumers can clear the alarm that
-   * blocks the earlier publishes, so their acknowledgements must not wait for those publishes.
+   * Applies acknowledgements that are queued behind a blocked publish. They must not wait, because only
+   * acknowledgements can free the memory or disk space that unblocks the publish.
    */
   private settleDeferred(): void {
     let isFenced = this.publishes.transaction !== undefined;

@@ -158,8 +158,8 @@ export class Channels implements ChannelOwner {
   }
 
   /**
-   * Resolves when everything that the client has sent has taken effect, or when the wait is aborted. Publishes that an
-   * alarm blocks are not awaited, because the broker keeps them after the connection has closed.
+   * Resolves when everything that the client has sent has taken effect, or when the wait is aborted. Publishes that are
+   * blocked by a memory or disk alarm are not awaited, because the broker keeps them after the connection has closed.
    */
   async whenSettled(): Promise<void> {
     this.flushInput();
@@ -174,7 +174,10 @@ export class Channels implements ChannelOwner {
     return [...this].filter(({ barrier }) => barrier.lift()).length > 0;
   }
 
-  /** Applies the acknowledgements that wait behind publishes, now that an alarm blocks those publishes. */
+  /**
+   * Applies the acknowledgements that are queued behind publishes. Called when a memory or disk alarm blocks those
+   * publishes.
+   */
   publishersBlocked(): void {
     for (const channel of this) if (channel.barrier.isStalled) channel.flushInput();
   }

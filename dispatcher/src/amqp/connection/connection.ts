@@ -392,7 +392,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, P
 
   blocked(reason: string): void {
     this.notifyBlocked(reason);
-    // An alarm can start in the middle of a delivery or a publish, when acknowledgements cannot be applied.
+    // Defer the acknowledgements, because an alarm can start in the middle of a delivery or a publish.
     void Promise.resolve().then(() => this.channels.publishersBlocked());
   }
 
@@ -415,7 +415,8 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, P
   }
 
   private timedOut(): void {
-    // Give up the order of a departed client's methods, so that the publishes deferred behind them are not lost.
+    // The client has disconnected, so stop enforcing the order of its methods. Otherwise its remaining publishes would
+    // be lost.
     if (this.channels.liftBarriers()) {
       this.settings.context.timers.start(this.timeout, CLOSE_MS);
       return;

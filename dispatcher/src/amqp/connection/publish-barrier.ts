@@ -3,7 +3,9 @@ import { methodId } from '../codec/methods.js';
 
 const PUBLISH = methodId('basic.publish');
 const SETTLEMENTS = [methodId('basic.ack'), methodId('basic.nack'), methodId('basic.reject')];
-/** Methods that change the meaning of later acknowledgements, which therefore never overtake them. */
+/**
+ * AMQP methods that change the meaning of later acknowledgements. An acknowledgement must never overtake one of them.
+ */
 const FENCES = [methodId('basic.recover'), methodId('basic.recover-async'), methodId('tx.select')];
 
 export const isSettlement = (method: number): boolean => SETTLEMENTS.includes(method);
@@ -51,7 +53,7 @@ export class PublishBarrier {
     });
   }
 
-  /** Ends the current wait and disables the barrier. Returns true if the channel was waiting. */
+  /** Stops making the channel's methods wait for earlier publishes. Returns true if a method was waiting. */
   lift(): boolean {
     const { release } = this;
     this.lifted = true;

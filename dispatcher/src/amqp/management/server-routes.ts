@@ -58,7 +58,9 @@ function hasDiskAlarm({ backpressure, queues }: Broker): boolean {
   return backpressure.storeFailure !== undefined || queues.refusal() !== undefined;
 }
 
-/** The health check that fails while publishers are blocked. `scope` words the reason as RabbitMQ does. */
+/**
+ * Creates a health check that fails while publishers are blocked. `scope` completes RabbitMQ's wording of the reason.
+ */
 const alarmCheck = (scope: string): ManagementOperation => ({
   right: 'view',
   run({ broker, subject }) {

@@ -43,7 +43,7 @@ export class HistoryId {
   }
 
   /**
-   * Allows the cluster's random ID to change again before this node rejoins. The cluster may have restarted with a new
+   * Marks the known cluster ID as provisional while this node rejoins, because the cluster may have restarted with a new
    * ID in the meantime.
    */
   invalidate(): void {

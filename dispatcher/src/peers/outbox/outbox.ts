@@ -62,7 +62,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
   private readonly latest = new Map<Recipient, Map<string, OutboxEntry>>();
   /** Bytes dropped since the last response was sent. */
   private droppedBytes = 0;
-  /** The size at which memory pressure froze the outbox, in bytes, or 0. */
+  /** The size of the outbox when memory became low, in bytes, or 0. The outbox may not grow beyond that size. */
   private frozenAt = 0;
 
   constructor(

@@ -40,7 +40,10 @@ export class ChunkLoader {
     return this.stopped;
   }
 
-  /** Starts a read. If too many groups are reading, nothing is read, and `resume` is called when this group may try again. */
+  /**
+   * Starts a read from the store. If too many reads are in progress, calls `resume` later instead, so that the caller
+   * can try again.
+   */
   load<Result>(read: () => Promise<Result>, { loaded, failed }: LoadHandlers<Result>): void {
     const { cache } = this.queue.host.memory;
     if (!cache.beginRead(this.resume)) return;
@@ -49,7 +52,7 @@ export class ChunkLoader {
       (result) => {
         this.reading = false;
         if (!this.stopped) loaded(result);
-        // Waiting groups go first, so that a fast consumer cannot keep the slot.
+        // Let waiting consumer groups read first, so that a fast consumer cannot starve them.
         cache.endRead();
         if (!this.stopped) this.resume();
       },

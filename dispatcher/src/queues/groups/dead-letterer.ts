@@ -73,7 +73,8 @@ export class DeadLetterer {
     const chunk = this.chunkOf(sequence);
     if (chunk === undefined) return false;
     this.waiting.delete(sequence);
-    // Length limits and expiry also drop unread messages, which may have been redriven for another group.
+    // A message that is dropped unread may be addressed to a different consumer group, in which case this group skips
+    // it.
     if (isForGroup(chunk.bytes, chunk.offsetOf(sequence), group.name)) this.send(chunk, sequence, cause);
     else group.settle(sequence, sequence);
     return true;

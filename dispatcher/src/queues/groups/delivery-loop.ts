@@ -74,7 +74,7 @@ export class DeliveryLoop {
     const max = take === undefined ? this.choice.redeliveryShare(member) : 1;
     const run = (selection ?? group.states).firstReady(max);
     if (run !== undefined) return this.redeliver(member, run);
-    // A consumer whose selector has excluded every message has no capacity, so the next step chooses another consumer.
+    // If no message matches this consumer's own filter, the next iteration chooses another consumer.
     return selection?.isExhausted === true || this.deliverNew(member);
   }
 
@@ -187,7 +187,7 @@ export class DeliveryLoop {
     return true;
   }
 
-  /** Records that a ready message does not match a consumer's selector. */
+  /** Records that a message does not match a consumer's own filter. */
   private exclude({ selection }: Member, sequence: number): void {
     this.skipped++;
     selection?.examinedUpTo(sequence);

@@ -9,8 +9,8 @@ const MAX_SOLE_TURN = 65_536;
  */
 export interface Contender {
   /**
-   * The queue or group that the consumer reads. Consumers of one source share a turn, so that the source's own load
-   * balancer and consumer priorities choose among them.
+   * The queue or consumer group that the consumer reads. Consumers of the same queue share one turn, and the queue's
+   * load balancing chooses among them.
    */
   readonly source: object;
   /** Tries to deliver messages to the consumer. */
@@ -25,8 +25,8 @@ export interface Contender {
 export class FairShare<T extends Contender> {
   private readonly waiting = new Set<T>();
   /**
-   * The number of each consumer's last turn with a delivery. The order of `waiting` is not enough, because a consumer
-   * that another limit held back during its turn must keep its place.
+   * When each consumer last received a message, as a turn number. Consumers are sorted by this number, so a consumer
+   * that could not use its turn keeps its place.
    */
   private readonly lastTurns = new WeakMap<T, number>();
   private turns = 0;

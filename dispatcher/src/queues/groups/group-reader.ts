@@ -5,7 +5,7 @@ import type { Group } from './group.js';
 
 /** Reads a consumer group's messages from the queue's cache, or from the store if the group is lagging. */
 export class GroupReader implements CacheHolder {
-  /** Chunks that were read from the store, or copied from shared memory, for this group. */
+  /** Message chunks that were loaded or copied for this consumer group. */
   private fetched: readonly CachedChunk[] = [];
   /** Location of the next unread message, while that message is in memory. */
   private cursor: { chunk: CachedChunk; sequence: number; at: number } | undefined = undefined;
@@ -44,7 +44,7 @@ export class GroupReader implements CacheHolder {
     this.report();
   }
 
-  /** Reports the chunks that this reader keeps alive to the read cache, which may evict them. */
+  /** Reports the size of this reader's messages to the read cache, which may evict them. */
   private report(): void {
     const { fetched, cursor } = this;
     const { durable, host } = this.group.queue;

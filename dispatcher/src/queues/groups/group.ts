@@ -67,7 +67,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     return this.letterer;
   }
 
-  /** Closes a helper that is created after the group has stopped, so that the helper starts no timer. */
+  /** Closes the helper immediately if the consumer group has already stopped, so that the helper starts no timer. */
   private adopt<Helper extends { close(): void }>(helper: Helper): Helper {
     if (this.isStopped) helper.close();
     return helper;
@@ -147,7 +147,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     return count;
   }
 
-  /** Whether messages are ready that the selectors of all consumers exclude. */
+  /** Whether the group has messages that no connected consumer's filter allows. */
   get hasUnselected(): boolean {
     const { members } = this;
     return members.length > 0 && this.states.readyCount > 0 && members.every(({ selection }) => selection?.isExhausted);

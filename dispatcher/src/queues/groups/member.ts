@@ -127,7 +127,7 @@ export class Member extends DeprecatedMember {
     return room <= 0 || this.selection?.isExhausted ? 0 : Math.min(room, this.port.room);
   }
 
-  /** Whether the consumer's selector, if any, lets the consumer receive the message at offset `at`. */
+  /** Whether the consumer's own filter, if any, allows the message at offset `at`. */
   selects(bytes: Uint8Array, at: number): boolean {
     return this.selection === undefined || this.selection.selector.matches(bytes, at);
   }

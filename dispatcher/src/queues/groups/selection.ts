@@ -8,7 +8,7 @@ import type { ReadyRun } from './message-states.js';
  * consumer: a message that does not match stays ready for the group's other consumers.
  */
 export class Selection {
-  /** Messages after the last examined one, plus earlier messages that have returned to the group since. */
+  /** The messages that have not been tested against the consumer's filter yet, including requeued ones. */
   private readonly unexamined = new Ranges();
 
   constructor(
@@ -18,12 +18,12 @@ export class Selection {
     this.unexamined.add(1, Number.MAX_SAFE_INTEGER - 1);
   }
 
-  /** Whether the selector has excluded every message that the group could deliver now. */
+  /** Whether the consumer's filter excludes every message that is ready for delivery. */
   get isExhausted(): boolean {
     return this.unexamined.head()!.first > this.group.queue.last;
   }
 
-  /** Returns the first run of up to `max` ready messages that the selector has not excluded yet. */
+  /** Returns the first range of up to `max` ready messages that the consumer's filter has not excluded yet. */
   firstReady(max: number): ReadyRun | undefined {
     const { group, unexamined } = this;
     for (;;) {

@@ -65,12 +65,15 @@ class PendingId implements Confirm {
 export class MessageIds {
   private readonly sequences = new Map<string, number>();
   private readonly pending = new Map<string, PendingId>();
-  /** Stored blocks, oldest first. The first `forgotten` IDs of the oldest block have left the window. */
+  /** The stored blocks of IDs, oldest first. The first `forgotten` IDs of the oldest block have expired. */
   private readonly blocks = new Fifo<IdBlock>();
   private forgotten = 0;
-  /** The block for the commit that is being assembled. */
+  /** The message IDs for the next commit. */
   private open: IdBlock | undefined = undefined;
-  /** Blocks whose store records must be deleted. The deletion waits for another write, to save a commit. */
+  /**
+   * Expired blocks of IDs whose records must be deleted from the store. They are deleted with the next write, to avoid
+   * an extra commit.
+   */
   private obsolete: IdBlock[] = [];
   private readonly timer = new Timer({ onTimer: () => this.sweep() });
 
@@ -131,13 +134,13 @@ export class MessageIds {
     this.deleteObsolete();
   }
 
-  /** Records the outcome of a message. All messages of a block have the same outcome. */
+  /** Records whether a message was stored or rejected. All messages of one commit have the same outcome. */
   settled(id: string, block: IdBlock | undefined, state: 'stored' | 'failed'): void {
     this.pending.delete(id);
     if (block?.state !== 'committing') return;
     block.state = state;
     if (state === 'stored' && !this.queue.closed) this.remember(block);
-    // The records of a failed commit are written again unless they are replaced.
+    // Delete the record, because the retry of a failed commit would otherwise write it again.
     else this.write(block, false);
   }
 
@@ -158,7 +161,7 @@ export class MessageIds {
     for (let block = this.blocks.peek(); block !== undefined; block = this.blocks.peek()) {
       if (block.time > oldest && this.size <= maxIds) return;
       const id = block.ids[this.forgotten]!;
-      // After a restart, an ID that had left the window and was published again can be in two blocks.
+      // After a restart, an ID can appear twice if it expired and was then published again.
       if (this.sequences.get(id) === block.sequences[this.forgotten]) this.sequences.delete(id);
       if (++this.forgotten === block.ids.length) this.dropOldest();
     }

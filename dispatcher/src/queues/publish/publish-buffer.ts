@@ -9,9 +9,12 @@ import { type Confirm, Publisher, type PublishRefusal, type Run } from './publis
 
 /** Maximum number of publishers that a queue tracks for deduplication. The least recently used one is evicted first. */
 export const MAX_PUBLISHERS = 1024;
-/** Heap size of one buffered run, without its messages, in bytes. */
+/** Heap overhead of one buffered batch of messages, in bytes. */
 export const RUN_OVERHEAD = 128;
-/** Target size of a shared chunk, in bytes. A reader copies a whole chunk, so the size limits the memory per reader. */
+/**
+ * Target size of a chunk of messages that several queues share, in bytes. Each reader copies a whole chunk, so small
+ * chunks save memory.
+ */
 const SHARED_CHUNK_BYTES = 65_536;
 
 /** The messages of one queue that are written in one commit. */
@@ -35,7 +38,7 @@ export class PublishBuffer {
   readonly publishers = new LazyMap<string, Publisher>();
   private lastUsed: Publisher | undefined = undefined;
   private pending: Run[] = [];
-  /** Number of runs at the front of `pending` that were put back after their commits failed. */
+  /** Number of batches at the front of `pending` that are waiting to be retried after a failed commit. */
   private requeued = 0;
   private pendingCount = 0;
   private pendingBytes = 0;
@@ -107,7 +110,8 @@ export class PublishBuffer {
 
   /**
    * Publishes consecutive messages without deduplication. `confirm` receives numbers starting at `number`. The caller
-   * must not modify the buffer afterwards. If the messages are all of `shared`, an in-memory queue does not copy them.
+   * must not modify the buffer afterwards.
+   * @param shared Lets an in-memory queue reference the messages instead of copying them.
    */
   append(
     buffer: Uint8Array,
@@ -257,7 +261,9 @@ export class PublishBuffer {
     return { queue, chunk, runs };
   }
 
-  /** Whether the queue can reference a run instead of copying it. A durable queue must write its own copy. */
+  /**
+   * Whether the queue can reference a batch of messages instead of copying it. A durable queue must write its own copy.
+   */
   private canShare({ shared }: Run): boolean {
     return shared !== undefined && !this.queue.durable;
   }
@@ -279,7 +285,10 @@ export class PublishBuffer {
     return { queue, chunk, runs };
   }
 
-  /** Takes the runs for one chunk, which are either all shared or all copied. */
+  /**
+   * Removes the next batches to store from the buffer. Batches that are shared with other queues are never mixed with
+   * copied ones.
+   */
   private takePending(budget: CommitBudget): Run[] {
     const { maxBytes } = this.queue.options;
     // If the queue has a small size limit, store its messages in small chunks. The limit is enforced by dropping whole
@@ -313,7 +322,7 @@ export class PublishBuffer {
     this.settled(runs);
   }
 
-  /** Handles a batch whose commit failed. Runs that wait for the store are put back in their original order. */
+  /** Handles messages whose commit failed. Messages that will be retried are put back in their original order. */
   failed(runs: readonly Run[], refusal: PublishRefusal): void {
     for (const { publisher, number, count, start, end } of runs) {
       this.committingBytes -= end - start;
@@ -324,7 +333,10 @@ export class PublishBuffer {
     this.keepOrRefuse(runs, refusal);
   }
 
-  /** Rejects the buffered messages that are not part of a commit, except those that wait for the store. */
+  /**
+   * Rejects the buffered messages that are not part of a commit, except those that will be retried when the store
+   * recovers.
+   */
   refuse(refusal: PublishRefusal): void {
     this.pendingBytes = 0;
     this.pendingCount = 0;
@@ -352,7 +364,7 @@ export class PublishBuffer {
   }
 }
 
-/** Returns the memory that a buffered run needs. Shared messages have their own account entry. */
+/** Returns the memory that a buffered batch needs. Bytes that several queues share are counted elsewhere, once. */
 function costOf({ start, end, shared }: Run): number {
   return RUN_OVERHEAD + (shared === undefined ? end - start : 0);
 }

@@ -43,7 +43,7 @@ export interface Run {
   /** Number that the publisher gave the first message. */
   readonly number: number;
   readonly count: number;
-  /** Set if `buffer` is exactly these messages and other queues use it too. */
+  /** Set if several queues reference these messages instead of copying them. */
   readonly shared?: SharedMessages | undefined;
   confirm: Confirm;
   /** Sequence number of the first message, or 0 until one is assigned. */

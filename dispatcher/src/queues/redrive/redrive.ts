@@ -174,7 +174,7 @@ class Redrive {
     }
   }
 
-  /** Whether the move would take a message from disk into memory that the dispatcher does not have. */
+  /** Whether moving the message would load it from disk into an in-memory queue while memory is full. */
   private exceedsMemory({ code }: RedriveRoute): boolean {
     return this.source.durable && this.queues.memory.isFull && this.queues.find(code)?.durable === false;
   }

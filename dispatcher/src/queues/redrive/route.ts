@@ -7,7 +7,7 @@ export interface RedriveRoute {
   /** Service code of the original queue. */
   readonly code: number;
   readonly group: string;
-  /** Publishes the message to the original queue, for the group alone. */
+  /** Publishes the message to its original queue, where only the consumer group that failed it receives it. */
   send(confirm: Confirm): void;
 }
 
@@ -22,7 +22,7 @@ export function nativeRoute(queues: Queues, bytes: Uint8Array, at: number): Redr
   if (typeof code !== 'number' || typeof group !== 'string') return NOT_DEAD;
   const origin = queues.find(code);
   if (origin === undefined) return `queue ${code} does not exist`;
-  // All other groups skip the message, so the queue would delete it unread.
+  // Without its consumer group, nobody would receive the message and the queue would delete it.
   if (group === '' && origin.privateGroups.size === 0) return `queue ${code} has no consumer without a group`;
   if (group !== '' && !origin.groups.has(group))
     return `queue ${code} has no group ${JSON.stringify(group.slice(0, 255))}`;

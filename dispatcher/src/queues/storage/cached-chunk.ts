@@ -16,7 +16,7 @@ export class CachedChunk implements Chunk {
     return this.bytes.length;
   }
 
-  /** Returns the chunk itself, which unlike a `SharedChunk` is already in the stored format. */
+  /** Returns this chunk, whose messages can be read without copying. */
   open(): CachedChunk {
     return this;
   }

@@ -17,7 +17,10 @@ export class ChunkSource {
     this.cache = queue.durable ? new CachedTail(memory.cache) : new QueueContents(memory);
   }
 
-  /** Returns the chunk that holds a message if it is in memory. A shared chunk is copied on every call. */
+  /**
+   * Returns the chunk that holds a message if it is in memory. A chunk that several queues share is copied on every
+   * call.
+   */
   find(sequence: number): CachedChunk | undefined {
     return this.cache.find(sequence)?.open();
   }

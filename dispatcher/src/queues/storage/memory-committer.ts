@@ -11,7 +11,10 @@ const CHUNK_MESSAGES = 2048;
 export class MemoryCommitter {
   /** Queues with buffered messages, in round-robin order. */
   private readonly queues = new Set<Queue>();
-  /** Time used since the last pause. It adds up over calls, because one event-loop iteration can have many. */
+  /**
+   * Time spent since the last pause, in milliseconds. Accumulates over all calls in one event-loop iteration and
+   * beyond.
+   */
   private spent = 0;
   private readonly pause = new Timer({ onTimer: () => this.run() });
 

@@ -11,7 +11,10 @@ import { RecordReader, RecordWriter } from './record-bytes.js';
 export class RemovedMessages extends Ranges {
   /** Blocks of sequence numbers whose store records must be rewritten. */
   private readonly changed = new LazySet<number>();
-  /** Messages that an unfinished commit moves to another queue. Only the store records list them as removed. */
+  /**
+   * Messages that are being moved to another queue. They count as removed on disk, but not in memory until the commit
+   * succeeds.
+   */
   private moving: Ranges | undefined = undefined;
 
   constructor(private readonly durable: boolean) {
@@ -57,7 +60,10 @@ export class RemovedMessages extends Ranges {
     return pages;
   }
 
-  /** Returns the ranges of one store record: the removed ranges that begin in its block, and the moving messages. */
+  /**
+   * Returns the ranges of removed messages to save in one store record, including messages that are being moved to
+   * another queue.
+   */
   private storedRanges(from: number, to: number): Ranges {
     const ranges = new Ranges();
     for (const { first, last } of this.overlapping(from, to)) if (first >= from) ranges.add(first, last);

@@ -12,7 +12,10 @@ const MAX_TAIL = 8 * MIB;
 /** Heap size of a chunk's objects and index entries, in bytes. */
 const CHUNK_OVERHEAD = 320;
 const PART_OVERHEAD = 8;
-/** Once in-memory queues hold this many bytes in total, a queue with a backlog puts new messages in the page arena. */
+/**
+ * Total size of all in-memory queues above which a backlog is stored in memory that can be returned to the operating
+ * system.
+ */
 const ARENA_ABOVE = 16 * MIB;
 
 export type ResidentChunk = CachedChunk | SharedChunk;
@@ -57,7 +60,10 @@ export class QueueContents extends ResidentChunks {
   }
 }
 
-/** Returns the memory that only this queue needs for a chunk. Shared messages have their own account entry. */
+/**
+ * Returns the memory that only this queue needs for a chunk. Bytes that several queues share are counted elsewhere,
+ * once.
+ */
 function costOf(chunk: ResidentChunk): number {
   return CHUNK_OVERHEAD + (chunk instanceof SharedChunk ? chunk.parts.length * PART_OVERHEAD : chunk.size);
 }

@@ -30,7 +30,7 @@ export class SharedMessages {
     if (this.block !== undefined) this.memory.pages.free(this.block);
   }
 
-  /** Moves the bytes to the page arena, because they are likely to stay for long. */
+  /** Moves the bytes of a backlogged message to memory that can later be returned to the operating system. */
   moveToArena(): void {
     if (this.block !== undefined) return;
     this.block = this.memory.pages.store(this.bytes);
@@ -45,8 +45,8 @@ export class SharedMessages {
 }
 
 /**
- * A chunk of an in-memory queue whose messages are shared with other queues, or lie in the page arena. Each queue numbers
- * the messages differently, so a reader gets a temporary copy with this queue's sequence numbers.
+ * Consecutive messages of an in-memory queue whose bytes other queues may share. Each queue numbers its messages
+ * differently, so a reader gets a copy with this queue's sequence numbers.
  */
 export class SharedChunk {
   constructor(

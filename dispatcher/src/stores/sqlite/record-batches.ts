@@ -22,7 +22,7 @@ function hexAt(bytes: Uint8Array, offset: number): number {
   return value;
 }
 
-/** A blob of packed records, and the offsets of the records in it that belong to a set. */
+/** A blob of packed key-value records, and the offsets of the selected records in it. */
 interface Part {
   readonly batch: Buffer;
   readonly offsets: readonly number[];

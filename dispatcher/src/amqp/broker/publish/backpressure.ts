@@ -21,7 +21,7 @@ export class Backpressure {
   readonly largeMessages: LargeMessages;
   /** Why the store is rejecting messages, or undefined if it accepts them. */
   storeFailure: string | undefined = undefined;
-  /** Number of runs that the queues keep in memory until the store recovers. */
+  /** Number of message batches that are kept in memory until the store can write again. */
   delayedRuns = 0;
   private isBlocked = false;
   private closed = false;

@@ -24,7 +24,7 @@ export interface PublisherTerms extends OutcomeListener {
   readonly user: string;
   /** Name of the queue that `amq.rabbitmq.reply-to` resolves to, if the channel consumes direct replies. */
   readonly replyQueue: string | undefined;
-  /** Called with the destination queues when a run begins. */
+  /** Called with the destination queues when a new batch of messages begins. */
   routed(queues: readonly AmqpQueue[]): void;
 }
 
@@ -33,7 +33,10 @@ export class ChannelPublisher {
   private readonly run = new PublishRun();
   private readonly properties = new PublishedProperties();
   private readonly returned = new StoredMessages();
-  /** The result of the last `reserve`. Messages with the same target object can share a batch. */
+  /**
+   * The destination of the transaction's previous message. Consecutive messages with the same destination can share a
+   * batch.
+   */
   private reserved: Target | undefined = undefined;
 
   constructor(
@@ -54,7 +57,7 @@ export class ChannelPublisher {
   }
 
   /**
-   * Validates and routes a message without publishing it. Returns a target that keeps the route.
+   * Validates a message and determines its destination queues, without publishing it yet.
    * @throws AmqpError
    */
   reserve(target: Target, content: PublishedContent): Target {
@@ -145,7 +148,7 @@ export class ChannelPublisher {
       if (queues.length === 0) this.unroutable();
       else flow.backpressure.scheduler.submit(flow, new PublishOutcome(this.terms, this.port, queues, run));
     } finally {
-      // Closing the channel flushes again, which must not repeat a batch that failed.
+      // Clear the batch even after an error, or closing the channel would try to publish it again.
       run.taken();
     }
   }

@@ -6,8 +6,8 @@ import type { PublishSource } from './publish-scheduler.js';
 /** Maximum memory for one connection's publishes that are not stored yet, in bytes. */
 const MAX_UNCONFIRMED = 8 * MIB;
 /**
- * A blocked connection is read until this many bytes of its publishes are waiting. A worker that publishes a few results
- * can therefore still acknowledge messages, which is what clears an alarm.
+ * During an alarm, the dispatcher keeps reading a connection until this many published bytes are waiting. A worker that
+ * publishes a few results can therefore still acknowledge messages, which frees memory.
  */
 const MAX_HELD = 256 * 1024;
 /** Fraction of the memory limit for the waiting publishes of all connections. */
@@ -21,7 +21,10 @@ export class ConnectionFlow implements PublishSource {
   private heldBytes = 0;
   private incomingBytes = 0;
   private paused = false;
-  /** Whether the connection has read its socket since the flag was last cleared. */
+  /**
+   * Set whenever the connection reads from its socket. Used to detect a client that has stalled in the middle of a
+   * large message.
+   */
   hasRead = false;
 
   constructor(

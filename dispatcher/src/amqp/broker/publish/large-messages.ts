@@ -3,9 +3,9 @@ import type { MemoryBudget } from '../../../memory/budget.js';
 
 /** Fraction of the memory limit up to which all connections may receive large messages at the same time. */
 const SHARE = 1 / 16;
-/** Interval at which waiting connections are reviewed, in milliseconds. */
+/** Interval between checks of whether a paused connection may resume, in milliseconds. */
 const REVIEW_EVERY = 20;
-/** A connection that has sent nothing for this many reviews loses its turn. */
+/** A connection that has sent nothing for this many consecutive checks loses its turn to send a large message. */
 const IDLE_REVIEWS = 25;
 
 export interface LargeMessageSender {
@@ -37,7 +37,9 @@ export class LargeMessages {
     this.senders.delete(sender);
   }
 
-  /** Whether a connection may go on reading. If not, its `review` is called periodically. */
+  /**
+   * Whether a connection may continue to read a large message. If not, the connection is checked again periodically.
+   */
   mayContinue(sender: LargeMessageSender): boolean {
     const { incoming, blocked, limit } = this.memory;
     const [first] = this.senders;

@@ -4,14 +4,17 @@ import type { AmqpQueue, PublishedMessages } from '../queues/amqp-queue.js';
 import type { ConnectionFlow } from './connection-flow.js';
 import { costOf, type ScheduledRun } from './publish-scheduler.js';
 
-/** The channel that published a run. */
+/** The channel that published a batch of messages. */
 export interface OutcomeListener {
   readonly flow: ConnectionFlow;
   /** Adjusts the memory used by the channel's publishes that are not stored yet. */
   unconfirmed(change: number): void;
 }
 
-/** Follows a run of published messages until all its queues have stored or rejected it, and notifies the channel. */
+/**
+ * Tracks a batch of published messages until all destination queues have stored or rejected it, and notifies the
+ * channel.
+ */
 export class PublishOutcome implements Confirm, ScheduledRun {
   readonly cost: number;
   private readonly confirms: boolean;
@@ -39,7 +42,10 @@ export class PublishOutcome implements Confirm, ScheduledRun {
     this.done(count);
   }
 
-  /** Messages wait out a full disk. After another store failure, they wait only if the publisher cannot be told. */
+  /**
+   * Returns whether the messages should be kept and retried after a store error. They are always kept if the disk is
+   * full. After other errors, they are kept only if the channel has no publisher confirms to report the loss.
+   */
   delayed(reason: PublishRefusal): boolean {
     const { backpressure } = this.channel.flow;
     backpressure.storeFailed(reason);

@@ -7,7 +7,7 @@ import type { AmqpQueue, PublishedMessages } from '../queues/amqp-queue.js';
 
 /** Maximum number of appends to queues per time slice, which take about 10 ms. */
 const SLICE_APPENDS = 16_384;
-/** Maximum memory for runs that queues have accepted but not yet stored, over all connections, in bytes. */
+/** Maximum memory for messages that queues have accepted but not yet stored, over all connections, in bytes. */
 const MAX_DISPATCHED = 64 * MIB;
 
 /** A connection whose publishes are passed to the queues in order. */
@@ -16,28 +16,28 @@ export interface PublishSource {
   held(change: number): void;
 }
 
-/** A run of messages with its destination queues. */
+/** A batch of messages with its destination queues. */
 export interface ScheduledRun {
   readonly queues: readonly AmqpQueue[];
   readonly messages: PublishedMessages;
-  /** Memory that the run needs until all queues have stored it, in bytes. */
+  /** Memory that the batch needs until all destination queues have stored it, in bytes. */
   readonly cost: number;
   readonly confirm: Confirm;
 }
 
-/** Returns the memory that a run of `bytes` needs until `queues` queues have stored it. */
+/** Returns the memory that a batch of messages needs until all its destination queues have stored it. */
 export const costOf = (bytes: number, queues: number): number => bytes + queues * RUN_OVERHEAD;
 
 /** Returns the messages in a form that several queues can reference without copying them. */
 export function shareMessages(messages: PublishedMessages, memory: MemoryBudget): PublishedMessages {
   const { buffer, start, end, count, number, priority } = messages;
-  // A view would keep the rest of the buffer alive for as long as any queue holds the messages.
+  // Copy the bytes, because a view would keep the whole buffer alive for as long as any queue holds the messages.
   const bytes = end - start === buffer.buffer.byteLength ? buffer : new Uint8Array(buffer.subarray(start, end));
   const shared = new SharedMessages(bytes, memory);
   return { buffer: bytes, start: 0, end: bytes.length, count, number, priority, shared };
 }
 
-/** Publishes a message of the broker's own to one or more queues immediately, without waiting for a time slice. */
+/** Publishes a message that did not come from an AMQP channel to one or more queues, immediately. */
 export function fanOut(queues: readonly AmqpQueue[], messages: PublishedMessages, confirm: Confirm): void {
   const [first] = queues;
   if (queues.length === 1) {
@@ -49,7 +49,7 @@ export function fanOut(queues: readonly AmqpQueue[], messages: PublishedMessages
   for (const queue of queues) queue.publish(shared, all);
 }
 
-/** A run that waits for its turn, or that has reached only some of its queues. */
+/** A batch of messages that is waiting to be appended to some or all of its destination queues. */
 class Job {
   /** Index of the next queue to append to. */
   next = 0;
@@ -57,7 +57,7 @@ class Job {
   confirm: Confirm;
 
   constructor(readonly run: ScheduledRun) {
-    // The channel reuses the object for its next run.
+    // Copy the fields, because the channel reuses this object for its next batch.
     const { buffer, start, end, count, number, priority } = run.messages;
     this.messages = { buffer, start, end, count, number, priority };
     this.confirm = run.confirm;
@@ -65,11 +65,11 @@ class Job {
 }
 
 /**
- * Passes published messages to their queues. Runs wait here while memory or the disk is full, and a wide fan-out is
- * spread over time slices. Connections take turns, so one connection's burst does not delay the others.
+ * Passes published messages to their queues. Messages wait here while memory or the disk is full, and a fan-out to many
+ * queues is spread over time slices. Connections take turns, so one connection's burst does not delay the others.
  */
 export class PublishScheduler {
-  /** The waiting runs of each connection. The map is in round-robin order. */
+  /** The waiting message batches of each connection. The map is in round-robin order. */
   private readonly backlogs = new Map<PublishSource, Fifo<Job>>();
   private appendsLeft = SLICE_APPENDS;
   private dispatched = 0;
@@ -103,13 +103,13 @@ export class PublishScheduler {
     this.resume();
   }
 
-  /** Called when all queues have stored or rejected a run. */
+  /** Called when all destination queues have stored or rejected a batch of messages. */
   completed(cost: number): void {
     this.dispatched -= cost;
     this.resume();
   }
 
-  /** Continues with the waiting runs in the next event-loop iteration, or when memory is available again. */
+  /** Schedules the waiting message batches for the next event-loop iteration. */
   resume(): void {
     if (this.backlogs.size === 0 || this.timer.active || this.waitsForMemory || this.closed) return;
     this.timers.start(this.timer, 0);
@@ -142,7 +142,7 @@ export class PublishScheduler {
         return;
       }
     }
-    // What remains waits for memory, for the store (the broker resumes it) or for a run to complete.
+    // If memory is full, continue when the alarm clears. In all other cases, a finished commit calls `resume`.
     if (this.backlogs.size === 0 || !this.memory.isFull || this.waitsForMemory) return;
     this.waitsForMemory = true;
     this.memory.whenAvailable(() => {
@@ -151,7 +151,9 @@ export class PublishScheduler {
     });
   }
 
-  /** Appends the run to as many queues as the time slice allows. Returns true if the run has reached all of them. */
+  /**
+   * Appends a batch to as many destination queues as the time slice allows. Returns true if all of them have the batch.
+   */
   private advance(job: Job): boolean {
     const { queues, cost } = job.run;
     if (this.appendsLeft <= 0 || (job.next === 0 && !this.admits())) return false;
@@ -163,7 +165,8 @@ export class PublishScheduler {
       }
     }
     const { messages, confirm } = job;
-    // The first queues may have delivered and released the messages before the last queue gets them.
+    // Hold a reference during the fan-out, because the first queues may release the messages before the last queue gets
+    // them.
     if (job.next === 0) messages.shared?.retain();
     for (; job.next < queues.length && this.appendsLeft > 0; this.appendsLeft--) {
       queues[job.next++]!.publish(messages, confirm);

@@ -20,13 +20,16 @@ export interface Target extends PublishTarget {
   route(headers?: FieldTable, copies?: readonly string[]): Route<AmqpQueue>;
 }
 
-/** Returns a target that keeps a route, regardless of later changes to exchanges and bindings. */
+/**
+ * Returns a publish destination that is fixed to the given queues, regardless of later changes to exchanges and
+ * bindings.
+ */
 export function fixedTarget({ exchange, routingKey, encoded }: Target, queues: readonly AmqpQueue[]): Target {
   const route = { queues, byHeaders: false, lasting: true };
   return { exchange, routingKey, encoded, route: () => route, hasLostQueue: () => queues.some(({ closed }) => closed) };
 }
 
-/** A target whose route follows the current exchanges and bindings. */
+/** A publish destination whose queues are determined by the current exchanges and bindings. */
 export class ExchangeTarget implements Target {
   readonly encoded: Uint8Array;
   private found: Exchange | undefined = undefined;

@@ -69,7 +69,7 @@ export class AmqpQueue implements QueueDestination {
   closed = false;
   /** Whether deliveries are suspended until all messages of one requeue are back in the queue. */
   isRequeuing = false;
-  /** Whether the length limits wait for the remaining messages of a requeue. */
+  /** Whether the queue's length limits are suspended while several messages are being requeued. */
   defersLimits = false;
   /** Whether the log already reports that no service code was free for a message priority. */
   private lacksCode = false;
@@ -379,8 +379,8 @@ export class AmqpQueue implements QueueDestination {
   }
 
   /**
-   * Suspends deliveries from the queues while `work` requeues messages. The messages then count against length
-   * limits and are redelivered in queue order, and never to a consumer that `work` removes later.
+   * Suspends deliveries from the queues while a callback requeues messages. As a result, length limits apply first, the
+   * messages are redelivered in queue order, and none goes to a consumer that the callback cancels.
    */
   static requeueTogether(queues: readonly AmqpQueue[], work: () => void): void {
     const suspended = [...new Set(queues)].filter(({ isRequeuing }) => !isRequeuing);
@@ -398,7 +398,7 @@ export class AmqpQueue implements QueueDestination {
   private endRequeue(): void {
     const levels = this.closed ? [] : this.levels;
     this.defersLimits = false;
-    // A delivery round ends by applying the length limits, and this round cannot deliver anything yet.
+    // Run the delivery loop while deliveries are still suspended, so that it only enforces the length limits.
     if (this.isBounded) for (const level of levels) level.wake();
     this.isRequeuing = false;
     for (const level of levels) level.wake();

@@ -18,7 +18,7 @@ export class BufferedSizes {
     return total - (starts[Math.max(0, starts.length - count)] ?? total);
   }
 
-  /** Allows all but the newest `count` messages to be forgotten. */
+  /** Discards the sizes of all but the newest `count` messages. */
   retain(count: number): void {
     const outdated = this.starts.length - count;
     if (count === 0) this.starts.length = 0;

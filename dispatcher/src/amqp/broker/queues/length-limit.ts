@@ -54,8 +54,8 @@ export class LengthLimit {
   }
 
   /**
-   * Returns how many more messages would leave the queue on arrival: those that consumers have prefetch capacity for,
-   * or all messages if their TTL is 0.
+   * Returns how many more messages the queue can accept without its backlog growing. Such messages go straight to a
+   * consumer with free prefetch capacity, or expire at once because their TTL is 0.
    */
   private outflow(): number {
     const { consumers, paused, args } = this.queue;
@@ -92,7 +92,10 @@ export class LengthLimit {
       const bytes = backlog > buffered ? readyBytes + sizes.newest(buffered) : sizes.newest(backlog);
       return backlog < maxLength && bytes + size <= maxLengthBytes;
     };
-    /** Computed only near the limit, because it takes a pass over all consumers. */
+    /**
+     * Count the consumers' free capacity only when the queue is nearly full, because counting iterates over all
+     * consumers.
+     */
     let outflow: number | undefined;
     let number = messages.number;
     /** Start offset of the messages that fit within the queue's limits but have not been appended to the queue yet. */

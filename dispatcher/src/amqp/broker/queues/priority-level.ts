@@ -70,7 +70,8 @@ export class PriorityLevel {
       deal: 'turns',
       expireHead: true,
       sizeOf: bodySize,
-      // With a TTL of 0, a message that no consumer takes expires before it can exceed a length limit above 0.
+      // A message with a TTL of 0 is either delivered or expires at once, so it never counts against a length limit
+      // above 0.
       defersLimits: () => owner.defersLimits || (owner.args.messageTtl === 0 && owner.args.maxLength !== 0),
       drained: () => owner.drained(this),
       pauseChanged: (paused) => owner.pauseChanged(this, paused),
@@ -91,7 +92,7 @@ export class PriorityLevel {
     return this.group?.readyMessages.bytes ?? 0;
   }
 
-  /** Whether some ready messages can be delivered only after the consumer group's next commit. */
+  /** Whether some messages cannot be delivered until the next write to disk has completed. */
   get needsReservation(): boolean {
     const { group, queue } = this;
     return group !== undefined && group.readyCount > 0 && group.storage.reserved < queue.last;

@@ -18,7 +18,7 @@ export interface PrefetchLimiter {
   readonly capacity: number;
   /** Divides the channel's prefetch limit among its consumers. */
   readonly prefetchShare: FairShare<QueueConsumer>;
-  /** Divides the connection's socket among its consumers. */
+  /** Gives the connection's consumers fair turns at writing to the socket. */
   readonly socketShare: FairShare<QueueConsumer>;
   /** Adjusts the channel's count of unacknowledged messages. */
   unacknowledged(change: number): void;
@@ -160,7 +160,7 @@ export class QueueConsumer implements BrokerConsumer, Contender {
   }
 }
 
-/** A consumer's membership in the consumer group of one priority level. */
+/** Delivers messages of one priority to an AMQP consumer. A priority queue keeps each priority in its own internal queue. */
 class LevelMember implements MemberPort, DeliveryOrigin {
   readonly maxMessage = MAX_SIZE;
   private readonly member: Member;

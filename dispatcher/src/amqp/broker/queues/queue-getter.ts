@@ -18,8 +18,8 @@ export class QueueGetter {
   async get(noAck: boolean): Promise<GotMessage | undefined> {
     const { queue } = this;
     queue.touch();
-    // Wait for messages that other channels have already published. The request starts only after their arrival, so
-    // that waiting consumers, length limits and a TTL of 0 apply to those messages first.
+    // Wait until messages from other channels have been stored. Waiting consumers, length limits and a TTL of 0 then
+    // apply to those messages before this `basic.get` can take one.
     if (queue.messageCount === 0 && queue.bufferedCount > 0) {
       await queue.whenSettled();
       if (queue.closed || this.hasLeft) return undefined;

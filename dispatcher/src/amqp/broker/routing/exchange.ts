@@ -7,7 +7,7 @@ export const ALTERNATE = 'alternate-exchange';
 export const exchangeTypes = ['direct', 'fanout', 'topic', 'headers'] as const;
 export type ExchangeType = (typeof exchangeTypes)[number];
 
-/** Up to this number, the bindings of a destination are searched without an index. */
+/** Maximum number of bindings per destination that are searched linearly. More bindings get an index. */
 const MAX_COMPARED = 16;
 
 /** A queue as a binding destination. */
@@ -150,8 +150,8 @@ export class Exchange implements ExchangeDefinition {
   /** Bindings whose source is this exchange. */
   private readonly outgoing = new Set<Binding>();
   /**
-   * The outgoing bindings by destination, routing key and arguments. This index takes 250 bytes per binding, so it is
-   * built only once `find` meets a destination with too many bindings to compare one by one.
+   * Index of the outgoing bindings by destination, routing key and arguments. The index takes 250 bytes per binding, so
+   * it is built only when a destination has too many bindings for a linear search.
    */
   private byTerms: Map<string, Binding> | undefined = undefined;
   private readonly index: BindingIndex;
