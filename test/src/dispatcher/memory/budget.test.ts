@@ -111,3 +111,30 @@ test('retained responses stop growing under memory pressure', async () => {
   await system.advance(60_000);
   assert.equal(memory.retained.bytes, 0);
 });
+
+test("a slow subscriber's outbox stops growing under memory pressure, and the loss is reported", async () => {
+  const { system, memory } = await systemWith(MIB, { code: 1001 });
+  let respond = (_body: string): unknown => undefined;
+  system.provider().provide(1001, (request) => {
+    respond = (body) => request.respond(body);
+  });
+  let resume = () => {};
+  const stuck = new Promise<void>((resolve) => {
+    resume = resolve;
+  });
+  let accounted = 0;
+  const handler = () => stuck.then(() => void accounted++);
+  const subscription = system.client({ receiveWindow: 64 * KIB }).subscribe(1001, {}, handler);
+  subscription.on('gap', ({ count }) => {
+    accounted += count;
+  });
+  await system.advance(100);
+  for (let count = 0; count < 300; count++) {
+    respond('x'.repeat(10 * KIB));
+    await system.advance(1);
+  }
+  assert.ok(memory.outboxes.bytes > MIB / 2 && memory.outboxes.bytes < MIB, `${memory.outboxes.bytes} bytes`);
+  resume();
+  await system.advance(10_000);
+  assert.deepEqual([accounted, memory.outboxes.bytes], [300, 0]);
+});
