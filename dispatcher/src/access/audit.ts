@@ -3,6 +3,9 @@ const MAX_ENTRIES = 1000;
 /** Time window in which consecutive identical entries are merged, in milliseconds. */
 const MERGE_WINDOW_MS = 1000;
 
+/** Maximum length of a recorded name or target. Clients choose most of these values. */
+const MAX_TEXT = 1024;
+
 /** The client that performed an action or was denied access. */
 export interface AuditSubject {
   /** ID of the client's session. 0 if the client has no session, as with an HTTP request or a failed login. */
@@ -46,15 +49,16 @@ export class AuditTrail {
   ) {}
 
   note({ session, name, role, address }: AuditSubject, action: string, target: string, result: string): void {
+    const texts = { name: name.slice(0, MAX_TEXT), role, address, action, target: target.slice(0, MAX_TEXT) };
     this.results.set(result, (this.results.get(result) ?? 0) + 1);
     const now = this.date();
+    const entry = { time: now, session, ...texts, result, count: 1 };
     const last = this.last?.entry;
-    if (last !== undefined && now < this.last!.until && isSame(last, session, action, target, result)) {
+    if (last !== undefined && now < this.last!.until && isSame(last, entry)) {
       last.count++;
       return;
     }
     this.finish();
-    const entry = { time: now, session, name, role, address, action, target, result, count: 1 };
     this.last = { entry, until: now + MERGE_WINDOW_MS };
     this.entries[this.next] = entry;
     this.next = (this.next + 1) % MAX_ENTRIES;
@@ -75,6 +79,14 @@ export class AuditTrail {
   }
 }
 
-function isSame(entry: AuditEntry, session: number, action: string, target: string, result: string): boolean {
-  return entry.session === session && entry.action === action && entry.target === target && entry.result === result;
+/** Whether two events are the same action by the same client, possibly over different connections. */
+function isSame(a: AuditEntry, b: AuditEntry): boolean {
+  const isSameAction = a.action === b.action && a.target === b.target && a.result === b.result;
+  const isSameClient = a.session === b.session && a.name === b.name && a.role === b.role;
+  return isSameAction && isSameClient && (a.address === b.address || hostOf(a.address) === hostOf(b.address));
+}
+
+/** Removes the connection number and the client's port from an address. */
+function hostOf(address: string): string {
+  return address.replace(/#\d+/, '').replace(/:\d+$/, '');
 }

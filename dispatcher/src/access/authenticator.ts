@@ -93,12 +93,15 @@ export class Authenticator {
   }
 
   /** Returns the current form of a principal that is not in `principals`, such as that of a slow HTTP request. */
-  async refresh(principal: Principal): Promise<AuthResult> {
-    if (principal.by === 'signature') return this.check(principal.proof);
-    return this.access.recheck(principal) ?? new TrunklineError('UNAUTHENTICATED');
+  async refresh(principal: Principal, address: string): Promise<AuthResult> {
+    const checked = principal.by === 'signature' ? await this.check(principal.proof) : this.access.recheck(principal);
+    const found = checked ?? new TrunklineError('UNAUTHENTICATED', 'the configuration has changed');
+    if (found instanceof TrunklineError) this.logFailure(found, principal.name, address);
+    return found;
   }
 
-  private logFailure({ message, code }: TrunklineError, name: string, address: string): void {
+  /** Writes a failed login to the log and the audit log. */
+  logFailure({ message, code }: TrunklineError, name: string, address: string): void {
     this.services.log.warn({ peer: name, address, reason: message }, 'authentication failed');
     this.services.audit.note({ session: 0, name: '', role: '', address }, 'enter', name, code);
   }

@@ -23,11 +23,21 @@ export class TokenBucket {
    */
   take(perSecond: number, now: number): boolean {
     if (perSecond === Number.POSITIVE_INFINITY) return true;
-    this.tokens = Math.min(perSecond * BURST_SECONDS, this.tokens + ((now - this.at) * perSecond) / 1000);
-    this.at = now;
-    if (this.tokens < 1) return false;
+    if (this.isEmpty(perSecond, now)) return false;
     this.tokens--;
     return true;
+  }
+
+  isEmpty(perSecond: number, now: number): boolean {
+    if (perSecond === Number.POSITIVE_INFINITY) return false;
+    this.tokens = Math.min(perSecond * BURST_SECONDS, this.tokens + ((now - this.at) * perSecond) / 1000);
+    this.at = now;
+    return this.tokens < 1;
+  }
+
+  /** Takes one token after `isEmpty` has returned false. Concurrent callers can put the bucket into debt. */
+  charge(): void {
+    this.tokens--;
   }
 }
 
@@ -35,6 +45,8 @@ export class TokenBucket {
 export class ClientQuota {
   readonly sessions = new TokenBucket();
   readonly requests = new TokenBucket();
+  /** Rejected credentials of HTTP requests, which are limited like new sessions. */
+  readonly failedLogins = new TokenBucket();
   /** Number of open sessions that use this quota. */
   users = 0;
   lastSeen = 0;

@@ -44,6 +44,8 @@ export interface RoleDefinition {
 const MAX_CODE = 0xffff_ffff;
 const ALL_CODES: readonly AllowedCodes[] = [{ from: 1, to: MAX_CODE }];
 
+const NO_CODES = { subscribe: [], provide: [], publish: [], consume: [] };
+
 /**
  * The permissions of one role, or the union of several roles. They are checked once per request or per batch of
  * messages.
@@ -105,6 +107,11 @@ export class AccessRole {
   /** The filter that limits the messages that admin actions on queues may touch, or an empty string. */
   get adminFilter(): string {
     return this.filterOf(this.parts.filter((role) => role.may('queues')));
+  }
+
+  /** Returns the permissions that restrict an admin action, for the cluster node that runs the action. */
+  forAdminAction(): RoleDefinition {
+    return { ...this.definition, codes: NO_CODES, filter: this.adminFilter };
   }
 
   /** Only the roles that grant a permission count, so a role without a filter cannot widen another role's services. */
@@ -193,3 +200,12 @@ export function joinedCodes(ranges: readonly AllowedCodes[]): AllowedCodes[] {
 export function allCodes(): readonly AllowedCodes[] {
   return ALL_CODES;
 }
+
+/** The operator on whose behalf an admin action runs. */
+export interface Actor {
+  readonly name: string;
+  readonly role: AccessRole;
+}
+
+/** The actor of an action that needs no further permission check. */
+export const UNRESTRICTED: Actor = { name: '', role: FULL_ROLE };

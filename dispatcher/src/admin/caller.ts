@@ -1,6 +1,7 @@
 import { TrunklineError } from '@trunkline/proto';
 import type { Principal } from '../access/access.js';
-import type { Right } from '../access/role.js';
+import type { AuditSubject } from '../access/audit.js';
+import { type AccessRole, type Actor, FULL_ROLE, type Right } from '../access/role.js';
 
 /** The client that sent an admin request, as identified by the listener that received the request. */
 export interface Caller {
@@ -38,6 +39,29 @@ export function authorize(caller: Caller, right: Right, tokens: readonly string[
       ? 'remote and proxied requests require authentication: set "access" or "tokens" in the configuration and send a token'
       : 'a token is required: send the header Authorization: Bearer TOKEN',
   );
+}
+
+/**
+ * Refuses an action that can show, delete or move any message of a queue, if the role may see only some messages.
+ * @throws TrunklineError FORBIDDEN
+ */
+export function checkUnfiltered(role: AccessRole): void {
+  if (role.adminFilter === '') return;
+  throw new TrunklineError(
+    'FORBIDDEN',
+    `the role "${role.name}" has a filter, and this action would affect messages that the filter excludes`,
+  );
+}
+
+/** Returns the caller's authenticated name, or else its display name, and its role. */
+export function actorOf({ name, principal }: Caller): Actor {
+  return { name: principal?.name || name, role: principal?.role ?? FULL_ROLE };
+}
+
+/** Identifies the caller in the audit log. */
+export function auditSubjectOf(caller: Caller): AuditSubject {
+  const { name, role } = actorOf(caller);
+  return { session: caller.session ?? 0, name, role: role.name, address: caller.address ?? '' };
 }
 
 /** Whether the caller is authenticated and has the given permission. */

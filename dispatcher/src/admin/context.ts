@@ -1,4 +1,5 @@
 import type { SessionHost } from '@trunkline/proto';
+import type { Authenticator } from '../access/authenticator.js';
 import type { NodeServices } from '../cluster/node-services.js';
 import type { NodeState } from '../cluster/ports.js';
 import type { Core } from '../core/core.js';
@@ -25,6 +26,7 @@ export interface OperatedCluster {
 /** The dispatcher state and operations available to admin views and actions. */
 export interface AdminContext {
   readonly core: Core;
+  readonly authenticator: Authenticator;
   readonly registry: Registry;
   readonly host: SessionHost;
   readonly peers: ReadonlyMap<number, Peer>;

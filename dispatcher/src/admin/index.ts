@@ -1,6 +1,8 @@
 import { TrunklineError, writeJson } from '@trunkline/proto';
+import type { Right } from '../access/role.js';
 import { actions } from './actions/index.js';
-import { authorize, type Caller } from './caller.js';
+import { auditTarget } from './audit-target.js';
+import { actorOf, auditSubjectOf, authorize, type Caller, checkUnfiltered } from './caller.js';
 import type { ClusterAdmin } from './cluster/cluster-admin.js';
 import type { AdminContext } from './context.js';
 import { type Fields, type Inputs, invalid, readInputs } from './input.js';
@@ -10,10 +12,11 @@ import { Lists, subjectOf } from './query/list.js';
 import { type Rates, SharedRates } from './query/rates.js';
 import { ResultSetCache } from './query/result-set.js';
 import { views } from './views/index.js';
+import { followCaller } from './watching-caller.js';
 import { shortName } from './words.js';
 
 export { actions } from './actions/index.js';
-export { authorize, type Caller } from './caller.js';
+export type { Caller } from './caller.js';
 export type { Watcher } from './live-views.js';
 export { views } from './views/index.js';
 
@@ -71,12 +74,14 @@ export class Admin {
     const given = fieldsOf(params);
     const action = find(actions, given.do);
     if (action !== undefined) {
-      return this.audited(caller, given, async () => {
+      return this.audited(caller, action, given, async () => {
         authorize(caller, action.right, dispatcher.tokens);
+        const actor = actorOf(caller);
+        if (action.ignoresFilter === true) checkUnfiltered(actor.role);
         const [fields, node] = [readInputs(action.inputs, given), this.nodeOf(given)];
         return (
-          this.cluster?.run(given.do as string, action, fields, node) ??
-          writeJson(await action.run(dispatcher, fields))!
+          this.cluster?.run(action, { name: given.do as string, fields, node, actor }) ??
+          writeJson(await action.run(dispatcher, fields, actor))!
         );
       });
     }
@@ -86,9 +91,17 @@ export class Admin {
 
   private show(caller: Caller, view: View, given: Fields, live?: { every: number; rates: Rates }): Promise<string> {
     const [fields, node] = [readInputs(view.inputs, given), this.nodeOf(given)];
-    if (this.cluster === undefined || view.personal === true)
-      return view.show(this.dispatcher, fields, this.lists, live?.rates, caller);
-    return this.cluster.show(given.show as string, view, fields, node, live?.every);
+    const actor = actorOf(caller);
+    const answer =
+      this.cluster === undefined || view.personal === true
+        ? view.show(this.dispatcher, fields, this.lists, live?.rates, { ...actor, caller })
+        : this.cluster.show(view, { name: given.show as string, fields, node, actor }, live?.every);
+    if (view.byRole !== true) return answer;
+    return answer.catch((error) => {
+      if (error instanceof TrunklineError && error.code === 'FORBIDDEN')
+        this.note(caller, `show ${given.show}`, auditTarget(fields), error.code);
+      throw error;
+    });
   }
 
   /** @throws TrunklineError PARAMS_INVALID */
@@ -111,9 +124,10 @@ export class Admin {
     const node = this.nodeOf(given);
     const subject = subjectOf(given.show, fields);
     const rates = this.rates.acquire(subject);
+    const isOwn = view.personal === true || view.byRole === true;
     // Build the key under which identical queries share one live view. The fields are in schema order, so the order in
     // the request does not matter.
-    const question = writeJson([given.show, every, fields, node, view.personal === true ? ++this.personal : 0])!;
+    const question = writeJson([given.show, every, fields, node, isOwn ? ++this.personal : 0])!;
     const show = () => this.show(caller, view, given, { every, rates });
     let end: (() => void) | undefined;
     try {
@@ -121,16 +135,25 @@ export class Admin {
     } finally {
       if (end === undefined) this.rates.release(subject);
     }
-    return () => {
+    const stop = () => {
       if (end !== undefined) this.rates.release(subject);
       end?.();
       end = undefined;
+      login?.release();
     };
+    const login = followCaller(this.dispatcher, caller, isOwn ? undefined : view.right, (error) => {
+      this.note(caller, 'revoke', error.message, error.code);
+      stop();
+      watcher.failed(error);
+    });
+    return stop;
   }
 
   /** Runs an action and records the caller and the result in the audit log. */
-  private async audited(caller: Caller, fields: Fields, run: () => Promise<string>): Promise<string> {
-    const target = [fields.session, fields.code].find((each) => Number.isSafeInteger(each)) ?? '';
+  private async audited(caller: Caller, action: Action, fields: Fields, run: () => Promise<string>): Promise<string> {
+    // Describe only the action's own inputs, with their defaults, so that an ignored field cannot falsify the target.
+    const inputs = Object.entries(action.inputs).map(([name, input]) => [name, fields[name] ?? input.default]);
+    const target = auditTarget(Object.fromEntries(inputs));
     const name = `${String(fields.do)}${fields.dryRun === true ? ' (dry run)' : ''}`;
     const at = this.cluster !== undefined && typeof fields.node === 'string' ? ` at ${shortName(fields.node)}` : '';
     const note = (result: string) => this.note(caller, name, `${target}${at}`.trimStart(), result);
@@ -144,23 +167,31 @@ export class Admin {
     }
   }
 
-  private note({ name, principal, session = 0, address = '' }: Caller, ...what: [string, string, string]): void {
-    const subject = { session, name: principal?.name || name, role: principal?.role.name ?? '', address };
-    this.dispatcher.core.audit.note(subject, ...what);
+  private note(caller: Caller, ...what: [action: string, target: string, result: string]): void {
+    this.dispatcher.core.audit.note(auditSubjectOf(caller), ...what);
   }
 
-  private viewFor(caller: Caller, { show }: Fields): View {
+  /**
+   * Checks a permission for reading, and writes a denial to the audit log.
+   * @throws TrunklineError UNAUTHENTICATED, FORBIDDEN
+   */
+  authorize(caller: Caller, right: Right, action: string, target = ''): void {
+    try {
+      authorize(caller, right, this.dispatcher.tokens);
+    } catch (error) {
+      this.note(caller, action, target, (error as TrunklineError).code);
+      throw error;
+    }
+  }
+
+  private viewFor(caller: Caller, given: Fields): View {
+    const { show } = given;
     const view = find(views, show);
     if (view === undefined) {
       const all = [Object.keys(views).join(', '), Object.keys(actions).join(', ')];
       return invalid(`params must be {"show": VIEW}, one of ${all[0]}, or {"do": ACTION}, one of ${all[1]}`);
     }
-    try {
-      authorize(caller, view.right, this.dispatcher.tokens);
-    } catch (error) {
-      this.note(caller, `show ${String(show)}`, '', (error as TrunklineError).code);
-      throw error;
-    }
+    this.authorize(caller, view.right, `show ${String(show)}`, auditTarget(given));
     return view;
   }
 

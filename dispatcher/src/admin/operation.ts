@@ -1,4 +1,4 @@
-import type { Right } from '../access/role.js';
+import type { Actor, Right } from '../access/role.js';
 import type { Caller } from './caller.js';
 import type { AdminContext } from './context.js';
 import type { Fields, Inputs } from './input.js';
@@ -25,7 +25,19 @@ export function atBroker<T extends Operation>(operations: Readonly<Record<string
 
 /** An admin operation that is requested with `do`, such as purging a queue. */
 export interface Action extends Operation {
-  run(dispatcher: AdminContext, fields: Fields): Promise<object>;
+  /** Whether the action can delete or move any message of a queue, which a role with a filter may not do. */
+  readonly ignoresFilter?: true;
+  run(dispatcher: AdminContext, fields: Fields, actor: Actor): Promise<object>;
+}
+
+/** Marks an action that is refused to a role with a filter. */
+export function unfiltered(action: Action): Action {
+  return { ...action, ignoresFilter: true };
+}
+
+/** The client that requested a view. `caller` is known only on the node that received the request. */
+export interface Viewer extends Actor {
+  readonly caller?: Caller;
 }
 
 /** A read-only admin query that is requested with `show`. */
@@ -34,11 +46,13 @@ export interface View extends Operation {
   readonly columns?: Readonly<Record<string, Pick<ListColumn<never>, 'type' | 'description'>>>;
   /** Whether the result depends on the caller and therefore must not be shared with other watchers. */
   readonly personal?: true;
+  /** Whether the result depends on the caller's role. Such a view is not shared, but may run on another node. */
+  readonly byRole?: true;
   /**
    * Returns the view as JSON.
    * @param live Rate tracker, present only for a live view.
    */
-  show(dispatcher: AdminContext, fields: Fields, lists: Lists, live?: Rates, caller?: Caller): Promise<string>;
+  show(dispatcher: AdminContext, fields: Fields, lists: Lists, live?: Rates, by?: Viewer): Promise<string>;
   /** Returns this node's contribution to a cluster-wide view. */
   part?(dispatcher: AdminContext, fields: Fields, lists: Lists, live?: Rates): Promise<object>;
 }

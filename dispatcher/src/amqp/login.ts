@@ -1,4 +1,4 @@
-import { type Log, TrunklineError } from '@trunkline/proto';
+import { TrunklineError } from '@trunkline/proto';
 import type { Authenticator } from '../access/authenticator.js';
 import type { AmqpLogin, AmqpUser } from './connection/connection-settings.js';
 
@@ -9,7 +9,7 @@ const GUEST = 'guest';
  * Authenticates an AMQP client. The password is a token, and the user name must be that token's name. The login
  * `guest`/`guest` is anonymous. Resolves with undefined if authentication fails.
  */
-export async function logIn(authenticator: Authenticator, log: Log, login: AmqpLogin): Promise<AmqpUser | undefined> {
+export async function logIn(authenticator: Authenticator, login: AmqpLogin): Promise<AmqpUser | undefined> {
   const { mechanism, user, password, peer } = login;
   if (mechanism === 'EXTERNAL') {
     const principal = authenticator.identifyCertificate(user, peer);
@@ -20,7 +20,7 @@ export async function logIn(authenticator: Authenticator, log: Log, login: AmqpL
   if (principal instanceof TrunklineError) return undefined;
   const nameMismatch = principal.by === 'hash' && principal.name !== user;
   if (nameMismatch || (principal.by === 'nothing' && !isGuest)) {
-    log.warn({ user, peer }, 'AMQP login rejected: no token has this name and password');
+    authenticator.logFailure(new TrunklineError('UNAUTHENTICATED', 'no token has this name and password'), user, peer);
     return undefined;
   }
   // A client with a JWT may give any user name, so only the token's subject can vouch for the `user_id` of a message.

@@ -1,5 +1,5 @@
 import type { Principal } from '../access/access.js';
-import type { AuditSubject, AuditTrail } from '../access/audit.js';
+import type { AuditTrail } from '../access/audit.js';
 import { describeResource } from './broker/names.js';
 import type { PermissionCheck } from './broker/ports.js';
 import { AmqpError } from './codec/reply.js';
@@ -14,8 +14,10 @@ export class AmqpPermissions {
     private readonly audit: AuditTrail,
   ) {}
 
-  get subject(): AuditSubject {
-    return { session: 0, name: this.user, role: this.login.current.role.name, address: this.address };
+  /** Writes a denied operation to the audit log. */
+  denied(action: string, target: string, result = 'FORBIDDEN'): void {
+    const subject = { session: 0, name: this.user, role: this.login.current.role.name, address: this.address };
+    this.audit.note(subject, action, target, result);
   }
 
   /**
@@ -24,12 +26,12 @@ export class AmqpPermissions {
    */
   enter(vhost: string): PermissionCheck {
     if (!this.login.current.role.mayEnter(vhost)) {
-      this.audit.note(this.subject, 'open', `vhost '${vhost}'`, 'FORBIDDEN');
+      this.denied('open', `vhost '${vhost}'`);
       throw new AmqpError('NOT_ALLOWED', `access to vhost '${vhost}' refused for user '${this.user}'`);
     }
     return (right, name, kind) => {
       if (this.login.current.role.allowsIn(vhost, right, name)) return true;
-      this.audit.note(this.subject, right, describeResource(kind, name, vhost), 'FORBIDDEN');
+      this.denied(right, describeResource(kind, name, vhost));
       return false;
     };
   }

@@ -12,6 +12,7 @@ import { BrokerOperator } from './broker/operator.js';
 import { AmqpListener } from './connection/listener.js';
 import { acceptTunnels } from './gateway.js';
 import { logIn } from './login.js';
+import { limitLogin } from './login-limits.js';
 import { serveManagement } from './management/forwarding.js';
 import { ManagementApi } from './management/management.js';
 
@@ -76,7 +77,7 @@ export class AmqpService {
       maxMessage: MAX_MESSAGE,
       principals: subject.authenticator.principals,
       audit: core.audit,
-      logIn: (login) => logIn(subject.authenticator, log, login),
+      logIn: (login) => limitLogin(core.limits, login, () => logIn(subject.authenticator, login)),
     });
     log.info({ amqp: listener.addresses }, 'AMQP port open');
     const management = new ManagementApi(broker, operator, subject);

@@ -51,6 +51,25 @@ export class Limits {
     return undefined;
   }
 
+  /**
+   * Verifies the credentials of an HTTP request, unless too many logins from its address have failed. Every request
+   * carries credentials, so only the failures count toward `sessionsPerSecond`.
+   * @param key The address, or the key of a separate quota.
+   * @throws TrunklineError LIMIT_EXCEEDED
+   */
+  async limitFailures<T>(address: string, key: string, logIn: () => T | Promise<T>): Promise<T> {
+    const now = this.clock.now();
+    const { failedLogins } = this.quotas.find('address', key, now);
+    const max = this.rates.sessionsPerSecond;
+    if (failedLogins.isEmpty(max, now)) {
+      const subject = { session: 0, name: '', role: '', address };
+      throw this.exceeded('sessions', subject, `more than ${max} failed logins per second from one address`);
+    }
+    const found = await logIn();
+    if (found === undefined || found instanceof TrunklineError) failedLogins.charge();
+    return found;
+  }
+
   /** Counts and logs a rejection, and returns the LIMIT_EXCEEDED error for the client. */
   exceeded(limit: LimitName, subject: AuditSubject, message: string): TrunklineError {
     this.reached[limit]++;

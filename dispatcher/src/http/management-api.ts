@@ -14,6 +14,8 @@ export interface ApiRequest {
   readonly path: readonly string[];
   readonly query: URLSearchParams;
   readonly body: string;
+  /** The `X-Reason` header, which explains to a client why its connection is closed. */
+  readonly reason?: string | undefined;
   readonly caller: Caller;
   readonly login: RemoteLogin;
 }

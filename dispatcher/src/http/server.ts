@@ -3,9 +3,8 @@ import type { Duplex } from 'node:stream';
 import { type Log, TrunklineError, writeJson } from '@trunkline/proto';
 import { TrustedProxies } from '@trunkline/proto/ws';
 import type { Principal } from '../access/access.js';
-import type { Authenticator } from '../access/authenticator.js';
 import type { AdminContext } from '../admin/context.js';
-import { type Admin, authorize, type Caller, views } from '../admin/index.js';
+import { type Admin, type Caller, views } from '../admin/index.js';
 import type { HttpDefinition } from '../table/configuration.js';
 import { dispatcherVersion } from '../version.js';
 import { checkAction, type GuardRefusal, Guards } from './guards.js';
@@ -37,7 +36,6 @@ export interface HttpContext extends AdminContext {
    * Whether the dispatcher accepts sessions: the store is open, all listeners are bound and no shutdown has started.
    */
   readonly isReady: boolean;
-  readonly authenticator: Authenticator;
 }
 
 type HttpHandler = (request: IncomingMessage, response: ServerResponse, url: URL) => Promise<void> | void;
@@ -287,7 +285,10 @@ export class HttpServer {
     const token = /^Bearer +(.+)$/i.exec(request.headers.authorization ?? '')?.[1] ?? '';
     const address = this.proxies.clientOf(request);
     this.count(address, '', '', quota);
-    const principal = await this.subject.authenticator.identify(token, 'http', address);
+    const { authenticator, core } = this.subject;
+    const identify = () => authenticator.identify(token, 'http', address);
+    const key = quota === '' ? address : `${quota}\n${address}`;
+    const principal = await (token === '' ? identify() : core.limits.limitFailures(address, key, identify));
     if (principal instanceof TrunklineError) throw principal;
     return this.callerFor(request, principal, quota);
   }
@@ -299,6 +300,16 @@ export class HttpServer {
     const local = this.proxies.isLocal(request);
     const authenticated = local || principal.by !== 'nothing';
     return { via: 'http', name: address, address, authenticated, local, principal };
+  }
+
+  /**
+   * Checks a caller's credentials again after its request body has arrived, which the client can delay.
+   * @throws TrunklineError UNAUTHENTICATED
+   */
+  private async refreshed(caller: Caller): Promise<Caller> {
+    const principal = await this.subject.authenticator.refresh(caller.principal!, caller.address!);
+    if (principal instanceof TrunklineError) throw principal;
+    return { ...caller, principal };
   }
 
   /**
@@ -333,7 +344,9 @@ export class HttpServer {
     }
     const address = this.proxies.clientOf(request);
     this.count(address, '', '');
-    const login = await this.remoteApi!.logIn(name, password, address);
+    const login = await this.subject.core.limits.limitFailures(address, address, () =>
+      this.remoteApi!.logIn(name, password, address),
+    );
     if (login === undefined) {
       const challenge = { 'www-authenticate': 'Basic realm="trunkline"' };
       send(401, '{"error":"not_authorised","reason":"Login failed"}', challenge);
@@ -343,7 +356,11 @@ export class HttpServer {
     this.checkReady();
     const body = hasBody ? await this.remoteBody(request) : '';
     const path = url.pathname.slice(REMOTE_PATH.length).split('/');
-    const answer = await this.remoteApi!.answer({ method, path, query: url.searchParams, body, caller, login });
+    // Node.js decodes header values as Latin-1.
+    const reason = Buffer.from(String(headers['x-reason'] ?? ''), 'latin1').toString() || undefined;
+    const current = hasBody ? await this.refreshed(caller) : caller;
+    const query = url.searchParams;
+    const answer = await this.remoteApi!.answer({ method, path, query, body, reason, caller: current, login });
     send(answer.status, answer.body, answer.headers);
   }
 
@@ -370,7 +387,7 @@ export class HttpServer {
 
   private async scrape(request: IncomingMessage, response: ServerResponse, which: 'own' | 'ofCluster'): Promise<void> {
     // Scrapes have their own rate limit, so that a busy client with the same address cannot use it up.
-    authorize(await this.callerOf(request, 'metrics'), 'metrics', this.subject.tokens);
+    this.subject.admin.authorize(await this.callerOf(request, 'metrics'), 'metrics', 'show metrics');
     this.metricsResponder.send(response, 200, 'text/plain; version=0.0.4; charset=utf-8', await this.scrapes[which]());
   }
 
@@ -405,7 +422,7 @@ export class HttpServer {
     if (typeof action !== 'object' || action === null || !('do' in action)) {
       throw new TrunklineError('PARAMS_INVALID', 'the body must be {"do": ACTION, …}');
     }
-    this.responder.json(response, await this.subject.admin.ask(caller, action));
+    this.responder.json(response, await this.subject.admin.ask(await this.refreshed(caller), action));
   }
 
   private checkReady(): void {

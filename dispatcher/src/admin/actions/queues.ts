@@ -7,19 +7,25 @@ import {
   readU32,
   readU53,
   shown,
+  Timer,
   TrunklineError,
 } from '@trunkline/proto';
-import type { Group, Queue } from '../../queues/index.js';
+import type { Actor, VirtualHostRight } from '../../access/role.js';
+import type { Group, MessageFilter, Queue } from '../../queues/index.js';
 import { nativeCopy, storedAt } from '../../queues/storage/stored-message.js';
+import { checkUnfiltered } from '../caller.js';
 import type { AdminContext } from '../context.js';
 import { type Fields, type Inputs, invalid } from '../input.js';
-import type { Action } from '../operation.js';
+import { type Action, unfiltered } from '../operation.js';
 import { redriveInputs, runRedrive } from './redrive.js';
+import { checkAmqpQueue, roleFilterOf } from './restrictions.js';
 
 /** Maximum number of messages returned by one `peek`. */
 const MAX_PEEK = 1000;
 /** Maximum total size of the messages returned by one `peek`, in bytes. */
 const PEEK_BYTES = 1024 * 1024;
+/** Number of messages that `peek` examines before it lets other work run. A role filter can exclude long runs. */
+const MAX_EXAMINED = 1024;
 /** Number of bytes shown from the start of a message body that is too large to return in full. */
 const LONG_BYTES = 1024;
 
@@ -34,15 +40,25 @@ const code = {
 } as const satisfies Inputs;
 const group = { group: { description: 'Name of the consumer group.' } } as const satisfies Inputs;
 
-const action = (
-  summary: string,
-  inputs: Inputs,
-  run: (dispatcher: AdminContext, fields: Fields) => Promise<object>,
-): Action => ({ right: 'queues', at: 'queue', summary, inputs: { ...code, ...inputs }, run });
+/** Creates actions that require the given permission if an AMQP client has declared the queue. */
+const actionsWith =
+  (amqpRight: VirtualHostRight) =>
+  (summary: string, inputs: Inputs, run: Action['run']): Action => ({
+    right: 'queues',
+    at: 'queue',
+    summary,
+    inputs: { ...code, ...inputs },
+    async run(dispatcher, fields, actor) {
+      checkAmqpQueue(dispatcher, actor, fields.code as number, amqpRight);
+      return run(dispatcher, fields, actor);
+    },
+  });
+const configuring = actionsWith('configure');
+const reading = actionsWith('read');
 
 /** Admin actions on queues, keyed by the value of the request's `do` field. */
 export const queueActions: Readonly<Record<string, Action>> = {
-  declareQueue: action(
+  declareQueue: configuring(
     'Declares a queue that survives restarts, or changes the options of an existing queue.',
     {
       name: { description: 'Display name of the queue. Defaults to the service code.', type: 'string', maxLength: 128 },
@@ -50,15 +66,19 @@ export const queueActions: Readonly<Record<string, Action>> = {
     },
     declareQueue,
   ),
-  deleteQueue: action('Deletes a queue that was declared at run time.', {}, async ({ queues }, fields) => ({
-    deleted: await queues.delete(fields.code as number),
-  })),
-  purge: action('Deletes all messages in a queue.', {}, async (dispatcher, fields) => {
-    const purged = queueOf(dispatcher, fields).purge();
-    await dispatcher.queues.committer.flushed();
-    return { purged };
-  }),
-  remove: action(
+  deleteQueue: unfiltered(
+    configuring('Deletes a queue that was declared at run time.', {}, async ({ queues }, fields) => ({
+      deleted: await queues.delete(fields.code as number),
+    })),
+  ),
+  purge: unfiltered(
+    reading('Deletes all messages in a queue.', {}, async (dispatcher, fields) => {
+      const purged = queueOf(dispatcher, fields).purge();
+      await dispatcher.queues.committer.flushed();
+      return { purged };
+    }),
+  ),
+  remove: reading(
     'Deletes one message from a queue.',
     {
       sequence: {
@@ -69,37 +89,43 @@ export const queueActions: Readonly<Record<string, Action>> = {
         required: true,
       },
     },
-    async (dispatcher, fields) => {
-      const removed = queueOf(dispatcher, fields).remove(fields.sequence as number);
+    async (dispatcher, fields, actor) => {
+      const [queue, sequence] = [queueOf(dispatcher, fields), fields.sequence as number];
+      const filter = roleFilterOf(dispatcher, actor);
+      const removed = (filter === undefined || (await matches(queue, sequence, filter))) && queue.remove(sequence);
       await dispatcher.queues.committer.flushed();
       return { removed };
     },
   ),
-  redeliver: action(
-    'Redelivers the unacknowledged and delayed messages of a consumer group immediately.',
-    group,
-    async (dispatcher, fields) => ({
-      redelivered: groupOf(dispatcher, fields).redeliver(),
-    }),
+  redeliver: unfiltered(
+    reading(
+      'Redelivers the unacknowledged and delayed messages of a consumer group immediately.',
+      group,
+      async (dispatcher, fields) => ({
+        redelivered: groupOf(dispatcher, fields).redeliver(),
+      }),
+    ),
   ),
-  redrive: action(
+  redrive: reading(
     'Moves dead letters back to their original queues, for the consumer groups that failed them.',
     redriveInputs,
     runRedrive,
   ),
-  pauseGroup: action(
+  pauseGroup: configuring(
     'Pauses delivery to a consumer group. The group stays paused across restarts.',
     group,
     (dispatcher, fields) => pause(dispatcher, fields, true),
   ),
-  resumeGroup: action('Resumes delivery to a paused consumer group.', group, (dispatcher, fields) =>
+  resumeGroup: configuring('Resumes delivery to a paused consumer group.', group, (dispatcher, fields) =>
     pause(dispatcher, fields, false),
   ),
-  deleteGroup: action('Deletes a consumer group and its position in the queue.', group, async (dispatcher, fields) => {
-    const { queue, name } = groupOf(dispatcher, fields);
-    return { deleted: await dispatcher.queues.deleteGroup(queue, name) };
-  }),
-  peek: action(
+  deleteGroup: unfiltered(
+    configuring('Deletes a consumer group and its position in the queue.', group, async (dispatcher, fields) => {
+      const { queue, name } = groupOf(dispatcher, fields);
+      return { deleted: await dispatcher.queues.deleteGroup(queue, name) };
+    }),
+  ),
+  peek: reading(
     'Returns messages from a queue without consuming them.',
     {
       after: {
@@ -127,10 +153,12 @@ export const queueActions: Readonly<Record<string, Action>> = {
         default: false,
       },
     },
-    async (dispatcher, fields) => {
+    async (dispatcher, fields, actor) => {
       const { after, limit } = fields as { after: number; limit: number };
       const form = fields.verbatim === true ? 'verbatim' : fields.exact === true ? 'exact' : 'plain';
-      return { items: await peek(queueOf(dispatcher, fields), after, limit, form) };
+      return {
+        items: await peek(queueOf(dispatcher, fields), { after, limit, form, filter: roleFilterOf(dispatcher, actor) }),
+      };
     },
   ),
 };
@@ -138,8 +166,11 @@ export const queueActions: Readonly<Record<string, Action>> = {
 async function declareQueue(
   { queues, owners, registry, readQueueOptions }: AdminContext,
   fields: Fields,
+  actor: Actor,
 ): Promise<object> {
   const { code, name = String(code), options } = fields as { code: number; name?: string; options: unknown };
+  // New options, such as a shorter retention, can delete any message of an existing queue.
+  if (queues.find(code) !== undefined) checkUnfiltered(actor.role);
   if (!isWellFormed(name))
     invalid('name contains an unpaired surrogate: check whether it was truncated in the middle of a character');
   const owner = owners.find(code);
@@ -176,13 +207,29 @@ function groupOf(dispatcher: AdminContext, fields: Fields): Group {
   return invalid(`queue ${String(fields.code)} has no group ${shown(fields.group)}; it has ${names.join(', ')}`);
 }
 
+/** Whether a stored message exists and passes a filter. */
+async function matches(queue: Queue, sequence: number, filter: MessageFilter): Promise<boolean> {
+  if (sequence <= queue.floor || sequence > queue.last || queue.firstFrom(sequence) !== sequence) return false;
+  const chunk = await queue.chunks.load(sequence);
+  return chunk !== undefined && filter.matches(chunk.bytes, chunk.offsetOf(sequence));
+}
+
+interface PeekTerms {
+  readonly after: number;
+  readonly limit: number;
+  readonly form: Form;
+  /** The filter of the operator's role. */
+  readonly filter: MessageFilter | undefined;
+}
+
 /**
  * Reads messages without consuming them. If stored data is damaged, returns the messages before the damage.
  * @throws TrunklineError STORE_DAMAGED if the first requested message is unreadable.
  */
-async function peek(queue: Queue, after: number, limit: number, form: Form): Promise<object[]> {
+async function peek(queue: Queue, { after, limit, form, filter }: PeekTerms): Promise<object[]> {
   const items: object[] = [];
   let bytes = 0;
+  let examined = 0;
   for (let next = Math.max(after, queue.floor) + 1; next <= queue.last && items.length < limit; ) {
     next = queue.firstFrom(next);
     const chunk = await queue.chunks.load(next).catch((error: unknown) => {
@@ -191,15 +238,21 @@ async function peek(queue: Queue, after: number, limit: number, form: Form): Pro
     if (chunk === undefined) break;
     for (
       let at = chunk.offsetOf(next);
-      at < chunk.bytes.length && items.length < limit;
+      at < chunk.bytes.length && items.length < limit && examined < MAX_EXAMINED;
       at += readU32(chunk.bytes, at)
     ) {
       next = readU53(chunk.bytes, at + OFFSET.sequence) + 1;
-      if (queue.removed.has(next - 1)) continue;
+      examined++;
+      if (queue.removed.has(next - 1) || filter?.matches(chunk.bytes, at) === false) continue;
       bytes += readU32(chunk.bytes, at);
       if (bytes > PEEK_BYTES && items.length > 0) return items;
       items.push(messageView(queue, chunk.bytes, at, form));
     }
+    if (examined < MAX_EXAMINED) continue;
+    examined = 0;
+    await new Promise<void>((resolve) => queue.timers.start(new Timer({ onTimer: () => resolve() }), 0));
+    if (queue.closed) break;
+    next = Math.max(next, queue.floor + 1);
   }
   return items;
 }

@@ -1,8 +1,10 @@
 import { TrunklineError } from '@trunkline/proto';
+import type { Actor } from '../../access/role.js';
 import type { Queues } from '../../queues/index.js';
 import { redrive } from '../../queues/redrive/redrive.js';
 import type { AdminContext } from '../context.js';
 import type { Fields, Inputs } from '../input.js';
+import { checkAmqpQueue, roleFilterOf } from './restrictions.js';
 
 const MAX = Number.MAX_SAFE_INTEGER;
 const integer = (description: string, minimum: number) =>
@@ -32,7 +34,9 @@ interface RedriveFields {
   readonly maxTimeMs?: number;
 }
 
-export async function runRedrive({ queues, broker }: AdminContext, fields: Fields): Promise<object> {
+export async function runRedrive(dispatcher: AdminContext, fields: Fields, actor: Actor): Promise<object> {
+  const { queues } = dispatcher;
+  const broker = dispatcher.broker?.actingAs?.(actor) ?? dispatcher.broker;
   const {
     code,
     filter,
@@ -46,11 +50,12 @@ export async function runRedrive({ queues, broker }: AdminContext, fields: Field
   const deadLetterQueue = deadLetterQueueOf(queues, code);
   const source = queues.find(deadLetterQueue);
   if (source === undefined) throw new TrunklineError('UNKNOWN_SERVICE', `no queue has the code ${deadLetterQueue}`);
+  checkAmqpQueue(dispatcher, actor, deadLetterQueue, 'read');
   const report = await redrive(queues, source, {
     after,
     until,
     limit,
-    filter: filter.trim() === '' ? undefined : queues.compile(filter),
+    filter: roleFilterOf(dispatcher, actor, filter),
     origin: deadLetterQueue === code ? undefined : code,
     group,
     dryRun,

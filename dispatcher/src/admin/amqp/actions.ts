@@ -1,6 +1,6 @@
 import { shown, writeJson } from '@trunkline/proto';
 import { type Fields, type Inputs, invalid } from '../input.js';
-import type { Action, View } from '../operation.js';
+import { type Action, unfiltered, type View } from '../operation.js';
 import type { BindingRow, ExchangeRow, OperatedBroker, PolicyRow, PublishedMessage, QueueTermsRow } from './broker.js';
 import { bindingInputs, exchangeInputs, policyInputs, queueInputs } from './inputs.js';
 import { brokerOf } from './list.js';
@@ -69,7 +69,12 @@ const action = (
   summary: string,
   inputs: Inputs,
   run: (broker: OperatedBroker, fields: Fields) => Promise<object>,
-): Action => ({ right: 'queues', summary, inputs, run: (dispatcher, fields) => run(brokerOf(dispatcher), fields) });
+): Action => ({
+  right: 'queues',
+  summary,
+  inputs,
+  run: (dispatcher, fields, actor) => run(brokerOf(dispatcher, actor), fields),
+});
 
 /** Admin actions on the AMQP broker, keyed by the value of the request's `do` field. */
 export const brokerActions: Readonly<Record<string, Action>> = {
@@ -77,9 +82,11 @@ export const brokerActions: Readonly<Record<string, Action>> = {
     await broker.declareVhost(fields.name as string);
     return { vhost: fields.name };
   }),
-  deleteVhost: action('Deletes a virtual host and all its contents.', name, async (broker, fields) => ({
-    deleted: await broker.deleteVhost(fields.name as string),
-  })),
+  deleteVhost: unfiltered(
+    action('Deletes a virtual host and all its contents.', name, async (broker, fields) => ({
+      deleted: await broker.deleteVhost(fields.name as string),
+    })),
+  ),
   declareExchange: action(
     'Declares an exchange for AMQP clients.',
     {
@@ -119,25 +126,31 @@ export const brokerActions: Readonly<Record<string, Action>> = {
       queue: await broker.declareQueue({ ...fields, arguments: objectIn(fields, 'arguments') } as QueueTermsRow),
     }),
   ),
-  deleteAmqpQueue: action('Deletes an AMQP queue and its messages.', { ...name, ...vhost }, async (broker, fields) => ({
-    deleted: await broker.deleteQueue(fields.vhost as string, fields.name as string),
-  })),
-  setPolicy: action(
-    'Sets a policy, which applies arguments to all current and future queues and exchanges whose names match a pattern.',
-    {
-      ...name,
-      ...policyInputs,
-      ...byOperator,
-      ...vhost,
-    },
-    async (broker, fields) => {
-      await broker.setPolicy({ ...fields, definition: objectIn(fields, 'definition') } as unknown as PolicyRow);
-      return { policy: fields.name };
-    },
+  deleteAmqpQueue: unfiltered(
+    action('Deletes an AMQP queue and its messages.', { ...name, ...vhost }, async (broker, fields) => ({
+      deleted: await broker.deleteQueue(fields.vhost as string, fields.name as string),
+    })),
   ),
-  deletePolicy: action('Deletes a policy.', { ...name, ...byOperator, ...vhost }, async (broker, fields) => ({
-    deleted: await broker.deletePolicy(fields.vhost as string, fields.name as string, fields.byOperator as boolean),
-  })),
+  setPolicy: unfiltered(
+    action(
+      'Sets a policy, which applies arguments to all current and future queues and exchanges whose names match a pattern.',
+      {
+        ...name,
+        ...policyInputs,
+        ...byOperator,
+        ...vhost,
+      },
+      async (broker, fields) => {
+        await broker.setPolicy({ ...fields, definition: objectIn(fields, 'definition') } as unknown as PolicyRow);
+        return { policy: fields.name };
+      },
+    ),
+  ),
+  deletePolicy: unfiltered(
+    action('Deletes a policy.', { ...name, ...byOperator, ...vhost }, async (broker, fields) => ({
+      deleted: await broker.deletePolicy(fields.vhost as string, fields.name as string, fields.byOperator as boolean),
+    })),
+  ),
   publishTo: action(
     'Publishes a message to an exchange and returns the queues that stored it.',
     {
@@ -179,8 +192,11 @@ export const brokerActions: Readonly<Record<string, Action>> = {
 export const definitions: View = {
   right: 'view',
   summary: "Durable virtual hosts, policies, exchanges, queues and bindings, in RabbitMQ's definitions format.",
-  inputs: {},
-  show: (dispatcher) => brokerOf(dispatcher).definitions(),
+  inputs: {
+    vhost: { description: 'Export only this virtual host.', type: 'string', maxLength: 255 },
+  },
+  show: (dispatcher, { vhost }, _lists, _live, by) => brokerOf(dispatcher, by).definitions(vhost as string | undefined),
+  byRole: true,
 };
 
 /** Tests the routing of a message without publishing it. */

@@ -1,3 +1,4 @@
+import type { Actor, VirtualHostRight } from '../../access/role.js';
 import type { RedriveRoute } from '../../queues/index.js';
 import type { AmqpChannelRow, AmqpConnectionRow, AmqpConsumerRow } from './clients.js';
 
@@ -61,6 +62,13 @@ export interface PublishedMessage {
 
 /** The admin interface of the AMQP broker. Failures are thrown as `TrunklineError`. */
 export interface OperatedBroker {
+  /** Returns the same broker, restricted to the `amqp` permissions of an operator's role. */
+  actingAs?(actor: Actor): OperatedBroker;
+  /**
+   * Checks a permission on the queue with a service code, if an AMQP client has declared that queue.
+   * @throws TrunklineError FORBIDDEN
+   */
+  checkQueue?(code: number, right: VirtualHostRight): void;
   vhosts(): Iterable<VhostRow>;
   exchanges(): Iterable<ExchangeRow>;
   bindings(): Iterable<BindingRow>;

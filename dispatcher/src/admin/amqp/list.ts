@@ -1,11 +1,15 @@
 import { TrunklineError } from '@trunkline/proto';
+import { type Actor, UNRESTRICTED } from '../../access/role.js';
 import type { AdminContext } from '../context.js';
 import type { List } from '../query/list.js';
 import type { OperatedBroker } from './broker.js';
 
-/** @throws TrunklineError OPTION_INVALID */
-export function brokerOf({ broker }: Pick<AdminContext, 'broker'>): OperatedBroker {
-  if (broker !== undefined) return broker;
+/**
+ * Returns the AMQP broker, restricted to the permissions of the actor.
+ * @throws TrunklineError OPTION_INVALID
+ */
+export function brokerOf({ broker }: Pick<AdminContext, 'broker'>, actor: Actor = UNRESTRICTED): OperatedBroker {
+  if (broker !== undefined) return broker.actingAs?.(actor) ?? broker;
   throw new TrunklineError('OPTION_INVALID', 'AMQP is not enabled: add an "amqp" section to the configuration');
 }
 

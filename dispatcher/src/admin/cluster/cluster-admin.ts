@@ -1,4 +1,5 @@
 import { writeJson } from '@trunkline/proto';
+import type { Actor } from '../../access/role.js';
 import type { NodeCalls } from '../../cluster/rpc/node-calls.js';
 import type { AdminContext, OperatedCluster } from '../context.js';
 import { type Fields, invalid } from '../input.js';
@@ -15,6 +16,16 @@ import { NodeAnswers, type NodeQuery } from './node-answers.js';
 /** A cluster-wide admin query, with the set of nodes that have not responded. */
 interface ClusterQuery extends Omit<NodeQuery, 'kind'> {
   readonly missing: Set<string>;
+}
+
+/** A validated admin request. */
+interface AdminRequest {
+  /** Name of the view or action. */
+  readonly name: string;
+  readonly fields: Fields;
+  /** The node that the caller named. */
+  readonly node: string | undefined;
+  readonly actor: Actor;
 }
 
 /**
@@ -52,7 +63,7 @@ export class ClusterAdmin {
    * Runs an action on the responsible node and returns the result as JSON.
    * @throws TrunklineError PARAMS_INVALID, DISCONNECTED, or the action's own error.
    */
-  run(name: string, action: Action, fields: Fields, node: string | undefined): Promise<string> {
+  run(action: Action, { name, fields, node, actor }: AdminRequest): Promise<string> {
     if (action.at === 'named' && node === undefined)
       invalid('node is required: session IDs are only unique within a node');
     const home = this.homeOf(action, fields);
@@ -64,17 +75,24 @@ export class ClusterAdmin {
         'queues must be declared on the node named by "cluster.home", because the other nodes look for them there',
       );
     }
-    return this.ask(this.known(node) ?? home, { kind: 'do', name, fields });
+    const kind = action.at === 'queue' && actor.role.adminFilter !== '' ? 'doFiltered' : 'do';
+    return this.ask(this.known(node) ?? home, { kind, name, fields, actor: sentActor(actor) });
   }
 
   /**
    * Returns a view as JSON, from one node or merged from all nodes.
    * @throws TrunklineError PARAMS_INVALID, DISCONNECTED, or the view's own error.
    */
-  async show(name: string, view: View, fields: Fields, node: string | undefined, every?: number): Promise<string> {
+  async show(view: View, { name, fields, node, actor }: AdminRequest, every?: number): Promise<string> {
     // Numeric stream IDs differ between nodes, so a query by ID goes to a single node.
     if (node !== undefined || view.part === undefined || fields.line !== undefined) {
-      return this.ask(this.known(node) ?? this.homeOf(view, fields), { kind: 'show', name, fields, every });
+      return this.ask(this.known(node) ?? this.homeOf(view, fields), {
+        kind: 'show',
+        name,
+        fields,
+        every,
+        ...(view.byRole && { actor: sentActor(actor) }),
+      });
     }
     const missing = new Set<string>();
     const members = await this.whole({ name, fields, every, missing });
@@ -158,4 +176,8 @@ function streamOf(parts: readonly StreamPart[], { code }: Fields): string {
   if (row === undefined) invalid(`no stream has the code ${String(code)} and these params`);
   const sum = (name: string) => rows.reduce((all, each) => all + (each[name] as number), 0);
   return JSON.stringify({ ...row, subscribers: sum('subscribers'), messagesOut: sum('messagesOut') });
+}
+
+function sentActor({ name, role }: Actor): NodeQuery['actor'] {
+  return { name, role: role.forAdminAction() };
 }

@@ -1,4 +1,5 @@
 import { decodeParams, Timer, TrunklineError, writeJson } from '@trunkline/proto';
+import { AccessRole, type RoleDefinition, UNRESTRICTED } from '../../access/role.js';
 import type { NodeCalls } from '../../cluster/rpc/node-calls.js';
 import { actions } from '../actions/index.js';
 import type { AdminContext } from '../context.js';
@@ -11,10 +12,15 @@ import { views } from '../views/index.js';
 const IDLE_INTERVALS = 3;
 const MAX_RETENTION_MS = 3_600_000;
 
-/** An admin request forwarded between nodes. The forwarding node has already checked permissions and inputs. */
+/** An admin request forwarded between nodes. The forwarding node has already checked admin permissions and inputs. */
 export interface NodeQuery {
-  /** `do` runs an action, `show` returns a view, and `part` returns this node's share of a cluster-wide view. */
-  readonly kind: 'do' | 'show' | 'part';
+  /**
+   * `do` runs an action, `show` returns a view, and `part` returns this node's share of a cluster-wide view. `doFiltered`
+   * is `do` for a role with a filter, so that an older node, which would ignore the filter, rejects the request.
+   */
+  readonly kind: 'do' | 'doFiltered' | 'show' | 'part';
+  /** The operator, with the role filter and the virtual host permissions that restrict the request. */
+  readonly actor?: { readonly name: string; readonly role: RoleDefinition } | undefined;
   readonly name: string;
   readonly fields: Fields;
   /** Refresh interval of a live view, in milliseconds. */
@@ -41,15 +47,17 @@ export class NodeAnswers {
    * Runs a view or action and returns the result as JSON.
    * @throws TrunklineError if the view or action fails.
    */
-  async answer({ kind, name, fields, every }: NodeQuery): Promise<string> {
+  async answer({ kind, name, fields, every, actor: sent }: NodeQuery): Promise<string> {
     const { dispatcher, lists } = this;
     if (dispatcher.core.stopping) throw new TrunklineError('SHUTTING_DOWN', undefined, { retryable: true });
-    if (!Object.hasOwn(kind === 'do' ? actions : views, name))
+    const isAction = kind === 'do' || kind === 'doFiltered';
+    const actor = sent === undefined ? UNRESTRICTED : { name: sent.name, role: new AccessRole(sent.role) };
+    if (!Object.hasOwn(isAction ? actions : views, name))
       invalid(`this node does not support ${name}: the nodes run different versions`);
-    if (kind === 'do') return writeJson(await actions[name]!.run(dispatcher, fields))!;
+    if (isAction) return writeJson(await actions[name]!.run(dispatcher, fields, actor))!;
     const view = views[name]!;
     const live = every === undefined ? undefined : this.acquireRates(subjectOf(name, fields), every);
-    if (kind === 'show') return view.show(dispatcher, fields, lists, live);
+    if (kind === 'show') return view.show(dispatcher, fields, lists, live, actor);
     return JSON.stringify(await view.part?.(dispatcher, fields, lists, live));
   }
 

@@ -11,7 +11,10 @@ export const audit = {
     role: text('Role of the client.', ({ role }) => role),
     address: text('Remote address of the client.', ({ address }) => address),
     action: text('Requested action.', ({ action }) => action),
-    target: text('Service code, session or queue that the action applied to.', ({ target }) => target),
+    target: text(
+      'Service code, session, virtual host, queue or other object that the action applied to.',
+      ({ target }) => target,
+    ),
     result: text('"ok" or an error code.', ({ result }) => result),
     count: integer('Number of consecutive identical events.', ({ count }) => count),
   },

@@ -99,7 +99,7 @@ export const views: Readonly<Record<string, View>> = {
     summary: 'The identity and permissions of the caller.',
     inputs: {},
     personal: true,
-    show: async (dispatcher, _fields, _lists, _live, caller) => writeJson(callerView(dispatcher, caller!))!,
+    show: async (dispatcher, _fields, _lists, _live, by) => writeJson(callerView(dispatcher, by!.caller!))!,
   },
   sharing: {
     right: 'view',

@@ -178,6 +178,10 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     return this.connection.user.name;
   }
 
+  refusedUserId(userId: string): void {
+    this.connection.terms.refusedUserId?.(userId);
+  }
+
   get flow(): ConnectionFlow {
     return this.connection.flow;
   }

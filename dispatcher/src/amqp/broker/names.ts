@@ -1,7 +1,7 @@
 import type { Random } from '@trunkline/proto';
 import { AmqpError } from '../codec/reply.js';
 import { canonicalText, fitsShortString, MAX_SHORT } from '../codec/text.js';
-import type { PermissionCheck } from './ports.js';
+import type { PermissionCheck, VirtualHostRight } from './ports.js';
 
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 
@@ -22,7 +22,26 @@ export interface BrokerUser {
   readonly allows?: PermissionCheck | undefined;
 }
 
-/** Built-in user with all permissions, used for admin actions and for declarations in the configuration. */
+/** An ACCESS_REFUSED error that the user's role causes, as opposed to a reserved name, for example. */
+export class PermissionError extends AmqpError {
+  constructor(text: string) {
+    super('ACCESS_REFUSED', text);
+  }
+}
+
+/** @throws PermissionError */
+export function checkRight(
+  { name: user, allows }: BrokerUser,
+  vhost: string,
+  right: VirtualHostRight,
+  [kind, given]: readonly [kind: NamedKind, name: string],
+): void {
+  const name = given === '' ? 'amq.default' : given;
+  if (allows === undefined || allows(right, name, kind)) return;
+  throw new PermissionError(`${right} access to ${describeResource(kind, name, vhost)} refused for user '${user}'`);
+}
+
+/** Built-in user with all permissions, used for declarations that the configuration or an earlier check authorizes. */
 export const OPERATOR: BrokerUser = Object.freeze({ name: '', connection: undefined });
 
 /** Describes a queue or exchange for an error message. Uses RabbitMQ's wording, because some clients parse the text. */

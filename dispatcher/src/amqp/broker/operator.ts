@@ -1,4 +1,5 @@
 import { TrunklineError } from '@trunkline/proto';
+import { type Actor, UNRESTRICTED } from '../../access/role.js';
 import type {
   BindingRow,
   ExchangeRow,
@@ -17,24 +18,45 @@ import { exportDefinitions } from './definitions/export.js';
 import { DefinitionsImport, type DefinitionsReport } from './definitions/import.js';
 import { atOnce, type Pace } from './definitions/reader.js';
 import { plainTable, tableOf } from './format/plain-table.js';
-import { type NamedKind, OPERATOR } from './names.js';
+import { cleanName, type NamedKind, PermissionError } from './names.js';
+import { OperatorAccess } from './operator-access.js';
 import { publishOne } from './operator-publish.js';
-import type { BindingTerms } from './ports.js';
+import type { BindingTerms, VirtualHostRight } from './ports.js';
 import { extractCopies } from './publish/carbon-copies.js';
 import { amqpRoute } from './queues/redrive-route.js';
 import type { VirtualHost } from './virtual-host.js';
 
 /** Implements the admin views and actions for the AMQP broker. */
 export class BrokerOperator implements OperatedBroker {
+  readonly access: OperatorAccess;
+
   constructor(
     private readonly broker: Broker,
     private readonly version: string,
     private readonly pace: Pace = atOnce,
-  ) {}
+    private readonly actor: Actor = UNRESTRICTED,
+  ) {
+    this.access = new OperatorAccess(actor);
+  }
+
+  actingAs(actor: Actor): BrokerOperator {
+    return new BrokerOperator(this.broker, this.version, this.pace, actor);
+  }
+
+  checkQueue(code: number, right: VirtualHostRight): void {
+    const queue = this.broker.owners.get(code);
+    if (queue === undefined || queue.configured) return;
+    this.query(() => this.access.check(queue.host.name, right, 'queue', queue.name));
+  }
 
   redriveRoute(code: number, bytes: Uint8Array, at: number): RedriveRoute | string {
     const deadLetters = this.broker.owners.get(code);
-    return deadLetters === undefined ? `queue ${code} is not an AMQP queue` : amqpRoute(deadLetters, bytes, at);
+    if (deadLetters === undefined) return `queue ${code} is not an AMQP queue`;
+    const route = amqpRoute(deadLetters, bytes, at);
+    if (typeof route === 'string') return route;
+    const { configured, host, name } = this.broker.owners.get(route.code)!;
+    if (configured || this.actor.role.allowsIn(host.name, 'write', name)) return route;
+    return `the role may not write to the AMQP queue ${JSON.stringify(name)}`;
   }
 
   *vhosts(): Generator<VhostRow> {
@@ -98,29 +120,43 @@ export class BrokerOperator implements OperatedBroker {
   }
 
   declareVhost(name: string): Promise<void> {
-    return this.change(() => void this.broker.addVhost(name));
+    return this.change(() => {
+      this.access.enter(cleanName(name));
+      this.broker.addVhost(name);
+    });
   }
 
   deleteVhost(name: string): Promise<boolean> {
-    return this.change(() => this.broker.removeVhost(name));
+    return this.change(() => {
+      this.access.enter(name);
+      const host = this.broker.vhosts.get(name);
+      if (host !== undefined) this.access.checkDeletion(host);
+      return this.broker.removeVhost(name);
+    });
   }
 
   declareExchange({ vhost, arguments: args, ...terms }: Omit<ExchangeRow, 'bindings'>): Promise<void> {
-    return this.change(() => void this.host(vhost).declareExchange({ ...terms, arguments: tableOf(args) }, OPERATOR));
+    return this.change(
+      () => void this.host(vhost).declareExchange({ ...terms, arguments: tableOf(args) }, this.access.enter(vhost)),
+    );
   }
 
   deleteExchange(vhost: string, name: string): Promise<boolean> {
     return this.change(() => {
       const host = this.host(vhost);
       const existed = host.exchanges.has(name);
-      host.deleteExchange(name, false, OPERATOR);
+      host.deleteExchange(name, false, this.access.enter(vhost));
       return existed;
     });
   }
 
   declareQueue({ vhost, arguments: args, ...terms }: QueueTermsRow): Promise<string> {
     return this.change(
-      () => this.host(vhost).declareQueue({ ...terms, exclusive: false, arguments: tableOf(args) }, OPERATOR).name,
+      () =>
+        this.host(vhost).declareQueue(
+          { ...terms, exclusive: false, arguments: tableOf(args) },
+          this.access.enter(vhost),
+        ).name,
     );
   }
 
@@ -128,20 +164,22 @@ export class BrokerOperator implements OperatedBroker {
     return this.change(() => {
       const host = this.host(vhost);
       const existed = host.queues.has(name);
-      host.deleteQueue(name, { ifUnused: false, ifEmpty: false }, OPERATOR);
+      host.deleteQueue(name, { ifUnused: false, ifEmpty: false }, this.access.enter(vhost));
       return existed;
     });
   }
 
   bind(binding: Omit<BindingRow, 'durable'>): Promise<void> {
-    return this.change(() => this.host(binding.vhost).bind(binding.to as NamedKind, termsOf(binding), OPERATOR));
+    return this.change(() =>
+      this.host(binding.vhost).bind(binding.to as NamedKind, termsOf(binding), this.access.enter(binding.vhost)),
+    );
   }
 
   unbind(binding: Omit<BindingRow, 'durable'>): Promise<boolean> {
     return this.change(() => {
       const host = this.host(binding.vhost);
       const before = host.bindingCount;
-      host.unbind(binding.to as NamedKind, termsOf(binding), OPERATOR);
+      host.unbind(binding.to as NamedKind, termsOf(binding), this.access.enter(binding.vhost));
       return host.bindingCount < before;
     });
   }
@@ -165,6 +203,7 @@ export class BrokerOperator implements OperatedBroker {
 
   publish({ vhost, exchange, key, headers, body }: PublishedMessage): Promise<readonly string[]> {
     return this.change(async () => {
+      this.access.check(vhost, 'write', 'exchange', exchange);
       const properties = { headers: tableOf(headers) };
       const queues = await publishOne(this.host(vhost), exchange, key, properties, new TextEncoder().encode(body));
       return queues.map(({ name }) => name);
@@ -173,16 +212,19 @@ export class BrokerOperator implements OperatedBroker {
 
   definitions(vhost?: string): Promise<string> {
     return this.change(() => {
+      if (vhost === undefined) for (const name of this.broker.vhosts.keys()) this.access.enter(name);
       const versions = { product_name: 'Trunkline', product_version: this.version };
       return exportDefinitions(this.broker, versions, this.pace, vhost === undefined ? undefined : this.host(vhost));
     });
   }
 
   takeDefinitions(definitions: unknown, vhost: string): Promise<DefinitionsReport> {
-    return this.change(() => new DefinitionsImport(this.broker, vhost, this.pace).run(definitions));
+    return this.change(() => new DefinitionsImport(this.broker, vhost, this.pace).run(definitions, this.access));
   }
 
+  /** @throws AmqpError NOT_FOUND, or ACCESS_REFUSED if the operator has no access to the virtual host. */
   private host(name: string): VirtualHost {
+    this.access.enter(name);
     const host = this.broker.vhosts.get(name);
     if (host === undefined) throw new AmqpError('NOT_FOUND', `no vhost '${name}'`);
     return host;
@@ -190,7 +232,7 @@ export class BrokerOperator implements OperatedBroker {
 
   /**
    * Applies a change and waits until the change is stored.
-   * @throws TrunklineError OPTION_INVALID
+   * @throws TrunklineError OPTION_INVALID, FORBIDDEN
    */
   private async change<T>(make: () => T | Promise<T>): Promise<T> {
     try {
@@ -212,7 +254,10 @@ export class BrokerOperator implements OperatedBroker {
 }
 
 function toAdminError(error: unknown): unknown {
-  return error instanceof AmqpError ? new TrunklineError('OPTION_INVALID', error.text, { cause: error }) : error;
+  if (!(error instanceof AmqpError)) return error;
+  return new TrunklineError(error instanceof PermissionError ? 'FORBIDDEN' : 'OPTION_INVALID', error.text, {
+    cause: error,
+  });
 }
 
 function termsOf({ source, destination, key, arguments: args }: Omit<BindingRow, 'durable'>): BindingTerms {

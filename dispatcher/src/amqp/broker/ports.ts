@@ -50,6 +50,8 @@ export interface ConnectionTerms {
    * permissions.
    */
   readonly allows?: PermissionCheck | undefined;
+  /** Called when the user publishes a message with another `user_id`. */
+  readonly refusedUserId?: (userId: string) => void;
   readonly details?: ConnectionDetails;
 }
 

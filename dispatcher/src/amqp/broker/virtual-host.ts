@@ -13,6 +13,7 @@ import {
 import {
   type BrokerUser,
   checkReserved,
+  checkRight,
   cleanName,
   describeResource,
   type NamedKind,
@@ -384,10 +385,8 @@ export class VirtualHost {
 
   // ---- Permissions ----
 
-  checkRight({ name: user, allows }: BrokerUser, right: VirtualHostRight, kind: NamedKind, name: string): void {
-    if (allows === undefined || allows(right, name === '' ? 'amq.default' : name, kind)) return;
-    const place = describeResource(kind, name === '' ? 'amq.default' : name, this.name);
-    throw new AmqpError('ACCESS_REFUSED', `${right} access to ${place} refused for user '${user}'`);
+  checkRight(user: BrokerUser, right: VirtualHostRight, kind: NamedKind, name: string): void {
+    checkRight(user, this.name, right, [kind, name]);
   }
 }
 

@@ -22,7 +22,7 @@ export interface AmqpLogin {
   /** Login name. With EXTERNAL, this is the common name of the client certificate. */
   readonly user: string;
   readonly password: string;
-  /** Address of the client, for logging. */
+  /** Address of the client, with its port if the client is an AMQP connection. */
   readonly peer: string;
 }
 
@@ -37,6 +37,9 @@ export interface AmqpSettings {
   readonly maxMessage: number;
   readonly principals: LivePrincipals;
   readonly audit: AuditTrail;
-  /** Authenticates a client. Resolves with undefined if authentication fails, and never rejects. */
+  /**
+   * Authenticates a client. Resolves with undefined if authentication fails.
+   * @throws AmqpError if a rate limit is exceeded.
+   */
   logIn(login: AmqpLogin): Promise<AmqpUser | undefined>;
 }

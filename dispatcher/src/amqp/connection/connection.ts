@@ -305,7 +305,11 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, P
     const { broker, context, log } = this.settings;
     const { user } = this.permissions!;
     const allows = this.permissions!.enter(vhost);
-    this.opened = broker.connect({ vhost, user, peer: this.peer, allows, details: this.details() }, this);
+    const refusedUserId = (userId: string) => this.permissions!.denied('user_id', userId);
+    this.opened = broker.connect(
+      { vhost, user, peer: this.peer, allows, refusedUserId, details: this.details() },
+      this,
+    );
     this.vhost = vhost;
     context.timers.stop(this.timeout);
     this.transition('running');
@@ -335,7 +339,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, P
       const found = await this.settings.logIn({ mechanism, user: this.permissions!.user, password, peer });
       if (found === undefined) throw new AmqpError('NOT_ALLOWED', 'the new secret was rejected');
       if (!this.login!.renew(found.principal)) {
-        this.settings.audit.note(this.permissions!.subject, 'renew', found.name, 'FORBIDDEN');
+        this.permissions!.denied('renew', found.name);
         throw new AmqpError('NOT_ALLOWED', 'the new secret belongs to a different user');
       }
     }
@@ -350,7 +354,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, P
 
   accessRevoked(reason: string): void {
     if (this.phase === 'closing' || this.phase === 'closed') return;
-    this.settings.audit.note(this.permissions!.subject, 'revoke', reason, 'UNAUTHENTICATED');
+    this.permissions!.denied('revoke', reason, 'UNAUTHENTICATED');
     this.close(new AmqpError('CONNECTION_FORCED', `access was revoked: ${reason}`), 0);
   }
 

@@ -15,6 +15,7 @@ interface ForwardedRequest {
   readonly path: readonly string[];
   readonly query: string;
   readonly body: string;
+  readonly reason?: string | undefined;
   readonly caller: Omit<Caller, 'principal'>;
 }
 

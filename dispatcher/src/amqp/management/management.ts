@@ -1,15 +1,20 @@
 import { shown, TrunklineError, writeJson } from '@trunkline/proto';
-import { authorize } from '../../admin/index.js';
+import { actorOf, auditSubjectOf, authorize, checkUnfiltered } from '../../admin/caller.js';
 import { type Fields, type Inputs, readInputs } from '../../admin/input.js';
 import type { ApiRequest, ApiResponse, RemoteApi, RemoteLogin } from '../../http/management-api.js';
 import type { Broker } from '../broker/broker.js';
-import type { BrokerUser } from '../broker/names.js';
+import { PermissionError } from '../broker/names.js';
 import type { BrokerOperator } from '../broker/operator.js';
-import type { VirtualHost } from '../broker/virtual-host.js';
 import { AmqpError } from '../codec/reply.js';
-import type { AmqpUser } from '../connection/connection-settings.js';
 import { logIn } from '../login.js';
-import { Created, HealthCheckError, type ManagementContext, NotFoundError } from './operation.js';
+import {
+  Created,
+  HealthCheckError,
+  type ManagementContext,
+  type ManagementOperation,
+  type ManagementResult,
+  NotFoundError,
+} from './operation.js';
 import { routes } from './routes.js';
 
 /** Implements the subset of RabbitMQ's HTTP management API that its tools need. */
@@ -32,68 +37,74 @@ export class ManagementApi implements RemoteApi {
     }
   }
 
-  private async run({ method, path, query, body, caller, login }: ApiRequest): Promise<ApiResponse> {
-    const { broker, operator, subject } = this;
+  private async run(request: ApiRequest): Promise<ApiResponse> {
+    const { method, path, caller, login } = request;
     // RabbitMQ ignores a trailing slash.
     const parts = (path.at(-1) === '' ? path.slice(0, -1) : path).map(decoded);
     const route = routes.find(({ parts: wanted }) => fits(wanted, parts));
     const operation = route?.methods[method === 'HEAD' ? 'GET' : method];
     if (route === undefined) throw new NotFoundError();
     if (operation === undefined) return failure(405, 'method_not_allowed', `${method} is not supported for this path`);
-    const user = login;
     const names = parts.filter((_, index) => route.parts[index] === '*');
-    const action = `${method} ${route.parts.join('/')}`;
     const note = (result: string) => {
-      const { name, role } = login.principal;
-      const who = { session: 0, name: name || login.name, role: role.name, address: caller.address ?? '' };
-      if (operation.right !== 'view') subject.core.audit.note(who, action, names.join(' '), result);
+      if (operation.right === 'view' && result !== 'FORBIDDEN' && result !== 'UNAUTHENTICATED') return;
+      const who = auditSubjectOf({ ...caller, name: login.name });
+      this.subject.core.audit.note(who, `${method} ${route.parts.join('/')}`, names.join(' '), result);
     };
     try {
-      authorize(caller, operation.right, subject.tokens);
-      const isText = route.parts[0] === 'definitions';
-      const given = { ...Object.fromEntries(query), ...(isText || body === '' ? {} : objectOf(body)) };
-      const inputs = operation.inputs ?? {};
-      const fields = readInputs(inputs, coerceFields(inputs, given));
-      const enter = (vhost: string) => enterAs(broker, user, vhost);
-      const result = await operation.run({ broker, operator, subject, names, fields, body, user, caller, enter });
+      const result = await this.perform(operation, request, names, route.parts[0] === 'definitions');
       note('ok');
       if (result instanceof Created) return { status: 201, body: '', headers: { location: result.location } };
       if (typeof result === 'number') return { status: result, body: '' };
       return { status: 200, body: typeof result === 'string' ? result : validJson(result) };
     } catch (error) {
-      note(error instanceof TrunklineError ? error.code : error instanceof AmqpError ? error.reply : 'NOT_FOUND');
+      note(resultOf(error));
       throw error;
     }
   }
+
+  /** @param isText Whether the operation parses the body itself. */
+  private perform(
+    operation: ManagementOperation,
+    { query, body, caller, login: user, reason }: ApiRequest,
+    names: readonly string[],
+    isText: boolean,
+  ): ManagementResult | Promise<ManagementResult> {
+    const { broker, subject } = this;
+    const { role } = actorOf(caller);
+    authorize(caller, operation.right, subject.tokens);
+    if (operation.ignoresFilter === true) checkUnfiltered(role);
+    const given = { ...Object.fromEntries(query), ...(isText || body === '' ? {} : objectOf(body)) };
+    const inputs = operation.inputs ?? {};
+    const fields = readInputs(inputs, coerceFields(inputs, given));
+    const operator = this.operator.actingAs({ name: user.name, role });
+    const enter = (vhost: string) => {
+      const host = broker.vhosts.get(vhost);
+      if (host === undefined) throw new NotFoundError();
+      return { host, user: operator.access.enter(vhost) };
+    };
+    return operation.run({ broker, operator, subject, names, fields, body, reason, user, caller, enter });
+  }
+}
+
+/** Returns the result code of a failed request for the audit log. */
+function resultOf(error: unknown): string {
+  if (error instanceof PermissionError) return 'FORBIDDEN';
+  return error instanceof TrunklineError ? error.code : error instanceof AmqpError ? error.reply : 'NOT_FOUND';
 }
 
 /** Authenticates a management API client. Resolves with undefined if authentication fails. */
-export async function logInManagementClient(
-  { authenticator, core }: ManagementContext,
+export function logInManagementClient(
+  { authenticator }: ManagementContext,
   user: string,
   password: string,
   peer: string,
 ): Promise<RemoteLogin | undefined> {
-  const found = await logIn(authenticator, core.log, { mechanism: 'PLAIN', user, password, peer });
-  return found;
+  return logIn(authenticator, { mechanism: 'PLAIN', user, password, peer });
 }
 
 const fits = (wanted: readonly string[], parts: readonly string[]): boolean =>
   wanted.length === parts.length && wanted.every((part, index) => part === '*' || part === parts[index]);
-
-/** @throws NotFoundError, or AmqpError ACCESS_REFUSED if the user has no access to the virtual host. */
-function enterAs(
-  { vhosts }: Broker,
-  user: AmqpUser,
-  vhost: string,
-): { readonly host: VirtualHost; readonly user: BrokerUser } {
-  const host = vhosts.get(vhost);
-  if (host === undefined) throw new NotFoundError();
-  const { role } = user.principal;
-  const allows: BrokerUser['allows'] = (right, name) => role.allowsIn(vhost, right, name);
-  if (role.mayEnter(vhost)) return { host, user: { name: user.name, connection: undefined, allows } };
-  throw new AmqpError('ACCESS_REFUSED', `access to vhost '${vhost}' refused for user '${user.name}'`);
-}
 
 /** @throws TrunklineError PARAMS_INVALID */
 function decoded(part: string): string {

@@ -28,6 +28,8 @@ export interface ManagementRequest {
   /** Query parameters and body fields, validated against the operation's inputs. */
   readonly fields: Fields;
   readonly body: string;
+  /** The `X-Reason` header. */
+  readonly reason: string | undefined;
   readonly user: AmqpUser;
   readonly caller: Caller;
   /**
@@ -40,6 +42,8 @@ export interface ManagementRequest {
 /** The handler for one HTTP method of a management API route. */
 export interface ManagementOperation {
   readonly right: 'view' | 'queues' | 'kick';
+  /** Whether the operation can show, delete or move any message of a queue, which a role with a filter may not do. */
+  readonly ignoresFilter?: true;
   readonly inputs?: Inputs;
   run(request: ManagementRequest): ManagementResult | Promise<ManagementResult>;
 }

@@ -122,8 +122,8 @@ export const serverRoutes: Readonly<Record<string, RouteOperations>> = {
     GET: { right: 'view', run: ({ broker, names }) => connectionRow(findConnection(broker, names[0]!)) },
     DELETE: {
       right: 'kick',
-      run: ({ broker, operator, names }) => {
-        operator.closeConnection(findConnection(broker, names[0]!).id, 'Closed via management plugin');
+      run: ({ broker, operator, names, reason }) => {
+        operator.closeConnection(findConnection(broker, names[0]!).id, reason ?? 'Closed via management plugin');
         return 204;
       },
     },

@@ -57,6 +57,7 @@ function policiesOf(byOperator: boolean): readonly [all: RouteOperations, one: R
       GET: { right: 'view', run: find },
       PUT: {
         right: 'queues',
+        ignoresFilter: true,
         inputs,
         run: async ({ enter, names, fields, broker }) => {
           const { host } = enter(names[0]!);
@@ -68,6 +69,7 @@ function policiesOf(byOperator: boolean): readonly [all: RouteOperations, one: R
       },
       DELETE: {
         right: 'queues',
+        ignoresFilter: true,
         run: async ({ enter, names, broker }) => {
           if (!enter(names[0]!).host.deletePolicy(names[1]!, byOperator)) throw new NotFoundError();
           await broker.stored();
@@ -102,6 +104,7 @@ export const topologyRoutes: Readonly<Record<string, RouteOperations>> = {
     },
     DELETE: {
       right: 'queues',
+      ignoresFilter: true,
       run: async ({ operator, names }) => {
         if (!(await operator.deleteVhost(names[0]!))) throw new NotFoundError();
         return 204;
@@ -187,6 +190,7 @@ export const topologyRoutes: Readonly<Record<string, RouteOperations>> = {
     },
     DELETE: {
       right: 'queues',
+      ignoresFilter: true,
       inputs: {
         'if-unused': booleanInput('Deletes the queue only if it has no consumers.', false),
         'if-empty': booleanInput('Deletes the queue only if it has no messages.', false),
@@ -204,6 +208,7 @@ export const topologyRoutes: Readonly<Record<string, RouteOperations>> = {
   'queues/*/*/contents': {
     DELETE: {
       right: 'queues',
+      ignoresFilter: true,
       run: async ({ enter, names, broker }) => {
         const place = enter(names[0]!);
         checkName(place, 'read', 'queue', names[1]!);
@@ -218,6 +223,7 @@ export const topologyRoutes: Readonly<Record<string, RouteOperations>> = {
   'queues/*/*/get': {
     POST: {
       right: 'queues',
+      ignoresFilter: true,
       inputs: getInputs,
       run: ({ enter, names, fields }) => {
         const place = enter(names[0]!);

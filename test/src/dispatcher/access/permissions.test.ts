@@ -11,7 +11,7 @@ test('enforces admin permissions for every view and action over the protocol and
   // Define one role per permission, one role with all permissions and one with none.
   const roles = Object.fromEntries([...rights.map((right) => [right, [right]]), ['all', rights], ['none', []]]);
   const access = {
-    roles: Object.fromEntries(Object.entries(roles).map(([name, admin]) => [name, { admin }])),
+    roles: Object.fromEntries(Object.entries(roles).map(([name, admin]) => [name, { admin, amqp: 'all' }])),
     tokens: Object.keys(roles).map((name) => ({
       name,
       role: name,
@@ -45,6 +45,7 @@ test('enforces admin permissions for every view and action over the protocol and
     }
     const metrics = await fetch(`${http}/metrics`, { headers });
     assert.equal(metrics.status, (allowed as readonly string[]).includes('metrics') ? 200 : 403, role);
+    if (metrics.status === 403) refused++;
   }
   assert.equal(local.dispatcher.core.audit.results.get('FORBIDDEN'), refused);
   const unauthenticated = await fetch(`${http}/api/status`, { headers: { authorization: 'Bearer wrong' } });

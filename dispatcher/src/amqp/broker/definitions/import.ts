@@ -4,6 +4,7 @@ import type { FieldTable } from '../../codec/table.js';
 import type { Broker } from '../broker.js';
 import { plainTable, tableOf } from '../format/plain-table.js';
 import { OPERATOR, randomName } from '../names.js';
+import type { OperatorAccess } from '../operator-access.js';
 import type { VirtualHost } from '../virtual-host.js';
 import { type PolicyTerms, policyKeyError } from './policies.js';
 import { atOnce, DefinitionsReader, type Pace } from './reader.js';
@@ -41,12 +42,15 @@ export class DefinitionsImport {
    * Imports all supported definitions. An identical existing definition counts as imported, and a conflicting existing
    * definition is left unchanged. The input is stored first, so an interrupted import resumes after a restart.
    * @param given The definitions, as an object or JSON text.
-   * @throws AmqpError PRECONDITION_FAILED if the input is malformed, or RESOURCE_ERROR if the store rejects writes.
+   * @param access If given, nothing is imported unless the operator has the permissions for every entry.
+   * @throws AmqpError PRECONDITION_FAILED if the input is malformed, ACCESS_REFUSED, or RESOURCE_ERROR if the store
+   * rejects writes.
    */
-  async run(given: unknown): Promise<DefinitionsReport> {
+  async run(given: unknown, access?: OperatorAccess): Promise<DefinitionsReport> {
     const { broker, vhost } = this;
     const definitions = await this.read(given);
     const steps = this.steps(definitions);
+    if (access !== undefined) await this.pace(access.checkDefinitions((kind) => entriesOf(definitions, kind), vhost));
     const text = typeof given === 'string' ? given : writeJson(given)!;
     const record = IMPORT_RECORD + randomName('', broker.random);
     broker.record(record, new TextEncoder().encode(`${JSON.stringify(vhost)}\n${text}`));

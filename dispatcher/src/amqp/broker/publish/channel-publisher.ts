@@ -24,6 +24,7 @@ export interface PublisherTerms extends OutcomeListener {
   readonly user: string;
   /** Name of the queue that `amq.rabbitmq.reply-to` resolves to, if the channel consumes direct replies. */
   readonly replyQueue: string | undefined;
+  refusedUserId(userId: string): void;
   /** Called with the destination queues when a new batch of messages begins. */
   routed(queues: readonly AmqpQueue[]): void;
 }
@@ -83,6 +84,7 @@ export class ChannelPublisher {
     const { userId } = this.properties;
     const { user, replyQueue } = this.terms;
     if (userId !== undefined && userId !== user) {
+      this.terms.refusedUserId(userId);
       const text = `user_id property set to '${userId}' but authenticated user was '${user}'`;
       throw new AmqpError('PRECONDITION_FAILED', text);
     }

@@ -1,0 +1,29 @@
+import { TrunklineError } from '@trunkline/proto';
+import type { LivePrincipal } from '../access/live-principals.js';
+import type { Right } from '../access/role.js';
+import type { Caller } from './caller.js';
+import type { AdminContext } from './context.js';
+
+/**
+ * Ends an HTTP live view when its caller loses access. Returns undefined for a session, whose live views end with the
+ * session.
+ * @param right The permission that the view needs. If undefined, any change of the caller's role ends the view.
+ */
+export function followCaller(
+  { authenticator }: AdminContext,
+  { via, principal }: Caller,
+  right: Right | undefined,
+  end: (error: TrunklineError) => void,
+): LivePrincipal | undefined {
+  if (via === 'session' || principal === undefined) return undefined;
+  const login = authenticator.principals.add(principal, {
+    accessRevoked: (reason) => end(new TrunklineError('UNAUTHENTICATED', reason)),
+    permissionsChanged() {
+      const { role } = login.current;
+      if (right === undefined) login.revoke('the role has changed');
+      else if (!role.may(right))
+        end(new TrunklineError('FORBIDDEN', `the role "${role.name}" has lost the permission "${right}"`));
+    },
+  });
+  return login;
+}

@@ -1,0 +1,27 @@
+import type { AuditSubject } from '../access/audit.js';
+import type { Limits } from '../core/limits.js';
+import { AmqpError } from './codec/reply.js';
+import type { AmqpLogin, AmqpUser } from './connection/connection-settings.js';
+
+/**
+ * Counts an AMQP login as a new session. The limit per address is checked first, because verifying a password or a
+ * signature can be expensive. The limit per name is checked after authentication.
+ * @throws AmqpError CONNECTION_FORCED, which clients retry, whereas many treat ACCESS_REFUSED as a wrong password.
+ */
+export async function limitLogin(
+  limits: Limits,
+  { peer }: AmqpLogin,
+  logIn: () => Promise<AmqpUser | undefined>,
+): Promise<AmqpUser | undefined> {
+  const count = (address: string, subject: AuditSubject) => {
+    const refused = limits.count('sessions', limits.quotasFor(address, subject.name), { subject });
+    if (refused !== undefined) throw new AmqpError('CONNECTION_FORCED', `${refused.message}: retry later`);
+  };
+  count(peer.slice(0, peer.lastIndexOf(':')), { session: 0, name: '', role: '', address: peer });
+  const user = await logIn();
+  if (user !== undefined) {
+    const { name, role } = user.principal;
+    count('', { session: 0, name, role: role.name, address: peer });
+  }
+  return user;
+}

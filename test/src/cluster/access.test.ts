@@ -1,0 +1,47 @@
+// A role's restrictions follow an admin request to the node that runs it.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { ConfigurationInput } from '@trunkline/dispatcher';
+import { connect } from '@trunkline/publisher';
+import { namedToken } from '../dispatcher/access/secured-daemon.js';
+import { quiet } from '../support/in-process-daemon.js';
+import { ProcessCluster } from '../support/process-cluster.js';
+import { requires } from '../support/requirements.js';
+
+test('virtual host permissions and role filters apply through another node', requires('nats-server'), async (t) => {
+  const all = { subscribe: 'all', provide: 'all', publish: 'all', consume: 'all', amqp: 'all' } as const;
+  const roles: NonNullable<ConfigurationInput['access']>['roles'] = {
+    root: { ...all, admin: ['view', 'queues'] },
+    tenant: { admin: ['view', 'queues'], amqp: { own: 'all' } },
+    eu: { admin: ['queues'], filter: 'tag == "eu"' },
+  };
+  const access = { roles, tokens: Object.keys(roles).map((name) => namedToken(name)), anonymous: 'root' };
+  const listeners = { amqp: { address: '127.0.0.1:0' }, http: '127.0.0.1:0' };
+  const more = { ...listeners, dataDirectory: 'data', access, services: [{ code: 2, kind: 'queue' as const }] };
+  await using system = await ProcessCluster.start({ nodes: ['a', 'b'], cluster: { home: 'a' }, more });
+  const url = system.node('b').logs('HTTP port open')[0]!.http;
+  const send = (authorization: string, method: string, path: string, body?: object) =>
+    fetch(`${url}/api/${path}`, {
+      method,
+      headers: { authorization, 'content-type': 'application/json' },
+      ...(body && { body: JSON.stringify(body) }),
+    });
+  const act = (token: string, action: object) => send(`Bearer ${token}`, 'POST', 'do', action);
+
+  assert.equal((await act('root', { do: 'declareVhost', name: 'other' })).status, 200);
+  assert.equal((await act('tenant', { do: 'declareVhost', name: 'own' })).status, 200);
+  assert.equal((await act('tenant', { do: 'deleteVhost', name: 'other' })).status, 403);
+  assert.equal((await send(`Basic ${btoa('tenant:tenant')}`, 'DELETE', 'vhosts/other')).status, 401);
+  assert.equal((await send('Bearer tenant', 'GET', 'definitions')).status, 403);
+  assert.equal((await send('Bearer tenant', 'GET', 'definitions?vhost=own')).status, 200);
+
+  const publisher = await connect(system.addresses('b')[0]!, quiet);
+  t.after(() => publisher.close());
+  for (const tag of ['us', 'eu']) await publisher.publish(2, 'text', { tag });
+  const { items } = (await (await act('eu', { do: 'peek', code: 2 })).json()) as { items: { tag: string }[] };
+  assert.deepEqual(
+    items.map(({ tag }) => tag),
+    ['eu'],
+  );
+});

@@ -1,0 +1,3 @@
+import { testRevocations } from './revocation.js';
+
+testRevocations('long');
