@@ -9,7 +9,7 @@ import {
 import { collectGarbageEarly, type LogOutput, nodeContext, proverOf } from '@trunkline/proto/connect';
 import { systemUptime } from '@trunkline/proto/node';
 import { type CurveOptions, openTransport, type WebOptions } from '@trunkline/proto/transport';
-import { Credentials } from './access/credentials.js';
+import { Credentials } from './access/credentials/index.js';
 import type { AmqpEndpoint } from './amqp/index.js';
 import { AuditFile } from './audit-file.js';
 import type { ClusterRuntime } from './cluster/nats/index.js';
@@ -101,7 +101,8 @@ export class Daemon extends DeprecatedDaemon {
     };
     const audit = new AuditFile(log);
     audit.use(configuration.auditFile);
-    const access = { credentials: new Credentials(configuration.curve?.secretKey), writeAudit: audit.write };
+    const credentials = new Credentials(configuration.curve?.secretKey);
+    const access = { credentials, writeAudit: audit.write };
     const serverKey = (address: string) => dispatcher?.configuration.serverKeys[address] ?? '';
     const prover = curve === undefined ? {} : proverOf({ curve: { ...curve, serverKey } });
     const node = cluster && {
@@ -139,6 +140,7 @@ export class Daemon extends DeprecatedDaemon {
       await http?.close();
       await cluster?.close();
       await transport.close();
+      credentials.close();
       context.timers.close();
       throw error;
     }
@@ -280,6 +282,7 @@ export class Daemon extends DeprecatedDaemon {
     await this.http?.close();
     await this.cluster?.close();
     await this.transport.close();
+    this.dispatcher.options.credentials?.close?.();
     this.dispatcher.core.context.timers.close();
     const level = report.undeliveredBytes > 0 ? 'warn' : 'info';
     this.log[level](report, 'dispatcher stopped');

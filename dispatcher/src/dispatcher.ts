@@ -45,6 +45,7 @@ import { compileFor, QueueMessages } from './protocol/queue-messages.js';
 import { Relays } from './protocol/relay/relays.js';
 import { SessionAccess } from './protocol/session-access.js';
 import { Subscriptions } from './protocol/subscriptions.js';
+import { TokenRenewals } from './protocol/token-renewals.js';
 import { StaticProviders } from './providers/static-providers.js';
 import { type QueueOptions, Queues } from './queues/index.js';
 import type { Store } from './queues/storage/store.js';
@@ -123,6 +124,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
   private readonly subscriptions: Subscriptions;
   private readonly queueMessages: QueueMessages;
   private readonly providers: ProviderMessages;
+  private readonly renewals: TokenRenewals;
   private readonly offers: OfferMessages;
   private readonly relays: Relays;
   private readonly application: ApplicationMessages;
@@ -149,8 +151,9 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     const { bulkTasks } = this.core;
     this.authenticator = new Authenticator({ context, log, audit, bulkTasks, credentials, date }, configuration);
     if (configuration.limits !== undefined) this.core.limits.rates = configuration.limits;
+    this.renewals = new TokenRenewals(this.authenticator, date);
     this.events = {
-      onOpen: (session) => void this.peerTable.opened(session),
+      onOpen: (session) => this.renewals.opened(this.peerTable.opened(session)),
       onControl: (session, type, batch, at) => this.control(session.owner as Peer, type, batch, at),
       onData: (session, batch, start, end, count) => this.data(session.owner as Peer, batch, start, end, count),
       onCredit: (session) => this.credit(session.owner as Peer),
@@ -376,6 +379,9 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
         return;
       case Type.FLOW:
         receiveFlow(peer, batch, at);
+        return;
+      case Type.RENEW:
+        this.renewals.receive(peer, batch, at);
         return;
       case Type.ROUTES:
         this.relays.addDownstream(peer);

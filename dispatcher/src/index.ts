@@ -1,3 +1,4 @@
+export { hashPassword } from './access/credentials/password-hash.js';
 export type { Overview } from './admin/views/overview.js';
 export type { Trouble } from './admin/views/problems.js';
 export {
@@ -45,6 +46,7 @@ export {
   sessionDefaults,
   type VirtualHostInput,
 } from './config/index.js';
+export { accessFromDefinitions } from './config/rabbitmq-users.js';
 export { Daemon, type DaemonOptions, runDaemon } from './daemon.js';
 export type { DaemonLog } from './daemon-log.js';
 export { PUBLISHER_RANGES } from './deprecated.js';

@@ -31,8 +31,8 @@ export interface ConnectOptions {
    */
   readonly name?: string;
   /**
-   * Authentication token, or a function that returns one. The function is called for every new session, so it can
-   * refresh an expiring token.
+   * Authentication token, or a function that returns one. The function is called for every new session, and again
+   * before the token expires, so that the session continues with the new token.
    */
   readonly token?: string | (() => string | Promise<string>);
   /** Aborting this signal cancels the wait for the first session, and `connect` rejects with ABORTED. */

@@ -311,13 +311,12 @@ export class Provider implements AsyncDisposable {
   offerAt(connection: Connection): void {
     taken.add(connection);
     let current: Session | undefined;
-    let welcomed = false;
     const role: Role = {
       onRefused: (error) => this.report(error),
+      onFailed: (error) => this.report(error),
       onWaiting: (waiting) => this.events.emit('waiting', waiting),
       onOpen: (session) => {
         current = session;
-        welcomed = true;
         this.opened(session);
       },
       onControl: (session, type, batch, at) => this.control(session, type, batch, at),
@@ -326,9 +325,7 @@ export class Provider implements AsyncDisposable {
       onLost: (reason, final) => {
         if (current !== undefined) this.lost(current, reason);
         current = undefined;
-        if (!final) return;
-        this.finish(reason);
-        if (welcomed && reason.code !== 'CLOSED') this.report(reason);
+        if (final) this.finish(reason);
       },
     };
     this.disposals.push(() => {

@@ -124,6 +124,7 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
       onCredit: (session) => this.#sender.credit(session),
       onLost: (reason, final) => this.#lost(reason, final),
       onRefused: (error) => this.report(error),
+      onFailed: (error) => this.report(error),
       onWaiting: (waiting) => this.emit('waiting', waiting),
     };
     connection.addRole(this.#role);

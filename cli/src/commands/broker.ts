@@ -134,25 +134,43 @@ export const definitions: Command = {
   summary: 'import a RabbitMQ definitions file, or export the current definitions',
   operands: '[FILE]',
   count: { min: 0, max: 1 },
-  options: { ...vhostOption, ...adminOptions, json: { help: 'print the result as JSON' } },
-  details:
-    'Definitions that cannot be imported are listed on standard error. Exit codes: 3 request rejected, 4 timeout.',
+  options: {
+    access: { help: 'instead of importing FILE, print its users and permissions as an "access" section' },
+    ...vhostOption,
+    ...adminOptions,
+    json: { help: 'print the result as JSON' },
+  },
+  details: `Definitions that cannot be imported are listed on standard error. --access needs no running dispatcher.
+Exit codes: 1 a virtual host, exchange, queue or binding was left out, 3 request rejected, 4 timeout.`,
   run: (input) =>
-    withClient(input, 'definitions', async (client) => {
-      const [file] = input.operands;
-      if (file === undefined) {
-        stdout.line(toJson(await adminRequest(client, input, { show: 'definitions' })));
-        return Exit.OK;
-      }
-      const given = parse(await textOf(file), file);
-      const answer = await adminRequest(client, input, {
-        do: 'takeDefinitions',
-        definitions: given,
-        ...vhostOf(input),
-      });
-      return report(answer, input.flag('json'));
-    }),
+    input.flag('access')
+      ? printAccess(input)
+      : withClient(input, 'definitions', async (client) => {
+          const [file] = input.operands;
+          if (file === undefined) {
+            stdout.line(toJson(await adminRequest(client, input, { show: 'definitions' })));
+            return Exit.OK;
+          }
+          const given = parse(await textOf(file), file);
+          const answer = await adminRequest(client, input, {
+            do: 'takeDefinitions',
+            definitions: given,
+            ...vhostOf(input),
+          });
+          return report(answer, input.flag('json'));
+        }),
 };
+
+async function printAccess({ operands: [file] }: Input): Promise<number> {
+  if (file === undefined) throw new Failure(Exit.USAGE, '--access needs a definitions FILE');
+  const given = parse(await textOf(file), file);
+  const { accessFromDefinitions } = await import('@trunkline/dispatcher');
+  const { access, notes } = await accessFromDefinitions(given);
+  if (notes.length > 0) note(notes.join('\n'));
+  if (Object.keys(access.roles).length === 0) throw new Failure(Exit.FAILED, `${file} contains no users`);
+  stdout.line(JSON.stringify({ access }, undefined, 2));
+  return Exit.OK;
+}
 
 async function textOf(file: string): Promise<string> {
   try {
@@ -163,9 +181,9 @@ async function textOf(file: string): Promise<string> {
 }
 
 function report(answer: BrokerAnswer, json: boolean): number {
-  const { taken, left } = answer as { taken: Record<string, number>; left: string[] };
+  const { taken, left, incomplete } = answer as { taken: Record<string, number>; left: string[]; incomplete?: true };
   const counts = Object.entries(taken).map(([kind, count]) => `${count} ${kind}`);
   stdout.line(json ? toJson(answer) : `imported: ${counts.join(', ')}`);
   if (left.length > 0 && !json) note(`not imported:\n  ${left.join('\n  ')}`);
-  return Exit.OK;
+  return incomplete ? Exit.FAILED : Exit.OK;
 }

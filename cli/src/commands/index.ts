@@ -19,6 +19,7 @@ import { consume } from './consume.js';
 import { dispatcher } from './dispatcher.js';
 import { init } from './init.js';
 import { keygen } from './keygen.js';
+import { password } from './password.js';
 import { provide } from './provide.js';
 import { publish } from './publish.js';
 import { declare, deleteQueue, pause, peek, purge, queues, redeliver, remove, resume } from './queues.js';
@@ -105,6 +106,7 @@ export const groups: readonly CommandGroup[] = [
     entries: [
       { command: keygen, example: 'trunkline keygen --out dispatcher' },
       { command: token, example: 'trunkline token viewer --name dashboard' },
+      { command: password, example: 'trunkline password worker --name alice' },
       { command: completion, example: 'source <(trunkline completion bash)' },
     ],
   },

@@ -1,4 +1,5 @@
-import { sameText, TrunklineError } from '@trunkline/proto';
+import { type Log, sameText, TrunklineError } from '@trunkline/proto';
+import { AuthenticationError, quoted } from './authentication-error.js';
 import { type AccessRole, FULL_ROLE, type RoleDefinition } from './role.js';
 import { RoleTable } from './role-table.js';
 
@@ -18,20 +19,47 @@ export interface KeyDefinition {
   readonly role: string;
 }
 
+/** A user who logs in to AMQP or the management API with a name and a password. */
+export interface UserDefinition {
+  readonly name: string;
+  /** An scrypt hash in the PHC string format, or a salted hash from RabbitMQ. */
+  readonly passwordHash: string;
+  readonly role: string;
+  /** True if the user may log in only from a loopback address. */
+  readonly localOnly?: boolean;
+}
+
+/** The source of an identity provider's signing keys. */
+export interface KeyProviderDefinition {
+  /** The URL of the JWKS, or the issuer's URL if `discovery` is true. */
+  readonly url: string;
+  readonly discovery: boolean;
+  /** Interval between downloads, in milliseconds. */
+  readonly refresh: number;
+  /** Minimum interval between the downloads that unknown keys trigger, in milliseconds. */
+  readonly cooldown: number;
+}
+
 /** Trusted signing keys and required claims for JSON Web Tokens. */
 export interface JwtDefinition {
   readonly algorithms: readonly string[];
-  /** Contents of the public keys file, in JWKS or PEM format. */
+  /** Contents of the public keys file, in JWKS or PEM format. Empty if the keys come from `provider`. */
   readonly keys: string;
+  readonly provider?: KeyProviderDefinition;
   readonly issuer: string | undefined;
   readonly audience: string | undefined;
-  /** Name of the claim that contains the client's role. */
+  /** Name or dotted path of the claim that contains the client's roles. */
   readonly role: string;
+  /** Allowed clock skew between the token issuer and the dispatcher, in milliseconds. */
+  readonly clockTolerance?: number;
+  /** True if tokens without an `exp` claim are rejected. */
+  readonly requireExpiry?: boolean;
 }
 
 export interface AccessDefinition {
   readonly roles: readonly RoleDefinition[];
   readonly tokens: readonly TokenDefinition[];
+  readonly users?: readonly UserDefinition[];
   readonly keys?: readonly KeyDefinition[];
   readonly jwt: JwtDefinition | undefined;
   /** Common names of client certificates and the roles they grant. */
@@ -57,6 +85,12 @@ export interface PresentedKey {
   readonly nonce: Uint8Array;
 }
 
+/** Receives the results of refreshing an identity provider's signing keys. */
+export interface KeyWatcher {
+  readonly log: Log;
+  keysWithdrawn(): void;
+}
+
 /** Cryptographic operations, injected so that the core does not depend on Node.js or libraries. */
 export interface CredentialTools {
   /** Returns the SHA-256 hash as 64 lowercase hexadecimal digits. */
@@ -67,12 +101,20 @@ export interface CredentialTools {
   hasKey(shown: PresentedKey): boolean;
   /** Verifies the signature, validity period, issuer and audience of a JWT. Rejects if the token is invalid. */
   verify(token: string, definition: JwtDefinition): Promise<Claims>;
+  /** Compares a password with a `passwordHash`. Rejects if too many checks are waiting. */
+  matchesPassword?(password: string, hash: string, address: string): Promise<boolean>;
+  /** Called at startup and at every reload. Starts fetching the signing keys if they come from an identity provider. */
+  configure?(access: AccessDefinition | undefined, watcher: KeyWatcher): void;
+  /** Stops the background work that `configure` has started. */
+  close?(): void;
 }
 
 /** The authenticated identity and role of a client. */
 export interface Principal {
   /** True if rate limits do not apply. */
   readonly unlimited?: boolean;
+  /** True if the credentials are valid only for a client on this machine. */
+  readonly localOnly?: boolean;
   /** Name of the token, key, certificate or JWT subject. Empty for an anonymous client. */
   readonly name: string;
   /** The union of the client's roles. */
@@ -80,15 +122,20 @@ export interface Principal {
   /** The role names in a JWT, including those that the configuration does not define yet. */
   readonly claimedRoles?: readonly string[];
   /** Authentication method, which determines how the client is checked again after a reload. */
-  readonly by: 'nothing' | 'text' | 'hash' | 'signature' | 'key' | 'certificate';
-  /** The token, token hash or public key with which the client is checked again. Never show or log this value. */
+  readonly by: 'nothing' | 'text' | 'hash' | 'signature' | 'key' | 'certificate' | 'password';
+  /** The token, hash or public key with which the client is checked again. Never show or log this value. */
   readonly proof: string;
   /** Expiry time in milliseconds since the Unix epoch, or undefined if the credentials do not expire. */
   readonly expires: number | undefined;
 }
 
-/** Maximum token length, in characters. Longer tokens are rejected without being examined. */
-const MAX_TOKEN = 8192;
+/**
+ * Maximum token length, in characters. Longer tokens are rejected without being examined. As an HTTP Basic password, a
+ * token of this length still fits in the 32 KiB of request headers.
+ */
+const MAX_TOKEN = 20 * 1024;
+/** Matches a loopback address, as a socket reports it. */
+const LOOPBACK = /^((::ffff:)?127\.[\d.]+|::1)$/;
 /** Matches a JWT: three base64url parts, of which the first decodes to text starting with `{"`. */
 const JWT_PATTERN = /^eyJ[\w-]*\.[\w-]+\.[\w-]+$/;
 
@@ -104,7 +151,9 @@ export const NODE: Principal = { ...PLAIN_TOKEN_HOLDER, unlimited: true };
  */
 export class Access {
   private readonly roles: RoleTable;
-  private readonly hashes: ReadonlyMap<string, TokenDefinition>;
+  /** The named tokens by hash. AMQP users who have the same password share a hash. */
+  private readonly hashes = new Map<string, TokenDefinition[]>();
+  private readonly users: ReadonlyMap<string, UserDefinition>;
   private readonly keys: ReadonlyMap<string, KeyDefinition>;
 
   constructor(
@@ -113,7 +162,10 @@ export class Access {
     private readonly tools: CredentialTools | undefined,
   ) {
     this.roles = new RoleTable(definition?.roles ?? []);
-    this.hashes = new Map(definition?.tokens.map((token) => [token.sha256, token]));
+    for (const token of definition?.tokens ?? []) {
+      if (this.hashes.get(token.sha256)?.push(token) === undefined) this.hashes.set(token.sha256, [token]);
+    }
+    this.users = new Map(definition?.users?.map((user) => [user.name, user]));
     this.keys = new Map(definition?.keys?.map((known) => [known.key, known]));
   }
 
@@ -123,19 +175,57 @@ export class Access {
   }
 
   /**
-   * Authenticates a token, which is empty if the client presented none. Only JWT verification is asynchronous. The
-   * returned error reveals only whether the token was rejected or has expired.
+   * Authenticates a token, which is empty if the client presented none. Only JWT verification is asynchronous.
    * @param shown The client's public key, used only if there is no token.
    */
   identify(token: string, shown?: PresentedKey): Principal | TrunklineError | Promise<Principal | TrunklineError> {
     if (this.open) return ANYBODY;
-    if (token === '') return (shown && this.findKey(shown)) ?? this.anonymous ?? unauthenticated();
-    if (token.length > MAX_TOKEN) return unauthenticated();
+    if (token === '')
+      return (
+        (shown && this.findKey(shown)) ??
+        this.anonymous ??
+        rejected('the client presented no token, and "access.anonymous" is not set')
+      );
+    if (token.length > MAX_TOKEN) return tooLong(token);
     if (this.isShared(token)) return { ...PLAIN_TOKEN_HOLDER, proof: token };
-    const known = this.hashes.size === 0 ? undefined : this.hashes.get(this.tools!.sha256(token));
+    const [known, other] = this.namedTokens(token);
+    if (other !== undefined)
+      return rejected('several entries in "access.tokens" have this token, so it needs a user name');
     if (known !== undefined) return this.principal(known, 'hash', known.sha256);
+    if (!JWT_PATTERN.test(token)) return rejected('the token is not in the configuration, and is not a signed JWT');
     const { jwt } = this.definition ?? {};
-    return jwt !== undefined && JWT_PATTERN.test(token) ? this.verify(token, jwt) : unauthenticated();
+    return jwt === undefined ? rejected('the token is a JWT, but "access.jwt" is not set') : this.verify(token, jwt);
+  }
+
+  /**
+   * Authenticates an entry of `access.users` or `access.tokens` by name and password. Returns undefined if neither
+   * applies, in which case the password may still be a shared token or a JWT.
+   * @param address The client's IP address.
+   */
+  async identifyUser(name: string, password: string, address: string): Promise<Principal | TrunklineError | undefined> {
+    if (password.length > MAX_TOKEN) return tooLong(password);
+    const token = this.namedTokens(password).find((each) => each.name === name);
+    if (token !== undefined) return this.principal(token, 'hash', token.sha256);
+    const user = this.users.get(name);
+    if (user === undefined || (this.definition?.jwt !== undefined && JWT_PATTERN.test(password))) return undefined;
+    if (user.localOnly === true && !LOOPBACK.test(address)) {
+      return rejected('the user has "localOnly", and the client is not on a loopback address');
+    }
+    try {
+      const matches = await this.tools!.matchesPassword?.(password, user.passwordHash, address);
+      return matches === true ? this.principalOfUser(user) : rejected('the password is wrong');
+    } catch (error) {
+      return asRejection(error);
+    }
+  }
+
+  private principalOfUser(user: UserDefinition): Principal | TrunklineError {
+    const found = this.principal(user, 'password', user.passwordHash);
+    return found instanceof TrunklineError ? found : { ...found, localOnly: user.localOnly ?? false };
+  }
+
+  private namedTokens(token: string): readonly TokenDefinition[] {
+    return this.hashes.size === 0 ? [] : (this.hashes.get(this.tools!.sha256(token)) ?? []);
   }
 
   private isShared(token: string): boolean {
@@ -146,14 +236,17 @@ export class Access {
   private findKey(shown: PresentedKey): Principal | TrunklineError | undefined {
     const known = this.keys.size === 0 ? undefined : this.keys.get(this.tools!.keyText(shown.key));
     if (known === undefined) return undefined;
-    return this.tools!.hasKey(shown) ? this.principal(known, 'key', known.key) : unauthenticated();
+    return this.tools!.hasKey(shown)
+      ? this.principal(known, 'key', known.key)
+      : rejected('the client did not prove that it owns its key');
   }
 
   /** Authenticates a client by the common name of its certificate, which TLS has already verified. */
   identifyCertificate(name: string): Principal | TrunklineError {
     if (this.open) return { ...ANYBODY, name, by: 'certificate' };
     const role = this.roleOfCertificate(name);
-    return role === undefined ? unauthenticated() : { name, role, by: 'certificate', proof: '', expires: undefined };
+    if (role === undefined) return rejected(`the common name ${quoted(name)} is not in "access.certificates"`);
+    return { name, role, by: 'certificate', proof: '', expires: undefined };
   }
 
   private roleOfCertificate(name: string): AccessRole | undefined {
@@ -165,10 +258,10 @@ export class Access {
       const { name, role: claimed, expires } = await this.tools!.verify(token, jwt);
       const roles = [claimed].flat();
       const role = this.roles.find(roles);
-      if (role === undefined) return unauthenticated();
+      if (role === undefined) return rejected(`none of the token's roles ${quoted(roles)} is in "access.roles"`);
       return { name, role, claimedRoles: roles, by: 'signature', proof: token, expires };
     } catch (error) {
-      return error instanceof TrunklineError ? error : unauthenticated();
+      return asRejection(error);
     }
   }
 
@@ -178,7 +271,9 @@ export class Access {
     proof: string,
   ): Principal | TrunklineError {
     const found = this.roles.find([role]);
-    return found === undefined ? unauthenticated() : { name, role: found, by, proof, expires: undefined };
+    return found === undefined
+      ? rejected(`the role ${quoted(role)} is not defined`)
+      : { name, role: found, by, proof, expires: undefined };
   }
 
   private get anonymous(): Principal | undefined {
@@ -200,7 +295,13 @@ export class Access {
       const role = this.definition?.jwt && this.roles.find(claimedRoles);
       return role && { ...principal, role };
     }
-    const known = by === 'hash' ? this.hashes.get(proof) : this.keys.get(proof);
+    if (by === 'password') {
+      const user = this.users.get(name);
+      // A client must log in again if `localOnly` has been set, because its address is checked only at login.
+      const isValid = user?.passwordHash === proof && (user.localOnly !== true || principal.localOnly === true);
+      return isValid ? accepted(this.principalOfUser(user)) : undefined;
+    }
+    const known = by === 'hash' ? this.hashes.get(proof)?.find((token) => token.name === name) : this.keys.get(proof);
     return known && accepted(this.principal(known, by, proof));
   }
 }
@@ -209,6 +310,15 @@ function accepted(found: Principal | TrunklineError): Principal | undefined {
   return found instanceof TrunklineError ? undefined : found;
 }
 
-function unauthenticated(): TrunklineError {
-  return new TrunklineError('UNAUTHENTICATED');
+function rejected(reason: string): TrunklineError {
+  return new AuthenticationError(reason);
+}
+
+function tooLong({ length }: string): TrunklineError {
+  const message = `the token or password has ${length} characters, and the limit is ${MAX_TOKEN}`;
+  return new AuthenticationError(message, { message });
+}
+
+function asRejection(error: unknown): TrunklineError {
+  return error instanceof TrunklineError ? error : rejected(`checking the credentials failed: ${String(error)}`);
 }

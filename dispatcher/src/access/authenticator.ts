@@ -1,6 +1,7 @@
 import { type Log, TrunklineError } from '@trunkline/proto';
 import { Access, type AccessDefinition, type CredentialTools, type PresentedKey, type Principal } from './access.js';
 import type { AuditTrail } from './audit.js';
+import { AuthenticationError } from './authentication-error.js';
 import { type ExpiryClock, LivePrincipals } from './live-principals.js';
 
 /** The authenticated principal, or the reason why authentication failed. */
@@ -38,6 +39,12 @@ export class Authenticator {
   ) {
     this.access = new Access(settings.access, settings.tokens, services.credentials);
     this.principals = new LivePrincipals(services);
+    this.configureCredentials();
+  }
+
+  private configureCredentials(): void {
+    const { credentials, log } = this.services;
+    credentials?.configure?.(this.settings.access, { log, keysWithdrawn: () => this.signingKeysChanged() });
   }
 
   /** Applies the authentication settings of a reloaded configuration, to connected clients too. */
@@ -47,6 +54,7 @@ export class Authenticator {
     this.settings = settings;
     this.access = new Access(settings.access, settings.tokens, credentials);
     this.version++;
+    this.configureCredentials();
     bulkTasks.each(this.principals.values(), (live) => {
       const found = this.access.recheck(live.current);
       if (found === undefined) live.revoke('the configuration has changed');
@@ -85,6 +93,18 @@ export class Authenticator {
     return found instanceof Promise ? found.then(audited) : audited(found);
   }
 
+  /**
+   * Authenticates a configured user by name and password. Resolves with undefined if the configuration has no such user.
+   * @param address The client's IP address.
+   */
+  async identifyUser(name: string, password: string, address: string): Promise<AuthResult | undefined> {
+    const { access } = this;
+    const found = await access.identifyUser(name, password, address);
+    if (access !== this.access) return this.identifyUser(name, password, address);
+    if (found instanceof TrunklineError) this.logFailure(found, name, address);
+    return found;
+  }
+
   /** Authenticates a client by the common name of its verified certificate. */
   identifyCertificate(name: string, address: string): AuthResult {
     const found = this.access.identifyCertificate(name);
@@ -101,8 +121,9 @@ export class Authenticator {
   }
 
   /** Writes a failed login to the log and the audit log. */
-  logFailure({ message, code }: TrunklineError, name: string, address: string): void {
-    this.services.log.warn({ peer: name, address, reason: message }, 'authentication failed');
-    this.services.audit.note({ session: 0, name: '', role: '', address }, 'enter', name, code);
+  logFailure(error: TrunklineError, name: string, address: string): void {
+    const reason = error instanceof AuthenticationError ? error.reason : error.message;
+    this.services.log.warn({ peer: name, address, reason }, 'authentication failed');
+    this.services.audit.note({ session: 0, name: '', role: '', address }, 'enter', name, error.code);
   }
 }

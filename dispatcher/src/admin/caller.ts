@@ -29,6 +29,9 @@ export interface Caller {
  */
 export function authorize(caller: Caller, right: Right, tokens: readonly string[]): void {
   const { via, authenticated, local, principal } = caller;
+  if (principal?.localOnly === true && !local) {
+    throw new TrunklineError('UNAUTHENTICATED', 'this user may log in only from the local machine, without a proxy');
+  }
   if (principal !== undefined && !principal.role.may(right)) {
     throw new TrunklineError('FORBIDDEN', `the role "${principal.role.name}" does not have the permission "${right}"`);
   }

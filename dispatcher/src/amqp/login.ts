@@ -6,8 +6,8 @@ import type { AmqpLogin, AmqpUser } from './connection/connection-settings.js';
 const GUEST = 'guest';
 
 /**
- * Authenticates an AMQP client. The password is a token, and the user name must be that token's name. The login
- * `guest`/`guest` is anonymous. Resolves with undefined if authentication fails.
+ * Authenticates an AMQP client. The login is a configured user's name and password, or has a token as its password.
+ * Otherwise `guest`/`guest` is anonymous. Resolves with undefined if authentication fails.
  */
 export async function logIn(authenticator: Authenticator, login: AmqpLogin): Promise<AmqpUser | undefined> {
   const { mechanism, user, password, peer } = login;
@@ -15,6 +15,8 @@ export async function logIn(authenticator: Authenticator, login: AmqpLogin): Pro
     const principal = authenticator.identifyCertificate(user, peer);
     return principal instanceof TrunklineError ? undefined : { name: user, principal };
   }
+  const known = await authenticator.identifyUser(user, password, login.address ?? peer.replace(/:\d*$/, ''));
+  if (known !== undefined) return known instanceof TrunklineError ? undefined : { name: user, principal: known };
   const isGuest = user === GUEST && password === GUEST;
   const principal = await authenticator.identify(isGuest ? '' : password, user, peer);
   if (principal instanceof TrunklineError) return undefined;

@@ -1,6 +1,6 @@
 import { rights, verbs } from '../access/role.js';
-import { jwtAlgorithms } from './input.js';
-import type { Schema } from './schema-parts.js';
+import { jwtAlgorithms, jwtDefaults } from './input.js';
+import { duration, durationOrZero, type Schema } from './schema-parts.js';
 import { maxCode, patterns } from './units.js';
 
 const codesText = '"all", or a list of service codes and ranges such as [1001, "2000-2999"]';
@@ -122,6 +122,28 @@ const token: Schema = {
   },
 };
 
+const user: Schema = {
+  title: 'an object',
+  description: 'A user who logs in to AMQP or the management API with a name and a password.',
+  type: 'object',
+  additionalProperties: false,
+  required: ['name', 'passwordHash', 'role'],
+  properties: {
+    name: text('a string of 1 to 256 characters', 'User name.'),
+    passwordHash: text(
+      'a password hash',
+      'An scrypt hash from `trunkline password`, or a "password_hash" from the definitions of RabbitMQ.',
+    ),
+    role: text('the name of a role', 'Role granted to the user.'),
+    localOnly: {
+      title: 'true or false',
+      description: 'Whether the user may log in only from a loopback address, like "guest" in RabbitMQ.',
+      type: 'boolean',
+      default: false,
+    },
+  },
+};
+
 const key: Schema = {
   title: 'an object',
   description: 'A client that authenticates with its CURVE public key.',
@@ -140,14 +162,15 @@ const key: Schema = {
 
 const jwt: Schema = {
   title: 'an object',
-  description: 'Authentication with JSON Web Tokens (JWT). A session ends when its token expires.',
+  description:
+    'Authentication with JSON Web Tokens (JWT). A session ends when its token expires, unless the client renews the token.',
   type: 'object',
   additionalProperties: false,
-  required: ['algorithms', 'keysFile'],
   properties: {
     algorithms: {
       title: `a list of ${jwtAlgorithms.join(', ')}`,
-      description: 'Accepted signature algorithms. A token that specifies any other algorithm is rejected.',
+      description:
+        'Accepted signature algorithms. A token that specifies any other algorithm is rejected. Default: all.',
       type: 'array',
       minItems: 1,
       uniqueItems: true,
@@ -160,9 +183,36 @@ const jwt: Schema = {
         maxLength: 4096,
       },
     ),
-    issuer: text('a string', 'Required value of the token\'s "iss" (issuer) claim.'),
-    audience: text('a string', 'Required value of the token\'s "aud" (audience) claim.'),
-    role: text('the name of a claim', "Name of the JWT claim that contains the client's role.", { default: 'role' }),
+    jwksUrl: text('a URL', "URL of the identity provider's public keys (JWKS).", { maxLength: 4096 }),
+    jwksRefresh: duration("Interval at which the identity provider's keys are fetched again.", {
+      default: jwtDefaults.jwksRefresh,
+    }),
+    jwksCooldown: duration(
+      'Minimum interval between the fetches that tokens with an unknown key trigger, and the delay before a failed fetch is retried.',
+      { default: jwtDefaults.jwksCooldown },
+    ),
+    issuer: text(
+      'a string',
+      'Required value of the token\'s "iss" (issuer) claim. Without "keysFile" and "jwksUrl", the keys are found at this URL by OpenID Connect discovery.',
+    ),
+    audience: text(
+      'a string',
+      'Value that the token\'s "aud" (audience) claim must contain. If omitted, tokens that have an "aud" claim are rejected.',
+    ),
+    role: text(
+      'the name of a claim',
+      'JWT claim that contains the client\'s role or list of roles. Use dots for a nested claim, as in "realm_access.roles".',
+      { default: 'role' },
+    ),
+    clockTolerance: durationOrZero('Allowed clock skew when the "exp" and "nbf" claims are checked.', {
+      default: jwtDefaults.clockTolerance,
+    }),
+    requireExpiry: {
+      title: 'true or false',
+      description:
+        'Whether tokens without an "exp" claim are rejected. Default: false with "keysFile", otherwise true.',
+      type: 'boolean',
+    },
   },
 };
 
@@ -186,6 +236,13 @@ export const accessSchema: Schema = {
       description: 'Access tokens and the roles they grant.',
       type: 'array',
       items: token,
+      default: [],
+    },
+    users: {
+      title: 'a list',
+      description: 'Users with passwords, for AMQP and the management API.',
+      type: 'array',
+      items: user,
       default: [],
     },
     keys: {

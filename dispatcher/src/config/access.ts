@@ -1,8 +1,7 @@
-import { resolve } from 'node:path';
 import { TrunklineError } from '@trunkline/proto';
 import { curveKeyBytes } from '@trunkline/proto/keys';
-import type { AccessDefinition, JwtDefinition, TokenDefinition } from '../access/access.js';
-import { readPublicKeys } from '../access/credentials.js';
+import type { AccessDefinition, TokenDefinition } from '../access/access.js';
+import { parsePasswordHash } from '../access/credentials/password-hash.js';
 import {
   type AllowedVirtualHost,
   allCodes,
@@ -18,6 +17,7 @@ import type { CurveDefinition } from '../table/configuration.js';
 import type { Dictionary } from './dictionary.js';
 import type { JsonDocument } from './document.js';
 import type { AccessInput, CodesInput, RoleInput } from './input.js';
+import { buildJwt, checkJwt } from './jwt.js';
 import { hint, type Path } from './problems.js';
 import type { RuleOptions } from './rules.js';
 import { maxCode, parseCode } from './units.js';
@@ -42,11 +42,13 @@ export function checkAccess(document: JsonDocument, options: RuleOptions, curve:
   };
   checkRoleName(['access', 'anonymous'], access.anonymous);
   checkTokens(document, list(access.tokens), checkRoleName);
+  checkUsers(document, list(access.users), checkRoleName);
   checkKeys(document, list(access.keys), checkRoleName, curve);
   for (const [index, certificate] of list(access.certificates).entries()) {
     checkRoleName(['access', 'certificates', index, 'role'], dictionary(certificate).role);
   }
-  return readKeys(document, dictionary(access.jwt).keysFile, options);
+  const jwt = dictionary(access.jwt);
+  return jwt === access.jwt ? checkJwt(document, jwt, options) : '';
 }
 
 function checkRole(document: JsonDocument, at: Path, role: Dictionary): void {
@@ -87,17 +89,46 @@ function checkTokens(
   tokens: readonly unknown[],
   checkRoleName: (path: Path, role: unknown) => void,
 ): void {
-  const seen = new Map<string, Path>();
+  const names = new Map<string, Path>();
+  const hashes = new Map<string, Path>();
   for (const [index, token] of tokens.entries()) {
-    const at = ['access', 'tokens', index];
-    const { sha256, role } = dictionary(token);
-    checkRoleName([...at, 'role'], role);
+    const { name, sha256, role } = dictionary(token);
+    checkRoleName(['access', 'tokens', index, 'role'], role);
     if (typeof sha256 !== 'string') continue;
-    const key = sha256.toLowerCase();
-    const other = seen.get(key);
+    const at = ['access', 'tokens', index, 'sha256'];
+    const hash = sha256.toLowerCase();
+    const [duplicate, shared] = [names.get(`${hash} ${name}`), hashes.get(hash)];
+    if (duplicate !== undefined)
+      document.report(at, `duplicate token; first defined at ${document.placeOf(duplicate)}`);
+    else if (shared !== undefined) {
+      const effect = 'so the token works only as a password with a user name, for AMQP and the management API';
+      document.warn(at, `the entry at ${document.placeOf(shared)} has the same token, ${effect}`);
+    }
+    names.set(`${hash} ${name}`, duplicate ?? at);
+    hashes.set(hash, shared ?? at);
+  }
+}
+
+function checkUsers(
+  document: JsonDocument,
+  users: readonly unknown[],
+  checkRoleName: (path: Path, role: unknown) => void,
+): void {
+  const seen = new Map<unknown, Path>();
+  for (const [index, user] of users.entries()) {
+    const at = ['access', 'users', index];
+    const { name, passwordHash, role } = dictionary(user);
+    checkRoleName([...at, 'role'], role);
+    if (typeof passwordHash === 'string' && parsePasswordHash(passwordHash) === undefined) {
+      document.report(
+        [...at, 'passwordHash'],
+        'must be a hash from "trunkline password", or a "password_hash" of RabbitMQ',
+      );
+    }
+    const other = seen.get(name);
     if (other !== undefined)
-      document.report([...at, 'sha256'], `duplicate token; first defined at ${document.placeOf(other)}`);
-    else seen.set(key, [...at, 'sha256']);
+      document.report([...at, 'name'], `duplicate user; first defined at ${document.placeOf(other)}`);
+    else if (typeof name === 'string') seen.set(name, [...at, 'name']);
   }
 }
 
@@ -126,20 +157,6 @@ function checkKeys(
   }
 }
 
-function readKeys(document: JsonDocument, path: unknown, options: RuleOptions): string {
-  if (typeof path !== 'string' || path === '') return '';
-  const file = resolve(options.baseDirectory, path);
-  try {
-    if (options.readKeyFile === undefined) throw new Error('key files cannot be read without the readKeyFile option');
-    const text = options.readKeyFile(file);
-    readPublicKeys(text);
-    return text;
-  } catch (error) {
-    document.report(['access', 'jwt', 'keysFile'], `${file}: ${(error as Error).message}`);
-    return '';
-  }
-}
-
 /** Builds the access definition from validated input and applies the defaults. */
 export function buildAccess(input: AccessInput, keys: string): AccessDefinition {
   return {
@@ -147,18 +164,12 @@ export function buildAccess(input: AccessInput, keys: string): AccessDefinition 
     tokens: (input.tokens ?? []).map(
       ({ name, sha256, role }): TokenDefinition => ({ name, sha256: sha256.toLowerCase(), role }),
     ),
+    users: input.users ?? [],
     keys: input.keys ?? [],
     certificates: input.certificates ?? [],
     jwt: input.jwt && buildJwt(input.jwt, keys),
     anonymous: input.anonymous,
   };
-}
-
-function buildJwt(
-  { algorithms, issuer, audience, role = 'role' }: NonNullable<AccessInput['jwt']>,
-  keys: string,
-): JwtDefinition {
-  return { algorithms, keys, issuer, audience, role };
 }
 
 function buildRole(name: string, role: RoleInput): RoleDefinition {

@@ -71,7 +71,22 @@ export type SizeInput = number | string;
  * Supported JWT algorithms. All are asymmetric, because a shared secret would also let the dispatcher issue tokens.
  * @internal
  */
-export const jwtAlgorithms = ['EdDSA', 'ES256', 'RS256'] as const;
+export const jwtAlgorithms = [
+  'EdDSA',
+  'Ed25519',
+  'ES256',
+  'ES384',
+  'ES512',
+  'RS256',
+  'RS384',
+  'RS512',
+  'PS256',
+  'PS384',
+  'PS512',
+] as const;
+
+/** Defaults of the durations in `access.jwt`. */
+export const jwtDefaults = { clockTolerance: '5s', jwksRefresh: '1m', jwksCooldown: '5s' } as const;
 
 /**
  * All service codes, or a list of codes and code ranges.
@@ -106,7 +121,19 @@ export interface AccessInput {
   tokens?: { name: string; sha256: string; role: string }[];
   keys?: { name: string; key: string; role: string }[];
   certificates?: { name: string; role: string }[];
-  jwt?: { algorithms: string[]; keysFile: string; issuer?: string; audience?: string; role?: string };
+  users?: { name: string; passwordHash: string; role: string; localOnly?: boolean }[];
+  jwt?: {
+    algorithms?: string[];
+    keysFile?: string;
+    jwksUrl?: string;
+    jwksRefresh?: string;
+    jwksCooldown?: string;
+    issuer?: string;
+    audience?: string;
+    role?: string;
+    clockTolerance?: string;
+    requireExpiry?: boolean;
+  };
   anonymous?: string;
   audit?: { file?: string };
 }

@@ -3,10 +3,11 @@ import { HANDSHAKE_REFUSED, type Link, type LinkEvents, type Log, type Transport
 import { Timer, type TimerOwner } from '../timers.js';
 import { Waiters } from '../waiters.js';
 import { Type } from '../wire/header.js';
-import { isWellFormed } from '../wire/text.js';
+import * as payload from '../wire/payload.js';
 import type { ShownCredentials } from './greeting.js';
 import { Session } from './session.js';
 import type { SessionContext, SessionEvents, WaitingEvent } from './session-types.js';
+import { callTokenFunction, TOKEN_TIMEOUT, type TokenFunction, TokenRenewal } from './token-renewal.js';
 
 /**
  * A subscriber client or a provider, as seen by the connection that it uses. A client and a provider can share one
@@ -30,6 +31,8 @@ export interface Role {
    * error instead. The connection keeps retrying at long intervals.
    */
   onRefused?(error: TrunklineError): void;
+  /** Called after the final `onLost` if the peer has ended the connection and no `ready` call reports the error. */
+  onFailed?(error: TrunklineError): void;
   /**
    * Called when the connection has been without a session for one second. Returns false if the application has no
    * `waiting` listener, in which case the connection logs the event.
@@ -49,7 +52,7 @@ export interface ConnectionOptions {
    * By default, failover is quick only if the peer is a cluster node.
    */
   readonly order?: 'shuffled' | 'ways';
-  /** Authentication token. A function is called for every new session and may be asynchronous. */
+  /** Authentication token. A function is called for every new session and before the token expires. */
   readonly token?: string | (() => string | Promise<string>);
   /** Returns the credentials that prove ownership of this side's CURVE key, for one address and session nonce. */
   readonly prove?: (address: string, nonce: Uint8Array) => ShownCredentials;
@@ -81,6 +84,11 @@ const SINGLE_ADDRESS_FACTOR = 5;
  * applies to the first attempt at each address, and later attempts get the normal timeout.
  */
 const FAST_FAILOVER = 300;
+/**
+ * Time for which a client that has been connected keeps trying new tokens after a rejection, in milliseconds. During a
+ * key rotation, the identity provider may sign with a key that the dispatcher does not have yet.
+ */
+const REJECTION_PATIENCE = 30_000;
 
 /** @internal */
 export type ConnectionState = 'connecting' | 'open' | 'closed';
@@ -103,8 +111,13 @@ export class Connection implements TimerOwner {
   private disposed: Promise<void> = Promise.resolve();
   private link: Link | undefined = undefined;
   private linkUp = false;
-  /** Whether a call to the token function is pending. */
-  private fetching = false;
+  /** Runs while a call to the token function is pending. */
+  private readonly tokenTimer = new Timer(this);
+  /** The token in the latest HELLO. */
+  private token = '';
+  private renewal: TokenRenewal | undefined = undefined;
+  /** Time of the first rejected token since the last session. */
+  private rejectedSince: number | undefined = undefined;
   private index = 0;
   /** Number of remaining connection attempts that use the short failover timeout instead of the normal timeout. */
   private fastFailovers = 0;
@@ -205,7 +218,8 @@ export class Connection implements TimerOwner {
   /** Records why the current address has not produced a session. */
   private recordProblem(): void {
     const unanswered = this.linkUp ? 'connected, but no reply' : '';
-    const trouble = this.refusal || unanswered || this.link?.trouble || this.lastDown || 'no connection';
+    const pending = this.linkUp && this.tokenTimer.active ? 'waiting for the token function to return' : '';
+    const trouble = this.refusal || pending || unanswered || this.link?.trouble || this.lastDown || 'no connection';
     this.problems.set(this.address, trouble);
   }
 
@@ -309,34 +323,26 @@ export class Connection implements TimerOwner {
     if (this.session !== undefined || this.link === undefined || this.state === 'closed') return;
     const { token = '' } = this.options;
     if (typeof token === 'string') this.sendHello(token);
-    else if (!this.fetching) this.fetch(token);
+    else if (!this.tokenTimer.active) this.fetch(token);
   }
 
-  /** Calls the token function. HELLO is sent once the token is available, on the link that is up at that time. */
-  private fetch(token: () => string | Promise<string>): void {
-    try {
-      const given = token();
-      if (typeof given === 'object') {
-        this.fetching = true;
-        Promise.resolve(given).then(
-          (fetched) => this.fetched(fetched),
-          (error) => this.fetched(undefined, error),
-        );
-      } else this.fetched(given);
-    } catch (error) {
-      this.fetched(undefined, error);
-    }
+  /**
+   * Calls the token function. HELLO is sent once a token is available, on the link that is up at that time. If the
+   * function is slow, it is called again, and the first token to arrive is used.
+   */
+  private fetch(token: TokenFunction): void {
+    this.context.timers.start(this.tokenTimer, TOKEN_TIMEOUT);
+    callTokenFunction(token, (result) => this.fetched(result));
   }
 
-  private fetched(token: unknown, error?: unknown): void {
-    this.fetching = false;
+  private fetched(result: string | Error): void {
+    this.context.timers.stop(this.tokenTimer);
     if (this.session !== undefined || !this.linkUp || this.state === 'closed') return;
-    if (typeof token === 'string' && isWellFormed(token)) {
-      this.sendHello(token);
+    if (typeof result === 'string') {
+      this.sendHello(result);
       return;
     }
-    const reason = error instanceof Error ? error.message : 'the token function did not return a valid string';
-    this.refusal = `cannot obtain a token: ${reason}`;
+    this.refusal = `cannot obtain a token: ${result.message}`;
     this.failures++;
     this.scheduleHello();
   }
@@ -345,6 +351,7 @@ export class Connection implements TimerOwner {
     if (this.link === undefined) return;
     const { context, prove } = this.options;
     const nonce = context.random.bytes(8);
+    this.token = token;
     const credentials = { token, ...prove?.(this.address, nonce) };
     // Assign the session before sending HELLO, because a simulated link can reply synchronously.
     this.session = new Session(this.link, context, this.events, nonce, credentials, this.previous);
@@ -356,8 +363,8 @@ export class Connection implements TimerOwner {
       this.reportWaiting();
       return;
     }
-    if (timer === this.helloTimer) {
-      this.begin();
+    if (timer === this.helloTimer || timer === this.tokenTimer) {
+      if (this.linkUp) this.begin();
       return;
     }
     if (this.state !== 'connecting') return;
@@ -391,6 +398,7 @@ export class Connection implements TimerOwner {
     this.fastFailovers = 0;
     this.previous = session.nonce;
     this.openedAt = this.options.context.clock.now();
+    this.rejectedSince = undefined;
     this.refusedBy.clear();
     this.problems.clear();
     this.refusal = '';
@@ -402,8 +410,19 @@ export class Connection implements TimerOwner {
   }
 
   private control(session: Session, type: number, batch: Uint8Array, at: number): void {
+    if (type === Type.EXPIRY) {
+      this.expires(session, session.decode(payload.expiry, batch, at));
+      return;
+    }
     for (const role of this.roles) if (role.onControl(session, type, batch, at)) return;
     if (type !== Type.RESET) session.countFault('unexpected');
+  }
+
+  private expires(session: Session, expiry: payload.Expiry | undefined): void {
+    const { context, token, log } = this.options;
+    if (expiry === undefined || typeof token !== 'function') return;
+    this.renewal ??= new TokenRenewal(session, this.token, { context, token, log });
+    this.renewal.receive(expiry);
   }
 
   private data(session: Session, batch: Uint8Array, start: number, end: number, count: number): void {
@@ -414,12 +433,16 @@ export class Connection implements TimerOwner {
   private sessionClosed(session: Session, reason: TrunklineError): void {
     if (this.session !== session || this.state === 'closed') return;
     this.session = undefined;
+    this.renewal?.stop();
+    this.renewal = undefined;
     const wasOpen = this.state === 'open';
     // Reconnect after a lost session. A rejection by the peer is final unless the peer marks it as retryable.
-    const final = !reason.retryable;
+    const final = !reason.retryable && (wasOpen || !this.triesAnotherToken(reason));
     if (wasOpen || final) this.options.log.info({ address: this.address, reason: reason.message }, 'disconnected');
     if (final) {
+      const unaware = this.previous !== undefined || this.waiting.size === 0 ? [...this.roles] : [];
       this.finish(reason);
+      for (const role of unaware) role.onFailed?.(reason);
       return;
     }
     this.state = 'connecting';
@@ -444,6 +467,14 @@ export class Connection implements TimerOwner {
     if (this.linkUp && this.session === undefined) this.scheduleHello();
   }
 
+  /** Whether a rejected HELLO is retried with a new token. The first session is not, so that `connect` fails at once. */
+  private triesAnotherToken({ code }: TrunklineError): boolean {
+    const { token, context } = this.options;
+    if (code !== 'UNAUTHENTICATED' || typeof token !== 'function' || this.previous === undefined) return false;
+    this.rejectedSince ??= context.clock.now();
+    return context.clock.now() - this.rejectedSince < REJECTION_PATIENCE;
+  }
+
   /**
    * Updates the reconnect backoff after a session ends. If the peer resets a long-lived session, the client reconnects
    * immediately. Repeated resets increase the delay, which prevents a reconnect loop.
@@ -463,6 +494,8 @@ export class Connection implements TimerOwner {
     timers.stop(this.helloTimer);
     timers.stop(this.failoverTimer);
     timers.stop(this.waitingTimer);
+    timers.stop(this.tokenTimer);
+    this.renewal?.stop();
     this.link?.close();
     this.link = undefined;
     this.session = undefined;

@@ -22,6 +22,7 @@ export const FEATURES = [
   'selector',
   'ids',
   'timestamp',
+  'renew',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 

@@ -71,6 +71,8 @@ export const Type = {
   FLOW: 55,
   AGAIN: 56,
   TIMESTAMP: 57,
+  RENEW: 58,
+  EXPIRY: 59,
 } as const;
 /** @internal */
 export const FIRST_APPLICATION_TYPE = 128;

@@ -193,3 +193,9 @@ export const again = codec(trunkline.Again as never, { request: 0 });
 export const share = codec(trunkline.Share as never, { request: 0, lane: '', members: 0, before: 0, all: 0 });
 /** @internal */
 export type Share = ReturnType<typeof share.decode>;
+/** @internal */
+export const renew = codec(trunkline.Renew as never, { token: '' });
+/** @internal */
+export const expiry = tolerant(codec(trunkline.Expiry as never, { remainingMs: 0, code: '', message: '' }));
+/** @internal */
+export type Expiry = ReturnType<typeof expiry.decode>;

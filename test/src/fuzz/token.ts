@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createHmac, generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
 import { TrunklineError } from '@trunkline/proto';
 import { Access, type AccessDefinition, ANYBODY } from '../../../dispatcher/dist/access/access.js';
-import { Credentials } from '../../../dispatcher/dist/access/credentials.js';
+import { Credentials } from '../../../dispatcher/dist/access/credentials/index.js';
 import { FULL_ROLE } from '../../../dispatcher/dist/access/role.js';
 import { below, mutate, pick, randomBytes } from './random.js';
 

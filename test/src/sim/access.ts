@@ -59,13 +59,17 @@ export class SimAccess {
 
   /**
    * Returns the token that a process presents. With access control, this is a function that creates a fake expiring
-   * JWT.
+   * JWT. Half of the functions cache their token until it expires, so that their sessions end instead of being renewed.
    */
   tokenOf(process: string): string | (() => string) {
     if (!this.enabled) return TOKEN;
+    const caches = this.dice.chance(0.5);
+    let token = '';
     return () => {
+      if (caches && token !== '' && !this.isCalm() && this.world.now < SimAccess.endOf(token)) return token;
       const life = this.isCalm() ? LONG : this.dice.between(this.life / 3, this.life);
-      return `eyJ${process}.${this.roleOf(process).name}.${Math.ceil(DATE + this.world.now + life)}`;
+      token = `eyJ${process}.${this.roleOf(process).name}.${Math.ceil(DATE + this.world.now + life)}`;
+      return token;
     };
   }
 

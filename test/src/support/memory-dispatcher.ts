@@ -25,7 +25,7 @@ import {
   typeName,
   writeHeader,
 } from '@trunkline/proto';
-import { Credentials } from '../../../dispatcher/dist/access/credentials.js';
+import { Credentials } from '../../../dispatcher/dist/access/credentials/index.js';
 import { type MemoryLink, MemoryNetwork, MemoryRuntime } from './memory-link.js';
 import { SimulatedDisk } from './simulated-store.js';
 

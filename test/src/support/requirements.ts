@@ -116,6 +116,7 @@ export const requirements = {
   bunny: { isMet: () => succeeds('ruby', ['-e', 'require "bunny"']), packages: ['ruby-bunny'] },
   rabbitmqadmin: programs(['rabbitmqadmin'], ['rabbitmq-server']),
   'axe-core': npmPackage('test/tools', 'axe-core'),
+  'oidc-provider': npmPackage('test/tools', 'oidc-provider'),
   'typescript-5': npmPackage('test/tools', 'typescript'),
   'bench-clients': npmPackage('bench', 'ioredis'),
   'network-namespaces': {

@@ -45,6 +45,7 @@ function sectionsOf({ access, curve, http, modules, ...rest }: Configuration): o
         : {
             roles: access.roles,
             tokens: access.tokens.map(({ name, role }) => ({ name, role })),
+            users: (access.users ?? []).map(({ passwordHash: _, ...user }) => user),
             jwt: access.jwt === undefined ? null : { ...access.jwt, keys: HIDDEN },
             anonymous: access.anonymous ?? null,
           },

@@ -24,6 +24,8 @@ export interface AmqpLogin {
   readonly password: string;
   /** Address of the client, with its port if the client is an AMQP connection. */
   readonly peer: string;
+  /** The client's IP address. Defaults to `peer` without its port. */
+  readonly address?: string;
 }
 
 /** Settings and services shared by all connections of an AMQP listener. */

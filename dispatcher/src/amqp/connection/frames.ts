@@ -13,6 +13,8 @@ export const FRAME_HEAD = 7;
 export const FRAME_END = 206;
 /** Framing overhead per frame, in bytes. */
 export const FRAME_EXTRA = 8;
+/** Size up to which a method on channel 0 may exceed the negotiated frame size, in bytes. */
+const MAX_LOGIN_FRAME = 32 * 1024;
 
 /** Receiver of decoded frames. An exception thrown by the receiver closes the connection. */
 export interface FrameSink {
@@ -135,11 +137,19 @@ export class FrameDecoder {
       throw new AmqpError('FRAME_ERROR', `unknown frame type ${type}`);
     }
     const size = readU32BE(bytes, at + 3);
-    if (size > this.maxFrame) {
+    if (size > this.maxFrame && !isLoginFrame(bytes, at, size)) {
       throw new AmqpError('FRAME_ERROR', `frame size ${size} exceeds the negotiated maximum of ${this.maxFrame} bytes`);
     }
     return size + FRAME_EXTRA;
   }
+}
+
+/**
+ * Whether a frame is a method on channel 0 that is small enough to be accepted whatever the negotiated frame size.
+ * `connection.start-ok` and `connection.update-secret` carry tokens, and clients cannot split a method into frames.
+ */
+function isLoginFrame(bytes: Uint8Array, at: number, size: number): boolean {
+  return size <= MAX_LOGIN_FRAME && bytes[at] === FRAME_TYPE.method && bytes[at + 1] === 0 && bytes[at + 2] === 0;
 }
 
 function checkEnd(byte: number): void {

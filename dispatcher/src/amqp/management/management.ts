@@ -100,7 +100,7 @@ export function logInManagementClient(
   password: string,
   peer: string,
 ): Promise<RemoteLogin | undefined> {
-  return logIn(authenticator, { mechanism: 'PLAIN', user, password, peer });
+  return logIn(authenticator, { mechanism: 'PLAIN', user, password, peer, address: peer });
 }
 
 const fits = (wanted: readonly string[], parts: readonly string[]): boolean =>

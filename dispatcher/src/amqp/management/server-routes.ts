@@ -1,4 +1,5 @@
 import { TrunklineError } from '@trunkline/proto';
+import type { AccessDefinition } from '../../access/access.js';
 import { dispatcherVersion } from '../../version.js';
 import type { Broker } from '../broker/broker.js';
 import { exchangeTypes } from '../broker/routing/exchange.js';
@@ -72,13 +73,17 @@ const alarmCheck = (scope: string): ManagementOperation => ({
 });
 
 /**
- * Lists the users that have a token in the configuration, plus the caller. Users who log in by other means, such as a
+ * Lists the users that have a password or token in the configuration, plus the caller. Users who log in by other means, such as a
  * JWT, cannot be listed.
  */
 function* userRows({ subject, user }: ManagementRequest): Generator<ManagementRow> {
-  const tokens = subject.configuration.access?.tokens ?? [];
-  for (const { name, role } of tokens) yield { name, tags: [role] };
-  if (!tokens.some(({ name }) => name === user.name)) yield { name: user.name, tags: ['administrator'] };
+  const users = namedUsers(subject.configuration.access);
+  for (const { name, role } of users) yield { name, tags: [role] };
+  if (!users.some(({ name }) => name === user.name)) yield { name: user.name, tags: ['administrator'] };
+}
+
+function namedUsers(access: AccessDefinition | undefined): readonly { name: string; role: string }[] {
+  return [...(access?.users ?? []), ...(access?.tokens ?? [])];
 }
 
 function* permissionRows(request: ManagementRequest): Generator<ManagementRow> {
@@ -87,7 +92,7 @@ function* permissionRows(request: ManagementRequest): Generator<ManagementRow> {
   const everything = { configure: '.*', write: '.*', read: '.*' };
   const everywhere = (name: string) => mapped(broker.vhosts.keys(), (vhost) => ({ user: name, vhost, ...everything }));
   if (access === undefined) yield* everywhere(user.name);
-  for (const { name, role } of access?.tokens ?? []) {
+  for (const { name, role } of namedUsers(access)) {
     const { amqp = [] } = access?.roles.find((one) => one.name === role) ?? {};
     if (amqp === 'all') yield* everywhere(name);
     else yield* mapped(amqp, (allowed) => ({ user: name, ...allowed }));

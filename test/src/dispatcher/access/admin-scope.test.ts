@@ -173,7 +173,10 @@ test('a request whose body arrives after its token was removed is refused', asyn
     const daemon = await SecuredDaemon.start(t, [], { access });
     const headers = { authorization, 'content-type': 'application/json' };
     const slow = request(daemon.url + path, { method: 'POST', headers, agent: false });
-    const identify = t.mock.method(daemon.local.dispatcher.authenticator, 'identify');
+    const identify = t.mock.method(
+      daemon.local.dispatcher.authenticator,
+      path === '/api/do' ? 'identify' : 'identifyUser',
+    );
     slow.write('{');
     await until(() => identify.mock.callCount() > 0, 'the request is authenticated');
     await daemon.reload({ access: { roles, tokens: [namedToken('root')] } });

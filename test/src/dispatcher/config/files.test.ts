@@ -142,7 +142,13 @@ test('applies defaults to options that a service omits, and merges limits indivi
 
 test('every shipped configuration loads', async () => {
   const names = readdirSync(configFolder).filter((name) => name.endsWith('.json'));
-  assert.deepEqual(names.sort(), ['demo.json', 'example-full.json', 'example-static.json', 'secure.json']);
+  assert.deepEqual(names.sort(), [
+    'demo.json',
+    'example-full.json',
+    'example-identity.json',
+    'example-static.json',
+    'secure.json',
+  ]);
   for (const name of names) {
     const { configuration } = await readConfiguration(fileURLToPath(new URL(name, configFolder)));
     assert.ok(configuration.services.length > 0, name);
@@ -188,7 +194,7 @@ test('the full and secured examples together use every option', () => {
       collect(child);
     }
   };
-  for (const name of ['example-full.json', 'secure.json', securedExample, securedNode]) {
+  for (const name of ['example-full.json', 'example-identity.json', 'secure.json', securedExample, securedNode]) {
     collect(JSON.parse(new TextDecoder().decode(shippedBytes(name))));
   }
   const known = new Set<string>();

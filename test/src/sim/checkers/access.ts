@@ -11,12 +11,13 @@ const LATE = 1000;
 export class Access extends Checker {
   readonly name = 'access';
   readonly rules = 'Access';
-  /** Expiry time of the token in the latest HELLO of each connection. */
+  /** Expiry time of the token in the latest HELLO or RENEW of each connection. */
   private readonly ends = new WeakMap<Wire, number>();
 
   override received(wire: Wire, { type, batch, at }: WireMessage): void {
-    if (type !== Type.HELLO) return;
-    const { token } = payload.hello.decode(batch.subarray(bodyStart(batch, at), at + readU32(batch, at)));
+    if (type !== Type.HELLO && type !== Type.RENEW) return;
+    const codec = type === Type.HELLO ? payload.hello : payload.renew;
+    const { token } = codec.decode(batch.subarray(bodyStart(batch, at), at + readU32(batch, at)));
     this.ends.set(wire, SimAccess.endOf(token));
   }
 

@@ -230,7 +230,9 @@ export class NothingLeft extends Checker {
     } else {
       const { subscriptions } = provider.provider;
       this.check(subscriptions === 0, () => `${name}: still serves ${subscriptions}`);
-      this.check(process?.timers.size === 2, () => `${name}: ${process?.timers.size} timers in one session`);
+      // A session has timers for heartbeats and liveness, and one for renewal if its token expires. Static providers have no token.
+      const timers = this.sim.access.enabled && !name.startsWith('static') ? 3 : 2;
+      this.check(process?.timers.size === timers, () => `${name}: ${process?.timers.size} timers in one session`);
     }
   }
 }

@@ -16,6 +16,8 @@ export interface DefinitionsReport {
   readonly taken: Readonly<Record<'vhosts' | 'exchanges' | 'queues' | 'bindings' | 'policies', number>>;
   /** Human-readable descriptions of the skipped definitions, each with its reason. */
   readonly left: readonly string[];
+  /** Set if a virtual host, exchange, queue or binding was skipped, so that messages would be routed differently. */
+  readonly incomplete?: true;
 }
 
 export type DefinitionEntry = Readonly<Record<string, unknown>>;
@@ -30,6 +32,7 @@ export class DefinitionsImport {
   private readonly taken = { vhosts: 0, exchanges: 0, queues: 0, bindings: 0, policies: 0 };
   private readonly left: string[] = [];
   private leftOut = 0;
+  private incomplete = false;
 
   constructor(
     private readonly broker: Broker,
@@ -98,7 +101,7 @@ export class DefinitionsImport {
 
   private report(): DefinitionsReport {
     if (this.leftOut > 0) this.left.push(`and ${this.leftOut} more`);
-    return { taken: this.taken, left: this.left };
+    return { taken: this.taken, left: this.left, ...(this.incomplete && { incomplete: true }) };
   }
 
   /**
@@ -119,7 +122,9 @@ export class DefinitionsImport {
       [
         list('users'),
         ({ name }) =>
-          this.reportSkipped(`user ${shown(name)}: users are defined in the "access" section of the configuration`),
+          this.reportSkipped(
+            `user ${shown(name)}: users are defined in the "access" section of the configuration, which "trunkline definitions FILE --access" prints`,
+          ),
       ],
       [list('permissions'), (entry) => this.permission(entry)],
       [
@@ -243,6 +248,7 @@ export class DefinitionsImport {
       this.taken[kind]++;
     } catch (error) {
       if (!(error instanceof AmqpError)) throw error;
+      this.incomplete ||= kind !== 'policies';
       this.reportSkipped(`${what}: ${error.text}`);
     }
   }

@@ -1,0 +1,143 @@
+import type { KeyObject } from 'node:crypto';
+import {
+  compactVerify,
+  decodeJwt,
+  decodeProtectedHeader,
+  errors,
+  type JWSHeaderParameters,
+  type JWTPayload,
+} from 'jose';
+import type { Claims, JwtDefinition } from '../access.js';
+import { AuthenticationError, quoted } from '../authentication-error.js';
+import type { PublicKey } from './public-keys.js';
+
+/** Default for the allowed clock skew between the token issuer and the dispatcher, in milliseconds. */
+const CLOCK_TOLERANCE = 5000;
+const MAX_NAME = 256;
+/** The curve that each ECDSA algorithm uses, by its OpenSSL name. */
+const CURVES: Readonly<Record<string, string>> = { ES256: 'prime256v1', ES384: 'secp384r1', ES512: 'secp521r1' };
+
+/** No trusted key verifies the token. A newer key set might. */
+export class UnknownKeyError extends AuthenticationError {}
+
+/**
+ * Verifies the signature and the claims of a JWT.
+ * @throws AuthenticationError
+ */
+export async function verifyJwt(token: string, keys: readonly PublicKey[], definition: JwtDefinition): Promise<Claims> {
+  const { header, payload } = decode(token);
+  if (!definition.algorithms.includes(header.alg ?? '')) {
+    throw new AuthenticationError(`the token's algorithm ${quoted(header.alg)} is not in "access.jwt.algorithms"`);
+  }
+  await checkSignature(token, header, keys);
+  checkRecipient(payload, definition);
+  const expires = checkValidity(payload, definition);
+  const name = typeof payload.sub === 'string' ? payload.sub.slice(0, MAX_NAME) : '';
+  return { name, role: rolesOf(payload, definition.role), expires };
+}
+
+function decode(token: string): { header: JWSHeaderParameters; payload: JWTPayload } {
+  try {
+    const header = decodeProtectedHeader(token);
+    // With `b64: false`, the signature would cover something other than the decoded claims.
+    if (header.b64 !== false) return { header, payload: decodeJwt(token) };
+  } catch {
+    // The error is thrown below. The library's message is not used, so that the log never quotes a part of the token.
+  }
+  throw new AuthenticationError('the token is not a well-formed JWT');
+}
+
+async function checkSignature(token: string, header: JWSHeaderParameters, keys: readonly PublicKey[]): Promise<void> {
+  const wanted = header.kid === undefined ? header.alg : `${header.alg} and the key ID ${quoted(header.kid)}`;
+  const found = candidates(keys, header);
+  if (found.length === 0) throw new UnknownKeyError(`there is no signing key for ${wanted}`);
+  let detail = '';
+  for (const { key } of found) {
+    try {
+      await compactVerify(token, key);
+      return;
+    } catch (error) {
+      if (!(error instanceof errors.JWSSignatureVerificationFailed)) detail = `: ${quoted((error as Error).message)}`;
+    }
+  }
+  throw new UnknownKeyError(`the token's signature does not match the signing key for ${wanted}${detail}`);
+}
+
+/**
+ * Selects the keys that may have signed a token: the keys that match its `kid`, or else the keys without an ID. A token
+ * without a `kid` may match any key.
+ */
+function candidates(keys: readonly PublicKey[], { kid, alg = '' }: JWSHeaderParameters): readonly PublicKey[] {
+  const named = keys.filter(({ id }) => id !== undefined && id === kid);
+  const found = named.length > 0 ? named : keys.filter(({ id }) => id === undefined || kid === undefined);
+  return found.filter(({ algorithm = alg, key }) => algorithm === alg && fits(key, alg));
+}
+
+function fits({ asymmetricKeyType: type, asymmetricKeyDetails: details }: KeyObject, algorithm: string): boolean {
+  if (algorithm.startsWith('Ed')) return type === 'ed25519';
+  return algorithm.startsWith('ES') ? details?.namedCurve === CURVES[algorithm] : type === 'rsa';
+}
+
+function checkRecipient({ iss, aud }: JWTPayload, { issuer, audience }: JwtDefinition): void {
+  if (issuer !== undefined && iss !== issuer) {
+    throw new AuthenticationError(`the token's "iss" is ${quoted(iss)}, but "access.jwt.issuer" is ${quoted(issuer)}`);
+  }
+  // A recipient that does not find itself in a token's "aud" must reject the token (RFC 7519, section 4.1.3).
+  if (audience === undefined ? aud === undefined : [aud].flat().includes(audience)) return;
+  const remedy = 'set "access.jwt.audience" to the audience that the identity provider uses for this dispatcher';
+  const configured = audience === undefined ? 'not set' : quoted(audience);
+  throw new AuthenticationError(
+    `the token's "aud" is ${quoted(aud)}, but "access.jwt.audience" is ${configured}; ${remedy}`,
+    {
+      message: `the token is not for this dispatcher's audience; request a token for that audience, or ${remedy}`,
+    },
+  );
+}
+
+/** Returns the time from which the token is rejected, in milliseconds since the Unix epoch. */
+function checkValidity(payload: JWTPayload, definition: JwtDefinition): number | undefined {
+  const { clockTolerance = CLOCK_TOLERANCE, requireExpiry = false } = definition;
+  const [start, end] = [timeOf(payload, 'nbf'), timeOf(payload, 'exp')];
+  const now = Date.now();
+  const seconds = (ms: number) => Math.ceil(ms / 1000);
+  const advice = 'if the clocks differ, synchronize them or raise "access.jwt.clockTolerance"';
+  if (start !== undefined && start > now + clockTolerance) {
+    throw new AuthenticationError(`the token is not valid for another ${seconds(start - now)} s; ${advice}`);
+  }
+  if (end === undefined) {
+    if (!requireExpiry) return undefined;
+    throw new AuthenticationError('the token has no "exp" claim, and "access.jwt.requireExpiry" is true');
+  }
+  if (now < end + clockTolerance) return end + clockTolerance;
+  throw new AuthenticationError(`the token expired ${seconds(now - end)} s ago; ${advice}`, {
+    message: 'the token has expired',
+  });
+}
+
+function timeOf(payload: JWTPayload, claim: 'nbf' | 'exp'): number | undefined {
+  const value: unknown = payload[claim];
+  if (value === undefined) return undefined;
+  if (typeof value === 'number') return value * 1000;
+  throw new AuthenticationError(`the token's "${claim}" claim is not a number`);
+}
+
+function rolesOf(payload: JWTPayload, path: string): string[] {
+  const value = claimAt(payload, path);
+  // OAuth 2.0 writes scopes as one string, separated by spaces.
+  if (typeof value === 'string') return path === 'scope' || path === 'scp' ? value.split(' ') : [value];
+  if (Array.isArray(value)) return value.filter((name) => typeof name === 'string');
+  const problem =
+    value === undefined ? `has only the claims ${quoted(Object.keys(payload))}` : 'has no string or list there';
+  throw new AuthenticationError(`"access.jwt.role" names the claim ${quoted(path)}, but the token ${problem}`);
+}
+
+/** Resolves a path such as `realm_access.roles`. Names can contain dots too, so the longest matching name is preferred. */
+function claimAt(value: unknown, path: string): unknown {
+  if (typeof value !== 'object' || value === null) return undefined;
+  const own = (name: string) => (Object.hasOwn(value, name) ? (value as JWTPayload)[name] : undefined);
+  let found = own(path);
+  for (let dot = path.lastIndexOf('.'); found === undefined && dot > 0; dot = path.lastIndexOf('.', dot - 1)) {
+    found = claimAt(own(path.slice(0, dot)), path.slice(dot + 1));
+  }
+  return found;
+}

@@ -1,0 +1,60 @@
+import { payload, reportFault, TrunklineError, Type } from '@trunkline/proto';
+import type { Authenticator, AuthResult } from '../access/authenticator.js';
+import type { Peer } from '../peers/peer.js';
+
+const MAX_U32 = 2 ** 32 - 1;
+
+/** Tells clients when their token expires, and replaces the token of an open session (PROTOCOL.md §25). */
+export class TokenRenewals {
+  /** The peers whose new token is being verified. */
+  private readonly verifying = new WeakSet<Peer>();
+
+  /** @param date Returns the time in milliseconds since the Unix epoch. */
+  constructor(
+    private readonly authenticator: Authenticator,
+    private readonly date: () => number,
+  ) {}
+
+  opened(peer: Peer): void {
+    if (peer.principal.expires !== undefined && peer.session.peerFeatures.includes('renew')) this.sendExpiry(peer);
+  }
+
+  /** Handles RENEW. A renewal counts as a new session for the rate limits, because it costs as much to verify. */
+  receive(peer: Peer, batch: Uint8Array, at: number): void {
+    const { session, core, principal } = peer;
+    if (peer.login === undefined || !session.peerFeatures.includes('renew')) {
+      session.countFault('unexpected');
+      return;
+    }
+    const renew = session.decode(payload.renew, batch, at);
+    // A RENEW that arrives during a verification is a duplicate, because clients wait for the reply.
+    if (renew === undefined || this.verifying.has(peer)) return;
+    const quotas = core.limits.quotasFor(session.link.remoteAddress ?? '', principal.name);
+    const found =
+      core.limits.count('sessions', quotas, peer) ??
+      this.authenticator.identify(renew.token, peer.name, session.link.label);
+    this.verifying.add(peer);
+    Promise.resolve(found)
+      .then((result) => this.verified(peer, result))
+      .catch((error) => reportFault(core.context.onFault, error));
+  }
+
+  private verified(peer: Peer, found: AuthResult): void {
+    this.verifying.delete(peer);
+    if (peer.session.state !== 'open') return;
+    if (found instanceof TrunklineError) this.sendExpiry(peer, found);
+    else if (peer.login!.renew(found)) this.sendExpiry(peer);
+    else {
+      peer.core.audit.note(peer.subject, 'renew', found.name, 'FORBIDDEN');
+      this.sendExpiry(peer, new TrunklineError('FORBIDDEN', 'the new token belongs to a different user'));
+    }
+  }
+
+  private sendExpiry({ session, principal: { expires } }: Peer, refusal?: TrunklineError): void {
+    // A renewal that reduces the client's permissions may have closed the session.
+    if (session.state !== 'open') return;
+    const remainingMs = expires === undefined ? 0 : Math.min(MAX_U32, Math.max(1, Math.floor(expires - this.date())));
+    const fields = { remainingMs, code: refusal?.code ?? '', message: refusal?.message ?? '' };
+    session.send({ type: Type.EXPIRY }, payload.expiry.encode(fields));
+  }
+}

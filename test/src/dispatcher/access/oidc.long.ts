@@ -1,0 +1,9 @@
+import { test } from 'node:test';
+import { requires } from '../../support/requirements.js';
+import { runOidcScenario } from './oidc-scenario.js';
+
+test(
+  'a subscriber with 15-second tokens loses nothing through expiry, key rotation and an outage',
+  requires('oidc-provider'),
+  (t) => runOidcScenario(t, 15),
+);

@@ -1,0 +1,147 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Dispatcher } from '@trunkline/dispatcher';
+import { Connection, type ConnectionOptions, silentLog, Type } from '@trunkline/proto';
+import { Provider } from '@trunkline/publisher/core';
+import { Client } from '@trunkline/subscriber/core';
+import { simCredentials } from '../../sim/access.js';
+import { ADDRESS, configure, noHandlers } from '../../support/memory-dispatcher.js';
+import { MemoryNetwork, MemoryRuntime } from '../../support/memory-link.js';
+import { record } from '../../support/memory-system.js';
+
+const MINUTE = 60_000;
+const hang = () => new Promise<string>(() => {});
+
+/** Starts a dispatcher on a virtual clock. Its tokens are unsigned and valid for a minute. */
+async function start() {
+  const runtime = new MemoryRuntime();
+  const transport = new MemoryNetwork(runtime);
+  const context = runtime.context();
+  const date = () => Math.round(context.clock.now());
+  const base = configure([{ code: 1 }], { access: { roles: { viewer: { subscribe: 'all' }, nobody: {} } } });
+  const jwt = { algorithms: [], keys: '', issuer: undefined, audience: undefined, role: '' };
+  const configuration = { ...base, access: { ...base.access!, jwt } };
+  const verify = async (token: string) => {
+    const claims = await simCredentials.verify(token, jwt);
+    assert.ok(date() < claims.expires!, 'the token has expired');
+    return claims;
+  };
+  const options = { context, transport, configuration, date, credentials: { ...simCredentials, verify } };
+  const dispatcher = new Dispatcher({ ...options, handlers: noHandlers, log: silentLog });
+  await dispatcher.start();
+  const warnings: string[] = [];
+  const log = { ...silentLog, warn: (fields: object, text: string) => warnings.push(text + JSON.stringify(fields)) };
+  const dial = (token: NonNullable<ConnectionOptions['token']>) =>
+    new Connection({ context: runtime.context(), transport, addresses: [ADDRESS], log, token });
+  const open = async (token: Parameters<typeof dial>[0]) => {
+    const client = new Client(dial(token));
+    await runtime.settle();
+    const events: string[] = [];
+    client.on('state', (state) => events.push(state));
+    client.on('error', ({ code }) => events.push(code));
+    return { client, events };
+  };
+  const issue = (role = 'viewer', name = 'ada') => `eyJ${name}.${role}.${date() + MINUTE}`;
+  return { runtime, dispatcher, warnings, date, dial, open, issue };
+}
+
+test('renews the token within the session, despite calls that hang, throw or return an unusable token', async () => {
+  const { runtime, warnings, open, issue } = await start();
+  const first = issue();
+  const replies = [() => first, hang, () => first, issue, () => Promise.reject(new Error('offline')), () => 'wrong'];
+  replies.push(() => issue('viewer', 'bob'));
+  const { client, events } = await open(() => (replies.shift() ?? issue)());
+  await runtime.advance(4 * MINUTE);
+  assert.deepEqual([replies, events, client.state], [[], [], 'connected']);
+  assert.deepEqual(warnings, ['renewing the token failed; still trying{"reason":"offline"}']);
+});
+
+test('renews in time if the token function returns a cached token until a second before it expires', async () => {
+  const { runtime, date, open, issue } = await start();
+  let cached = issue();
+  let calls = 0;
+  const { events } = await open(() => {
+    calls++;
+    if (Number(cached.split('.')[2]) - date() < 1000) cached = issue();
+    return cached;
+  });
+  await runtime.advance(3 * MINUTE);
+  assert.deepEqual(events, []);
+  assert.ok(calls < 25, `${calls} calls`);
+});
+
+test('applies the permissions of a renewed token', async () => {
+  const { runtime, open, issue } = await start();
+  let role = 'viewer';
+  const { client, events } = await open(() => issue(role));
+  const lines = record(client.subscribe(1));
+  role = 'nobody';
+  await runtime.advance(MINUTE / 2 + 100);
+  assert.match(lines.join(), /FORBIDDEN/);
+  assert.deepEqual(events, []);
+});
+
+test("a token of another user does not extend the session, which ends at the first token's expiry", async () => {
+  const { runtime, dispatcher, warnings, open, issue } = await start();
+  let name = 'ada';
+  const { events } = await open(() => issue('viewer', name));
+  name = 'bob';
+  await runtime.advance(MINUTE - 100);
+  assert.deepEqual(events, []);
+  assert.match(warnings.join(), /belongs to a different user/);
+  assert.ok(dispatcher.core.audit.newest().some(({ action, result }) => `${action} ${result}` === 'renew FORBIDDEN'));
+  await runtime.advance(1000);
+  assert.deepEqual(events, ['disconnected', 'connected']);
+});
+
+test('ignores RENEW from a peer without the feature', async () => {
+  const { runtime, dispatcher, open, issue } = await start();
+  const { client } = await open(issue());
+  const { session } = [...dispatcher.peers.values()][0]!;
+  session.peerFeatures = [];
+  client.connection.session!.send({ type: Type.RENEW });
+  await runtime.settle();
+  assert.deepEqual(session.faults, { unexpected: 1 });
+});
+
+test('calls a token function again if it hangs while connecting, and names it as the cause of the wait', async () => {
+  const { runtime, warnings, open, issue } = await start();
+  const replies = [hang, hang];
+  const { client } = await open(() => (replies.shift() ?? issue)());
+  await runtime.advance(11_000);
+  assert.equal(client.state, 'connected');
+  assert.match(warnings.join(), /waiting for the token function to return/);
+});
+
+test('tries new tokens for a while after a rejected reconnect, and then reports the error', async () => {
+  const { runtime, dispatcher, open, issue } = await start();
+  let isValid = true;
+  const { events } = await open(() => (isValid ? issue() : 'wrong'));
+  const disconnect = () => {
+    isValid = false;
+    for (const { session } of [...dispatcher.peers.values()]) session.close('SESSION_LOST', '', true);
+  };
+  disconnect();
+  await runtime.advance(20_000);
+  isValid = true;
+  await runtime.advance(5000);
+  assert.deepEqual(events.splice(0), ['disconnected', 'connected']);
+  disconnect();
+  await runtime.advance(40_000);
+  assert.deepEqual(events, ['disconnected', 'closed', 'UNAUTHENTICATED']);
+});
+
+test('a client or provider that the dispatcher ends emits an error, and one that is closed locally does not', async () => {
+  const { runtime, dispatcher, dial, open, issue } = await start();
+  const [kicked, expired, closed] = [await open(issue), await open(issue()), await open(issue)];
+  const provider = new Provider();
+  const errors: string[] = [];
+  provider.on('error', ({ code }) => errors.push(code));
+  provider.attach(dial('wrong'));
+  [...dispatcher.peers.values()][0]!.session.close('KICKED');
+  await closed.client.close();
+  await runtime.advance(MINUTE + 1000);
+  assert.deepEqual(kicked.events, ['closed', 'KICKED']);
+  assert.deepEqual(expired.events, ['disconnected', 'closed', 'UNAUTHENTICATED']);
+  assert.deepEqual([closed.events, errors], [['closed'], ['UNAUTHENTICATED']]);
+});
