@@ -19,8 +19,9 @@ export class Failure extends Error {
   constructor(
     readonly exit: number,
     message: string,
+    options?: ErrorOptions,
   ) {
-    super(message);
+    super(message, options);
   }
 }
 

@@ -8,6 +8,8 @@ const reasons: Readonly<Record<string, string>> = {
   EPERM: 'permission denied; choose another directory, or give this user write permission',
   EROFS: 'the file system is read-only; choose another directory',
   ENOSPC: 'the disk is full',
+  EDQUOT: 'the disk quota is exceeded',
+  EFBIG: 'the file size limit is exceeded',
   ENOENT: 'the directory does not exist',
   ENOTDIR: 'part of the path is not a directory',
 };
@@ -30,6 +32,11 @@ export function writeNewFile(file: string, text: string, mode = 0o666): boolean 
     if (codeOf(error) === 'EEXIST') return false;
     throw failure(file, codeOf(error), error);
   }
+}
+
+/** Explains a file system error that occurred while writing `path`. Returns any other error unchanged. */
+export function writeFailure(path: string, error: unknown): unknown {
+  return error instanceof Error && 'syscall' in error ? failure(path, codeOf(error), error) : error;
 }
 
 const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';

@@ -68,6 +68,32 @@ export class Progress {
   }
 }
 
+/** The progress line of a command that processes a known number of bytes. */
+export class TransferProgress {
+  private state = { phase: 'starting', bytes: 0, total: 0 };
+  /** Bytes processed in all phases. */
+  private processed = 0;
+  private readonly line: Progress;
+
+  constructor(command: string, terminal?: Terminal) {
+    const text = (rate: string) => {
+      const { phase, bytes, total } = this.state;
+      const percent = Math.floor((100 * bytes) / Math.max(1, total));
+      return `${command}: ${phase}, ${byteText(bytes)} of ${byteText(total)} (${percent}%), ${rate.replace('/', ' MiB/')}`;
+    };
+    this.line = new Progress(() => this.processed / 1024 ** 2, text, terminal);
+  }
+
+  readonly update = (phase: string, bytes: number, total: number): void => {
+    this.processed += bytes - (phase === this.state.phase ? this.state.bytes : 0);
+    this.state = { phase, bytes, total };
+  };
+
+  stop(): void {
+    this.line.stop();
+  }
+}
+
 /** Formats a number with thousands separators. */
 export function grouped(count: number): string {
   return count.toLocaleString('en-US');

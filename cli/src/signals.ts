@@ -1,3 +1,5 @@
+import { Failure, interruptedBy } from './exit.js';
+
 const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 /**
@@ -14,4 +16,15 @@ export function onSignal(run: (signal: NodeJS.Signals) => void): () => void {
   };
   for (const signal of signals) process.on(signal, first);
   return off;
+}
+
+/** Runs `work` with a signal that a termination signal aborts. The abort reason is a `Failure` with the exit code. */
+export async function interruptible<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  const controller = new AbortController();
+  const off = onSignal((signal) => controller.abort(new Failure(interruptedBy(signal), `interrupted by ${signal}`)));
+  try {
+    return await work(controller.signal);
+  } finally {
+    off();
+  }
 }

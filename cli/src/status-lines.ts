@@ -2,8 +2,10 @@ import { table } from './table.js';
 
 /** Descriptions of the fields of the `status` view, in display order. */
 const meanings: Readonly<Record<string, string>> = {
+  version: 'Trunkline version',
   addresses: 'listener addresses',
   http: 'HTTP listener address',
+  amqp: 'AMQP listener addresses',
   uptimeMs: 'uptime in milliseconds',
   sessions: 'connected sessions',
   subscribers: 'active subscribers',
@@ -11,6 +13,7 @@ const meanings: Readonly<Record<string, string>> = {
   stale: 'streams whose provider is unresponsive or disconnected',
   withoutProvider: 'streams without a provider',
   queues: 'queues on this dispatcher',
+  deadLetters: 'messages in dead letter queues',
   requests: 'requests received from subscribers and consumers',
   accepted: 'requests accepted',
   refusals: 'requests rejected, including admin requests',
@@ -47,6 +50,20 @@ const limitMeanings: Readonly<Record<string, string>> = {
   subscriptions: 'requests rejected by the limit of subscriptions per session',
   filters: 'requests rejected by the limit of filters per session',
 };
+const storeMeanings: Readonly<Record<string, string>> = {
+  state: 'state of the queue store: ok, full or failed',
+  error: 'why the store cannot write',
+  bytes: 'size of the store in bytes',
+  free: 'bytes left for the store',
+  damages: 'unreadable parts found at startup',
+};
+const brokerMeanings: Readonly<Record<string, string>> = {
+  connections: 'open AMQP connections',
+  blocked: 'AMQP connections blocked by a full store or memory',
+  channels: 'open AMQP channels',
+  consumers: 'AMQP consumers',
+  opened: 'AMQP connections opened since startup',
+};
 const memoryMeanings: Readonly<Record<string, string>> = {
   limit: 'memory limit in bytes',
   used: 'bytes that count against the limit',
@@ -64,7 +81,7 @@ const memoryMeanings: Readonly<Record<string, string>> = {
 
 /** Formats the `status` view as a table with a description of each field, most important fields first. */
 export function statusLines(view: Readonly<Record<string, unknown>>): string[] {
-  const { counters, transport, limited, memory, ...fields } = view;
+  const { counters, transport, limited, memory, store, broker, ...fields } = view;
   const all: Readonly<Record<string, unknown>> = { ...fields, ...(counters as object) };
   const unknown = Object.keys(all).filter((name) => meanings[name] === undefined);
   const rows = [...Object.keys(meanings), ...unknown]
@@ -77,6 +94,8 @@ export function statusLines(view: Readonly<Record<string, unknown>>): string[] {
       means[name] ?? '',
     ]);
   const more = [
+    ...inner('store', store, storeMeanings),
+    ...inner('broker', broker, brokerMeanings),
     ...inner('memory', memory, memoryMeanings),
     ...inner('limited', limited, limitMeanings),
     ...inner('transport', transport, transportMeanings),

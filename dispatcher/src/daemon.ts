@@ -28,6 +28,7 @@ import { processMemory } from './process-memory.js';
 import { SqliteStore } from './stores/index.js';
 import type { Configuration, CurveDefinition } from './table/configuration.js';
 import { keptCurve } from './table/configuration-diff.js';
+import { dispatcherVersion } from './version.js';
 
 export interface DaemonOptions {
   /** Path of the configuration file, which is reread on every reload. */
@@ -112,6 +113,7 @@ export class Daemon extends DeprecatedDaemon {
     };
     const more = {
       date,
+      version: dispatcherVersion,
       uptime: systemUptime,
       memoryProbe: processMemory(),
       readQueueOptions,

@@ -70,6 +70,8 @@ export interface DispatcherOptions {
   readonly store?: Store;
   /** Returns the wall-clock time in ms since the Unix epoch. Used for timestamps that outlive the process. */
   readonly date?: () => number;
+  /** The Trunkline version, for the status view and for backups. */
+  readonly version?: string;
   readonly uptime?: () => Uptime;
   /** Measures the memory of the process. If omitted, only message buffers count against `memory.limit`. */
   readonly memoryProbe?: MemoryProbe;
@@ -308,6 +310,10 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
 
   get tokens(): readonly string[] {
     return this.configuration.tokens;
+  }
+
+  get version(): string {
+    return this.options.version ?? '';
   }
 
   date(): number {

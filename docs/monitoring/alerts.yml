@@ -72,3 +72,85 @@ groups:
         annotations:
           summary: The dispatcher at {{ $labels.instance }} is blocking publishers because it has reached its memory limit.
           action: trunkline queues --sort -bytes
+
+      - alert: TrunklineStoreFull
+        expr: trunkline_store_state{state="full"} == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The queue store at {{ $labels.instance }} is full, so publishers are rejected or blocked."
+          action: trunkline queues --sort -bytes
+
+      - alert: TrunklineStoreFailed
+        expr: trunkline_store_state{state="failed"} == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The queue store at {{ $labels.instance }} cannot write to its disk."
+          action: trunkline status
+
+      - alert: TrunklineStoreSpaceLow
+        expr: >-
+          trunkline_store_free_bytes < 256 * 2^20
+          or trunkline_store_free_bytes < trunkline_store_size_bytes / 4
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The queue store at {{ $labels.instance }} has only {{ $value | humanize1024 }}B of space left."
+          action: trunkline queues --sort -bytes
+
+      - alert: TrunklineStoreDamaged
+        expr: trunkline_store_damages > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} parts of the queue store at {{ $labels.instance }} cannot be read."
+          action: Find the affected queues in the dispatcher's log, then purge them or restore a backup.
+
+      - alert: TrunklineBackupFailed
+        expr: increase(trunkline_backups_total{result="failed"}[1h]) > 0 unless ignoring (result) increase(trunkline_backups_total{result="completed"}[1h]) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A backup of {{ $labels.instance }} failed, and none has completed in the last hour."
+          action: Find the reason in the dispatcher's log, and run trunkline backup again.
+
+      - alert: TrunklineDeadLetters
+        expr: trunkline_queue_dead_letters > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} dead letters are waiting in {{ $labels.queue }}."
+          action: Inspect the messages with trunkline peek, and retry them with trunkline redrive.
+
+      - alert: TrunklineAmqpConnectionsBlocked
+        expr: trunkline_amqp_blocked_connections > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} AMQP connections at {{ $labels.instance }} are blocked from publishing."
+          action: trunkline status
+
+      - alert: TrunklineAmqpConnectionChurn
+        expr: rate(trunkline_amqp_connections_opened_total[5m]) > 20
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "AMQP clients open {{ $value | humanize }} connections per second at {{ $labels.instance }}."
+          action: Look for a client that reconnects in a loop or opens a connection per message.
+
+      - alert: TrunklineVersionsDiffer
+        expr: count by (job) (count by (job, version) (trunkline_info)) > 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "The dispatchers of {{ $labels.job }} have been running {{ $value }} different versions for an hour."
+          action: Finish or roll back the upgrade.

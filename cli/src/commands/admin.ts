@@ -35,13 +35,18 @@ function warnIfPartial(answer: unknown): ViewRow {
 }
 
 /** Sends a request to the admin API (service code 0). */
-export async function adminRequest(client: Client, input: Input, params: object): Promise<ViewRow> {
-  const timeoutMs = input.duration('timeout') ?? DEFAULT_TIMEOUT;
+export async function adminRequest(
+  client: Client,
+  input: Input,
+  params: object,
+  defaultTimeout = DEFAULT_TIMEOUT,
+): Promise<ViewRow> {
+  const timeoutMs = input.duration('timeout') ?? defaultTimeout;
   try {
     return warnIfPartial((await client.request(0, { params: { ...params, ...nodeOf(input) }, timeoutMs })).json());
   } catch (error) {
     if (!(error instanceof TrunklineError)) throw error;
-    if (error.code !== 'TIMEOUT') throw new Failure(Exit.REFUSED, `${error.code}: ${error.message}`);
+    if (error.code !== 'TIMEOUT') throw new Failure(Exit.REFUSED, `${error.code}: ${error.message}`, { cause: error });
     const { address } = client.connection;
     const reason =
       client.state === 'connected'

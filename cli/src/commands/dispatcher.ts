@@ -30,7 +30,7 @@ SIGTERM or SIGINT starts a graceful shutdown, limited by the "drain" setting. A 
 
 Exit codes: 1 address in use, 2 invalid configuration (printed as FILE:LINE:COLUMN: PATH: message).`,
   async run(input: Input): Promise<number> {
-    const file = input.text('config') ?? defaultFile();
+    const file = input.text('config') ?? defaultFile('dispatcher requires --config FILE');
     const { ConfigurationError, formatChecks, runDaemon } = await import('@trunkline/dispatcher');
     stopWithNpx();
     try {
@@ -68,12 +68,15 @@ function withAdvice(error: unknown, file: string): unknown {
   return next === undefined ? error : new Failure(exit, `${message}\n  ${next(file, message)}`);
 }
 
-/** @throws Failure USAGE */
-function defaultFile(): string {
+/**
+ * Returns the configuration file in the current directory.
+ * @throws Failure USAGE, with a message that starts with `requirement`.
+ */
+export function defaultFile(requirement: string): string {
   const file = defaultFiles.find((name) => existsSync(name));
   if (file === undefined) {
     const reason = `there is no ${defaultFiles[0]} in the current directory (run trunkline init to create one)`;
-    throw new Failure(Exit.USAGE, `dispatcher requires --config FILE: ${reason}`);
+    throw new Failure(Exit.USAGE, `${requirement}: ${reason}`);
   }
   printError(`using ${file} from the current directory`);
   return file;

@@ -12,6 +12,7 @@ import {
   stream,
   streams,
 } from './admin.js';
+import { backup } from './backup.js';
 import { bind, bindings, definitions, exchange, exchanges, vhost, vhosts } from './broker.js';
 import { check } from './check.js';
 import { completion } from './completion.js';
@@ -25,6 +26,7 @@ import { publish } from './publish.js';
 import { declare, deleteQueue, pause, peek, purge, queues, redeliver, remove, resume } from './queues.js';
 import { redrive } from './redrive.js';
 import { request } from './request.js';
+import { restore } from './restore.js';
 import { sharing } from './sharing.js';
 import { sub } from './sub.js';
 import { token } from './token.js';
@@ -98,6 +100,8 @@ export const groups: readonly CommandGroup[] = [
       { command: audit, example: `trunkline audit --where 'result != "ok"'` },
       { command: kick, example: 'trunkline kick 12' },
       { command: reload, example: 'trunkline reload' },
+      { command: backup, example: 'trunkline backup queues.backup' },
+      { command: restore, example: 'trunkline restore queues.backup data' },
     ],
   },
   {

@@ -5,7 +5,7 @@ export const verbs = ['subscribe', 'provide', 'publish', 'consume'] as const;
 export type Verb = (typeof verbs)[number];
 
 /** Administrative permissions on the dispatcher. */
-export const rights = ['view', 'kick', 'reload', 'queues', 'audit', 'metrics'] as const;
+export const rights = ['view', 'kick', 'reload', 'queues', 'audit', 'metrics', 'backup'] as const;
 export type Right = (typeof rights)[number];
 
 /** Permission on a queue or exchange: `configure` to declare and delete, `write` to publish, and `read` to consume. */

@@ -41,6 +41,8 @@ export interface AdminContext {
   readonly homes: QueueHomes;
   /** Returns the name of the node that stores a queue. Undefined if the queue is local or unknown. */
   homeOf(code: number): string | undefined;
+  /** Trunkline version of the dispatcher. */
+  readonly version: string;
   readonly startedAt: number;
   /** Returns the current Unix time in milliseconds. */
   date(): number;

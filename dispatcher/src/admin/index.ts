@@ -159,7 +159,7 @@ export class Admin {
     const note = (result: string) => this.note(caller, name, `${target}${at}`.trimStart(), result);
     try {
       const answer = await run();
-      note('ok');
+      if (action.auditsOnlyFailures !== true) note('ok');
       return answer;
     } catch (error) {
       note(error instanceof TrunklineError ? error.code : 'HANDLER_FAILED');

@@ -25,7 +25,9 @@ export function atBroker<T extends Operation>(operations: Readonly<Record<string
 
 /** An admin operation that is requested with `do`, such as purging a queue. */
 export interface Action extends Operation {
-  /** Whether the action can delete or move any message of a queue, which a role with a filter may not do. */
+  /** Set for a step that repeats many times within an audited operation and would flood the audit log. */
+  readonly auditsOnlyFailures?: true;
+  /** Whether the action can read, delete or move any message of a queue, which a role with a filter may not do. */
   readonly ignoresFilter?: true;
   run(dispatcher: AdminContext, fields: Fields, actor: Actor): Promise<object>;
 }

@@ -15,6 +15,7 @@ export class EventLoopDelay {
   private before: readonly number[] = quantiles.map(() => 0);
   private countBefore = 0;
   private sumBefore = 0;
+  private highestSum = 0;
 
   constructor() {
     this.histogram.enable();
@@ -42,7 +43,10 @@ export class EventLoopDelay {
   }
 
   get sum(): number {
-    return this.sumBefore + (this.histogram.count === 0 ? 0 : seconds(this.histogram.mean) * this.histogram.count);
+    const { count, mean } = this.histogram;
+    // Timers that fire early lower the mean, but the sum of a summary is a counter.
+    this.highestSum = Math.max(this.highestSum, this.sumBefore + (count === 0 ? 0 : seconds(mean) * count));
+    return this.highestSum;
   }
 
   close(): void {

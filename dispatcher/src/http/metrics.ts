@@ -1,28 +1,14 @@
 import { readdir } from 'node:fs/promises';
 import type { AdminContext } from '../admin/context.js';
 import type { Provider } from '../providers/provider.js';
-import type { QueueEntry } from '../queues/index.js';
 import type { Service } from '../streams/services.js';
 import { dispatcherVersion } from '../version.js';
 import { addCertificates } from './certificate-metrics.js';
 import { type EventLoopDelay, quantiles } from './event-loop-delay.js';
+import { LabelledMetrics, labelsFor, MAX_LABELS, type Metric, OTHERS } from './labelled-metrics.js';
 import { label, type MetricSample, MetricsText, type MetricType } from './metrics-text.js';
-
-/**
- * Maximum number of services or queues that get their own metrics label. The rest are summed under the label
- * "(others)".
- */
-const MAX_LABELS = 1000;
-const OTHERS = '(others)';
-
-/** Definition of a per-service or per-queue metric. */
-type Metric<T> = readonly [
-  name: string,
-  type: MetricType,
-  labels: string,
-  help: string,
-  value: (of: T, now: number) => number,
-];
+import { QueueMetrics } from './queue-metrics.js';
+import { addStore } from './store-metrics.js';
 
 const streamsHelp = 'Number of streams (distinct requests) of the service, by status.';
 const upstreamsHelp = 'Number of upstream subscriptions to providers, by state.';
@@ -109,181 +95,59 @@ const serviceMetrics: readonly Metric<Service>[] = [
   ],
 ];
 
-const queueMetrics: readonly Metric<QueueEntry>[] = [
-  ['queue_messages', 'gauge', '', 'Number of messages in the queue.', ({ queue }) => queue.depth],
-  ['queue_bytes', 'gauge', '', 'Size of the messages in the queue, in bytes.', ({ queue }) => queue.bytes],
-  [
-    'queue_published_total',
-    'counter',
-    '',
-    'Messages published to the queue and stored.',
-    ({ queue }) => queue.counters.published,
-  ],
-  [
-    'queue_duplicates_total',
-    'counter',
-    '',
-    'Publishes that were not stored because the queue already had their message ID.',
-    ({ queue }) => queue.counters.duplicates,
-  ],
-  ['queue_dropped_total', 'counter', '', 'Messages dropped from the queue.', ({ queue }) => queue.counters.dropped],
-  [
-    'queue_acknowledged_total',
-    'counter',
-    '',
-    'Queue deliveries acknowledged by consumers.',
-    ({ queue }) => queue.counters.acknowledged,
-  ],
-  [
-    'queue_redelivered_total',
-    'counter',
-    '',
-    'Queue messages redelivered to consumers.',
-    ({ queue }) => queue.counters.redelivered,
-  ],
-  [
-    'queue_delayed_messages',
-    'gauge',
-    '',
-    'Messages that are waiting for a delivery delay or a retry delay, summed over the consumer groups.',
-    ({ queue }) => [...queue.allGroups()].reduce((sum, { states }) => sum + states.delayedCount, 0),
-  ],
-  [
-    'queue_failing_messages',
-    'gauge',
-    '',
-    'Unfinished messages that have failed at least three delivery attempts, summed over the consumer groups.',
-    ({ queue }) => [...queue.allGroups()].reduce((sum, { states }) => sum + states.failingCount, 0),
-  ],
-  [
-    'queue_redriven_total',
-    'counter',
-    '',
-    'Dead letters that were moved from the queue back to their original queues.',
-    ({ queue }) => queue.counters.redriven,
-  ],
-  [
-    'queue_dead_lettered_total',
-    'counter',
-    '',
-    'Queue messages that were dead-lettered.',
-    ({ queue }) => queue.counters.deadLettered,
-  ],
-];
-
 /**
- * Assigns label values to services or queues. Duplicate names get the service code appended, because series must be
- * unique.
+ * Renders all metrics of a dispatcher, one scrape at a time. No metric is labelled by stream, session or request, to keep
+ * cardinality low.
  */
-class Labels {
-  private readonly seen = new Map<string, number>();
-  private count = 0;
+export class Metrics {
+  private readonly services = new LabelledMetrics('service', serviceMetrics);
+  private readonly queues = new QueueMetrics();
 
-  constructor(names: Iterable<string>) {
-    for (const name of names) this.seen.set(name, (this.seen.get(name) ?? 0) + 1);
+  constructor(
+    private readonly dispatcher: AdminContext,
+    private readonly delay: EventLoopDelay,
+  ) {}
+
+  async render(): Promise<string> {
+    const { dispatcher } = this;
+    const text = new MetricsText();
+    await this.addServices(text);
+    await this.queues.add(text, dispatcher);
+    await addStore(text, dispatcher);
+    await addSessions(text, dispatcher);
+    addAmqp(text, dispatcher);
+    addNodes(text, dispatcher);
+    await addCertificates(text, dispatcher.configuration);
+    addMemory(text, dispatcher);
+    addProcess(text, dispatcher, this.delay, await openFiles());
+    return text.toString();
   }
 
-  next(name: string, code: string): string {
-    if (++this.count > MAX_LABELS) return OTHERS;
-    return this.seen.get(name) === 1 ? name : `${name} (${code})`;
-  }
-}
-
-/** Metric values, keyed by label value. */
-type MetricValues = Map<string, number[]>;
-
-function addValues<T>(values: MetricValues, name: string, metrics: readonly Metric<T>[], of: T, now: number): void {
-  const sums = values.get(name);
-  if (sums === undefined)
-    values.set(
-      name,
-      metrics.map(([, , , , value]) => value(of, now)),
-    );
-  else for (let index = 0; index < metrics.length; index++) sums[index]! += metrics[index]![4](of, now);
-}
-
-function addMetrics<T>(text: MetricsText, of: string, metrics: readonly Metric<T>[], values: MetricValues): void {
-  const labelled = [...values].map(([name, sums]) => [label(of, name), sums] as const);
-  for (let first = 0; first < metrics.length; ) {
-    const [name, type, , help] = metrics[first]!;
-    const samples: MetricSample[] = [];
-    let index = first;
-    for (; metrics[index]?.[0] === name; index++) {
-      const [, , more] = metrics[index]!;
-      for (const [own, sums] of labelled) samples.push([more === '' ? own : `${own},${more}`, sums[index]!]);
-    }
-    text.add(`trunkline_${name}`, type, help, samples);
-    first = index;
+  private async addServices(text: MetricsText): Promise<void> {
+    const { core, registry } = this.dispatcher;
+    const services = [...registry.allServices()];
+    const labelOf = labelsFor(services.slice(0, MAX_LABELS).map(({ definition }) => definition.name));
+    this.services.begin();
+    await core.background.each(services.entries(), ([index, service]) => {
+      const { name, from, to } = service.definition;
+      const own = index < MAX_LABELS ? labelOf(name, from === to ? `${from}` : `${from}-${to}`) : OTHERS;
+      this.services.add(own, service, service, core.now());
+      return undefined;
+    });
+    this.services.write(text);
   }
 }
 
-/**
- * Renders all metrics of a dispatcher. No metric is labelled by stream, session or request, to keep cardinality low.
- */
-export async function metricsOf(dispatcher: AdminContext, delay: EventLoopDelay): Promise<string> {
-  const text = new MetricsText();
-  await addServices(text, dispatcher);
-  await addQueues(text, dispatcher);
-  await addSessions(text, dispatcher);
-  addNodes(text, dispatcher);
-  await addCertificates(text, dispatcher.configuration);
-  addMemory(text, dispatcher);
-  addProcess(text, dispatcher, delay, await openFiles());
-  return text.toString();
-}
-
-async function addServices(text: MetricsText, { core, registry }: AdminContext): Promise<void> {
-  const values: MetricValues = new Map();
-  const now = core.now();
-  const names = [...registry.allServices()].map(({ definition }) => definition.name);
-  const labels = new Labels(names);
-  await core.background.each(registry.allServices(), (service) => {
-    const { name, from, to } = service.definition;
-    addValues(values, labels.next(name, from === to ? `${from}` : `${from}-${to}`), serviceMetrics, service, now);
-    return undefined;
-  });
-  addMetrics(text, 'service', serviceMetrics, values);
-}
-
-async function addQueues(text: MetricsText, { core, queues }: AdminContext): Promise<void> {
-  const values: MetricValues = new Map();
-  const entries = [...queues.all()];
-  const labels = new Labels(entries.map(({ declaration }) => declaration.name));
-  const ages: MetricSample[] = [];
-  const waiting: MetricSample[] = [];
-  const unacknowledged: MetricSample[] = [];
-  const paused: MetricSample[] = [];
-  for (const entry of entries) {
-    const { queue, declaration } = entry;
-    const name = labels.next(declaration.name, String(declaration.code));
-    addValues(values, name, queueMetrics, entry, core.now());
-    if (name === OTHERS) continue;
-    const own = label('queue', name);
-    const oldest = await queue.chunks.oldest().catch(() => undefined);
-    ages.push([own, oldest === undefined ? 0 : Math.max(0, queue.time() - oldest) / 1000]);
-    for (const group of queue.groups.values()) {
-      if (waiting.length >= MAX_LABELS) break;
-      const both = `${own},${label('group', group.name)}`;
-      waiting.push([both, group.waitingCount]);
-      unacknowledged.push([both, group.inFlightCount]);
-      paused.push([both, group.paused ? 1 : 0]);
-    }
-  }
-  addMetrics(text, 'queue', queueMetrics, values);
-  text.add('trunkline_queue_oldest_age_seconds', 'gauge', 'Age of the oldest message in the queue, in seconds.', ages);
-  text.add(
-    'trunkline_queue_group_waiting',
-    'gauge',
-    'Number of messages waiting for delivery to the consumer group.',
-    waiting,
-  );
-  text.add(
-    'trunkline_queue_group_unacknowledged',
-    'gauge',
-    'Number of messages delivered to the consumer group and not yet acknowledged.',
-    unacknowledged,
-  );
-  text.add('trunkline_queue_group_paused', 'gauge', '1 if the consumer group is paused, otherwise 0.', paused);
+function addAmqp(text: MetricsText, { broker }: AdminContext): void {
+  const totals = broker?.totals?.();
+  if (totals === undefined) return;
+  const one = (name: string, type: MetricType, help: string, value: number) =>
+    text.add(`trunkline_amqp_${name}`, type, help, [['', value]]);
+  one('connections', 'gauge', 'Number of open AMQP connections.', totals.connections);
+  one('blocked_connections', 'gauge', 'Number of AMQP connections blocked by a full store or memory.', totals.blocked);
+  one('channels', 'gauge', 'Number of open AMQP channels.', totals.channels);
+  one('consumers', 'gauge', 'Number of AMQP consumers.', totals.consumers);
+  one('connections_opened_total', 'counter', 'AMQP connections opened.', totals.opened);
 }
 
 async function addSessions(text: MetricsText, { core, peers, statics }: AdminContext): Promise<void> {

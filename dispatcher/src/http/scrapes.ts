@@ -1,6 +1,6 @@
 import type { AdminContext } from '../admin/context.js';
 import { EventLoopDelay } from './event-loop-delay.js';
-import { metricsOf } from './metrics.js';
+import { Metrics } from './metrics.js';
 import { joinMetrics, label, type MetricSample, MetricsText } from './metrics-text.js';
 
 /**
@@ -12,15 +12,17 @@ const NODE_LABEL = 'dispatcher';
 /** Serves a dispatcher's metrics to its own HTTP listener and to the other cluster nodes. */
 export class Scrapes {
   private readonly delay = new EventLoopDelay();
+  private readonly metrics: Metrics;
   /** The scrape in progress. Concurrent requests share its result. */
   private pending: Promise<string> | undefined = undefined;
 
   constructor(private readonly dispatcher: AdminContext) {
+    this.metrics = new Metrics(dispatcher, this.delay);
     dispatcher.nodeServices?.calls.serveText('metrics', () => this.own());
   }
 
   own(): Promise<string> {
-    this.pending ??= metricsOf(this.dispatcher, this.delay).finally(() => {
+    this.pending ??= this.metrics.render().finally(() => {
       this.pending = undefined;
     });
     return this.pending;

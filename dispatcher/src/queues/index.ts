@@ -16,12 +16,14 @@ export {
 export { type Confirm, Publisher, type PublishRefusal, type Run } from './publish/publisher.js';
 export { SharedConfirm } from './publish/shared-confirm.js';
 export type { Queue } from './queue.js';
+export { QueueCounters } from './queue-counters.js';
 export type { QueueEntry } from './queue-directory.js';
 export type { DeadLetter } from './queue-host.js';
 export { Queues, type QueuesListener, type QueuesOptions } from './queues.js';
 export { type Range, Ranges } from './ranges.js';
 export { NOT_DEAD, type RedriveRoute } from './redrive/route.js';
 export type { RecordSet } from './storage/record-set.js';
+export { type StoreStatus, storeStates } from './storage/store-health.js';
 export {
   AMQP_FORM,
   deliveryCopy,

@@ -9,4 +9,14 @@ export class QueueCounters {
   deadLettered = 0;
   /** Dead letters that were moved from this queue back to their original queues. */
   redriven = 0;
+
+  add(other: QueueCounters): void {
+    this.published += other.published;
+    this.duplicates += other.duplicates;
+    this.dropped += other.dropped;
+    this.acknowledged += other.acknowledged;
+    this.redelivered += other.redelivered;
+    this.deadLettered += other.deadLettered;
+    this.redriven += other.redriven;
+  }
 }

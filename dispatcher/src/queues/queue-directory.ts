@@ -12,6 +12,11 @@ export interface QueueEntry {
   served: boolean;
   /** Whether the queue has a record in the store, or will get one with the next commit. */
   recorded: boolean;
+  /**
+   * Set for an AMQP queue that is not meant to last: `temporary` if it is exclusive or named by the server, otherwise
+   * `autoDelete` if it is deleted when unused.
+   */
+  lifetime?: 'temporary' | 'autoDelete';
 }
 
 /** Indexes queues by service code, by AMQP name and by `Queue` instance. */

@@ -15,9 +15,11 @@ import type { Group } from './groups/group.js';
 import type { MessageFilter } from './options.js';
 import type { Confirm, Publisher, PublishRefusal } from './publish/publisher.js';
 import { Queue } from './queue.js';
+import { QueueCounters } from './queue-counters.js';
 import { QueueDirectory, type QueueEntry } from './queue-directory.js';
 import type { DeadLetter, QueueHost } from './queue-host.js';
 import { QueueTime } from './queue-time.js';
+import { Backups } from './storage/backups.js';
 import { Committer, queueRecord, removedRecord, TIME_RECORD } from './storage/committer.js';
 import { RecordList, type RecordSet } from './storage/record-set.js';
 import { Restorer } from './storage/restorer.js';
@@ -70,8 +72,11 @@ export class Queues extends DeprecatedQueues implements QueueHost {
   readonly store: Store | undefined = undefined;
   readonly memory: MemoryBudget;
   readonly committer: Committer;
+  readonly backups: Backups;
   /** Parts of the store that could not be read when it was opened. */
   readonly damages: Damage[] = [];
+  /** The summed counters of the temporary queues that have been deleted. Many live shorter than a scrape interval. */
+  readonly deletedTemporary = new QueueCounters();
   listener: QueuesListener | undefined = undefined;
   private readonly entries = new QueueDirectory();
   /** Stored records that belong to other modules, such as the AMQP broker. */
@@ -100,6 +105,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
       time: this.queueTime,
       takeRecords: (queue) => this.recordsOf(queue),
     });
+    this.backups = new Backups(options, this.committer);
   }
 
   // ---- QueueHost ----
@@ -424,6 +430,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     this.entries.delete(entry);
     const groups = [...queue.groups.values()];
     queue.close(reason);
+    if (entry.lifetime === 'temporary') this.deletedTemporary.add(queue.counters);
     if (served) this.listener?.removed(entry);
     if (this.store === undefined) return;
     const { id } = queue;
@@ -455,6 +462,7 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     this.storeTime();
     await this.committer.settled();
     this.committer.close();
+    this.backups.close();
     for (const { queue } of this.entries) queue.stopTimers();
     await this.store?.close();
   }

@@ -7,6 +7,8 @@ export {
   StoreDamage,
   type StoredQueue,
 } from '../queues/storage/store.js';
+export { type BackupHeader, encodeBackup } from './backup-file.js';
 export { MemoryStore } from './memory.js';
 export { MemoryImage } from './memory-image.js';
+export { storeFiles, type UnpackedBackup, unpackBackup } from './restore.js';
 export { type SqliteOptions, SqliteStore } from './sqlite/index.js';

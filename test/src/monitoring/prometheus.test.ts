@@ -25,12 +25,18 @@ const services = [
   { code: 1001, name: 'quotes "of" \\ all kinds' },
   { code: 1002, name: 'twice' },
   { code: 1003, name: 'twice' },
-  { code: 4001, name: 'jobs', kind: 'queue', storage: 'memory' },
+  { code: 4001, name: 'jobs', kind: 'queue', storage: 'memory', deadLetter: 4002 },
+  { code: 4002, name: 'failed', kind: 'queue' },
 ];
 
 /** Starts a dispatcher with a live stream with two subscribers, a stream without a provider and a queued message. */
 async function busyDaemon(context: TestContext): Promise<string> {
-  const daemon = await startDaemon(context, { http: '127.0.0.1:0', services });
+  const daemon = await startDaemon(context, {
+    http: '127.0.0.1:0',
+    amqp: { address: '127.0.0.1:0' },
+    dataDirectory: 'data',
+    services,
+  });
   const client = await connect(daemon.address);
   const provider = await connectProvider(daemon.address);
   context.after(() => Promise.all([client.close(), provider.close()]));
@@ -141,8 +147,8 @@ test('every Grafana panel queries metrics that the dispatcher exports', requires
         .replaceAll('$instance', '.*')
         .replaceAll('$__rate_interval', '1m');
       const found = await query(expression);
-      // Some series exist only after a problem, an ended session or the creation of a consumer group.
-      const optional = /> 0$|_ended_|_group_/.test(expression);
+      // Some series exist only after a problem, an ended session, a backup, the creation of a consumer group, or with TLS.
+      const optional = /> 0$|_ended_|_group_|_backup_|_certificate_/.test(expression);
       assert.ok(optional || found.length > 0, `${title}: nothing for ${expression}`);
     }
   }

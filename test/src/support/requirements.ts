@@ -98,6 +98,7 @@ export const requirements = {
   },
   npm: { isMet: () => findPrograms('npm').length > 0, remedy: 'put npm on the PATH' },
   npx: { isMet: () => findPrograms('npx').length > 0, remedy: 'put npx on the PATH' },
+  prlimit: programs(['prlimit'], ['util-linux']),
   systemd: programs(['systemd-analyze'], ['systemd']),
   chromium: programs(['chromium']),
   prometheus: programs(['prometheus', 'promtool'], ['prometheus']),

@@ -60,6 +60,17 @@ export interface PublishedMessage {
   readonly body: string;
 }
 
+/** Totals of the AMQP broker's clients. */
+export interface BrokerTotals {
+  readonly connections: number;
+  /** Connections that may not publish because the store or the memory is full. */
+  readonly blocked: number;
+  readonly channels: number;
+  readonly consumers: number;
+  /** Connections opened since startup. */
+  readonly opened: number;
+}
+
 /** The admin interface of the AMQP broker. Failures are thrown as `TrunklineError`. */
 export interface OperatedBroker {
   /** Returns the same broker, restricted to the `amqp` permissions of an operator's role. */
@@ -78,6 +89,9 @@ export interface OperatedBroker {
   consumers(): Iterable<AmqpConsumerRow>;
   /** Returns the route of an AMQP dead letter in the queue with the given code, or the reason why it has none. */
   redriveRoute?(code: number, bytes: Uint8Array, at: number): RedriveRoute | string;
+  totals?(): BrokerTotals;
+  /** Returns the codes of the queues in which dead letters are parked. */
+  deadLetterCodes?(): Iterable<number>;
   closeConnection(id: number, reason: string): boolean;
   declareVhost(name: string): Promise<void>;
   deleteVhost(name: string): Promise<boolean>;

@@ -5,6 +5,7 @@ import { channels, connections, consumers } from '../amqp/clients.js';
 import { bindings, exchanges, policies, vhosts } from '../amqp/topology.js';
 import { type Caller, may } from '../caller.js';
 import type { AdminContext } from '../context.js';
+import { deadLetterQueues } from '../dead-letter-queues.js';
 import type { Inputs } from '../input.js';
 import { invalid } from '../input.js';
 import { atBroker, type View } from '../operation.js';
@@ -26,7 +27,7 @@ export const views: Readonly<Record<string, View>> = {
     right: 'view',
     summary: 'Addresses, uptime and counters of the dispatcher.',
     inputs: {},
-    show: async (dispatcher) => writeJson(statusOf(dispatcher))!,
+    show: async (dispatcher) => writeJson(await statusOf(dispatcher))!,
   },
   overview: {
     right: 'view',
@@ -143,8 +144,9 @@ function clusterListView<Row>(name: string, summary: string, list: List<Row>, ri
   };
 }
 
-function statusOf(dispatcher: AdminContext): object {
-  const { core, registry, peers, addresses } = dispatcher;
+async function statusOf(dispatcher: AdminContext): Promise<object> {
+  const { core, registry, peers, addresses, version } = dispatcher;
+  const store = await dispatcher.queues.committer.health.status();
   const { accounts, limit, ...memory } = core.memory.usage();
   let subscribers = 0;
   let stale = 0;
@@ -155,6 +157,7 @@ function statusOf(dispatcher: AdminContext): object {
     withoutProvider += service.unserved.size;
   }
   return {
+    version,
     addresses,
     ...(dispatcher.httpAddress === undefined ? {} : { http: dispatcher.httpAddress }),
     ...(dispatcher.amqpAddresses.length === 0 ? {} : { amqp: dispatcher.amqpAddresses }),
@@ -170,6 +173,9 @@ function statusOf(dispatcher: AdminContext): object {
     strangers: dispatcher.host.strangers,
     queues: [...dispatcher.queues.all()].length,
     commits: dispatcher.queues.committer.commits,
+    deadLetters: [...deadLetterQueues(dispatcher)].reduce((sum, { queue }) => sum + queue.depth, 0),
+    store: store && { ...store, damages: dispatcher.queues.damages.length },
+    broker: dispatcher.broker?.totals?.(),
     memory: { ...(Number.isFinite(limit) && { limit }), ...memory, ...accounts },
     counters: { ...core.counters },
     limited: { ...core.limits.reached },

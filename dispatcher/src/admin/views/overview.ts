@@ -95,6 +95,8 @@ export function overviewOf(
   const problemList = new ProblemList();
   for (const problem of [...ofNodes, ...found.flatMap(({ items }) => items)]) problemList.add(problem);
   const parts = partsOf(numbers, losses.length > 0);
+  if (problemList.items.some(({ kind }) => kind === 'store'))
+    parts.push({ text: 'queue store cannot write', alarm: true });
   if (dispatcher.cluster !== undefined) parts.push({ text: `on ${counted(found.length, 'node')}`, alarm: false });
   if (ofNodes.length > 0) parts.push({ text: `${counted(ofNodes.length, 'node')} with problems`, alarm: true });
   const sentence = parts.map(({ text }) => text).join('; ');

@@ -1,5 +1,6 @@
 import type { MemoryBudget } from '../../memory/budget.js';
 import type { Peer } from '../../peers/peer.js';
+import type { StoreStatus } from '../../queues/index.js';
 import type { Service } from '../../streams/services.js';
 import type { Stream } from '../../streams/stream.js';
 import type { AdminContext } from '../context.js';
@@ -101,8 +102,8 @@ export interface Findings {
 /** Scans the dispatcher for problems, in time slices so that message delivery continues. */
 export async function findProblems(dispatcher: AdminContext, at: Moment): Promise<Findings> {
   const problemList = new ProblemList();
-  const { refusal } = dispatcher.queues.committer;
-  if (refusal !== undefined) problemList.add(storeProblem(refusal));
+  const store = await dispatcher.queues.committer.health.status();
+  if (store !== undefined && store.state !== 'ok') problemList.add(storeProblem(store));
   if (dispatcher.core.memory.alarm) problemList.add(memoryProblem(dispatcher.core.memory, at));
   const streams = await addStreams(dispatcher, problemList, at);
   addAbsent(dispatcher, problemList);
@@ -111,10 +112,10 @@ export async function findProblems(dispatcher: AdminContext, at: Moment): Promis
   return { problems: problemList.items, total: problemList.total, ...streams, behind };
 }
 
-function storeProblem({ code, message }: { readonly code: string; readonly message: string }): Trouble {
+function storeProblem({ state, error }: StoreStatus): Trouble {
   return {
     kind: 'store',
-    text: `the queue store cannot write: ${code} ${message}`.trimEnd(),
+    text: `the queue store cannot write: ${state === 'full' ? 'STORE_FULL' : 'STORE_FAILED'} ${error}`.trimEnd(),
     since: 0,
     subscribers: 0,
     messages: 0,

@@ -1,5 +1,6 @@
 import type { Group, QueueEntry } from '../../queues/index.js';
 import type { AdminContext } from '../context.js';
+import { deadLetterQueues } from '../dead-letter-queues.js';
 import type { Moment } from '../query/list.js';
 import { counted, shortName } from '../words.js';
 import type { ProblemList, Trouble } from './problems.js';
@@ -11,12 +12,13 @@ type GroupProblem = Pick<Trouble, 'kind' | 'text' | 'messages' | 'advice' | 'com
  * @param maxQueues Maximum number of queues to report, because each may need a read from the store.
  */
 export async function addQueueProblems(
-  { core, queues }: AdminContext,
+  dispatcher: AdminContext,
   problemList: ProblemList,
   at: Moment,
   maxQueues: number,
 ): Promise<void> {
-  const deadLetters = new Set([...queues.all()].map(({ declaration }) => declaration.options.deadLetter));
+  const { core, queues } = dispatcher;
+  const deadLetters = new Set([...deadLetterQueues(dispatcher)].map(({ declaration }) => declaration.code));
   const failing: QueueEntry[] = [];
   const others: QueueEntry[] = [];
   await core.background.each(queues.all(), (entry) => {

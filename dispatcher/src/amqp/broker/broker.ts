@@ -43,7 +43,8 @@ export class Broker implements BrokerPort, BrokerContext {
   readonly backpressure: Backpressure;
   private readonly limits: BrokerLimits;
   private bindings = 0;
-  private lastConnection = 0;
+  /** ID of the latest connection, which is also the number of connections since startup. */
+  lastConnection = 0;
   /** The pending store commit that contains the latest topology changes. */
   private commit: Promise<void> | undefined = undefined;
   private recordsDue = false;

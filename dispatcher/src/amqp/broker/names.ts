@@ -5,6 +5,9 @@ import type { PermissionCheck, VirtualHostRight } from './ports.js';
 
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 
+/** Prefix of the queue names that the server generates. Clients cannot declare names with it. */
+export const GENERATED_PREFIX = 'amq.gen-';
+
 export type NamedKind = 'queue' | 'exchange';
 
 /** An AMQP connection that can own exclusive queues. */

@@ -2,6 +2,7 @@ import { TrunklineError } from '@trunkline/proto';
 import { type Actor, UNRESTRICTED } from '../../access/role.js';
 import type {
   BindingRow,
+  BrokerTotals,
   ExchangeRow,
   OperatedBroker,
   PolicyRow,
@@ -23,6 +24,7 @@ import { OperatorAccess } from './operator-access.js';
 import { publishOne } from './operator-publish.js';
 import type { BindingTerms, VirtualHostRight } from './ports.js';
 import { extractCopies } from './publish/carbon-copies.js';
+import { parkingQueues } from './queues/dead-letters.js';
 import { amqpRoute } from './queues/redrive-route.js';
 import type { VirtualHost } from './virtual-host.js';
 
@@ -57,6 +59,23 @@ export class BrokerOperator implements OperatedBroker {
     const { configured, host, name } = this.broker.owners.get(route.code)!;
     if (configured || this.actor.role.allowsIn(host.name, 'write', name)) return route;
     return `the role may not write to the AMQP queue ${JSON.stringify(name)}`;
+  }
+
+  totals(): BrokerTotals {
+    const { connections, lastConnection } = this.broker;
+    const totals = { connections: connections.size, blocked: 0, channels: 0, consumers: 0, opened: lastConnection };
+    for (const { channels, blockedReason } of connections) {
+      if (blockedReason !== undefined) totals.blocked++;
+      totals.channels += channels.size;
+      for (const { consumers } of channels) totals.consumers += consumers.size;
+    }
+    return totals;
+  }
+
+  *deadLetterCodes(): Generator<number> {
+    for (const host of this.broker.vhosts.values()) {
+      for (const { levels } of parkingQueues(host)) for (const { code } of levels) yield code;
+    }
   }
 
   *vhosts(): Generator<VhostRow> {

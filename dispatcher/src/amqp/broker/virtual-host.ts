@@ -16,6 +16,7 @@ import {
   checkRight,
   cleanName,
   describeResource,
+  GENERATED_PREFIX,
   type NamedKind,
   randomName,
   shortString,
@@ -256,7 +257,7 @@ export class VirtualHost {
   declareQueue(terms: QueueTerms, user: BrokerUser): AmqpQueue {
     const given = cleanName(terms.name);
     checkReserved('queue', given);
-    const name = given === '' ? randomName('amq.gen-', this.context.random) : given;
+    const name = given === '' ? randomName(GENERATED_PREFIX, this.context.random) : given;
     const place = describeResource('queue', name, this.name);
     this.checkRight(user, 'configure', 'queue', name);
     const { exclusive, autoDelete, arguments: table } = terms;

@@ -45,27 +45,37 @@ function overview({ broker, subject }: ManagementRequest): object {
   };
 }
 
-function nodeRow({ broker, subject }: ManagementRequest): ManagementRow {
+function nodeRow({ subject }: ManagementRequest, diskAlarm: boolean): ManagementRow {
   const { used, limit, alarm } = subject.core.memory.usage();
   return {
     ...{ name: NODE, type: 'disc', running: true, os_pid: String(process.pid), partitions: [] },
     ...{ mem_used: used, mem_alarm: alarm, ...(Number.isFinite(limit) && { mem_limit: limit }) },
     uptime: Math.round(subject.core.now() - subject.startedAt),
-    disk_free_alarm: hasDiskAlarm(broker),
+    disk_free_alarm: diskAlarm,
   };
 }
 
-function hasDiskAlarm({ backpressure, queues }: Broker): boolean {
-  return backpressure.storeFailure !== undefined || queues.refusal() !== undefined;
+async function hasDiskAlarm({ backpressure, queues }: Broker): Promise<boolean> {
+  const { state = 'ok' } = (await queues.committer.health.status()) ?? {};
+  return state !== 'ok' || backpressure.storeFailure !== undefined;
 }
+
+const nodes: ManagementOperation = {
+  ...list(() => []),
+  async run(request) {
+    const row = nodeRow(request, await hasDiskAlarm(request.broker));
+    return list(() => [row]).run(request);
+  },
+};
 
 /**
  * Creates a health check that fails while publishers are blocked. `scope` completes RabbitMQ's wording of the reason.
  */
 const alarmCheck = (scope: string): ManagementOperation => ({
   right: 'view',
-  run({ broker, subject }) {
-    const resources = [...(subject.core.memory.alarm ? ['memory'] : []), ...(hasDiskAlarm(broker) ? ['disk'] : [])];
+  async run({ broker, subject }) {
+    const disk = await hasDiskAlarm(broker);
+    const resources = [...(subject.core.memory.alarm ? ['memory'] : []), ...(disk ? ['disk'] : [])];
     if (resources.length === 0) return { status: 'ok' };
     const alarms = resources.map((resource) => ({ node: NODE, resource }));
     throw new HealthCheckError({ status: 'failed', reason: `There are alarms in effect ${scope}`, alarms });
@@ -108,7 +118,7 @@ function findConnection({ connections }: Broker, name: string) {
 export const serverRoutes: Readonly<Record<string, RouteOperations>> = {
   overview: { GET: { right: 'view', run: overview } },
   'cluster-name': { GET: { right: 'view', run: () => ({ name: 'trunkline' }) } },
-  nodes: { GET: list((request) => [nodeRow(request)]) },
+  nodes: { GET: nodes },
   whoami: { GET: { right: 'view', run: ({ user }) => ({ name: user.name, tags: ['administrator'] }) } },
   'aliveness-test/*': { GET: ok },
   'health/checks/alarms': { GET: alarmCheck('in the cluster') },

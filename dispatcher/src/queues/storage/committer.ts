@@ -17,6 +17,7 @@ import type { QueueTime } from '../queue-time.js';
 import type { Range } from '../ranges.js';
 import { MemoryCommitter } from './memory-committer.js';
 import type { Commit, Store } from './store.js';
+import { StoreHealth } from './store-health.js';
 
 /** Size limits of one commit. */
 const COMMIT_BYTES = MIB;
@@ -94,6 +95,7 @@ export class Committer implements Flushable {
   /** The error returned to publishers while the store is failing. */
   refusal: PublishRefusal | undefined = undefined;
   commits = 0;
+  readonly health: StoreHealth;
   private readonly inMemory: MemoryCommitter;
   /** Durable queues with changes for the next commit. */
   private readonly queues = new Set<Queue>();
@@ -128,6 +130,7 @@ export class Committer implements Flushable {
 
   constructor(private readonly options: CommitterOptions) {
     this.inMemory = new MemoryCommitter(options.clock, options.timers);
+    this.health = new StoreHealth(options.store, options.clock, options.timers);
   }
 
   queueChanged(queue: Queue, urgent: boolean): void {
@@ -344,6 +347,7 @@ export class Committer implements Flushable {
     const error =
       cause instanceof TrunklineError ? cause : new TrunklineError('STORE_FAILED', String(cause), { cause });
     this.failed ??= error;
+    this.health.commitFailed(error);
     if (this.loggedFailure !== error.code) {
       this.loggedFailure = error.code;
       this.options.log.error({ code: error.code, error: error.message }, 'failed to write to the store');

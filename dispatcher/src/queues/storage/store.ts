@@ -90,6 +90,20 @@ export interface StoreContents {
   readonly damages: readonly Damage[];
 }
 
+/**
+ * An unchanging image of a store's database, for an online backup.
+ * @internal
+ */
+export interface StoreSnapshot {
+  readonly bytes: number;
+  /**
+   * Returns a part of the image in Base64.
+   * @throws TrunklineError STORE_FULL if the store gave up the snapshot in order to keep committing, or STORE_FAILED.
+   */
+  read(offset: number, length: number): Promise<string>;
+  release(): void;
+}
+
 /** @internal */
 export interface Store {
   /**
@@ -111,6 +125,16 @@ export interface Store {
   read(queue: number, from: number, maxBytes: number): Promise<readonly Chunk[]>;
   /** Returns the store's size on disk and, if known, the remaining free space, in bytes. */
   usage(): Promise<{ readonly bytes: number; readonly free: number | undefined }>;
+  /**
+   * Checks that the store could commit new messages now, without changing its contents.
+   * @throws TrunklineError STORE_FULL or STORE_FAILED.
+   */
+  probe?(): Promise<void>;
+  /**
+   * Takes a snapshot with exactly the commits submitted so far. Only one snapshot can exist at a time.
+   * @throws TrunklineError STORE_LOCKED, STORE_FULL or STORE_FAILED.
+   */
+  snapshot?(): Promise<StoreSnapshot>;
   /** Waits for in-flight commits and closes the store. Never rejects. */
   close(): Promise<void>;
 }

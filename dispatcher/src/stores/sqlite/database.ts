@@ -7,6 +7,7 @@ import { faultOf, isCorrupt, isFlushFailure, isFull, isLocked } from './faults.j
 import { type Database, prepare, readRows, readValue, type Statement } from './library.js';
 import type { Fault, PackedContents, SqliteOptions } from './messages.js';
 import { Migration } from './migration.js';
+import { PinnedFile } from './pinned-file.js';
 import { QueueChunks } from './queue-chunks.js';
 import { RecordTable } from './record-table.js';
 import { createTables, FORMAT, openDatabase } from './schema.js';
@@ -23,6 +24,11 @@ const CORRUPT_RETRIES = 4;
 const SPARE_PAGES = (16 * 1024 * 1024) / PAGE_BYTES;
 /** Number of pages that one vacuum step returns to the file system. */
 const VACUUM_PAGES = 64;
+/** Size of the write-ahead log at which a backup is cancelled. SQLite indexes the log with 1 MiB of memory per GiB. */
+const MAX_PINNED_LOG = 16 * 1024 ** 3;
+/** Size of the commit that must fit for the store to count as writable. */
+const PROBE_BYTES = 1024 * 1024;
+const PROBE_RECORD = 'probe';
 
 /** The synchronous part of the SQLite store, which runs in the worker thread. */
 export class StoreDatabase {
@@ -34,12 +40,15 @@ export class StoreDatabase {
   private readonly records: RecordTable;
   private readonly queues: QueueChunks;
   private readonly migration: Migration;
+  private readonly pinned: PinnedFile;
   /** Number of the latest commit. */
   private no = 0;
   /** Approximate bytes written to the write-ahead log since the last checkpoint. */
   private logged = 0;
   /** Whether the last checkpoint failed. */
   private stalled = false;
+  /** Whether a write has failed since the last successful probe. */
+  private suspect = false;
   /** Number of free pages in the database file after the last vacuum step. */
   private freePages = 0;
   private broken: Fault | undefined = undefined;
@@ -49,6 +58,7 @@ export class StoreDatabase {
   constructor(options: SqliteOptions) {
     makeDirectory(options.directory);
     this.marker = new CommitMarker(options.directory);
+    this.pinned = new PinnedFile(join(options.directory, 'queues.db'));
     this.logBytes = options.logBytes ?? defaultLogBytes(options.directory);
     this.database = openDatabase(join(options.directory, 'queues.db'), this.marker.found, this.logBytes);
     // A killed process may have left a write-ahead log behind.
@@ -84,14 +94,12 @@ export class StoreDatabase {
   }
 
   commit(commit: Commit): void {
-    if (this.broken !== undefined) throw new TrunklineError(this.broken.code, this.broken.message);
     const bytes = commit.append.reduce((sum, chunk) => sum + chunk.bytes.byteLength, 0);
-    if (bytes > 0 && !this.admit(bytes, commit.append.length)) {
-      throw new TrunklineError('STORE_FULL', 'storing: the disk is full');
-    }
+    this.checkWritable(bytes, commit.append.length);
     try {
       this.transactions.run(() => this.apply(commit, false));
     } catch (error) {
+      this.suspect = true;
       this.recover(error, commit);
     }
     this.no++;
@@ -104,7 +112,61 @@ export class StoreDatabase {
    * checkpoint does not delay the reply.
    */
   afterCommit(): void {
-    if (this.logged >= this.logBytes) this.checkpoint();
+    if (this.logged < this.logBytes) return;
+    if (!this.pinned.active) this.checkpoint();
+    else if (this.space.logFileBytes() > MAX_PINNED_LOG) this.unpin('the write-ahead log grew to its limit of 16 GiB');
+    // Give up the backup while the checkpoint of everything written during the backup still fits on the disk.
+    else if (this.space.headroom() < 2 * this.logBytes) this.checkpoint();
+  }
+
+  /**
+   * Moves all commits into the database file and keeps the file unchanged until `unpin`. Returns the file's size.
+   * @throws TrunklineError STORE_LOCKED, STORE_FULL or STORE_FAILED.
+   */
+  pin(): number {
+    if (this.pinned.active) throw new TrunklineError('STORE_LOCKED', 'another backup is in progress');
+    if (this.broken === undefined) this.checkpoint();
+    if (this.broken !== undefined) throw new TrunklineError(this.broken.code, this.broken.message);
+    if (this.stalled) {
+      const advice = 'free some disk space, or stop the dispatcher and copy the data directory';
+      throw new TrunklineError('STORE_FULL', `the write-ahead log does not fit into the database file: ${advice}`);
+    }
+    return this.pinned.start();
+  }
+
+  readPinned(offset: number, length: number): string {
+    // The backup file may be filling the store's own disk.
+    if (this.pinned.active && this.broken === undefined) this.afterCommit();
+    return this.pinned.read(offset, length);
+  }
+
+  unpin(reason = 'the backup has ended'): void {
+    if (!this.pinned.active) return;
+    this.pinned.end(reason);
+    // Truncate the write-ahead log, to return the disk space that it took during the backup.
+    if (this.broken === undefined) this.checkpoint(this.logged >= this.logBytes ? 'TRUNCATE' : 'PASSIVE');
+  }
+
+  /**
+   * Checks that a commit of new messages would succeed.
+   * @throws An SQLite error, or TrunklineError STORE_FULL or STORE_FAILED.
+   */
+  probe(): void {
+    this.checkWritable(PROBE_BYTES, 1);
+    if (!this.suspect) return;
+    // A quota, a file size limit or a failing disk does not show in the free space, so only a real write can tell.
+    try {
+      this.transactions.run(() => {
+        this.records.write(PROBE_RECORD, new Uint8Array(PROBE_BYTES), this.no);
+        this.records.write(PROBE_RECORD, null, this.no);
+      });
+    } catch (error) {
+      this.failed(error);
+      if (isFull(error)) this.makeRoom();
+      throw error;
+    }
+    this.suspect = false;
+    this.wrote(PROBE_BYTES);
   }
 
   read(queue: number, from: number, maxBytes: number): Chunk[] {
@@ -122,13 +184,16 @@ export class StoreDatabase {
   housekeep(quiet: boolean): boolean {
     if (this.broken !== undefined) return false;
     try {
-      if (this.reclaim(quiet) || this.migrate() || this.vacuum(quiet)) return true;
-      if (quiet && this.logged >= this.logBytes / 4) this.checkpoint();
+      if (this.reclaim(quiet)) return true;
+      if (!this.pinned.active) {
+        if (this.migrate() || this.vacuum(quiet)) return true;
+        if (quiet && this.logged >= this.logBytes / 4) this.checkpoint();
+      }
       this.space.hold();
     } catch (error) {
       // If the disk is full, run a checkpoint so that the space of the write-ahead log can be reused. The error is left
       // for the next commit to report.
-      if (isFull(error)) this.checkpoint();
+      if (isFull(error)) this.makeRoom();
       else this.failed(error);
     }
     return false;
@@ -140,12 +205,28 @@ export class StoreDatabase {
       this.database.close();
     } finally {
       this.marker.close();
+      this.pinned.close();
     }
+  }
+
+  private checkWritable(bytes: number, pieces: number): void {
+    if (this.broken !== undefined) throw new TrunklineError(this.broken.code, this.broken.message);
+    if (bytes > 0 && !this.admit(bytes, pieces)) throw new TrunklineError('STORE_FULL', 'storing: the disk is full');
+  }
+
+  /**
+   * Runs a checkpoint to gain disk space. A backup is cancelled for it only if the backup has enlarged the write-ahead
+   * log, so that a full store can be backed up while publishers keep retrying.
+   */
+  private makeRoom(): void {
+    if (!this.pinned.active || this.logged >= this.logBytes) this.checkpoint();
   }
 
   private admit(bytes: number, pieces: number): boolean {
     if (this.stalled) this.checkpoint();
-    const log = { bytes: () => this.logged, move: () => this.checkpoint() };
+    // During a long backup, the error of the estimate `logged` would add up.
+    const logBytes = () => (this.pinned.active ? Math.min(this.logged, this.space.logFileBytes()) : this.logged);
+    const log = { bytes: logBytes, move: () => this.makeRoom() };
     // The disk space check may itself run a checkpoint. If that checkpoint fails, the write is rejected too.
     return !this.stalled && this.space.admit(bytes, pieces, log) && !this.stalled;
   }
@@ -190,6 +271,12 @@ export class StoreDatabase {
       this.transactions.run(() => this.apply(commit, true));
       return;
     }
+    if (isFull(error) && this.pinned.active && this.logged >= this.logBytes) {
+      this.checkpoint();
+      if (this.stalled) throw error;
+      this.transactions.run(() => this.apply(commit, true));
+      return;
+    }
     let failure = error;
     // Retry the commit in a way that avoids the corrupt page: write new messages to another table, and mark rows as
     // deleted instead of removing them.
@@ -210,10 +297,15 @@ export class StoreDatabase {
       this.broken = faultOf(error, 'flushing to disk failed, so writes are disabled until a restart');
   }
 
-  private checkpoint(): void {
+  /** Moves the write-ahead log into the database file, which cancels a backup in progress. */
+  private checkpoint(mode: 'PASSIVE' | 'TRUNCATE' = 'PASSIVE'): void {
+    if (this.pinned.active) {
+      this.unpin('its disk has no space left for the commits made during the backup');
+      return;
+    }
     try {
       this.logged = 0;
-      this.database.exec('PRAGMA wal_checkpoint(PASSIVE)');
+      this.database.exec(`PRAGMA wal_checkpoint(${mode})`);
       this.stalled = false;
     } catch (error) {
       // After a failed checkpoint, reject new messages until a checkpoint succeeds. Other writes are still allowed.

@@ -1,6 +1,6 @@
 import { Worker } from 'node:worker_threads';
 import { TrunklineError } from '@trunkline/proto/errors';
-import type { Chunk, Commit, Store, StoreContents } from '../../queues/storage/store.js';
+import type { Chunk, Commit, Store, StoreContents, StoreSnapshot } from '../../queues/storage/store.js';
 import { errorOf } from './faults.js';
 import type { PackedContents, SqliteOptions, StoreReply, StoreRequest } from './messages.js';
 import { unpackRecords } from './record-batches.js';
@@ -116,6 +116,18 @@ export class SqliteStore implements Store {
 
   usage(): Promise<{ readonly bytes: number; readonly free: number | undefined }> {
     return this.request({ kind: 'usage' });
+  }
+
+  probe(): Promise<void> {
+    return this.request({ kind: 'probe' });
+  }
+
+  async snapshot(): Promise<StoreSnapshot> {
+    return {
+      bytes: await this.request<number>({ kind: 'pin' }),
+      read: (offset, length) => this.request({ kind: 'readPinned', offset, length }),
+      release: () => void this.request({ kind: 'unpin' }).catch(() => undefined),
+    };
   }
 
   close(): Promise<void> {

@@ -22,7 +22,8 @@ export interface SqliteOptions {
 
 /** A request from the store to its worker thread. The worker replies in request order. */
 export type StoreRequest =
-  | { readonly id: number; readonly kind: 'open' | 'usage' | 'close' }
+  | { readonly id: number; readonly kind: 'open' | 'usage' | 'probe' | 'pin' | 'unpin' | 'close' }
+  | { readonly id: number; readonly kind: 'readPinned'; readonly offset: number; readonly length: number }
   | { readonly id: number; readonly kind: 'read'; readonly queue: number; readonly from: number; readonly max: number }
   | {
       readonly id: number;

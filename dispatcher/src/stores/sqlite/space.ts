@@ -95,6 +95,15 @@ export class DiskSpace {
     return { bytes, free: Math.max(0, free) };
   }
 
+  /** Free disk space that would remain after a checkpoint, in bytes. */
+  headroom(): number {
+    return this.free() - this.growth();
+  }
+
+  logFileBytes(): number {
+    return fileBytes(this.files.log);
+  }
+
   private free(): number {
     const { bavail, bsize } = statfsSync(this.directory);
     return bavail * bsize;

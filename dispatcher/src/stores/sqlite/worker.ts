@@ -105,7 +105,12 @@ port.on('message', (request: StoreRequest) => {
   else if (request.kind === 'read') {
     respond(request.id, 'reading', () => opened().read(request.queue, request.from, request.max));
   } else if (request.kind === 'usage') respond(request.id, 'checking disk usage', () => opened().usage());
-  else if (request.kind === 'open') open(request.id);
+  else if (request.kind === 'probe') respond(request.id, 'storing', () => opened().probe());
+  else if (request.kind === 'pin') respond(request.id, 'starting the backup', () => opened().pin());
+  else if (request.kind === 'unpin') respond(request.id, 'ending the backup', () => opened().unpin());
+  else if (request.kind === 'readPinned') {
+    respond(request.id, 'reading the backup', () => opened().readPinned(request.offset, request.length));
+  } else if (request.kind === 'open') open(request.id);
   else {
     clearTimeout(next);
     respond(request.id, 'closing', () => database?.close());

@@ -51,5 +51,5 @@ test('the configuration view includes defaults and redacts secrets', async (t) =
   assert.ok(shown.services[0]!.probeMisses > 0);
   const me = (await client.request(0, { params: { show: 'me' } })).json() as { session: number; rights: string[] };
   assert.ok(me.session > 0);
-  assert.deepEqual(me.rights, ['view', 'kick', 'reload', 'queues', 'audit', 'metrics']);
+  assert.deepEqual(me.rights, ['view', 'kick', 'reload', 'queues', 'audit', 'metrics', 'backup']);
 });

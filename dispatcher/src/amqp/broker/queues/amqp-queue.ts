@@ -15,7 +15,7 @@ import type { SharedMessages } from '../../../queues/storage/shared-chunk.js';
 import { AmqpError } from '../../codec/reply.js';
 import { EMPTY_TABLE, type FieldTable } from '../../codec/table.js';
 import { encodeQueueTerms, queueTermsRecord, type StoredQueueTerms } from '../definitions/records.js';
-import { type BrokerUser, describeResource, type QueueOwner } from '../names.js';
+import { type BrokerUser, describeResource, GENERATED_PREFIX, type QueueOwner } from '../names.js';
 import type { Binding, QueueDestination } from '../routing/exchange.js';
 import type { VirtualHost } from '../virtual-host.js';
 import { LengthLimit } from './length-limit.js';
@@ -170,7 +170,10 @@ export class AmqpQueue implements QueueDestination {
     return messageTtl === undefined ? 0 : Math.max(1, messageTtl);
   }
 
-  private attach(priority: number, { queue, declaration }: QueueEntry): PriorityLevel {
+  private attach(priority: number, entry: QueueEntry): PriorityLevel {
+    const { queue, declaration } = entry;
+    if (this.owner !== undefined || this.name.startsWith(GENERATED_PREFIX)) entry.lifetime = 'temporary';
+    else if (this.autoDelete || this.args.expires !== undefined) entry.lifetime = 'autoDelete';
     const level = new PriorityLevel(this, priority, declaration.code, queue);
     this.host.context.owners.set(declaration.code, this);
     const at = this.levels.findIndex((other) => other.priority < priority);

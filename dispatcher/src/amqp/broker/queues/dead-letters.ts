@@ -14,6 +14,8 @@ import { StoredMessages } from '../format/stored-content.js';
 import { encodeNames, encodeStored } from '../format/stored-form.js';
 import { hiddenKeys, hiddenMeta, keysIn } from '../publish/carbon-copies.js';
 import { shareMessages } from '../publish/publish-scheduler.js';
+import type { Exchange } from '../routing/exchange.js';
+import type { VirtualHost } from '../virtual-host.js';
 import type { AmqpQueue } from './amqp-queue.js';
 
 const DEATHS = 'x-death';
@@ -123,6 +125,31 @@ class DeadLetterConfirm implements Confirm {
     this.confirm.assigned?.();
     this.confirm.stored(number, count, 0);
   }
+}
+
+/**
+ * Returns the queues in which dead letters stay. Applications also use dead-lettering to delay and retry messages, so a
+ * destination that has consumers, or a dead letter exchange of its own, is not included.
+ */
+export function parkingQueues(host: VirtualHost): AmqpQueue[] {
+  const destinations = new Set<AmqpQueue>();
+  /** Exchanges that receive dead letters with their original routing keys, which may match any binding. */
+  const unkeyed = new Set<Exchange>();
+  for (const { args } of host.queues.values()) {
+    const exchange = args.deadLetterExchange === undefined ? undefined : host.exchanges.get(args.deadLetterExchange);
+    if (exchange === undefined) continue;
+    if (args.deadLetterRoutingKey === undefined) unkeyed.add(exchange);
+    else for (const queue of host.router.find(exchange, args.deadLetterRoutingKey).queues) destinations.add(queue);
+  }
+  for (const exchange of unkeyed) {
+    for (const { destination } of exchange.outgoingBindings()) {
+      if (destination.kind === 'exchange') unkeyed.add(destination);
+      else destinations.add(destination as AmqpQueue);
+    }
+  }
+  return [...destinations].filter(
+    ({ consumers, args }) => consumers.size === 0 && args.deadLetterExchange === undefined,
+  );
 }
 
 /** Records a dead-lettering event in the `x-death` header, which has one entry per queue and reason, newest first. */

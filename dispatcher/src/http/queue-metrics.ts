@@ -1,0 +1,154 @@
+import type { AdminContext } from '../admin/context.js';
+import { deadLetterQueues } from '../admin/dead-letter-queues.js';
+import { type Queue, QueueCounters, type QueueEntry } from '../queues/index.js';
+import { LabelledMetrics, labelsFor, MAX_LABELS, type Metric, OTHERS, TEMPORARY } from './labelled-metrics.js';
+import { label, type MetricsText } from './metrics-text.js';
+
+/** What one source contributes to the queue metrics: gauges from a queue, and counters. */
+interface Sample {
+  readonly queue?: Queue;
+  readonly counters: QueueCounters;
+}
+
+const NO_COUNTS = new QueueCounters();
+
+const queueMetrics: readonly Metric<Sample>[] = [
+  ['queue_messages', 'gauge', '', 'Number of messages in the queue.', ({ queue }) => queue?.depth ?? 0],
+  ['queue_bytes', 'gauge', '', 'Size of the messages in the queue, in bytes.', ({ queue }) => queue?.bytes ?? 0],
+  [
+    'queue_published_total',
+    'counter',
+    '',
+    'Messages published to the queue and stored.',
+    ({ counters }) => counters.published,
+  ],
+  [
+    'queue_duplicates_total',
+    'counter',
+    '',
+    'Publishes that were not stored because the queue already had their message ID.',
+    ({ counters }) => counters.duplicates,
+  ],
+  ['queue_dropped_total', 'counter', '', 'Messages dropped from the queue.', ({ counters }) => counters.dropped],
+  [
+    'queue_acknowledged_total',
+    'counter',
+    '',
+    'Queue deliveries acknowledged by consumers.',
+    ({ counters }) => counters.acknowledged,
+  ],
+  [
+    'queue_redelivered_total',
+    'counter',
+    '',
+    'Queue messages redelivered to consumers.',
+    ({ counters }) => counters.redelivered,
+  ],
+  [
+    'queue_delayed_messages',
+    'gauge',
+    '',
+    'Messages that are waiting for a delivery delay or a retry delay, summed over the consumer groups.',
+    ({ queue }) => [...(queue?.allGroups() ?? [])].reduce((sum, { states }) => sum + states.delayedCount, 0),
+  ],
+  [
+    'queue_failing_messages',
+    'gauge',
+    '',
+    'Unfinished messages that have failed at least three delivery attempts, summed over the consumer groups.',
+    ({ queue }) => [...(queue?.allGroups() ?? [])].reduce((sum, { states }) => sum + states.failingCount, 0),
+  ],
+  [
+    'queue_redriven_total',
+    'counter',
+    '',
+    'Dead letters that were moved from the queue back to their original queues.',
+    ({ counters }) => counters.redriven,
+  ],
+  [
+    'queue_dead_lettered_total',
+    'counter',
+    '',
+    'Queue messages that were dead-lettered.',
+    ({ counters }) => counters.deadLettered,
+  ],
+];
+
+/** Orders the queues for the limited number of labels. Lower ranks come first. */
+function rankOf({ declaration, queue, lifetime }: QueueEntry): number {
+  if (declaration.by !== 'amqp') return 0;
+  return lifetime !== undefined ? 3 : queue.durable ? 1 : 2;
+}
+
+/** Gauge values by labels. */
+type Gauges = Map<string, number>;
+
+function addTo(gauges: Gauges, labels: string, value: number): void {
+  gauges.set(labels, (gauges.get(labels) ?? 0) + value);
+}
+
+/** The metrics that are labelled by queue. */
+export class QueueMetrics {
+  private readonly values = new LabelledMetrics('queue', queueMetrics);
+
+  async add(text: MetricsText, dispatcher: AdminContext): Promise<void> {
+    const { core, queues } = dispatcher;
+    const { values } = this;
+    const entries = [...queues.all()];
+    const named = entries.filter(({ lifetime }) => lifetime !== 'temporary').sort((a, b) => rankOf(a) - rankOf(b));
+    const first = named.slice(0, MAX_LABELS);
+    const labelOf = labelsFor(first.map(({ declaration }) => declaration.name));
+    const own = new Map(first.map((entry) => [entry, labelOf(entry.declaration.name, String(entry.declaration.code))]));
+    const nameOf = (entry: QueueEntry) => own.get(entry) ?? (entry.lifetime === 'temporary' ? TEMPORARY : OTHERS);
+    // Sum the temporary queues in one step, so that a queue deleted during the scrape is counted exactly once.
+    const temporary = new QueueCounters();
+    temporary.add(queues.deletedTemporary);
+    for (const { queue, lifetime } of entries) if (lifetime === 'temporary') temporary.add(queue.counters);
+    values.begin();
+    if (temporary.published > 0) values.add(TEMPORARY, { counters: temporary }, queues.deletedTemporary, 0);
+    await core.background.each(entries.values(), (entry) => {
+      const { queue, lifetime } = entry;
+      values.add(nameOf(entry), { queue, counters: lifetime === 'temporary' ? NO_COUNTS : queue.counters }, queue, 0);
+      return undefined;
+    });
+    values.write(text);
+    const dead: Gauges = new Map();
+    for (const entry of deadLetterQueues(dispatcher)) addTo(dead, label('queue', nameOf(entry)), entry.queue.depth);
+    text.add('trunkline_queue_dead_letters', 'gauge', 'Number of messages in the dead letter queue.', dead);
+    await addBacklogs(text, own);
+  }
+}
+
+/** Adds the metrics that exist only for queues with their own label. */
+async function addBacklogs(text: MetricsText, queues: ReadonlyMap<QueueEntry, string>): Promise<void> {
+  const ages: Gauges = new Map();
+  const waiting: Gauges = new Map();
+  const unacknowledged: Gauges = new Map();
+  const paused: Gauges = new Map();
+  for (const [{ queue }, name] of queues) {
+    const own = label('queue', name);
+    const oldest = await queue.chunks.oldest().catch(() => undefined);
+    ages.set(own, oldest === undefined ? 0 : Math.max(0, queue.time() - oldest) / 1000);
+    for (const group of queue.groups.values()) {
+      if (waiting.size >= MAX_LABELS) break;
+      const both = `${own},${label('group', group.name)}`;
+      addTo(waiting, both, group.waitingCount);
+      addTo(unacknowledged, both, group.inFlightCount);
+      paused.set(both, group.paused ? 1 : 0);
+    }
+  }
+  text.add('trunkline_queue_oldest_age_seconds', 'gauge', 'Age of the oldest message in the queue, in seconds.', ages);
+  text.add(
+    'trunkline_queue_group_waiting',
+    'gauge',
+    'Number of messages waiting for delivery to the consumer group.',
+    waiting,
+  );
+  text.add(
+    'trunkline_queue_group_unacknowledged',
+    'gauge',
+    'Number of messages delivered to the consumer group and not yet acknowledged.',
+    unacknowledged,
+  );
+  text.add('trunkline_queue_group_paused', 'gauge', '1 if the consumer group is paused, otherwise 0.', paused);
+}
