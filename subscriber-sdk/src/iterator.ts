@@ -21,6 +21,8 @@ export interface LoopSource<Item> {
   take(message: Item): boolean;
   /** Called when the loop has finished a message. `left` is true if the loop exited while processing the message. */
   done(message: Item, left: boolean): void;
+  /** Called when the loop has finished all its messages and waits for the next one. */
+  caughtUp?(): void;
   /** Called when a `for await` loop exits. */
   leave(loop: MessageIterator<Item>): Promise<void>;
 }
@@ -45,6 +47,11 @@ export class MessageIterator<Item = Message> implements AsyncIterableIterator<It
     return this.ended;
   }
 
+  /** Whether the loop is still processing a message, or has messages that it has not asked for yet. */
+  get isBehind(): boolean {
+    return this.waiters.size === 0 && (this.given.size > 0 || this.messages.size > 0);
+  }
+
   push(message: Item): void {
     this.messages.push(message);
     this.give();
@@ -67,6 +74,7 @@ export class MessageIterator<Item = Message> implements AsyncIterableIterator<It
       this.waiters.push({ resolve, reject });
       this.give();
       if (this.ended) this.finish();
+      else if (this.waiters.size > 0) this.source.caughtUp?.();
     });
   }
 

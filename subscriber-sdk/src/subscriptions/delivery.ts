@@ -9,6 +9,8 @@ import { hold, Message, release } from '../message.js';
 export type MessageHandler = (message: Message) => unknown;
 
 const NONE: readonly MessageIterator[] = [];
+/** Number of microtasks within which a caller of `accepted()` resumes, also through `Promise.all` or async functions. */
+const RESUME_TICKS = 10;
 
 /**
  * Delivers a subscription's messages and events in order to its handler, listeners and loops. Buffered messages keep
@@ -54,6 +56,10 @@ export abstract class Delivery implements LoopSource<Message> {
     return this.queue !== undefined && this.queue.size > 0;
   }
 
+  private get hasLoopBehind(): boolean {
+    return this.iterators.length > 0 && this.iterators.some((iterator) => iterator.isBehind);
+  }
+
   private push(item: Message | (() => void)): void {
     this.queue ??= new Fifo();
     this.queue.push(item);
@@ -80,7 +86,27 @@ export abstract class Delivery implements LoopSource<Message> {
 
   /** Whether an event can be emitted now without overtaking a message. */
   get immediate(): boolean {
-    return this.stopped || !(this.busy || this.waits) || !this.hasConsumer;
+    if (this.stopped) return true;
+    return !this.busy && (!this.hasConsumer || !(this.waits || this.hasLoopBehind));
+  }
+
+  /**
+   * Holds events back until the callers of `accepted()` have resumed. A loop that starts right after that call would
+   * otherwise find that events from the same batch, such as `snapshot`, have overtaken its messages.
+   */
+  async expectConsumer(): Promise<void> {
+    if (this.hasConsumer || this.busy) return;
+    this.busy = true;
+    for (let tick = 0; tick < RESUME_TICKS; tick++) await undefined;
+    this.busy = false;
+    this.drain();
+  }
+
+  /** Emits the buffered events and keeps the messages, because nothing reads the messages yet. */
+  private emitEvents(): void {
+    const items = this.queue?.take() ?? [];
+    for (const item of items) if (item instanceof Message) this.push(item);
+    for (const item of items) if (!(item instanceof Message) && !this.stopped) item();
   }
 
   private call(message: Message): void {
@@ -125,6 +151,7 @@ export abstract class Delivery implements LoopSource<Message> {
 
   private drain(): void {
     while (!this.busy && this.waits && this.hasConsumer) {
+      if (!(this.queue!.peek() instanceof Message) && this.hasLoopBehind) return;
       const item = this.queue!.shift()!;
       if (item instanceof Message) {
         this.call(item);
@@ -133,6 +160,7 @@ export abstract class Delivery implements LoopSource<Message> {
         item();
       }
     }
+    if (!this.busy && this.waits) this.emitEvents();
   }
 
   /** Called when a `message` listener is added. Buffered messages are delivered in a microtask. */
@@ -169,11 +197,16 @@ export abstract class Delivery implements LoopSource<Message> {
     release(message);
   }
 
+  caughtUp(): void {
+    this.drain();
+  }
+
   async leave(iterator: MessageIterator<Message>): Promise<void> {
     for (const message of iterator.drop()) release(message);
     if (!this.iterators.includes(iterator)) return;
     this.iterators = this.iterators.filter((other) => other !== iterator);
-    if (!this.hasConsumer) this.abandoned();
+    if (this.hasConsumer) this.drain();
+    else this.abandoned();
   }
 
   /**
@@ -181,12 +214,10 @@ export abstract class Delivery implements LoopSource<Message> {
    * callback runs.
    */
   complete(error: TrunklineError | undefined, event: () => void): void {
-    if (!this.hasConsumer) {
-      // The application may never read the buffered messages, so return their flow-control credit now. Otherwise the
-      // session would lose that credit permanently.
-      for (const item of this.queue?.values() ?? []) if (item instanceof Message) release(item);
-    }
     this.event(() => {
+      // Messages are still buffered only if nothing reads them. The application may never do so, so return their
+      // flow-control credit now. Otherwise the session would lose that credit permanently.
+      for (const item of this.queue?.values() ?? []) if (item instanceof Message) release(item);
       this.end = { error };
       this.finish();
       event();

@@ -288,12 +288,14 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     // The stream has restarted its sequence numbering, so the old sequence number no longer applies.
     else if (answer.epoch !== this.#epoch) inside.sequence = 0;
     this.#epoch = answer.epoch;
-    this.#acceptance?.resolve();
+    const acceptance = this.#acceptance;
+    acceptance?.resolve();
     this.#acceptance = undefined;
     if (!this.#isUnnoticed('accepted')) {
       this.#inside.event(() => this.emit('accepted', { ...answer, epoch: keyBytes(answer.epoch) }));
     }
     if (this.#state !== state && this.#state !== 'ended') this.#status(state, '');
+    if (acceptance !== undefined) void inside.expectConsumer();
   }
 
   #onRefused(error: TrunklineError): void {
