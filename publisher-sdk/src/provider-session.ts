@@ -104,6 +104,11 @@ export class ProviderSession {
     this.session.sendEncoded(singleMessage({ type: Type.RESPONSE, flags, code, line, generation }));
   }
 
+  /** Whether the dispatcher accepts reports about a provider's source (PROTOCOL.md §26). */
+  get takesSourceReports(): boolean {
+    return this.session.peerFeatures.includes('source');
+  }
+
   hasCredit(): boolean {
     return this.session.credit > 0;
   }

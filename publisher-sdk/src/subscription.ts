@@ -48,6 +48,11 @@ export interface EndOptions {
   readonly message?: string;
   /** Exit code of the command that produced the stream, as a 32-bit integer. */
   readonly exit?: number;
+  /**
+   * Whether the same request may succeed later. If the service has the option `retry`, the dispatcher requests the
+   * stream again and subscribers stay. Default: false.
+   */
+  readonly retryable?: boolean;
 }
 
 /** The provider's side of a stream: one distinct request from a dispatcher, shared by any number of subscribers. */
@@ -97,6 +102,23 @@ export interface Subscription {
    * reason.
    */
   probe(): Promise<void>;
+  /**
+   * Reports that the provider's source is unavailable, and accepts the request if necessary. The stream is stale until
+   * `live` is called or the next response is sent. Returns false if the subscription has ended.
+   * @param reason Text that subscribers receive, truncated to 256 characters.
+   * @throws TrunklineError OPTION_INVALID if `reason` is not a well-formed string.
+   */
+  stale(reason: string): boolean;
+  /**
+   * Reports that the provider's source is available, and accepts the request if necessary. Returns false if the
+   * subscription has ended.
+   */
+  live(): boolean;
+  /**
+   * Reports that responses were lost before they reached the dispatcher, and accepts the request if necessary.
+   * Subscribers receive a gap with the reason `source`. Returns false if the subscription has ended.
+   */
+  gap(): boolean;
 }
 
 type State = 'starting' | 'accepted' | 'over';
@@ -112,6 +134,7 @@ interface Deferred {
   reject(error: TrunklineError): void;
 }
 
+const MAX_REASON = 256;
 const FINAL: RespondOptions = Object.freeze({ final: true });
 const NO_OPTIONS: RespondOptions = Object.freeze({});
 
@@ -243,11 +266,11 @@ export class ProviderSubscription implements Subscription {
   }
 
   private refuseOrEnd(error: TrunklineError): void {
-    const { code, retryable } = error;
+    const { code, retryable, exit } = error;
     // An error message may contain lone surrogates, which cannot be encoded as UTF-8.
     const message = error.message.toWellFormed();
     if (this.state === 'starting') this.refuse(code, message, retryable);
-    else this.end(error.exit === undefined ? { code, message } : { code, message, exit: error.exit });
+    else this.end(exit === undefined ? { code, message, retryable } : { code, message, retryable, exit });
   }
 
   /** Ends the subscription locally, without notifying the dispatcher. */
@@ -334,8 +357,10 @@ export class ProviderSubscription implements Subscription {
     if (this.state === 'over') return false;
     this.accept();
     const code = options.code ?? (exit === undefined ? 'COMPLETED' : 'EXITED');
-    const reason = new TrunklineError(code, options.message, { exit });
-    this.peer.send(Type.END, this, payload.end.encode({ code, message, exit }));
+    const retryable = options.retryable === true;
+    const reason = new TrunklineError(code, options.message, { exit, retryable });
+    const fields = { code, message, exit, ...(retryable && this.peer.takesSourceReports && { retryable }) };
+    this.peer.send(Type.END, this, payload.end.encode(fields));
     this.peer.remember(this);
     this.finish(reason);
     return true;
@@ -349,6 +374,31 @@ export class ProviderSubscription implements Subscription {
     const reason = new TrunklineError(code, message, { retryable });
     this.peer.send(Type.REFUSED, this, payload.refused.encode({ code, message: reason.message, retryable }));
     this.finish(reason);
+    return true;
+  }
+
+  stale(reason: string): boolean {
+    return this.sendStatus({ state: 'stale', reason: text('reason', reason).slice(0, MAX_REASON) });
+  }
+
+  live(): boolean {
+    return this.sendStatus({ state: 'live' });
+  }
+
+  private sendStatus(status: { state: string; reason?: string }): boolean {
+    if (this.state === 'over') return false;
+    if (this.peer.takesSourceReports) {
+      // STATUS also accepts the request. A preceding ACCEPTED would make a stale stream live for a moment.
+      if (this.state === 'starting') this.move('accepted');
+      this.peer.send(Type.STATUS, this, payload.status.encode(status));
+    } else this.accept();
+    return true;
+  }
+
+  gap(): boolean {
+    if (this.state === 'over') return false;
+    this.accept();
+    if (this.peer.takesSourceReports) this.peer.send(Type.GAP, this);
     return true;
   }
 

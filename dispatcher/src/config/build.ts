@@ -1,6 +1,7 @@
 import { resolve } from 'node:path';
 import { TrunklineError } from '@trunkline/proto';
-import type { QueueOptions, RetryPolicy } from '../queues/index.js';
+import type { QueueOptions } from '../queues/index.js';
+import type { Backoff } from '../queues/options.js';
 import type {
   AmqpDefinition,
   Configuration,
@@ -17,6 +18,7 @@ import { buildAccess } from './access.js';
 import { buildCluster } from './cluster.js';
 import {
   amqpDefaults,
+  type BackoffInput,
   backoffDefaults,
   type ConfigurationInput,
   deduplicationDefaults,
@@ -37,6 +39,7 @@ import {
   type SizeInput,
   serviceDefaults,
   sessionDefaults,
+  streamBackoffDefaults,
 } from './input.js';
 import { addressOf, serverKeysOf } from './key-files.js';
 import { secureAddress } from './listen-rules.js';
@@ -137,6 +140,8 @@ function buildService(service: ServiceInput, defaults: ServiceOptionsInput): Ser
   const limit = <Name extends keyof LimitsInput>(name: Name): LimitsInput[Name] =>
     service.limits?.[name] ?? defaults.limits?.[name] ?? serviceDefaults.limits[name];
   const { from, to } = assertParsed(parseCode(service.code), service.code);
+  const staleAfter = milliseconds(option('staleAfter')!);
+  const retry = option('retry')!;
   return {
     from,
     to,
@@ -161,6 +166,8 @@ function buildService(service: ServiceInput, defaults: ServiceOptionsInput): Ser
     },
     onProbe: option('onProbe'),
     ...(option('upstream') === 'each' && { upstream: 'each' as const }),
+    ...(staleAfter > 0 && { staleAfter }),
+    ...(retry !== false && { retry: buildBackoff({ ...streamBackoffDefaults, ...(retry !== true && retry) }) }),
     ...(service.record === undefined ? {} : { record: buildRecord(service.record) }),
   };
 }
@@ -170,8 +177,8 @@ function buildRecord(record: RecordInput): RecordDefinition {
   return exchange === undefined ? { queue, params } : { exchange: { vhost, name: exchange }, params };
 }
 
-function buildQueue({ code, name, amqp, home, ...input }: ServiceInput): ConfiguredQueue {
-  const options = buildQueueOptions(input);
+function buildQueue({ code, name, amqp, home, retry, ...input }: ServiceInput): ConfiguredQueue {
+  const options = buildQueueOptions(retry === undefined || typeof retry === 'boolean' ? input : { ...input, retry });
   const queue = { code: Number(code), name: name ?? String(code), options, ...(home !== undefined && { home }) };
   if (amqp === undefined) return queue;
   return { ...queue, amqp: { vhost: '/', ...(typeof amqp === 'string' ? { name: amqp } : amqp) } };
@@ -191,7 +198,7 @@ export function buildQueueOptions(input: Partial<QueueOptionsInput>): QueueOptio
     messageTtl: milliseconds(options.messageTtl),
     full: options.full,
     ackTimeout: milliseconds(options.ackTimeout),
-    retry: buildRetry(options.retry),
+    retry: options.retry === 'immediate' ? options.retry : buildBackoff({ ...backoffDefaults, ...options.retry }),
     maxDeliveries: options.maxDeliveries,
     deadLetter,
     deduplication: { window: milliseconds(window), maxIds },
@@ -199,9 +206,7 @@ export function buildQueueOptions(input: Partial<QueueOptionsInput>): QueueOptio
   };
 }
 
-function buildRetry(input: Required<QueueOptionsInput>['retry']): RetryPolicy {
-  if (input === 'immediate') return input;
-  const { immediateRetries, factor, jitter, ...delays } = { ...backoffDefaults, ...input };
+function buildBackoff({ immediateRetries, factor, jitter, ...delays }: BackoffInput): Backoff {
   const initialDelay = milliseconds(delays.initialDelay);
   // Raise the default `maxDelay` if `initialDelay` is longer.
   const maxDelay = Math.max(initialDelay, milliseconds(delays.maxDelay));

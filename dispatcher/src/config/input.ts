@@ -191,6 +191,8 @@ export interface ServiceOptions {
   limits: LimitsInput;
   onProbe: string;
   upstream?: 'one' | 'each';
+  staleAfter?: string;
+  retry?: boolean | Partial<BackoffInput>;
 }
 
 /** @internal */
@@ -232,8 +234,9 @@ export interface QueueOptionsInput {
 export type RecordInput = number | { queue?: number; exchange?: string; vhost?: string; params?: unknown[] };
 
 /** @internal */
-export type ServiceInput = ServiceOptionsInput &
-  Partial<QueueOptionsInput> & {
+export type ServiceInput = Omit<ServiceOptionsInput, 'retry'> &
+  Partial<Omit<QueueOptionsInput, 'retry'>> & {
+    retry?: boolean | 'immediate' | Partial<BackoffInput>;
     code: number | string;
     name?: string;
     kind?: 'live' | 'queue';
@@ -290,6 +293,17 @@ export const serviceDefaults: Readonly<Required<ServiceOptions>> = {
   limits: { maxStreams: 100_000, maxSubscribers: 1_000_000, maxParams: '64KiB', maxKept: '16MiB' },
   onProbe: '',
   upstream: 'one',
+  staleAfter: '0s',
+  retry: false,
+};
+
+/** Default backoff of a live service's `retry`. It is slower than a queue's, because sources often have rate limits. */
+export const streamBackoffDefaults: Readonly<BackoffInput> = {
+  immediateRetries: 0,
+  initialDelay: '1s',
+  factor: 2,
+  maxDelay: '30s',
+  jitter: 0.2,
 };
 
 export const backoffDefaults: Readonly<BackoffInput> = {

@@ -12,6 +12,7 @@ import {
   queueOptionNames,
   serviceDefaults,
   sessionDefaults,
+  streamBackoffDefaults,
 } from './input.js';
 import { ServerKeyCheck } from './key-files.js';
 import { addressAt, checkAmqp, checkHttp, checkListen, type Listening } from './listen-rules.js';
@@ -66,6 +67,7 @@ export function checkRules(document: JsonDocument, options: RuleOptions): void {
     checkHandlers(document, owner, dictionary(root.modules));
     checkProviders(document, owner, listen, serverKeys, relayTokens);
     checkLimits(document, owner);
+    checkRetry(document, owner);
   }
   checkSession(document, root);
   checkQueues(document, root, owners);
@@ -125,6 +127,7 @@ function checkQueues(document: JsonDocument, root: Dictionary, owners: readonly 
     const foreign = isQueue(owner) ? Object.keys(serviceDefaults) : [...queueOptionNames, 'amqp', 'home'];
     const kind = isQueue(owner) ? 'live services' : 'queues (kind "queue")';
     for (const name of foreign) {
+      if (name === 'retry') continue;
       if (Object.hasOwn(options, name)) document.report([...at, name], `this option applies only to ${kind}`, 'key');
     }
     if (isQueue(owner)) checkQueue(document, root, owner, queues);
@@ -185,14 +188,23 @@ function checkQueue(document: JsonDocument, root: Dictionary, { at, options }: O
   for (const name of ['maxAge', 'retain', 'messageTtl', 'ackTimeout'])
     checkDuration(document, [...at, name], own(options, name));
   checkDuration(document, [...at, 'deduplication', 'window'], own(dictionary(own(options, 'deduplication')), 'window'));
-  checkRetry(document, [...at, 'retry'], dictionary(own(options, 'retry')));
   checkSize(document, [...at, 'maxBytes'], own(options, 'maxBytes'), 1, maxQueueSize);
   checkSize(document, [...at, 'maxMessage'], own(options, 'maxMessage'), 1);
 }
 
-function checkRetry(document: JsonDocument, at: Path, retry: Dictionary): void {
+/** Checks `retry`, which queues and live services share with different short forms and defaults. */
+function checkRetry(document: JsonDocument, owner: Owner): void {
+  const at = [...owner.at, 'retry'];
+  const given = own(owner.options, 'retry');
+  if (isQueue(owner) && typeof given === 'boolean') {
+    document.report(at, `${given} applies only to live services; a queue takes "immediate" or backoff options`);
+  } else if (!isQueue(owner) && given === 'immediate' && owner.at[0] === 'services') {
+    document.report(at, '"immediate" applies only to queues; a live service takes true, false or backoff options');
+  }
+  const retry = dictionary(given);
   for (const name of ['initialDelay', 'maxDelay']) checkDuration(document, [...at, name], own(retry, name));
-  const initialDelay = own(retry, 'initialDelay') ?? backoffDefaults.initialDelay;
+  const initialDelay =
+    own(retry, 'initialDelay') ?? (isQueue(owner) ? backoffDefaults : streamBackoffDefaults).initialDelay;
   if ((parseDuration(own(retry, 'maxDelay')) ?? Number.NaN) < (parseDuration(initialDelay) ?? Number.NaN)) {
     document.report([...at, 'maxDelay'], `must not be less than initialDelay, which is ${String(initialDelay)}`);
   }
@@ -265,7 +277,7 @@ function checkHandlers(document: JsonDocument, { at, options }: Owner, modules: 
 }
 
 function checkLimits(document: JsonDocument, { at, options }: Owner): void {
-  for (const name of ['resendAfter', 'resendCap', 'probeAfter', 'linger']) {
+  for (const name of ['resendAfter', 'resendCap', 'probeAfter', 'linger', 'staleAfter']) {
     checkDuration(document, [...at, name], own(options, name));
   }
   for (const name of ['maxParams', 'maxKept']) {

@@ -1,6 +1,7 @@
 import { overflows } from '../table/service.js';
 import { nodeName } from './cluster-schema.js';
 import {
+  type BackoffInput,
   backoffDefaults,
   builtInReturnHandlers,
   builtInSendHandlers,
@@ -9,13 +10,19 @@ import {
   maxMessageIds,
   queueOptionDefaults,
   serviceDefaults,
+  streamBackoffDefaults,
 } from './input.js';
 import { billion, count, duration, durationOrZero, list, object, type Schema, size, text } from './schema-parts.js';
 import { maxCode, maxQueueSize, patterns } from './units.js';
 
 const d = serviceDefaults;
 
-const retryText = '"immediate", or an object with immediateRetries, initialDelay, factor, maxDelay and jitter';
+const backoffText = 'an object with immediateRetries, initialDelay, factor, maxDelay and jitter';
+const retryText = `"immediate", or ${backoffText}`;
+const streamRetryText = `true, false, or ${backoffText}`;
+const anyRetryText = `true or false for a live service, ${retryText}`;
+const streamRetryDescription =
+  'Whether the dispatcher requests a stream again with exponential backoff after a retryable refusal or end. The stream is stale in the meantime, and its subscribers stay.';
 const between = (description: string, minimum: number, maximum: number, more: object): Schema => ({
   title: `a number from ${minimum} to ${maximum}`,
   description,
@@ -24,23 +31,24 @@ const between = (description: string, minimum: number, maximum: number, more: ob
   maximum,
   ...more,
 });
-const backoff = object(
-  'Exponential backoff.',
-  {
-    immediateRetries: between('Number of retries that have no delay.', 0, 1_000_000, {
-      title: 'a whole number from 0 to 1000000',
-      type: 'integer',
-      default: backoffDefaults.immediateRetries,
-    }),
-    initialDelay: duration('Delay before the first delayed retry.', { default: backoffDefaults.initialDelay }),
-    factor: between('Factor by which each further delay grows.', 1, 100, { default: backoffDefaults.factor }),
-    maxDelay: duration('Longest delay. Must not be less than initialDelay.', { default: backoffDefaults.maxDelay }),
-    jitter: between('Fraction by which the delays of different messages vary.', 0, 1, {
-      default: backoffDefaults.jitter,
-    }),
-  },
-  { title: retryText },
-);
+const backoff = (title: string, defaults: BackoffInput): Schema =>
+  object(
+    'Exponential backoff.',
+    {
+      immediateRetries: between('Number of retries that have no delay.', 0, 1_000_000, {
+        title: 'a whole number from 0 to 1000000',
+        type: 'integer',
+        default: defaults.immediateRetries,
+      }),
+      initialDelay: duration('Delay before the first delayed retry.', { default: defaults.initialDelay }),
+      factor: between('Factor by which each further delay grows.', 1, 100, { default: defaults.factor }),
+      maxDelay: duration('Longest delay. Must not be less than initialDelay.', { default: defaults.maxDelay }),
+      jitter: between('Fraction by which the delays of different messages or streams vary.', 0, 1, {
+        default: defaults.jitter,
+      }),
+    },
+    { title },
+  );
 
 const limits = object('Resource limits per service. A request that exceeds a limit is rejected with LIMIT_EXCEEDED.', {
   maxStreams: count('Maximum number of concurrent streams (distinct requests) of the service.', billion, {
@@ -215,6 +223,16 @@ export const serviceOptions: Record<string, Schema> = {
     enum: ['one', 'each'],
     default: d.upstream,
   },
+  staleAfter: durationOrZero(
+    'Time without a response after which a stream becomes stale, even if its provider answers probes. "0s" disables the timeout.',
+    { default: d.staleAfter },
+  ),
+  retry: {
+    title: streamRetryText,
+    description: streamRetryDescription,
+    anyOf: [{ title: streamRetryText, type: 'boolean' }, backoff(streamRetryText, streamBackoffDefaults)],
+    default: d.retry,
+  },
 };
 
 const q = queueOptionDefaults;
@@ -261,10 +279,13 @@ const queueOptions: Record<string, Schema> = {
     },
   ),
   retry: {
-    title: retryText,
-    description:
-      'When a message is redelivered after a consumer has failed to process it: immediately, or with exponential backoff. Messages that AMQP clients requeue are always redelivered immediately.',
-    anyOf: [{ title: retryText, type: 'string', enum: ['immediate'] }, backoff],
+    title: anyRetryText,
+    description: `For a queue: when a message is redelivered after a consumer has failed to process it, either immediately or with exponential backoff. Messages that AMQP clients requeue are always redelivered immediately. For a live service, where the default is false and the backoff starts at 1s with no immediate retries: ${streamRetryDescription}`,
+    anyOf: [
+      { title: retryText, type: 'string', enum: ['immediate'] },
+      backoff(retryText, backoffDefaults),
+      { title: streamRetryText, type: 'boolean' },
+    ],
     default: q.retry,
   },
   maxDeliveries: {

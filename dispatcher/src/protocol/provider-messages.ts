@@ -42,8 +42,10 @@ export class ProviderMessages {
       return;
     }
     // Reuse the time at which the batch was received, to avoid a clock read for every stream in the batch.
+    const isMarker = batch[start + OFFSET.flags]! & Flag.SNAPSHOT_END && session.peerFeatures.includes('keys');
+    if (!isMarker) upstream.stream.sourceResponded(session.lastReceived, upstream);
     upstream.answerReceived(session.lastReceived);
-    if (batch[start + OFFSET.flags]! & Flag.SNAPSHOT_END && session.peerFeatures.includes('keys')) {
+    if (isMarker) {
       upstream.stream.upstreamLoaded(upstream);
       session.consume(end - start);
       return;
@@ -116,6 +118,12 @@ export class ProviderMessages {
       case Type.END:
         this.ended(peer, batch, at);
         return;
+      case Type.STATUS:
+      case Type.GAP:
+        if (peer.provider === undefined) peer.session.countFault('unexpected');
+        else if (type === Type.STATUS) this.status(peer, batch, at);
+        else this.gap(peer, batch, at);
+        return;
       case Type.SYNC:
         if (peer.provider === undefined) peer.session.countFault('unexpected');
         else peer.provider.cancelsRead = Math.min(peer.provider.cancels, readU53(batch, at + OFFSET.sequence));
@@ -123,6 +131,23 @@ export class ProviderMessages {
       default:
         peer.session.countFault('unexpected');
     }
+  }
+
+  /** Handles a provider's report about its source, which also answers the request (PROTOCOL.md §26). */
+  private status(peer: Peer, batch: Uint8Array, at: number): void {
+    const upstream = this.find(peer, batch, at);
+    const fields = upstream && peer.session.decode(payload.status, batch, at);
+    if (upstream === undefined || fields === undefined) return;
+    const { lastReceived } = peer.session;
+    if (fields.state === 'stale') upstream.stream.sourceReported(upstream, fields.reason);
+    else upstream.stream.sourceResponded(lastReceived, upstream);
+    upstream.answerReceived(lastReceived);
+  }
+
+  private gap(peer: Peer, batch: Uint8Array, at: number): void {
+    const upstream = this.find(peer, batch, at);
+    upstream?.answerReceived(peer.session.lastReceived);
+    upstream?.stream.sourceMissed(peer.session.lastReceived);
   }
 
   /** Handles PROBE or PROBE_REPLY: marks the upstream subscription as alive and calls the service's probe listener. */
@@ -160,10 +185,10 @@ export class ProviderMessages {
     if (upstream === undefined || fields === undefined) return;
     // If the provider has not answered the request yet, its END message counts as the answer.
     upstream.answerReceived(peer.session.lastReceived);
-    const { message, exit } = fields;
+    const { message, exit, retryable } = fields;
     // An unknown code from a newer provider must not look like a successful completion (PROTOCOL.md M-62).
     const code = fields.code === '' ? 'COMPLETED' : knownCode(fields.code, 'REFUSED');
-    upstream.stream.upstreamEnded(upstream, { code, message, exit });
+    upstream.stream.upstreamEnded(upstream, { code, message, exit, retryable });
   }
 }
 

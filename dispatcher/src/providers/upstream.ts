@@ -41,6 +41,12 @@ export interface UpstreamOwner {
   /** Called when the provider answers for the first time, or again after the subscription was stale. */
   upstreamLive(upstream: Upstream): void;
   upstreamStale(upstream: Upstream, reason: string): void;
+  /** Called when a response arrives at time `at`, in ms. A stale report of `upstream` ends with the response. */
+  sourceResponded(at: number, upstream?: Upstream): void;
+  /** Called when the provider reports its source as unavailable, or with an undefined reason, as available. */
+  sourceReported(upstream: Upstream, reason: string | undefined): void;
+  /** Called when the provider reports at time `at`, in ms, that responses were lost before they reached it. */
+  sourceMissed(at: number): void;
   /** Called when the provider is connected but has no handler for the service code yet. */
   upstreamWaits(): void;
   /** Called when the provider has disconnected or has withdrawn the service code. */

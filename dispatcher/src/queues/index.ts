@@ -1,4 +1,5 @@
 export { Declaration, type DeclaredBy, type QueueDeclaration, type QueueName, type QueueState } from './declaration.js';
+export { backoffDelay } from './groups/backoff.js';
 export { type Contender, FairShare } from './groups/fair-share.js';
 export type { Group } from './groups/group.js';
 export type { GroupRules } from './groups/group-rules.js';

@@ -11,6 +11,9 @@ export function adoptService(stream: Stream, service: Service, rehandled: Readon
   stream.service = service;
   if (previous !== service) {
     previous.unserved.delete(stream);
+    const source = previous.sources.get(stream);
+    previous.sources.delete(stream);
+    if (source !== undefined) service.sources.set(stream, source);
     previous.streams--;
     previous.subscribers -= stream.subscribers;
     previous.totals.leave(stream, stream.core.roughNow());
@@ -38,6 +41,8 @@ export function adoptService(stream: Stream, service: Service, rehandled: Readon
   }
   if (!stream.served || service.sendHandler.joins) stream.assign();
   for (const upstream of stream.upstreams) upstream.retime();
+  if (stream.hasLiveUpstream) stream.watchSource();
+  stream.reviewSource();
   return outdated.length > 0;
 }
 

@@ -249,6 +249,11 @@ export class StreamMember implements LaneMember, Subscriber {
     return this.peer.session.peerFeatures.includes('position');
   }
 
+  /** Whether the client supports the fields that describe a stream's source (PROTOCOL.md §26). */
+  get takesSource(): boolean {
+    return this.peer.session.peerFeatures.includes('source');
+  }
+
   /**
    * Tells the client where to resume after a reconnect. Returns false and sends nothing if earlier responses are still
    * buffered.

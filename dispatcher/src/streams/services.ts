@@ -14,6 +14,7 @@ import type { Provider } from '../providers/provider.js';
 import type { ServiceDefinition } from '../table/service.js';
 import type { Placement } from './placement.js';
 import { ServiceTotals } from './service-totals.js';
+import type { SourceHealth } from './source-health.js';
 import type { Stream } from './stream.js';
 
 /** The registry as seen by a service. Receives events about the service's streams. */
@@ -36,6 +37,8 @@ export class Service {
   sendHandler: SendHandler;
   /** Streams that have no upstream subscription because no provider is available. */
   readonly unserved = new Set<Stream>();
+  /** The source state of those streams that have one. It is stored here so that other streams need no field for it. */
+  readonly sources = new Map<Stream, SourceHealth>();
   readonly totals = new ServiceTotals();
   streams = 0;
   subscribers = 0;

@@ -35,7 +35,10 @@ export function sendSnapshot(stream: Stream, member: StreamMember, request: numb
   const snapshot = history !== undefined;
   const late = exact && lane.late;
   const count = exact && counter !== undefined ? counter.count : 0;
-  const accepted = payload.writeAccepted({ request, epoch, snapshot, resumed, status, late, count });
+  const explains = status === 'stale' && member.takesSource;
+  const reason = explains ? stream.reason : '';
+  const source = explains && stream.isSourceStale;
+  const accepted = payload.writeAccepted({ request, epoch, snapshot, resumed, status, late, count, reason, source });
   member.sendAnswer({ type: Type.ACCEPTED, code, line: lane.line, generation, sequence }, accepted);
   const named = exact ? request : 0;
   if (lost > 0) {

@@ -9,6 +9,7 @@ import { OutdatedKeys } from './outdated-keys.js';
 import type { StreamClusterState } from './placement.js';
 import type { Service } from './services.js';
 import { sendSnapshot } from './snapshot.js';
+import { SourceHealth } from './source-health.js';
 import { SpecialLanes } from './special-lanes.js';
 
 /** The NOTICE code that explains why a stream's requests are pending. Empty if there is nothing to report. */
@@ -246,7 +247,10 @@ export class Stream implements TimerOwner, UpstreamOwner {
    * is used only if no other is available.
    */
   assign(without?: Provider): void {
-    for (const provider of this.service.placement?.remoteProviders(this) ?? this.service.choose(this, without)) {
+    const remote = this.service.placement?.remoteProviders(this);
+    if (remote !== undefined) this.source?.cancelRetry();
+    else if (this.source?.isBackingOff) return;
+    for (const provider of remote ?? this.service.choose(this, without)) {
       if (this.upstreamOf(provider) === undefined) this.append(new Upstream(this, provider));
     }
     const { unserved, owner } = this.service;
@@ -310,6 +314,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     }
     upstream.sibling = undefined;
     upstream.close(cancel);
+    this.source?.report(upstream, undefined);
   }
 
   /** Called when a provider answers for the first time, or again after the subscription was stale. */
@@ -317,8 +322,13 @@ export class Stream implements TimerOwner, UpstreamOwner {
     const first = this.status === 'pending';
     const boundary = this.generation !== upstream.generation;
     const wasStale = this.status === 'stale';
-    this.setStatus('live', '');
     this.generation = upstream.generation;
+    const problem = this.watchSource()?.problem;
+    if (problem !== undefined) {
+      if (!this.sourceStale(problem) && boundary) this.sendStatus(problem);
+      return;
+    }
+    this.setStatus('live', '');
     if (first) this.answerPending();
     // Send STATUS whenever the responses start coming from a new upstream subscription, so that subscribers can detect
     // the switch (protocol rule 7).
@@ -341,6 +351,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   upstreamStale(upstream: Upstream, reason: string): void {
     if (!this.hasLiveUpstream) this.becomeStale(reason, upstream.provider.label);
+    else this.reviewSource();
     // Fail over from the unresponsive provider if another provider is available.
     if (this.service.sendHandler.joins || !this.service.hasOther(this, upstream.provider)) return;
     this.leaveUpstream(upstream, true);
@@ -360,32 +371,40 @@ export class Stream implements TimerOwner, UpstreamOwner {
    * Marks the stream stale and notifies its subscribers. `provider` is the label of the provider that was serving it.
    */
   becomeStale(reason: string, provider: string): void {
-    if (this.status !== 'live') return;
+    if (this.status !== 'live' && !this.isSourceStale) return;
     this.service.silent = provider;
     this.setStatus('stale', reason);
-    this.service.totals.becameStale++;
     this.sendStatus(reason);
   }
 
-  private setStatus(status: StreamStatus, reason: string): void {
+  /** @param bySource Whether the stream is stale because of its source. */
+  private setStatus(status: StreamStatus, reason: string, bySource = false): void {
+    const { source } = this;
+    if (source !== undefined) source.isCause = bySource;
+    this.reason = reason;
     if (this.status === status) return;
     const { totals } = this.service;
+    if (status === 'stale') totals.becameStale++;
     const now = this.core.roughNow();
     totals.leave(this, now);
     this.status = status;
     this.since = now;
-    this.reason = reason;
     totals.enter(this);
   }
 
   private sendStatus(reason: string): void {
     if (this.extras !== undefined) this.extras.statusAt = this.messagesIn;
     const bytes = payload.status.encode({ state: this.status, reason });
+    const marked = this.isSourceStale ? payload.status.encode({ state: this.status, reason, source: true }) : undefined;
     for (const lane of this.allLanes()) {
       lane.flush();
       const { code, generation, sequence } = this;
-      const message = singleMessage({ type: Type.STATUS, code, line: lane.line, generation, sequence }, bytes);
-      for (const member of lane.members) if (member.answered) member.sendControl(message);
+      const header = { type: Type.STATUS, code, line: lane.line, generation, sequence };
+      const message = singleMessage(header, bytes);
+      const extended = marked && singleMessage(header, marked);
+      for (const member of lane.members) {
+        if (member.answered) member.sendControl(extended !== undefined && member.takesSource ? extended : message);
+      }
     }
   }
 
@@ -394,16 +413,89 @@ export class Stream implements TimerOwner, UpstreamOwner {
     // Send CANCEL, because a provider that withdrew the code may still be running the handler.
     this.leaveUpstream(upstream, true);
     if (this.upstream === undefined) this.becomeStale(reason, upstream.provider.label);
+    else this.reviewSource();
     this.assign(upstream.provider.up ? upstream.provider : undefined);
   }
 
   /**
    * Handles the end of an upstream subscription. The stream ends too if no other upstream subscription remains or the
-   * provider sent a final response (protocol rule 10).
+   * provider sent a final response (protocol rule 10). With the service option `retry`, a retryable failure does not
+   * end the stream.
    */
   upstreamEnded(upstream: Upstream, ending: Ending, final = false): void {
     this.leaveUpstream(upstream, false);
-    if (final || this.upstream === undefined) this.end(ending);
+    const retry = !final && this.mayRetry(upstream, ending) ? this.ensureSource().scheduleRetry(ending) : undefined;
+    if (final || (this.upstream === undefined && retry === undefined)) this.end(ending);
+    else if (retry === undefined || this.hasLiveUpstream) this.reviewSource();
+    // While another provider has yet to answer, a pending stream keeps waiting for that provider.
+    else if (this.upstream === undefined || this.status !== 'pending') this.sourceStale(retry);
+  }
+
+  private mayRetry({ provider }: Upstream, { retryable }: Ending): boolean {
+    const { definition, placement, sendHandler } = this.service;
+    // In a cluster, only the stream's owner node retries.
+    if (retryable !== true || definition.retry === undefined || placement?.isRemote(provider)) return false;
+    return !this.core.stopping && (this.upstream === undefined || sendHandler.joins === true);
+  }
+
+  // ---- The source behind the providers ----
+
+  private get source(): SourceHealth | undefined {
+    const { sources } = this.service;
+    return sources.size === 0 ? undefined : sources.get(this);
+  }
+
+  private ensureSource(): SourceHealth {
+    const source = this.source ?? new SourceHealth(this);
+    this.service.sources.set(this, source);
+    return source;
+  }
+
+  /** Whether the stream is stale because of its source. Relays do not fail over from such a stream. */
+  get isSourceStale(): boolean {
+    return this.source?.isCause === true;
+  }
+
+  /** Applies the service option `staleAfter` to a stream whose provider has answered. */
+  watchSource(): SourceHealth | undefined {
+    const source = this.service.definition.staleAfter === undefined ? this.source : this.ensureSource();
+    source?.watch();
+    return source;
+  }
+
+  sourceResponded(at: number, upstream?: Upstream): void {
+    this.source?.heard(at, upstream);
+  }
+
+  sourceReported(upstream: Upstream, reason: string | undefined): void {
+    (reason === undefined ? this.source : this.ensureSource())?.report(upstream, reason);
+    this.reviewSource();
+  }
+
+  sourceMissed(at: number): void {
+    this.ensureSource().gap(at);
+  }
+
+  /** Updates the status of a stream that has a responsive provider, after the state of its source has changed. */
+  reviewSource(): void {
+    const { source } = this;
+    if (source === undefined || !this.hasLiveUpstream) return;
+    const { problem } = source;
+    if (problem !== undefined) this.sourceStale(problem);
+    else if (source.isCause) {
+      this.setStatus('live', '');
+      this.sendStatus('source available');
+    }
+  }
+
+  /** Marks the stream stale because of its source. Returns false if subscribers already know the reason. */
+  private sourceStale(reason: string): boolean {
+    if (this.isSourceStale && this.reason === reason) return false;
+    const first = this.status === 'pending';
+    this.setStatus('stale', reason, true);
+    if (first) this.answerPending();
+    else this.sendStatus(reason);
+    return true;
   }
 
   // ---- Responses ----
@@ -432,12 +524,12 @@ export class Stream implements TimerOwner, UpstreamOwner {
   }
 
   /**
-   * Reports responses that were lost between an upstream dispatcher and this dispatcher. The sequence number advances,
+   * Reports responses that were lost before they reached this dispatcher. The sequence number advances,
    * so that disconnected subscribers also see the gap when they resume.
    * @param count Number of lost responses, or 0 if unknown.
    * @param last Sequence number of the last lost response.
    */
-  upstreamMissed(count: number, last = this.sequence + Math.max(1, count)): void {
+  upstreamMissed(count: number, last = this.sequence + Math.max(1, count), reason = 'history'): void {
     const { code } = this;
     const first = this.sequence + 1;
     this.sequence = last;
@@ -447,7 +539,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
       lane.flush();
       // For subscribers with a filter, report the count as unknown (0), because the lost responses might not have
       // matched.
-      const gap = { count: lane.consecutive ? count : 0, first, last, reason: 'history' };
+      const gap = { count: lane.consecutive ? count : 0, first, last, reason };
       const message = singleMessage({ type: Type.GAP, code, line: lane.line }, payload.gap.encode(gap));
       for (const member of lane.members) {
         if (member.counter?.disconnected) member.counter.count++;
@@ -473,8 +565,11 @@ export class Stream implements TimerOwner, UpstreamOwner {
   end(ending: Ending): void {
     for (const lane of [...this.allLanes()]) {
       lane.flush();
-      const message = this.endMessage(lane, ending);
-      for (const member of [...lane.members]) this.remove(member, ending, message);
+      const message = this.endMessage(lane, ending, false);
+      const extended = ending.retryable ? this.endMessage(lane, ending, true) : undefined;
+      for (const member of [...lane.members]) {
+        this.remove(member, ending, extended !== undefined && member.takesSource ? extended : message);
+      }
     }
     // Close the stream now. Otherwise it would stay open without subscribers for the `linger` time.
     this.close();
@@ -483,12 +578,13 @@ export class Stream implements TimerOwner, UpstreamOwner {
   /** Ends the stream for one subscriber. */
   endFor(member: StreamMember, ending: Ending): void {
     member.lane.flush();
-    this.remove(member, ending, this.endMessage(member.lane, ending));
+    this.remove(member, ending, this.endMessage(member.lane, ending, ending.retryable === true && member.takesSource));
   }
 
-  private endMessage({ line }: Lane, ending: Ending): Uint8Array {
+  private endMessage({ line }: Lane, { code: reason, message, exit }: Ending, retryable: boolean): Uint8Array {
     const { code, generation, sequence } = this;
-    return singleMessage({ type: Type.END, code, line, generation, sequence }, payload.end.encode(ending));
+    const bytes = payload.end.encode({ code: reason, message, exit, ...(retryable && { retryable }) });
+    return singleMessage({ type: Type.END, code, line, generation, sequence }, bytes);
   }
 
   private remove(member: StreamMember, ending: Ending, message: Uint8Array): void {
@@ -506,6 +602,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.history?.report(this.core.memory.retained, 0);
     this.extras?.special?.close();
     for (const upstream of this.upstreams) this.leaveUpstream(upstream, true);
+    this.source?.close();
+    this.service.sources.delete(this);
     this.service.unserved.delete(this);
     this.service.owner.streamClosed(this);
   }

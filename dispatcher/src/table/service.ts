@@ -1,4 +1,5 @@
 import type { QueueName } from '../queues/declaration.js';
+import type { Backoff } from '../queues/options.js';
 
 /**
  * Which responses a stream retains for late subscribers (protocol rule 9).
@@ -67,6 +68,10 @@ export interface ServiceDefinition {
   readonly onProbe: string;
   /** With `each`, every cluster node subscribes at providers itself. By default, only the owner node subscribes. */
   readonly upstream?: 'each';
+  /** Time without a response after which a stream becomes stale. Undefined for never. */
+  readonly staleAfter?: number;
+  /** Backoff for requesting a stream again after a retryable refusal or end. If undefined, the stream ends instead. */
+  readonly retry?: Backoff;
   /** The queue or exchange into which responses are recorded, if any. */
   readonly record?: RecordDefinition;
 }

@@ -23,6 +23,7 @@ export const FEATURES = [
   'ids',
   'timestamp',
   'renew',
+  'source',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 

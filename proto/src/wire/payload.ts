@@ -71,10 +71,10 @@ export const refused = tolerant(
 export type Refused = ReturnType<typeof refused.decode>;
 /** @internal */
 export const end = tolerant(
-  codec(trunkline.End as never, { code: '', message: '', exit: undefined as number | undefined }),
+  codec(trunkline.End as never, { code: '', message: '', exit: undefined as number | undefined, retryable: false }),
 );
 /** @internal */
-export const status = tolerant(codec(trunkline.Status as never, { state: '', reason: '' }));
+export const status = tolerant(codec(trunkline.Status as never, { state: '', reason: '', source: false }));
 /** @internal */
 export const gap = tolerant(codec(trunkline.Gap as never, { count: 0, first: 0, last: 0, reason: '', request: 0 }));
 /** @internal */

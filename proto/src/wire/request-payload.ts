@@ -321,9 +321,14 @@ const acceptedFields = codec(trunkline.Accepted as never, {
   status: '',
   late: false,
   count: 0,
+  reason: '',
+  source: false,
 });
 /** @internal */
-export type Accepted = ReturnType<typeof acceptedFields.decode>;
+export type Accepted = Omit<ReturnType<typeof acceptedFields.decode>, 'reason' | 'source'> & {
+  reason?: string;
+  source?: boolean;
+};
 
 function fillAccepted({
   request = 0,
@@ -333,16 +338,20 @@ function fillAccepted({
   status = '',
   late = false,
   count = 0,
+  reason = '',
+  source = false,
 }: Partial<Accepted>) {
   writer.begin().number(0x08, request).block(0x12, epoch).flag(0x18, snapshot).flag(0x20, resumed);
-  writer.text(0x2a, status).flag(0x30, late).number(0x38, count);
+  writer.text(0x2a, status).flag(0x30, late).number(0x38, count).text(0x42, reason).flag(0x48, source);
 }
 
 /**
  * Encodes an ACCEPTED like `accepted.encode`, but into the scratch buffer.
  * @internal
  */
-export function writeAccepted(value: Omit<Accepted, 'late' | 'count'> & Partial<Accepted>): Written {
+export function writeAccepted(
+  value: Omit<Accepted, 'late' | 'count'> & Partial<Accepted>,
+): Written {
   fillAccepted(value);
   return writer.odd ? whole(acceptedFields.encode(value)) : inScratch();
 }
@@ -387,6 +396,8 @@ function readKeyedAccepted(batch: Uint8Array, start: number, end: number): Keyed
     status: '',
     late: false,
     count: 0,
+    reason: '',
+    source: false,
   };
   while (reader.more) {
     const tag = reader.tag();
@@ -397,6 +408,8 @@ function readKeyedAccepted(batch: Uint8Array, start: number, end: number): Keyed
     else if (tag === 0x2a) fields.status = reader.text();
     else if (tag === 0x30) fields.late = reader.varint() !== 0;
     else if (tag === 0x38) fields.count = reader.varint();
+    else if (tag === 0x42) fields.reason = reader.text();
+    else if (tag === 0x48) fields.source = reader.varint() !== 0;
     else reader.odd = true;
   }
   return reader.finish(fields);

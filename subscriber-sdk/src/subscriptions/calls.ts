@@ -14,6 +14,8 @@ interface CallWaiter {
 interface Call {
   readonly subscription: Subscription;
   readonly waiting: Set<CallWaiter>;
+  /** The reason of the last status event, which explains a timeout. */
+  staleReason: string;
 }
 
 type Subscribe = (code: number, options: SubscribeOptions, handler: (message: Message) => void) => Subscription;
@@ -62,7 +64,10 @@ export class Calls {
       last = message;
       if (message.final) answer(message);
     });
-    const call: Call = { subscription, waiting };
+    const call: Call = { subscription, waiting, staleReason: '' };
+    subscription.on('status', ({ reason }) => {
+      call.staleReason = reason;
+    });
     this.calls.set(key, call);
     // Ignore `error` events. A refused request also emits `end`, whose listener rejects the callers.
     subscription.on('error', () => {});
@@ -80,11 +85,11 @@ export class Calls {
   }
 
   /** Explains why a request timed out. */
-  private reason({ code, state }: Subscription): string {
+  private reason({ subscription: { code, state }, staleReason }: Call): string {
     const known = this.missing(code);
     if (known !== undefined) return known;
-    if (state === 'live' || state === 'stale')
-      return `the provider of service ${code} accepted the request but sent no final response`;
+    if (state === 'stale') return `the stream of service ${code} is stale${staleReason && `: ${staleReason}`}`;
+    if (state === 'live') return `the provider of service ${code} accepted the request but sent no final response`;
     return code === 0 ? 'the dispatcher has not replied' : `no provider of service ${code} has replied`;
   }
 
@@ -98,7 +103,7 @@ export class Calls {
       };
       const timer = new Timer({
         onTimer: () => {
-          const text = `no final response within ${timeout} ms: ${this.reason(call.subscription)}`;
+          const text = `no final response within ${timeout} ms: ${this.reason(call)}`;
           cancel(new TrunklineError('TIMEOUT', text, RETRYABLE));
         },
       });

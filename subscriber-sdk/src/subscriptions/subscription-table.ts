@@ -286,7 +286,11 @@ export class SubscriptionTable implements EntryOwner {
     if (entry.begin(answer) || (entry.gapDue && !this.exact)) Promise.resolve().then(() => entry.reportGap());
     const generation = readU32(batch, at + OFFSET.generation);
     const { snapshot, resumed, status } = answer;
-    entry.input.accepted({ sequence, epoch, generation, snapshot, resumed }, status === 'stale' ? 'stale' : 'live');
+    entry.input.accepted(
+      { sequence, epoch, generation, snapshot, resumed },
+      status === 'stale' ? 'stale' : 'live',
+      answer.reason ?? '',
+    );
     if (!snapshot && !entry.over) entry.input.kept(0, sequence);
   }
 
@@ -445,7 +449,12 @@ export class SubscriptionTable implements EntryOwner {
  * Converts an END payload to an error. An unknown code from a newer peer becomes REFUSED, so it is never mistaken for
  * success.
  */
-function endError(end: { code: string; message: string; exit: number | undefined }): TrunklineError {
+function endError(end: {
+  code: string;
+  message: string;
+  exit: number | undefined;
+  retryable: boolean;
+}): TrunklineError {
   const code = end.code === '' ? 'COMPLETED' : knownCode(end.code, 'REFUSED');
-  return new TrunklineError(code, end.message || undefined, { exit: end.exit });
+  return new TrunklineError(code, end.message || undefined, { exit: end.exit, retryable: end.retryable });
 }

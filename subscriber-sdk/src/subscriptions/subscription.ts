@@ -12,7 +12,7 @@ export type SubscriptionState = 'pending' | 'live' | 'stale' | 'disconnected' | 
 
 /** Reports whether a subscription's provider is available (rule 7). */
 export interface StatusEvent {
-  /** `stale` if the provider is unavailable, `disconnected` if the client lost its session with the dispatcher. */
+  /** `stale` if the provider or its source is unavailable, `disconnected` if the client lost its session with the dispatcher. */
   readonly state: 'live' | 'stale' | 'disconnected';
   /** Human-readable cause of the change. May be empty. */
   readonly reason: string;
@@ -28,7 +28,10 @@ export interface GapEvent {
   readonly first: number;
   /** Sequence of the last lost message, or 0 if unknown. */
   readonly last: number;
-  /** Cause of the loss, such as `overflow` (the subscriber fell behind) or `history` (no longer retained). */
+  /**
+   * Cause of the loss, such as `overflow` (the subscriber fell behind), `history` (no longer retained) or `source`
+   * (lost before the dispatcher).
+   */
   readonly reason: string;
 }
 
@@ -109,7 +112,7 @@ export interface SubscriptionEvents extends ReadingEvents<SubscriptionState> {
 /** Internal interface through which the subscription table passes messages and events to a subscription. */
 export interface SubscriptionInput {
   readonly subscription: Subscription;
-  accepted(answer: Accepted, state: 'live' | 'stale'): void;
+  accepted(answer: Accepted, state: 'live' | 'stale', reason: string): void;
   message(message: Message, sequence: number, generation: number): void;
   /** Called at the end of a snapshot of `count` responses. */
   kept(count: number, sequence: number): void;
@@ -280,7 +283,7 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     return this.#inside.iterate();
   }
 
-  #onAccepted(answer: Accepted, state: 'live' | 'stale'): void {
+  #onAccepted(answer: Accepted, state: 'live' | 'stale', reason: string): void {
     this.#accepted = true;
     const inside = this.#inside;
     inside.generation = answer.generation;
@@ -294,7 +297,7 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     if (!this.#isUnnoticed('accepted')) {
       this.#inside.event(() => this.emit('accepted', { ...answer, epoch: keyBytes(answer.epoch) }));
     }
-    if (this.#state !== state && this.#state !== 'ended') this.#status(state, '');
+    if (this.#state !== state && this.#state !== 'ended') this.#status(state, reason);
     if (acceptance !== undefined) void inside.expectConsumer();
   }
 
@@ -329,8 +332,8 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
       super(handler, ordered);
     }
 
-    accepted(answer: Accepted, state: 'live' | 'stale'): void {
-      this.subscription.#onAccepted(answer, state);
+    accepted(answer: Accepted, state: 'live' | 'stale', reason: string): void {
+      this.subscription.#onAccepted(answer, state, reason);
     }
 
     message(message: Message, sequence: number, generation: number): void {

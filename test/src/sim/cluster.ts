@@ -109,6 +109,8 @@ export interface ClusterTerms {
    * machine.
    */
   readonly slow?: boolean;
+  /** Further services, which the simulation itself does not use. */
+  readonly services?: readonly object[];
 }
 
 /** Simulates a cluster of three dispatchers, a provider and subscribers under faults. */
@@ -145,7 +147,7 @@ export class ClusterSimulation {
     const address = addressOf(name);
     const providers = this.terms.dialled === undefined ? [SOURCE] : 'dynamic';
     const service = { code: CODE, keep: this.keep, providers, probeAfter: '2s', resendAfter: '400ms' };
-    const configuration = configure([service], { listen: [address] });
+    const configuration = configure([service, ...(this.terms.services ?? [])], { listen: [address] });
     const process = new SimProcess(this.world, address, limits);
     const members = this.log.members(name, process);
     const dispatcher = new Dispatcher({
@@ -199,6 +201,13 @@ export class ClusterSimulation {
     const addresses = [addressOf(node)];
     this.provider(process).attach(new Connection({ context, transport, addresses, log: silentLog }));
     return process;
+  }
+
+  /** Connects a new client process to one node. */
+  dial(node: string): Connection {
+    const process = new SimProcess(this.world, `client of ${node}`, limits);
+    const transport = this.network.transport(process);
+    return new Connection({ context: process.context, transport, addresses: [addressOf(node)], log: silentLog });
   }
 
   private provider(process: SimProcess): Provider {

@@ -196,10 +196,11 @@ class AffectedStreams {
         advice: 'The dispatcher keeps retrying the request. Check whether the provider is overloaded.',
       };
     }
-    const by = service.silent === '' ? '' : `: ${shortName(service.silent)}`;
+    const by = service.silent === '' || first.isSourceStale ? '' : `: ${shortName(service.silent)}`;
     const text = `${what} ${one ? 'is' : 'are'} stale, ${first.reason}${by}`;
-    const advice =
-      'Subscribers see stale data until a provider is available. The dispatcher then resubscribes automatically.';
+    const advice = first.isSourceStale
+      ? 'The provider is connected, but its source is unavailable. The streams become live when the source recovers.'
+      : 'Subscribers see stale data until a provider is available. The dispatcher then resubscribes automatically.';
     return { ...common, text, command, advice };
   }
 }

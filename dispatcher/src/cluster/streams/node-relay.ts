@@ -125,9 +125,9 @@ class NodeRequest extends RelayRequest {
     return { from: payload.StartFrom.AFTER, sequence, epoch, count: 0 };
   }
 
-  override begin({ snapshot, status }: payload.KeyedAccepted, joined: number): boolean {
+  override begin({ snapshot, status, source }: payload.KeyedAccepted, joined: number): boolean {
     this.reading = snapshot;
-    this.stale = status === 'stale';
+    this.stale = status === 'stale' && !source;
     // Waiting subscribers are about to be told their start position, so first advance the local stream to the sequence
     // number that the stream's owner node reported.
     if (!snapshot && this.stream.status === 'pending') this.state.skipTo(joined);
@@ -138,10 +138,11 @@ class NodeRequest extends RelayRequest {
 
   override received(): void {}
 
-  override missed({ count, last }: payload.Gap): void {
+  override missed({ count, last, reason }: payload.Gap): void {
     const { stream } = this;
     if (last <= stream.sequence) return;
-    if (count > 0 && !isOtherTerm(stream.sequence, last)) stream.upstreamMissed(count, last);
+    if (reason === 'source') stream.upstreamMissed(0, last, reason);
+    else if (count > 0 && !isOtherTerm(stream.sequence, last)) stream.upstreamMissed(count, last);
     // If the stream moved to another owner node, the number of lost responses is unknown. Subscribers are then notified
     // of the owner change instead of a count.
     else if (!this.reading) this.state.skipTo(last);

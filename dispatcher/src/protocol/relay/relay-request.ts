@@ -23,7 +23,7 @@ export class RelayRequest {
   private count = 0;
   /** Whether the upstream dispatcher is still sending its snapshot. */
   reading = false;
-  /** Whether the upstream dispatcher reports the stream as stale. */
+  /** Whether the upstream dispatcher reports the stream as stale for a reason other than its source. */
   stale = false;
   /** True after a failover from another provider, when an unknown number of responses may have been missed. */
   private mayHaveMissed = false;
@@ -62,7 +62,7 @@ export class RelayRequest {
    * Handles the upstream dispatcher's acceptance of the request. Returns true if responses may have been lost without
    * being reported.
    */
-  begin({ epoch, snapshot, status, count }: payload.KeyedAccepted, joined: number): boolean {
+  begin({ epoch, snapshot, status, source, count }: payload.KeyedAccepted, joined: number): boolean {
     const isOther = this.epoch !== '' && this.epoch !== epoch;
     // If the upstream stream has restarted its sequence numbers, assume that responses were lost. The exception is a
     // stream that has had no responses at all, neither before nor after the restart.
@@ -71,7 +71,7 @@ export class RelayRequest {
     this.generation = this.id;
     this.epoch = epoch;
     this.reading = snapshot;
-    this.stale = status === 'stale';
+    this.stale = status === 'stale' && !source;
     this.count = count;
     if (!snapshot) this.sequence = joined;
     return isLost;
@@ -91,7 +91,7 @@ export class RelayRequest {
     this.moveTo(last);
     if (this.count > 0 && reason !== 'history') this.count += count;
     const { stream } = this.upstream;
-    if (stream instanceof Stream) stream.upstreamMissed(count);
+    if (stream instanceof Stream) stream.upstreamMissed(count, undefined, reason === 'source' ? reason : undefined);
   }
 
   /** Handles the end of the snapshot. */

@@ -189,12 +189,14 @@ export class Relay implements RelayPort {
     if (type === Type.STATUS) {
       const status = session.decode(payload.status, batch, at);
       if (status === undefined) return;
-      request.stale = status.state === 'stale';
+      // If only the source is unavailable, the subscription stays live and does not fail over. Two dispatchers with the
+      // same source would otherwise pass the stream back and forth.
+      const bySource = status.state === 'stale' && status.source;
+      request.stale = status.state === 'stale' && !bySource;
       if (request.stale) upstream.sourceLost(status.reason);
-      else if (!request.reading) {
-        if (upstream.state === 'live') streamOf(upstream)?.markBoundary();
-        upstream.answerReceived(session.lastReceived);
-      }
+      else if (!bySource && !request.reading && upstream.state === 'live') streamOf(upstream)?.markBoundary();
+      upstream.stream.sourceReported(upstream, bySource ? status.reason : undefined);
+      if (!request.stale && !request.reading) upstream.answerReceived(session.lastReceived);
     } else if (type === Type.GAP) {
       const gap = session.decode(payload.gap, batch, at);
       if (gap === undefined || (gap.request !== 0 && gap.request !== request.id)) return;
@@ -212,7 +214,7 @@ export class Relay implements RelayPort {
       }
       upstream.answerReceived(session.lastReceived);
       const code = end.code === '' ? 'COMPLETED' : knownCode(end.code, 'REFUSED');
-      upstream.stream.upstreamEnded(upstream, { code, message: end.message, exit: end.exit });
+      upstream.stream.upstreamEnded(upstream, { code, message: end.message, exit: end.exit, retryable: end.retryable });
     } else session.countFault('unexpected');
   }
 
@@ -228,6 +230,7 @@ export class Relay implements RelayPort {
     request.line = line;
     this.lines.set(line, request);
     const hasLost = request.begin(answer, readU53(batch, at + OFFSET.sequence));
+    if (answer.status === 'stale' && answer.source) upstream.stream.sourceReported(upstream, answer.reason ?? '');
     // New subscribers are accepted only after the upstream dispatcher has sent its whole snapshot. Existing subscribers
     // receive that snapshot as ordinary responses.
     if (!waits && !this.staysStale(request)) upstream.answerReceived(session.lastReceived);
@@ -288,6 +291,7 @@ export class Relay implements RelayPort {
       last = at;
     }
     request.received(readU53(batch, last + OFFSET.sequence), count);
+    upstream.stream.sourceResponded(session.lastReceived);
     if (request.reading) batch[start + OFFSET.flags] = flags & ~Flag.SNAPSHOT;
     // Treat a response as the answer to the request, unless the response is part of a snapshot. A snapshot from a new
     // owner node counts as an answer from its first response on.

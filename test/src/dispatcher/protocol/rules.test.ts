@@ -349,7 +349,7 @@ test('rule 10: a FINAL response or END completes the stream for all subscribers'
   await world.settle();
   const [accepted, end] = one.take();
   assert.equal(accepted!.type, 'ACCEPTED');
-  assert.deepEqual({ ...end!.fields }, { code: 'EXITED', message: 'gone', exit: 3 });
+  assert.deepEqual({ ...end!.fields }, { code: 'EXITED', message: 'gone', exit: 3, retryable: false });
   assert.equal(provider.take('CANCEL').length, 0, 'a subscription that the provider ended is not cancelled');
 });
 

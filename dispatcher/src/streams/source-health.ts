@@ -1,0 +1,173 @@
+import { Timer, type TimerOwner } from '@trunkline/proto';
+import type { Ending, Upstream } from '../providers/upstream.js';
+import { backoffDelay } from '../queues/index.js';
+import type { Stream } from './stream.js';
+
+/** Maximum length of a reason that comes from a provider, in characters. */
+const MAX_REASON = 256;
+/** A provider's gaps are merged if they follow each other within this time with no response between them, in ms. */
+const MERGE_GAPS_WITHIN = 1000;
+
+const shortened = (reason: string): string => reason.slice(0, MAX_REASON).toWellFormed();
+
+/**
+ * Tracks the source behind one stream's providers: the providers' own reports, the `staleAfter` timeout and the `retry`
+ * backoff (PROTOCOL.md §26). A stream has this state only once it needs it, so other streams use no memory for it.
+ */
+export class SourceHealth implements TimerOwner {
+  /** Whether the stream is stale because of its source, as opposed to a lost or unresponsive provider. */
+  isCause = false;
+  /** The upstream subscriptions whose providers report their source as unavailable, with the reasons. */
+  private reports: Map<Upstream, string> | undefined = undefined;
+  /** Whether `staleAfter` has passed without a response. */
+  private isSilent = false;
+  /** Time of the last response or live report, in ms. */
+  private lastHeard = 0;
+  private silenceTimer: Timer | undefined = undefined;
+  private retryTimer: Timer | undefined = undefined;
+  /** Number of consecutive retryable failures. */
+  private failures = 0;
+  /** Time of the last retry, in ms. */
+  private retriedAt = Number.NEGATIVE_INFINITY;
+  private sequenceAtRetry = 0;
+  private gapSequence = -1;
+  private gapTime = 0;
+
+  constructor(private readonly stream: Stream) {}
+
+  /** The reason why the stream is stale although a provider answers, or undefined if there is none. */
+  get problem(): string | undefined {
+    let reported: string | undefined;
+    for (const upstream of this.stream.upstreams) {
+      if (upstream.state !== 'live') continue;
+      const reason = this.reports?.get(upstream);
+      // With several providers, one working source keeps the stream live.
+      if (reason === undefined) return this.isSilent ? this.silenceReason : undefined;
+      reported ??= reason;
+    }
+    return reported;
+  }
+
+  private get silenceReason(): string {
+    return `no response for ${(this.stream.service.definition.staleAfter ?? 0) / 1000} s`;
+  }
+
+  // ---- Reports of providers ----
+
+  /** Records that a provider's source is unavailable, or with an undefined reason, that it is available. */
+  report(upstream: Upstream, reason: string | undefined): void {
+    if (reason === undefined) this.reports?.delete(upstream);
+    else {
+      this.reports ??= new Map();
+      this.reports.set(upstream, shortened(reason));
+    }
+  }
+
+  /**
+   * Records a response or a live report that arrived at time `at`, in ms. The method runs for every run of responses,
+   * so it neither reads the clock nor restarts a running timer.
+   * @param upstream The subscription whose stale report ends, if any.
+   */
+  heard(at: number, upstream?: Upstream): void {
+    const { isSilent } = this;
+    this.lastHeard = at;
+    this.isSilent = false;
+    if (isSilent) this.watchSilence();
+    const wasReported = upstream !== undefined && this.reports?.delete(upstream) === true;
+    if (isSilent || wasReported) this.stream.reviewSource();
+  }
+
+  /** Reports a provider's gap to the subscribers. A provider may report every single response that it drops. */
+  gap(at: number): void {
+    const { stream } = this;
+    if (stream.sequence === this.gapSequence && at - this.gapTime < MERGE_GAPS_WITHIN) return;
+    stream.upstreamMissed(0, stream.sequence + 1, 'source');
+    this.gapSequence = stream.sequence;
+    this.gapTime = at;
+  }
+
+  // ---- staleAfter ----
+
+  /** The timeout that applies here, in ms, or 0. In a cluster, only the stream's owner node applies the timeout. */
+  private get staleAfter(): number {
+    const { service, upstreams } = this.stream;
+    if (upstreams.some(({ provider }) => service.placement?.isRemote(provider))) return 0;
+    return service.definition.staleAfter ?? 0;
+  }
+
+  /** Starts, adjusts or stops the `staleAfter` timeout after a provider has answered or the option has changed. */
+  watch(): void {
+    if (this.staleAfter === 0) {
+      this.isSilent = false;
+      this.stop(this.silenceTimer);
+    } else if (!this.isSilent) {
+      if (this.silenceTimer?.active !== true) this.lastHeard = this.stream.core.now();
+      this.watchSilence();
+    }
+  }
+
+  private watchSilence(): void {
+    const { core } = this.stream;
+    this.silenceTimer ??= new Timer(this);
+    core.context.timers.start(this.silenceTimer, Math.max(0, this.lastHeard + this.staleAfter - core.now()));
+  }
+
+  private checkSilence(): void {
+    const { stream, staleAfter } = this;
+    // Without a responsive provider the stream is stale anyway, and the next provider gets the full timeout.
+    if (staleAfter === 0 || !stream.hasLiveUpstream) return;
+    if (stream.core.now() - this.lastHeard < staleAfter) this.watchSilence();
+    // A batch that has been received but not processed yet may contain a response.
+    else if (stream.upstreams.some(({ provider }) => provider.session?.behind)) {
+      stream.core.context.timers.start(this.silenceTimer!, staleAfter);
+    } else {
+      this.isSilent = true;
+      stream.reviewSource();
+    }
+  }
+
+  // ---- retry ----
+
+  /** Whether the stream waits for its next retry, so that no provider may be asked yet. */
+  get isBackingOff(): boolean {
+    return this.retryTimer?.active === true;
+  }
+
+  /** Schedules the next request after a retryable failure. Returns the reason to report to subscribers. */
+  scheduleRetry({ code, message }: Ending): string {
+    const { core, service, line, sequence } = this.stream;
+    const policy = service.definition.retry!;
+    // A subscription that responds and fails at once does not reset the backoff, or it could be retried in a busy loop.
+    if (sequence > this.sequenceAtRetry && core.now() - this.retriedAt >= policy.initialDelay) this.failures = 0;
+    this.retryTimer ??= new Timer(this);
+    if (!this.isBackingOff) core.context.timers.start(this.retryTimer, backoffDelay(policy, ++this.failures, line));
+    return shortened(message || code);
+  }
+
+  cancelRetry(): void {
+    this.stop(this.retryTimer);
+  }
+
+  private retry(): void {
+    const { stream } = this;
+    if (stream.core.stopping) return;
+    this.retriedAt = stream.core.now();
+    this.sequenceAtRetry = stream.sequence;
+    stream.assign();
+    if (!stream.served) stream.becomeStale('provider lost', stream.service.silent);
+  }
+
+  onTimer(timer: Timer): void {
+    if (timer === this.retryTimer) this.retry();
+    else this.checkSilence();
+  }
+
+  private stop(timer: Timer | undefined): void {
+    if (timer !== undefined) this.stream.core.context.timers.stop(timer);
+  }
+
+  close(): void {
+    this.stop(this.silenceTimer);
+    this.stop(this.retryTimer);
+  }
+}
