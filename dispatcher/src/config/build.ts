@@ -142,6 +142,7 @@ function buildService(service: ServiceInput, defaults: ServiceOptionsInput): Ser
   const { from, to } = assertParsed(parseCode(service.code), service.code);
   const staleAfter = milliseconds(option('staleAfter')!);
   const retry = option('retry')!;
+  const cache = milliseconds(option('cache')!);
   return {
     from,
     to,
@@ -168,6 +169,7 @@ function buildService(service: ServiceInput, defaults: ServiceOptionsInput): Ser
     ...(option('upstream') === 'each' && { upstream: 'each' as const }),
     ...(staleAfter > 0 && { staleAfter }),
     ...(retry !== false && { retry: buildBackoff({ ...streamBackoffDefaults, ...(retry !== true && retry) }) }),
+    ...(cache > 0 && { cache }),
     ...(service.record === undefined ? {} : { record: buildRecord(service.record) }),
   };
 }

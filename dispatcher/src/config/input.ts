@@ -192,6 +192,7 @@ export interface ServiceOptions {
   onProbe: string;
   upstream?: 'one' | 'each';
   staleAfter?: string;
+  cache?: string;
   retry?: boolean | Partial<BackoffInput>;
 }
 
@@ -295,6 +296,7 @@ export const serviceDefaults: Readonly<Required<ServiceOptions>> = {
   upstream: 'one',
   staleAfter: '0s',
   retry: false,
+  cache: '0s',
 };
 
 /** Default backoff of a live service's `retry`. It is slower than a queue's, because sources often have rate limits. */

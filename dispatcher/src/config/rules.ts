@@ -277,7 +277,7 @@ function checkHandlers(document: JsonDocument, { at, options }: Owner, modules: 
 }
 
 function checkLimits(document: JsonDocument, { at, options }: Owner): void {
-  for (const name of ['resendAfter', 'resendCap', 'probeAfter', 'linger', 'staleAfter']) {
+  for (const name of ['resendAfter', 'resendCap', 'probeAfter', 'linger', 'staleAfter', 'cache']) {
     checkDuration(document, [...at, name], own(options, name));
   }
   for (const name of ['maxParams', 'maxKept']) {

@@ -233,6 +233,10 @@ export const serviceOptions: Record<string, Schema> = {
     anyOf: [{ title: streamRetryText, type: 'boolean' }, backoff(streamRetryText, streamBackoffDefaults)],
     default: d.retry,
   },
+  cache: durationOrZero(
+    'How long the answer to a completed request serves equal requests without a provider being asked. Errors are not cached. "0s" disables the cache.',
+    { default: d.cache },
+  ),
 };
 
 const q = queueOptionDefaults;

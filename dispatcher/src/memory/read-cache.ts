@@ -1,5 +1,7 @@
 /** Maximum total size of the cached messages that no consumer has asked for yet, in bytes. */
 const MAX_TAIL_BYTES = 64 * 1024 * 1024;
+/** Maximum total size of the cached answers of live services, in bytes. */
+const MAX_ANSWER_BYTES = 1024 * 1024 * 1024;
 /** Maximum number of concurrent reads from the store. Their results use memory before the cache can count them. */
 const MAX_READS = 8;
 
@@ -16,11 +18,13 @@ class Tier {
 }
 
 /**
- * The read cache that all queues share. The cache has two tiers: the newest messages of each durable queue (`tails`), and
- * the messages that consumer groups are reading (`readers`). Tails are evicted first.
+ * The read cache that all queues and services share. The cache has three tiers, which are evicted in this order: the
+ * newest messages of each durable queue (`tails`), the answers of services with the option `cache` (`answers`), and the
+ * messages that consumer groups are reading (`readers`).
  */
 export class ReadCache {
   readonly tails = new Tier();
+  readonly answers = new Tier();
   readonly readers = new Tier();
   private capacity = Number.POSITIVE_INFINITY;
   private reads = 0;
@@ -29,7 +33,12 @@ export class ReadCache {
   constructor(private readonly account: { add(bytes: number): void }) {}
 
   get bytes(): number {
-    return this.tails.bytes + this.readers.bytes;
+    return this.tails.bytes + this.answers.bytes + this.readers.bytes;
+  }
+
+  /** The number of bytes that all cached answers together may use. */
+  get answerCapacity(): number {
+    return Math.min(MAX_ANSWER_BYTES, this.capacity / 2);
   }
 
   /** The number of bytes that each consumer group can cache without evicting the messages of other groups. */
@@ -74,12 +83,14 @@ export class ReadCache {
     this.account.add(change);
     if (change < 0) return;
     this.evictFrom(this.tails, this.tails.bytes - Math.min(MAX_TAIL_BYTES, this.capacity / 2), holder);
+    this.evictFrom(this.answers, this.answers.bytes - this.answerCapacity, holder);
     this.evict(this.bytes - this.capacity, holder);
   }
 
   /** Evicts at least `bytes`, or everything if the cache is smaller. */
   evict(bytes: number, spared?: CacheHolder): void {
-    this.evictFrom(this.readers, this.evictFrom(this.tails, bytes, spared), spared);
+    const left = this.evictFrom(this.answers, this.evictFrom(this.tails, bytes, spared), spared);
+    this.evictFrom(this.readers, left, spared);
   }
 
   /** Returns the number of bytes that remain to be evicted. */

@@ -119,7 +119,7 @@ export class Subscriptions {
     }
     // Count a new stream only if this node owns it. For a stream owned by another cluster node, only that node knows
     // whether the stream is really new.
-    if (stream.members > 0 || stream.served) service.totals.shared++;
+    if (stream.members > 0 || stream.served || service.answers?.has(stream)) service.totals.shared++;
     else if (service.placement?.isHere(code, fields.key) !== false) service.totals.opened++;
     // Do not join a throttled subscription of the same session, which would slow down the new request.
     const isSlow = other !== undefined && !isGroup && peer.slow?.get(other) !== undefined;

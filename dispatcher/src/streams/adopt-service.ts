@@ -14,6 +14,7 @@ export function adoptService(stream: Stream, service: Service, rehandled: Readon
     const source = previous.sources.get(stream);
     previous.sources.delete(stream);
     if (source !== undefined) service.sources.set(stream, source);
+    previous.answers?.abandon(stream);
     previous.streams--;
     previous.subscribers -= stream.subscribers;
     previous.totals.leave(stream, stream.core.roughNow());

@@ -120,6 +120,7 @@ export class Registry implements ServiceOwner {
   close(): void {
     this.notices.close();
     for (const stream of [...this.allStreams()]) stream.close();
+    for (const service of this.services.values()) service.close();
   }
 
   get streamCount(): number {
@@ -216,7 +217,10 @@ export class Registry implements ServiceOwner {
     this.handlers = handlers;
     const wanted = new Map(definitions.map((definition) => [nameOf(definition), definition]));
     const removed = [...this.services.keys()].filter((name) => !wanted.has(name));
-    for (const name of removed) this.services.delete(name);
+    for (const name of removed) {
+      this.services.get(name)!.close();
+      this.services.delete(name);
+    }
     const rehandled = new Set<Service>();
     for (const [name, definition] of wanted) {
       const service = this.services.get(name);

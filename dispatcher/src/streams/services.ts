@@ -11,7 +11,9 @@ import { returnHandlers } from '../handlers/return/index.js';
 import { sendHandlers } from '../handlers/send/index.js';
 import type { Offers } from '../providers/offers.js';
 import type { Provider } from '../providers/provider.js';
+import { changedFields } from '../table/configuration-diff.js';
 import type { ServiceDefinition } from '../table/service.js';
+import { AnswerCache } from './answer-cache.js';
 import type { Placement } from './placement.js';
 import { ServiceTotals } from './service-totals.js';
 import type { SourceHealth } from './source-health.js';
@@ -40,6 +42,8 @@ export class Service {
   /** The source state of those streams that have one. It is stored here so that other streams need no field for it. */
   readonly sources = new Map<Stream, SourceHealth>();
   readonly totals = new ServiceTotals();
+  /** The cached answers. Undefined unless the service has the option `cache`. */
+  answers: AnswerCache | undefined = undefined;
   streams = 0;
   subscribers = 0;
   /** Label of the provider that most recently caused a stream of this service to become stale. */
@@ -57,16 +61,32 @@ export class Service {
   ) {
     this.sendHandler = this.findSendHandler();
     this.findProviders(provider);
+    this.resetAnswers();
   }
 
   /** Applies a changed definition without closing streams. Returns true if the send handler changed. */
   update(definition: ServiceDefinition, handlers: Handlers, provider: (address: string) => Provider): boolean {
     this.handlers = handlers;
     const changed = definition.sendHandler !== this.definition.sendHandler;
+    const isSame = changedFields(this.definition, definition).length === 0;
     this.definition = definition;
+    // Any changed option empties the cache, because the service may now have other providers or other params.
+    if (!isSame) this.resetAnswers();
     if (changed) this.sendHandler = this.findSendHandler();
     this.findProviders(provider);
     return changed;
+  }
+
+  private resetAnswers(): void {
+    const { cache } = this.definition;
+    this.answers?.close();
+    this.answers = cache === undefined ? undefined : new AnswerCache(this.core, cache);
+  }
+
+  /** Releases the cached answers of a service that was removed. */
+  close(): void {
+    this.answers?.close();
+    this.answers = undefined;
   }
 
   private findSendHandler(): SendHandler {

@@ -244,12 +244,12 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /**
    * Subscribes at the chosen providers, or marks the stream as waiting for a provider. The provider passed as `without`
-   * is used only if no other is available.
+   * is used only if no other is available. A new stream whose answer is cached completes and closes instead.
    */
   assign(without?: Provider): void {
     const remote = this.service.placement?.remoteProviders(this);
     if (remote !== undefined) this.source?.cancelRetry();
-    else if (this.source?.isBackingOff) return;
+    else if (this.source?.isBackingOff || this.service.answers?.serve(this)) return;
     for (const provider of remote ?? this.service.choose(this, without)) {
       if (this.upstreamOf(provider) === undefined) this.append(new Upstream(this, provider));
     }
@@ -344,6 +344,13 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.sendStatus('new generation');
   }
 
+  /** Accepts the pending requests of a stream that is answered from the cache. */
+  acceptWithoutProvider(): void {
+    this.setStatus('live', '');
+    this.generation = this.core.nextGeneration();
+    this.answerPending();
+  }
+
   private answerPending(): void {
     this.plain?.answerPending();
     if (this.extras?.special !== undefined) for (const lane of this.extras.special.all()) lane.answerPending();
@@ -425,8 +432,10 @@ export class Stream implements TimerOwner, UpstreamOwner {
   upstreamEnded(upstream: Upstream, ending: Ending, final = false): void {
     this.leaveUpstream(upstream, false);
     const retry = !final && this.mayRetry(upstream, ending) ? this.ensureSource().scheduleRetry(ending) : undefined;
-    if (final || (this.upstream === undefined && retry === undefined)) this.end(ending);
-    else if (retry === undefined || this.hasLiveUpstream) this.reviewSource();
+    if (final || (this.upstream === undefined && retry === undefined)) {
+      this.service.answers?.complete(this, ending);
+      this.end(ending);
+    } else if (retry === undefined || this.hasLiveUpstream) this.reviewSource();
     // While another provider has yet to answer, a pending stream keeps waiting for that provider.
     else if (this.upstream === undefined || this.status !== 'pending') this.sourceStale(retry);
   }
@@ -503,7 +512,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
   /** Receives consecutive responses from a provider, writes their sequence numbers in place, and delivers them. */
   receive(buffer: Uint8Array, start: number, end: number, count: number): void {
     for (let at = start; at < end; at += readU32(buffer, at)) writeU53(buffer, at + OFFSET.sequence, ++this.sequence);
-    const { totals, definition, owner } = this.service;
+    const { totals, definition, owner, answers } = this.service;
+    answers?.collect(this, buffer, start, end, count);
     totals.received += count;
     totals.receivedBytes += end - start;
     if (definition.record !== undefined && this.status !== 'pending') owner.record(this, buffer, start, end);
@@ -602,6 +612,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.history?.report(this.core.memory.retained, 0);
     this.extras?.special?.close();
     for (const upstream of this.upstreams) this.leaveUpstream(upstream, true);
+    this.service.answers?.abandon(this);
     this.source?.close();
     this.service.sources.delete(this);
     this.service.unserved.delete(this);

@@ -72,6 +72,8 @@ export interface ServiceDefinition {
   readonly staleAfter?: number;
   /** Backoff for requesting a stream again after a retryable refusal or end. If undefined, the stream ends instead. */
   readonly retry?: Backoff;
+  /** How long the answer of a completed stream serves equal requests. Undefined for no caching. */
+  readonly cache?: number;
   /** The queue or exchange into which responses are recorded, if any. */
   readonly record?: RecordDefinition;
 }
