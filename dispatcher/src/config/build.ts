@@ -1,5 +1,6 @@
 import { resolve } from 'node:path';
 import { TrunklineError } from '@trunkline/proto';
+import { ParamsSchema } from '../params/params-schema.js';
 import type { QueueOptions } from '../queues/index.js';
 import type { Backoff } from '../queues/options.js';
 import type {
@@ -170,12 +171,15 @@ function buildService(service: ServiceInput, defaults: ServiceOptionsInput): Ser
     ...(staleAfter > 0 && { staleAfter }),
     ...(retry !== false && { retry: buildBackoff({ ...streamBackoffDefaults, ...(retry !== true && retry) }) }),
     ...(cache > 0 && { cache }),
-    ...(service.record === undefined ? {} : { record: buildRecord(service.record) }),
+    ...(service.params !== undefined && { params: service.params }),
+    ...(service.record === undefined ? {} : { record: buildRecord(service.record, service.params) }),
   };
 }
 
-function buildRecord(record: RecordInput): RecordDefinition {
-  const { queue, exchange, vhost = '/', params = [] } = typeof record === 'number' ? { queue: record } : record;
+function buildRecord(record: RecordInput, paramsSchema: object | undefined): RecordDefinition {
+  const { queue, exchange, vhost = '/', params: given = [] } = typeof record === 'number' ? { queue: record } : record;
+  const schema = paramsSchema && new ParamsSchema(paramsSchema);
+  const params = schema === undefined ? given : given.map((value) => schema.apply(value));
   return exchange === undefined ? { queue, params } : { exchange: { vhost, name: exchange }, params };
 }
 

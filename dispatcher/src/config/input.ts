@@ -241,6 +241,7 @@ export type ServiceInput = Omit<ServiceOptionsInput, 'retry'> &
     code: number | string;
     name?: string;
     kind?: 'live' | 'queue';
+    params?: object;
     record?: RecordInput;
     home?: string;
     amqp?: string | { name: string; vhost?: string };

@@ -16,6 +16,7 @@ import {
 } from './input.js';
 import { ServerKeyCheck } from './key-files.js';
 import { addressAt, checkAmqp, checkHttp, checkListen, type Listening } from './listen-rules.js';
+import { checkParamsSchema } from './params-rules.js';
 import { hint, type Path } from './problems.js';
 import { RelayTokenCheck } from './relays.js';
 import {
@@ -124,13 +125,16 @@ function checkQueues(document: JsonDocument, root: Dictionary, owners: readonly 
   checkAmqpNames(document, owners.filter(isQueue));
   for (const owner of owners) {
     const { at, options } = owner;
-    const foreign = isQueue(owner) ? Object.keys(serviceDefaults) : [...queueOptionNames, 'amqp', 'home'];
+    const foreign = isQueue(owner)
+      ? [...Object.keys(serviceDefaults), 'params']
+      : [...queueOptionNames, 'amqp', 'home'];
     const kind = isQueue(owner) ? 'live services' : 'queues (kind "queue")';
     for (const name of foreign) {
       if (name === 'retry') continue;
       if (Object.hasOwn(options, name)) document.report([...at, name], `this option applies only to ${kind}`, 'key');
     }
     if (isQueue(owner)) checkQueue(document, root, owner, queues);
+    else checkParamsSchema(document, at, options);
     checkRecord(document, owner, queues);
   }
 }

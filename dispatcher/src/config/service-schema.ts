@@ -389,6 +389,13 @@ export const serviceSchema = object(
     },
     ...serviceOptions,
     ...queueOptions,
+    params: {
+      title: 'a JSON Schema object',
+      description:
+        'JSON Schema for the params of a live service. The dispatcher refuses other params, and fills in defaults before it looks for an equal request. "additionalProperties" is false by default.',
+      type: 'object',
+      additionalProperties: { description: 'A JSON Schema keyword, such as "properties" or "required".' },
+    },
     record,
     home: nodeName('Cluster node that hosts the queue. Defaults to cluster.home.'),
     amqp: {

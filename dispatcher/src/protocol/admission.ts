@@ -18,6 +18,11 @@ export interface SubscriptionLimits {
 export interface Admission {
   /** The class that represents the subscription of an admitted peer. */
   readonly Member: typeof StreamMember;
+  /**
+   * Returns the params that identify the request's stream, with one character per byte.
+   * @throws TrunklineError to refuse the request.
+   */
+  streamParams(service: Service, fields: payload.KeyedRequest): string;
   /** Checks the limits and returns the overflow policy. @throws TrunklineError to refuse the request. */
   admit(peer: Peer, service: Service, code: number, fields: payload.KeyedRequest): Overflow;
   /**
@@ -54,6 +59,14 @@ export class ClientAdmission implements Admission {
     private readonly core: Core,
     private readonly limits: SubscriptionLimits,
   ) {}
+
+  streamParams(service: Service, fields: payload.KeyedRequest): string {
+    const { paramsSchema } = service;
+    if (paramsSchema === undefined) return fields.key;
+    // Check the size first, so that oversized params are never parsed.
+    checkParams(service, fields);
+    return paramsSchema.normalize(fields.key);
+  }
 
   admit(peer: Peer, service: Service, _code: number, fields: payload.KeyedRequest): Overflow {
     const { limits, name } = service.definition;

@@ -3,7 +3,7 @@ import type { Core } from '../core/core.js';
 import type { FormerPeers } from '../peers/former-peers.js';
 import type { Peer } from '../peers/peer.js';
 import type { Lane, LaneOptions } from '../streams/lane.js';
-import type { StreamMember } from '../streams/member.js';
+import { StreamMember } from '../streams/member.js';
 import type { Registry } from '../streams/registry.js';
 import type { Service } from '../streams/services.js';
 import type { Stream } from '../streams/stream.js';
@@ -27,6 +27,8 @@ export class Subscriptions {
     private readonly registry: Registry,
     private readonly formerPeers: FormerPeers,
     limits: SubscriptionLimits,
+    /** Whether a peer is a downstream dispatcher. */
+    private readonly isRelay: (peer: Peer) => boolean,
   ) {
     this.clients = new ClientAdmission(core, limits);
   }
@@ -63,6 +65,9 @@ export class Subscriptions {
     if (fields.group.length > MAX_GROUP) throw new TrunklineError('REQUEST_INVALID', 'the group name is too long');
     const known = peer.requests.get(request);
     if (known?.repeat(request, code, fields.key)) return;
+    if (known instanceof StreamMember && known.code === code) {
+      if (known.repeat(request, code, admission.streamParams(known.lane.stream.service, fields))) return;
+    }
     if (known !== undefined || peer.consumers.has(request)) {
       throw new TrunklineError('REQUEST_INVALID', `request ID ${request} is already in use`);
     }
@@ -76,6 +81,7 @@ export class Subscriptions {
         `${code} is a live service: read it with subscribe() or trunkline sub`,
       );
     }
+    fields.key = admission.streamParams(service, fields);
     this.enter(peer, service, code, fields, admission);
   }
 
@@ -123,7 +129,9 @@ export class Subscriptions {
     else if (service.placement?.isHere(code, fields.key) !== false) service.totals.opened++;
     // Do not join a throttled subscription of the same session, which would slow down the new request.
     const isSlow = other !== undefined && !isGroup && peer.slow?.get(other) !== undefined;
-    const variant = isSlow ? dedicatedVariant(request) : clash ? overflow : '';
+    // A params schema can map two streams of a relay to one stream here, and a relay needs one line for each.
+    const isSeparate = isSlow || (other !== undefined && !isGroup && admission === this.clients && this.isRelay(peer));
+    const variant = isSeparate ? dedicatedVariant(request) : clash ? overflow : '';
     const lane = this.lane(stream, variant === '' ? options : { ...options, variant });
     const waits = stream.status === 'pending';
     const pending = waits ? copyStart(start) : undefined;

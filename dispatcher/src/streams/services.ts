@@ -9,6 +9,7 @@ import type {
 } from '../handlers/handlers.js';
 import { returnHandlers } from '../handlers/return/index.js';
 import { sendHandlers } from '../handlers/send/index.js';
+import { ParamsSchema } from '../params/params-schema.js';
 import type { Offers } from '../providers/offers.js';
 import type { Provider } from '../providers/provider.js';
 import { changedFields } from '../table/configuration-diff.js';
@@ -44,6 +45,8 @@ export class Service {
   readonly totals = new ServiceTotals();
   /** The cached answers. Undefined unless the service has the option `cache`. */
   answers: AnswerCache | undefined = undefined;
+  /** The compiled `params` option, if the service has one. */
+  paramsSchema: ParamsSchema | undefined = undefined;
   streams = 0;
   subscribers = 0;
   /** Label of the provider that most recently caused a stream of this service to become stale. */
@@ -61,7 +64,7 @@ export class Service {
   ) {
     this.sendHandler = this.findSendHandler();
     this.findProviders(provider);
-    this.resetAnswers();
+    this.applyOptions();
   }
 
   /** Applies a changed definition without closing streams. Returns true if the send handler changed. */
@@ -71,14 +74,16 @@ export class Service {
     const isSame = changedFields(this.definition, definition).length === 0;
     this.definition = definition;
     // Any changed option empties the cache, because the service may now have other providers or other params.
-    if (!isSame) this.resetAnswers();
+    if (!isSame) this.applyOptions();
     if (changed) this.sendHandler = this.findSendHandler();
     this.findProviders(provider);
     return changed;
   }
 
-  private resetAnswers(): void {
-    const { cache } = this.definition;
+  /** Compiles the params schema and starts an empty cache. */
+  private applyOptions(): void {
+    const { cache, params } = this.definition;
+    this.paramsSchema = params && new ParamsSchema(params);
     this.answers?.close();
     this.answers = cache === undefined ? undefined : new AnswerCache(this.core, cache);
   }

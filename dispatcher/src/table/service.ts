@@ -74,6 +74,8 @@ export interface ServiceDefinition {
   readonly retry?: Backoff;
   /** How long the answer of a completed stream serves equal requests. Undefined for no caching. */
   readonly cache?: number;
+  /** JSON Schema for the params of requests. If undefined, params are opaque bytes. */
+  readonly params?: object;
   /** The queue or exchange into which responses are recorded, if any. */
   readonly record?: RecordDefinition;
 }

@@ -349,9 +349,7 @@ function fillAccepted({
  * Encodes an ACCEPTED like `accepted.encode`, but into the scratch buffer.
  * @internal
  */
-export function writeAccepted(
-  value: Omit<Accepted, 'late' | 'count'> & Partial<Accepted>,
-): Written {
+export function writeAccepted(value: Omit<Accepted, 'late' | 'count'> & Partial<Accepted>): Written {
   fillAccepted(value);
   return writer.odd ? whole(acceptedFields.encode(value)) : inScratch();
 }

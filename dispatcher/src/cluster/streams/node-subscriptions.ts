@@ -19,6 +19,9 @@ class NodeMember extends StreamMember {
 export const nodeAdmission: Admission = {
   Member: NodeMember,
 
+  // The other node has applied the params schema already, and has chosen this node by the result.
+  streamParams: (_service, { key }) => key,
+
   admit(_peer, service, code, fields) {
     const { placement } = service;
     // Only a stream's owner node accepts requests from other nodes, and it never forwards them to a third node.

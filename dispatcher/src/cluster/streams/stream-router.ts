@@ -1,4 +1,4 @@
-import { type Flushable, Timer, type TimerOwner } from '@trunkline/proto';
+import { type Flushable, Timer, type TimerOwner, writeJson } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 import type { ProviderMessages } from '../../protocol/provider-messages.js';
 import type { ProviderSessions } from '../../protocol/provider-sessions.js';
@@ -103,7 +103,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   /** Publishes the fingerprint of a new forwarding table. `homes` describes the assignment of queues to nodes. */
   tableChanged(homes: string): void {
     const services = [...this.registry.allServices()].map(({ definition }) => definition);
-    this.table = hashOf(JSON.stringify([services, homes])).toString(16);
+    this.table = hashOf(writeJson([services, homes])!).toString(16);
     this.updateServedCodes();
     this.membership.rewriteLease();
   }

@@ -60,6 +60,10 @@ export class Relays implements RelayRouting {
     if (this.relays.size > 0) this.update();
   }
 
+  isDownstream(peer: Peer): boolean {
+    return this.downstream.has(peer);
+  }
+
   /** Handles ROUTES from a downstream dispatcher, which subscribes to route updates. */
   addDownstream(peer: Peer): void {
     this.downstream.set(peer, '');
