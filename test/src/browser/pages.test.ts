@@ -5,6 +5,7 @@ import { connect as connectProvider, type Subscription } from '@trunkline/publis
 import { connect } from '@trunkline/subscriber';
 import { Browser, type BrowserPage } from '../support/browser.js';
 import { repository, runScript } from '../support/command.js';
+import { KeyServer, SigningKey } from '../support/identity-provider.js';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
@@ -98,6 +99,22 @@ test('web pages', requires('chromium'), async (t) => {
     assert.deepEqual(answer.json(), { hello: 'Ada' });
     await client.close();
     await second.run('provider.close()');
+  });
+
+  await t.test('a page renews its token within the session', async (t) => {
+    const key = new SigningKey('one');
+    const jwt = { jwksUrl: `${(await KeyServer.start(t, key)).url}/keys`, audience: 'trunkline' };
+    const listen = [{ address: 'ws://127.0.0.1:0', origins: [site] }];
+    const secured = await InProcessDaemon.start(t, [], { listen, access: { roles: { viewer: {} }, jwt } });
+    const tokens = [key.sign({ exp: Date.now() / 1000 }), key.sign()];
+    await second.run(`(async () => {
+      const { connect } = await import('/trunkline.js');
+      const tokens = ${JSON.stringify(tokens)};
+      globalThis.client = await connect('${secured.address}', { token: async () => tokens.shift() });
+    })()`);
+    const [peer] = secured.dispatcher.peers.values();
+    await until(() => peer!.principal.proof === tokens[1], 'the first session has the second token');
+    await second.run('client.close()');
   });
 
   await t.test('a hidden page with suspended timers keeps its session', async () => {
