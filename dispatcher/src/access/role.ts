@@ -39,6 +39,8 @@ export interface RoleDefinition {
   readonly filter: string;
   /** AMQP virtual hosts that the role may access. If undefined, the role has no AMQP access. */
   readonly amqp?: 'all' | readonly AllowedVirtualHost[];
+  /** Set for an operator role that has no `amqp` setting. Its admin permissions apply to every virtual host. */
+  readonly managesAllVirtualHosts?: boolean;
 }
 
 const MAX_CODE = 0xffff_ffff;
@@ -107,6 +109,12 @@ export class AccessRole {
   /** The filter that limits the messages that admin actions on queues may touch, or an empty string. */
   get adminFilter(): string {
     return this.filterOf(this.parts.filter((role) => role.may('queues')));
+  }
+
+  /** Returns the role with which to run an admin view or action that needs the given permission. */
+  asOperator(right: Right): AccessRole {
+    const isUnlimited = this.parts.some((role) => role.definition.managesAllVirtualHosts === true && role.may(right));
+    return isUnlimited ? new AccessRole({ ...this.definition, amqp: 'all' }, this.parts) : this;
   }
 
   /** Returns the permissions that restrict an admin action, for the cluster node that runs the action. */

@@ -61,6 +61,12 @@ export function actorOf({ name, principal }: Caller): Actor {
   return { name: principal?.name || name, role: principal?.role ?? FULL_ROLE };
 }
 
+/** Returns the actor for an admin view or action that needs the given permission. */
+export function operatorOf(caller: Caller, right: Right): Actor {
+  const { name, role } = actorOf(caller);
+  return { name, role: role.asOperator(right) };
+}
+
 /** Identifies the caller in the audit log. */
 export function auditSubjectOf(caller: Caller): AuditSubject {
   const { name, role } = actorOf(caller);

@@ -2,7 +2,7 @@ import { TrunklineError, writeJson } from '@trunkline/proto';
 import type { Right } from '../access/role.js';
 import { actions } from './actions/index.js';
 import { auditTarget } from './audit-target.js';
-import { actorOf, auditSubjectOf, authorize, type Caller, checkUnfiltered } from './caller.js';
+import { auditSubjectOf, authorize, type Caller, checkUnfiltered, operatorOf } from './caller.js';
 import type { ClusterAdmin } from './cluster/cluster-admin.js';
 import type { AdminContext } from './context.js';
 import { type Fields, type Inputs, invalid, readInputs } from './input.js';
@@ -76,7 +76,7 @@ export class Admin {
     if (action !== undefined) {
       return this.audited(caller, action, given, async () => {
         authorize(caller, action.right, dispatcher.tokens);
-        const actor = actorOf(caller);
+        const actor = operatorOf(caller, action.right);
         if (action.ignoresFilter === true) checkUnfiltered(actor.role);
         const [fields, node] = [readInputs(action.inputs, given), this.nodeOf(given)];
         return (
@@ -91,7 +91,7 @@ export class Admin {
 
   private show(caller: Caller, view: View, given: Fields, live?: { every: number; rates: Rates }): Promise<string> {
     const [fields, node] = [readInputs(view.inputs, given), this.nodeOf(given)];
-    const actor = actorOf(caller);
+    const actor = operatorOf(caller, view.right);
     const answer =
       this.cluster === undefined || view.personal === true
         ? view.show(this.dispatcher, fields, this.lists, live?.rates, { ...actor, caller })

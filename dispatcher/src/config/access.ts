@@ -180,6 +180,7 @@ function buildRole(name: string, role: RoleInput): RoleDefinition {
     admin: (role.admin ?? []) as Right[],
     filter: role.filter?.trim() ?? '',
     amqp: buildVirtualHosts(role.amqp ?? {}),
+    ...(role.amqp === undefined && role.admin !== undefined && { managesAllVirtualHosts: true }),
   };
 }
 

@@ -14,6 +14,8 @@ const admin = ['view', 'queues'];
 const roles = {
   root: { admin, amqp: 'all', publish: 'all', consume: 'all' },
   tenant: { admin, amqp: { a: 'all', shared: { configure: '^own', write: '^own', read: '^own' } } },
+  operator: { admin },
+  excluded: { admin, amqp: {} },
   eu: { admin, amqp: 'all', filter: 'tag == "eu"' },
 };
 const access = { roles, tokens: [...Object.keys(roles).map((name) => namedToken(name)), namedToken('second', 'root')] };
@@ -67,6 +69,14 @@ test('admin actions require the virtual host permissions of the role, by name an
   assert.equal(await exported(daemon), before);
   for (const action of actionsIn('a'))
     assert.equal((await daemon.act('tenant', action)).status, 200, JSON.stringify(action));
+});
+
+test('an operator role without an amqp setting keeps its admin actions, and an empty setting removes them', async (t) => {
+  const daemon = await withVhosts(t);
+  const action = { do: 'deleteVhost', name: 'b' };
+  assert.equal((await daemon.act('excluded', action)).status, 403);
+  assert.equal((await daemon.manage('operator', 'DELETE', 'vhosts/b')).status, 401);
+  assert.equal((await daemon.act('operator', action)).status, 200);
 });
 
 test('virtual host permissions cover virtual hosts and definitions in the management API', async (t) => {

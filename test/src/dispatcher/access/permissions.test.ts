@@ -11,7 +11,7 @@ test('enforces admin permissions for every view and action over the protocol and
   // Define one role per permission, one role with all permissions and one with none.
   const roles = Object.fromEntries([...rights.map((right) => [right, [right]]), ['all', rights], ['none', []]]);
   const access = {
-    roles: Object.fromEntries(Object.entries(roles).map(([name, admin]) => [name, { admin, amqp: 'all' }])),
+    roles: Object.fromEntries(Object.entries(roles).map(([name, admin]) => [name, { admin }])),
     tokens: Object.keys(roles).map((name) => ({
       name,
       role: name,
