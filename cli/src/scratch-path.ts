@@ -12,7 +12,7 @@ export async function withScratchPath<T>(path: string, work: () => Promise<T>): 
     stdio: ['pipe', 'ignore', 'ignore'],
     detached: true,
   });
-  // A system without a shell only loses the cleanup after `kill -9`.
+  // Ignore a missing shell, which is needed only for the cleanup after `kill -9`.
   watchdog.on('error', () => {});
   try {
     return await work();
@@ -38,7 +38,7 @@ export async function moveIntoPlace(from: string, to: string, replace = false): 
       await rename(from, to);
     }
   }
-  // The same file systems, and Windows, cannot flush a directory.
+  // Some file systems, and Windows, cannot flush a directory.
   const directory = await open(dirname(to), 'r').catch(() => undefined);
   await directory?.sync().catch(() => undefined);
   await directory?.close();

@@ -388,7 +388,8 @@ export class ProviderSubscription implements Subscription {
   private sendStatus(status: { state: string; reason?: string }): boolean {
     if (this.state === 'over') return false;
     if (this.peer.takesSourceReports) {
-      // STATUS also accepts the request. A preceding ACCEPTED would make a stale stream live for a moment.
+      // Send only STATUS, which also accepts the request. Sending ACCEPTED first would make a stale stream appear live
+      // for a moment.
       if (this.state === 'starting') this.move('accepted');
       this.peer.send(Type.STATUS, this, payload.status.encode(status));
     } else this.accept();

@@ -24,7 +24,10 @@ const FLUSH_BYTES = 64 * 1024 * 1024;
 const TIMEOUT_MS = 15_000;
 /** Time to wait for the dispatcher to release the snapshot, which it also does by itself later. */
 const END_TIMEOUT_MS = 2000;
-/** Time for which a request is retried. It exceeds the time after which the dispatcher replaces a stalled backup. */
+/**
+ * Time for which a request is retried. It is longer than the dispatcher's timeout for a stalled backup, so a new backup
+ * can replace one.
+ */
 const RETRY_MS = 10_000;
 const RETRY_EVERY_MS = 200;
 
@@ -121,7 +124,7 @@ class Download {
     for (let received = 0, offset = 0; received < bytes; ) {
       for (; requested.length < READ_AHEAD && offset < bytes; offset += PART_BYTES) {
         const part = this.request({ do: 'readBackup', backup, node, offset, length: PART_BYTES });
-        // Only the first failure is reported.
+        // Ignore later failures, because only the first one is reported.
         part.catch(() => {});
         requested.push(part);
       }
@@ -146,7 +149,9 @@ class Download {
     }
   }
 
-  /** Unlike `Promise.race` with a long-lived promise, does not keep each result in memory. */
+  /**
+   * Rejects when the operation is aborted. `Promise.race` with a long-lived promise would keep every result in memory.
+   */
   private untilAborted<T>(work: Promise<T>): Promise<T> {
     const { signal } = this;
     return new Promise((resolve, reject) => {

@@ -35,7 +35,7 @@ export class TokenBucket {
     return this.tokens < 1;
   }
 
-  /** Takes one token after `isEmpty` has returned false. Concurrent callers can put the bucket into debt. */
+  /** Takes one token from the rate limiter's bucket. Concurrent callers can make the token count negative. */
   charge(): void {
     this.tokens--;
   }

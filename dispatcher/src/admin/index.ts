@@ -151,7 +151,7 @@ export class Admin {
 
   /** Runs an action and records the caller and the result in the audit log. */
   private async audited(caller: Caller, action: Action, fields: Fields, run: () => Promise<string>): Promise<string> {
-    // Describe only the action's own inputs, with their defaults, so that an ignored field cannot falsify the target.
+    // Use only the inputs that the action accepts, so that an extra field in the request cannot falsify the audit log.
     const inputs = Object.entries(action.inputs).map(([name, input]) => [name, fields[name] ?? input.default]);
     const target = auditTarget(Object.fromEntries(inputs));
     const name = `${String(fields.do)}${fields.dryRun === true ? ' (dry run)' : ''}`;

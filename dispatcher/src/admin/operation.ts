@@ -25,7 +25,7 @@ export function atBroker<T extends Operation>(operations: Readonly<Record<string
 
 /** An admin operation that is requested with `do`, such as purging a queue. */
 export interface Action extends Operation {
-  /** Set for a step that repeats many times within an audited operation and would flood the audit log. */
+  /** Set for an action that is repeated many times within one operation, and is therefore left out of the audit log. */
   readonly auditsOnlyFailures?: true;
   /** Whether the action can read, delete or move any message of a queue, which a role with a filter may not do. */
   readonly ignoresFilter?: true;

@@ -28,14 +28,14 @@ export function labelsFor(names: Iterable<string>): (name: string, code: string)
 }
 
 /**
- * The values of a set of metrics by label value, kept from one scrape to the next. A gauge is the sum over the sources
- * that have the label now. A counter accumulates what its sources gained while they had the label, so it does not fall
- * when a source is deleted, replaced or moved to another label.
+ * The values of a set of metrics by label, kept from one scrape to the next. Gauges are summed over the objects that
+ * currently have the label. Counters accumulate increases, so they do not fall when an object is deleted or gets
+ * another label.
  */
 export class LabelledMetrics<T> {
   /** Values by label value, least recently used first. Holds up to `MAX_LABELS` label values that are out of use. */
   private readonly series = new Map<string, number[]>();
-  /** The counters of each source at the previous scrape. */
+  /** The counter values of each service or queue at the previous scrape. */
   private readonly counted = new WeakMap<object, number[]>();
   /** The label values of the current scrape. */
   private readonly used = new Set<string>();
@@ -52,7 +52,7 @@ export class LabelledMetrics<T> {
     for (const name of pooled) this.use(name);
   }
 
-  /** @param identity The object that owns the counters of `source`. */
+  /** @param identity The object that owns the counters. A new object means that the counters restarted from zero. */
   add(name: string, source: T, identity: object, now: number): void {
     const sums = this.use(name);
     let counted = this.counted.get(identity);

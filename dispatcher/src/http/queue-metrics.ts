@@ -4,7 +4,7 @@ import { type Queue, QueueCounters, type QueueEntry } from '../queues/index.js';
 import { LabelledMetrics, labelsFor, MAX_LABELS, type Metric, OTHERS, TEMPORARY } from './labelled-metrics.js';
 import { label, type MetricsText } from './metrics-text.js';
 
-/** What one source contributes to the queue metrics: gauges from a queue, and counters. */
+/** The gauges and counters that one queue contributes to the metrics. */
 interface Sample {
   readonly queue?: Queue;
   readonly counters: QueueCounters;
@@ -74,7 +74,7 @@ const queueMetrics: readonly Metric<Sample>[] = [
   ],
 ];
 
-/** Orders the queues for the limited number of labels. Lower ranks come first. */
+/** Ranks a queue for the limited number of metric labels. Queues with a lower rank get their own label first. */
 function rankOf({ declaration, queue, lifetime }: QueueEntry): number {
   if (declaration.by !== 'amqp') return 0;
   return lifetime !== undefined ? 3 : queue.durable ? 1 : 2;

@@ -7,7 +7,7 @@ import { isNumeric, isObject, type JsonType, keyOf, type Rule, shortened, TYPES,
 const MAX_DEPTH = 32;
 
 export type SchemaPath = readonly (string | number)[];
-/** Receives a fault of a schema, with its position in the schema. */
+/** Receives an error in a schema, with its position in the schema. */
 export type ReportFault = (path: SchemaPath, message: string) => void;
 type Source = Readonly<Record<string, unknown>>;
 
@@ -18,8 +18,8 @@ const ANNOTATIONS = ['title', 'description', 'examples', '$comment', '$schema'];
 const KEYWORDS = ['type', 'enum', 'const', 'default', 'pattern', 'items', ...OBJECT_KEYWORDS, ...BOUNDS, ...COUNTS];
 
 /**
- * Compiles the supported subset of JSON Schema, and reports every fault. An unsupported keyword is a fault, because
- * ignoring it would admit params that the author meant to refuse.
+ * Compiles the supported subset of JSON Schema, and reports every error. An unsupported keyword is an error, because
+ * ignoring it would accept params that the author meant to reject.
  */
 export function compileRule(source: unknown, report: ReportFault, depth = 0): Rule {
   if (!isObject(source) || depth > MAX_DEPTH) {

@@ -13,7 +13,7 @@ const throwFault: ReportFault = (path, message) => {
 export class ParamsSchema {
   private readonly rule: Rule;
 
-  /** @param report Receives the faults of the schema. By default, the first fault is thrown as CONFIG_INVALID. */
+  /** @param report Receives the errors in the schema. By default, the first error is thrown as CONFIG_INVALID. */
   constructor(source: unknown, report = throwFault) {
     this.rule = compileRule(source, report);
   }

@@ -129,7 +129,8 @@ export class Subscriptions {
     else if (service.placement?.isHere(code, fields.key) !== false) service.totals.opened++;
     // Do not join a throttled subscription of the same session, which would slow down the new request.
     const isSlow = other !== undefined && !isGroup && peer.slow?.get(other) !== undefined;
-    // A params schema can map two streams of a relay to one stream here, and a relay needs one line for each.
+    // Filling in default params can make two different requests of a relay identical, but the relay still needs a
+    // separate subscription for each.
     const isSeparate = isSlow || (other !== undefined && !isGroup && admission === this.clients && this.isRelay(peer));
     const variant = isSeparate ? dedicatedVariant(request) : clash ? overflow : '';
     const lane = this.lane(stream, variant === '' ? options : { ...options, variant });

@@ -41,7 +41,10 @@ export interface UpstreamOwner {
   /** Called when the provider answers for the first time, or again after the subscription was stale. */
   upstreamLive(upstream: Upstream): void;
   upstreamStale(upstream: Upstream, reason: string): void;
-  /** Called when a response arrives at time `at`, in ms. A stale report of `upstream` ends with the response. */
+  /**
+   * Called when a response arrives at time `at`, in ms. A response clears the provider's earlier report that its data
+   * source is down.
+   */
   sourceResponded(at: number, upstream?: Upstream): void;
   /** Called when the provider reports its source as unavailable, or with an undefined reason, as available. */
   sourceReported(upstream: Upstream, reason: string | undefined): void;

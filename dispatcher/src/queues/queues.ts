@@ -75,7 +75,10 @@ export class Queues extends DeprecatedQueues implements QueueHost {
   readonly backups: Backups;
   /** Parts of the store that could not be read when it was opened. */
   readonly damages: Damage[] = [];
-  /** The summed counters of the temporary queues that have been deleted. Many live shorter than a scrape interval. */
+  /**
+   * The summed counters of the temporary queues that have been deleted. Many such queues are deleted before any scrape
+   * sees them.
+   */
   readonly deletedTemporary = new QueueCounters();
   listener: QueuesListener | undefined = undefined;
   private readonly entries = new QueueDirectory();

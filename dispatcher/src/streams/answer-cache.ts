@@ -5,7 +5,7 @@ import type { CacheHolder } from '../memory/read-cache.js';
 import type { Ending } from '../providers/upstream.js';
 import type { Stream } from './stream.js';
 
-/** Estimated memory of an answer and of each of its runs, in addition to the params and the messages, in bytes. */
+/** Estimated memory overhead of a cached answer and of each batch of responses in it, in bytes. */
 const ANSWER_OVERHEAD = 300;
 const RUN_OVERHEAD = 250;
 /**
@@ -62,7 +62,7 @@ export class AnswerCache implements TimerOwner {
     private readonly lifetime: number,
   ) {}
 
-  /** Copies consecutive responses that the stream has just numbered. */
+  /** Copies consecutive responses into the cache, after they have received their sequence numbers. */
   collect(stream: Stream, buffer: Uint8Array, start: number, end: number, count: number): void {
     const key = keyOf(stream);
     const before = stream.messagesIn - count;

@@ -40,7 +40,9 @@ export class Service {
   sendHandler: SendHandler;
   /** Streams that have no upstream subscription because no provider is available. */
   readonly unserved = new Set<Stream>();
-  /** The source state of those streams that have one. It is stored here so that other streams need no field for it. */
+  /**
+   * The health of each stream's data source. It is stored here so that streams without this state use no memory for it.
+   */
   readonly sources = new Map<Stream, SourceHealth>();
   readonly totals = new ServiceTotals();
   /** The cached answers. Undefined unless the service has the option `cache`. */

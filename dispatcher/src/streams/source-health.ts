@@ -11,8 +11,8 @@ const MERGE_GAPS_WITHIN = 1000;
 const shortened = (reason: string): string => reason.slice(0, MAX_REASON).toWellFormed();
 
 /**
- * Tracks the source behind one stream's providers: the providers' own reports, the `staleAfter` timeout and the `retry`
- * backoff (PROTOCOL.md §26). A stream has this state only once it needs it, so other streams use no memory for it.
+ * Tracks the health of the data source behind a stream: the providers' own reports, the `staleAfter` timeout and the
+ * `retry` backoff (PROTOCOL.md §26). The object is created on first use.
  */
 export class SourceHealth implements TimerOwner {
   /** Whether the stream is stale because of its source, as opposed to a lost or unresponsive provider. */
@@ -64,9 +64,9 @@ export class SourceHealth implements TimerOwner {
   }
 
   /**
-   * Records a response or a live report that arrived at time `at`, in ms. The method runs for every run of responses,
-   * so it neither reads the clock nor restarts a running timer.
-   * @param upstream The subscription whose stale report ends, if any.
+   * Records that a response or a `live()` report arrived at time `at`, in ms. The method is on the hot path, so it
+   * neither reads the clock nor restarts a running timer.
+   * @param upstream The subscription that is no longer stale, if any.
    */
   heard(at: number, upstream?: Upstream): void {
     const { isSilent } = this;
@@ -114,7 +114,7 @@ export class SourceHealth implements TimerOwner {
 
   private checkSilence(): void {
     const { stream, staleAfter } = this;
-    // Without a responsive provider the stream is stale anyway, and the next provider gets the full timeout.
+    // Stop the timeout while the stream has no responsive provider, so that the next provider gets the full timeout.
     if (staleAfter === 0 || !stream.hasLiveUpstream) return;
     if (stream.core.now() - this.lastHeard < staleAfter) this.watchSilence();
     // A batch that has been received but not processed yet may contain a response.
@@ -137,7 +137,8 @@ export class SourceHealth implements TimerOwner {
   scheduleRetry({ code, message }: Ending): string {
     const { core, service, line, sequence } = this.stream;
     const policy = service.definition.retry!;
-    // A subscription that responds and fails at once does not reset the backoff, or it could be retried in a busy loop.
+    // Reset the backoff only after the subscription has worked for a while. A provider that responds and then fails at
+    // once would otherwise be retried in a busy loop.
     if (sequence > this.sequenceAtRetry && core.now() - this.retriedAt >= policy.initialDelay) this.failures = 0;
     this.retryTimer ??= new Timer(this);
     if (!this.isBackingOff) core.context.timers.start(this.retryTimer, backoffDelay(policy, ++this.failures, line));

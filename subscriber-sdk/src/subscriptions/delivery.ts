@@ -9,7 +9,9 @@ import { hold, Message, release } from '../message.js';
 export type MessageHandler = (message: Message) => unknown;
 
 const NONE: readonly MessageIterator[] = [];
-/** Number of microtasks within which a caller of `accepted()` resumes, also through `Promise.all` or async functions. */
+/**
+ * Number of microtasks to wait for the code after `await accepted()` to run, even if it is nested in async functions.
+ */
 const RESUME_TICKS = 10;
 
 /**

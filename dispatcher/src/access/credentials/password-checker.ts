@@ -6,10 +6,13 @@ import { type PasswordHash, parsePasswordHash } from './password-hash.js';
 /** Maximum number of slow checks that may wait, for one client address and in total. */
 const MAX_WAITING_PER_ADDRESS = 32;
 const MAX_WAITING = 256;
-/** Idle time after a wrong password, as a multiple of the time that its check took. Guessing gets a quarter of a core. */
+/**
+ * Pause after a wrong password, as a multiple of the time that its check took. Password guessing can therefore use at
+ * most a quarter of a CPU core.
+ */
 const IDLE_FACTOR = 3;
 
-/** Runs a waiting check. Resolves with false if the check has spent CPU time on a wrong password. */
+/** Runs a queued password check. Resolves with false if the password was wrong. */
 type Check = () => Promise<boolean>;
 
 /**

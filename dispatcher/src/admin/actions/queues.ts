@@ -24,7 +24,10 @@ import { checkAmqpQueue, roleFilterOf } from './restrictions.js';
 const MAX_PEEK = 1000;
 /** Maximum total size of the messages returned by one `peek`, in bytes. */
 const PEEK_BYTES = 1024 * 1024;
-/** Number of messages that `peek` examines before it lets other work run. A role filter can exclude long runs. */
+/**
+ * Number of messages that `peek` examines before it yields to the event loop. A role's filter can exclude many messages
+ * in a row.
+ */
 const MAX_EXAMINED = 1024;
 /** Number of bytes shown from the start of a message body that is too large to return in full. */
 const LONG_BYTES = 1024;

@@ -90,7 +90,7 @@ export interface OperatedBroker {
   /** Returns the route of an AMQP dead letter in the queue with the given code, or the reason why it has none. */
   redriveRoute?(code: number, bytes: Uint8Array, at: number): RedriveRoute | string;
   totals?(): BrokerTotals;
-  /** Returns the codes of the queues in which dead letters are parked. */
+  /** Returns the service codes of the AMQP dead letter queues. */
   deadLetterCodes?(): Iterable<number>;
   closeConnection(id: number, reason: string): boolean;
   declareVhost(name: string): Promise<void>;

@@ -85,7 +85,7 @@ function isBuiltIn(exchange: string): boolean {
   return exchange === '' || exchange.startsWith('amq.');
 }
 
-/** Whether `cleanName` accepts a value. */
+/** Whether a value is a valid queue, exchange or virtual host name. */
 function isName(value: unknown): value is string {
   return typeof value === 'string' && value.isWellFormed() && fitsShortString(value.replace(/[\r\n]/g, ''));
 }

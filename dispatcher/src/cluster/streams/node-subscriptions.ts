@@ -19,7 +19,7 @@ class NodeMember extends StreamMember {
 export const nodeAdmission: Admission = {
   Member: NodeMember,
 
-  // The other node has applied the params schema already, and has chosen this node by the result.
+  // The forwarding node has already validated the params and filled in their defaults.
   streamParams: (_service, { key }) => key,
 
   admit(_peer, service, code, fields) {

@@ -23,7 +23,10 @@ export class RelayRequest {
   private count = 0;
   /** Whether the upstream dispatcher is still sending its snapshot. */
   reading = false;
-  /** Whether the upstream dispatcher reports the stream as stale for a reason other than its source. */
+  /**
+   * Whether the upstream dispatcher reports the stream as stale because it lost its provider, and not because the
+   * provider's data source is down.
+   */
   stale = false;
   /** True after a failover from another provider, when an unknown number of responses may have been missed. */
   private mayHaveMissed = false;

@@ -189,8 +189,8 @@ export class Relay implements RelayPort {
     if (type === Type.STATUS) {
       const status = session.decode(payload.status, batch, at);
       if (status === undefined) return;
-      // If only the source is unavailable, the subscription stays live and does not fail over. Two dispatchers with the
-      // same source would otherwise pass the stream back and forth.
+      // Do not fail over if only the provider's data source is down. Two dispatchers with the same data source would
+      // otherwise pass the stream back and forth.
       const bySource = status.state === 'stale' && status.source;
       request.stale = status.state === 'stale' && !bySource;
       if (request.stale) upstream.sourceLost(status.reason);

@@ -20,8 +20,8 @@ export interface StoreStatus {
 }
 
 /**
- * The state of the store for monitoring. The committer forgets a failure at every retry, and learns nothing while nobody
- * publishes. This class instead reports a failure until a probe shows that the store accepts messages again.
+ * Tracks the health of the store for monitoring. A write failure is reported until a test write succeeds, so that the
+ * reported state does not flap between retries.
  */
 export class StoreHealth {
   /** Number of failed commits since startup. */

@@ -115,7 +115,7 @@ export class StoreDatabase {
     if (this.logged < this.logBytes) return;
     if (!this.pinned.active) this.checkpoint();
     else if (this.space.logFileBytes() > MAX_PINNED_LOG) this.unpin('the write-ahead log grew to its limit of 16 GiB');
-    // Give up the backup while the checkpoint of everything written during the backup still fits on the disk.
+    // Cancel the backup while there is still enough disk space to checkpoint the write-ahead log.
     else if (this.space.headroom() < 2 * this.logBytes) this.checkpoint();
   }
 
@@ -215,8 +215,8 @@ export class StoreDatabase {
   }
 
   /**
-   * Runs a checkpoint to gain disk space. A backup is cancelled for it only if the backup has enlarged the write-ahead
-   * log, so that a full store can be backed up while publishers keep retrying.
+   * Runs a checkpoint to gain disk space. A running backup is cancelled only if it has enlarged the write-ahead log, so
+   * that a full store can still be backed up.
    */
   private makeRoom(): void {
     if (!this.pinned.active || this.logged >= this.logBytes) this.checkpoint();
@@ -224,7 +224,7 @@ export class StoreDatabase {
 
   private admit(bytes: number, pieces: number): boolean {
     if (this.stalled) this.checkpoint();
-    // During a long backup, the error of the estimate `logged` would add up.
+    // Measure the write-ahead log, because the estimate of its size drifts during a long backup.
     const logBytes = () => (this.pinned.active ? Math.min(this.logged, this.space.logFileBytes()) : this.logged);
     const log = { bytes: logBytes, move: () => this.makeRoom() };
     // The disk space check may itself run a checkpoint. If that checkpoint fails, the write is rejected too.

@@ -9,7 +9,7 @@ export class PinnedFile {
   /** Stays open until the database is closed, because closing any descriptor of the file releases SQLite's lock. */
   private descriptor: number | undefined = undefined;
   private pin: { readonly bytes: number; buffer: Buffer } | undefined = undefined;
-  /** The error for reads after the pin has ended. */
+  /** The error that reads throw after the backup has ended. */
   private ended = new TrunklineError('STORE_FAILED', 'no backup is in progress');
 
   constructor(private readonly path: string) {}
@@ -18,7 +18,7 @@ export class PinnedFile {
     return this.pin !== undefined;
   }
 
-  /** Pins the file and returns its size in bytes. */
+  /** Freezes the database file for a backup and returns its size in bytes. */
   start(): number {
     this.descriptor ??= openSync(this.path, 'r');
     this.pin = { bytes: fstatSync(this.descriptor).size, buffer: Buffer.alloc(0) };
