@@ -123,7 +123,7 @@ export class Authenticator {
   /** Writes a failed login to the log and the audit log. */
   logFailure(error: TrunklineError, name: string, address: string): void {
     const reason = error instanceof AuthenticationError ? error.reason : error.message;
-    this.services.log.warn({ peer: name, address, reason }, 'authentication failed');
+    this.services.log.warn({ peer: name, address, reason }, 'authentication failed: credentials refused');
     this.services.audit.note({ session: 0, name: '', role: '', address }, 'enter', name, error.code);
   }
 }

@@ -28,7 +28,7 @@ async function start(t: TestContext, jwt: object) {
   /** Returns the logged reason for the rejection of a token. */
   const reason = async (token: string) => {
     assert.equal(await status(token), 401);
-    return String(local.logged.findLast(({ msg }) => msg === 'authentication failed')?.reason);
+    return String(local.logged.findLast(({ msg }) => msg === 'authentication failed: credentials refused')?.reason);
   };
   return { local, request, status, reason };
 }
