@@ -46,7 +46,9 @@ export interface UpstreamOwner {
    * source is down.
    */
   sourceResponded(at: number, upstream?: Upstream): void;
-  /** Called when the provider reports its source as unavailable, or with an undefined reason, as available. */
+  /**
+   * Called when the provider reports the state of its data source. `reason` is undefined if the source is available.
+   */
   sourceReported(upstream: Upstream, reason: string | undefined): void;
   /** Called when the provider reports at time `at`, in ms, that responses were lost before they reached it. */
   sourceMissed(at: number): void;

@@ -17,8 +17,8 @@ export interface LaneOptions extends ReturnOptions {
 }
 
 /**
- * One cluster node's share of a subscriber group. The group has `all` members, of which `members` are on this node and
- * `before` are on the nodes ordered before it.
+ * One cluster node's share of a subscriber group. `all` counts the members on all nodes, and `members` those on this
+ * node. `before` counts the members on the nodes that sort before this node.
  */
 export interface GroupShare {
   readonly before: number;

@@ -160,8 +160,8 @@ export interface BrokerChannel {
    */
   publishesSettled(): Promise<void> | undefined;
   /**
-   * Whether a pending publish goes to a queue that this channel also reads and that has a length limit or a TTL of 0.
-   * Only then can the order of a publish and an acknowledgement decide which messages the queue keeps.
+   * Whether acknowledgements must wait for this channel's pending publishes. The order matters only if the channel
+   * consumes from a destination queue that has a length limit or a TTL of 0.
    */
   readonly feedsItself: boolean;
   /** Reports how many bytes the channel buffers for an incomplete message and an uncommitted transaction. */

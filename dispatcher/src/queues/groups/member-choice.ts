@@ -12,7 +12,7 @@ export class MemberChoice {
    */
   private readonly turns: number[] = [];
   private chosen = 0;
-  /** Index of the first consumer that has the priority of the chosen one. */
+  /** Index of the first consumer with the same priority as the consumer that was selected last. */
   private tier = 0;
 
   constructor(private readonly group: Group) {}
