@@ -24,6 +24,7 @@ export function processMemory(): MemoryProbe {
       const pages = EXTERNAL_INCLUDES_PAGES ? -releasable : capacity;
       return Math.max(NATIVE_BYTES + heap + external + pages, heapShare > 0.5 ? heapShare * limit : 0);
     },
+    resident: () => process.memoryUsage.rss(),
     collectGarbage: collectAll,
   };
 }

@@ -29,6 +29,8 @@ const PAUSE_FACTOR = 9;
 const MIN_PAUSE = 100;
 /** Minimum number of released bytes for which an idle process forces a garbage collection. */
 const MIN_RELEASE = 32 * MIB;
+/** Estimated garbage, as a fraction of the memory limit, that is worth collecting when resident size is high. */
+const MIN_GARBAGE = 1 / 16;
 const TICK_MS = 1000;
 /** Minimum time between two logged alarms, in milliseconds. */
 const LOG_INTERVAL = 10_000;
@@ -39,6 +41,8 @@ export interface MemoryProbe {
   readonly defaultLimit: number;
   /** Returns the bytes in use, including garbage that has not been collected. */
   used(limit: number, pages: { readonly capacity: number; readonly releasable: number }): number;
+  /** Returns the resident size of the process in bytes, which includes freed memory that the allocator keeps. */
+  resident(): number;
   collectGarbage(): void;
 }
 
@@ -269,7 +273,10 @@ export class MemoryBudget implements Flushable {
     this.peak = Math.max(this.peak, this.exact + this.estimated);
     const used = probe.used(limit, this.pages);
     const unaccounted = Math.max(0, used - this.exact);
-    if (used > limit * COLLECT_AT && this.ports.clock.now() >= this.nextCollection) this.collect(probe);
+    // Each thread's allocator keeps its own freed memory, so resident size can near the limit long before `used` does.
+    const hasGarbage = unaccounted - this.other > limit * MIN_GARBAGE;
+    const isHigh = used > limit * COLLECT_AT || (hasGarbage && probe.resident() > limit * COLLECT_AT);
+    if (isHigh && this.ports.clock.now() >= this.nextCollection) this.collect(probe);
     // Above the limit, trust the measurement without waiting for a garbage collection.
     else if (this.other === 0 || unaccounted < this.other || used > limit) this.other = unaccounted;
   }
