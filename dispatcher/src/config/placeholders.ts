@@ -1,5 +1,6 @@
 import { resolve } from 'node:path';
 import { shown } from '@trunkline/proto';
+import { curveKeyBytes } from '@trunkline/proto/keys';
 import type { JsonDocument } from './document.js';
 import type { ConfigurationProblem, Path } from './problems.js';
 import type { RuleOptions } from './rules.js';
@@ -91,6 +92,12 @@ class Expansion {
   }
 }
 
+/** Whether a value is a literal CURVE public key. About one key in 200 happens to contain the start of a placeholder. */
+function isCurveKey(name: string | number, value: string): boolean {
+  const isPlaceholder = value.startsWith('${') && value.endsWith('}');
+  return (name === 'key' || name === 'serverKey') && !isPlaceholder && curveKeyBytes(value) !== undefined;
+}
+
 function withoutFinalLineBreaks(text: string): string {
   let end = text.length;
   while (text[end - 1] === '\n' || text[end - 1] === '\r') end--;
@@ -119,7 +126,7 @@ export class Placeholders {
     for (const [key, value] of Array.isArray(parent) ? parent.entries() : Object.entries(parent)) {
       path.push(key);
       if (typeof value !== 'string') this.expandAll(value, path);
-      else if (value.includes('${')) Reflect.set(parent, key, this.expand(value, path));
+      else if (value.includes('${') && !isCurveKey(key, value)) Reflect.set(parent, key, this.expand(value, path));
       else if (OTHER_SYNTAX.test(value))
         this.document.warn(path, `this value is used literally; a variable is written \${NAME}`);
       path.pop();

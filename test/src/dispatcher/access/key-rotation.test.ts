@@ -131,7 +131,7 @@ test("a reload updates a static provider's key, and a wrong key is logged withou
     'the rejection is logged',
   );
   local.write({ listen: [local.address], services: services(other.publicKey), curve });
-  assert.deepEqual((await local.daemon.reload())?.diff.live, ['serverKey']);
+  assert.deepEqual((await local.daemon.reloadOrThrow()).diff.live, ['serverKey']);
   const client = await enter(known);
   assert.equal((await client.request(100)).text(), 'here');
 });

@@ -83,3 +83,12 @@ test('nodes of a cluster can share one file', () => {
   const { node, address } = load({ cluster }).configuration.cluster!;
   assert.deepEqual([node, address], ['pod-7411', 'tcp://pod-7411:7400']);
 });
+
+test('a CURVE public key that contains the start of a placeholder stays literal', () => {
+  for (const key of [`00\${PORT}`.padEnd(40, '0'), `00$\${`.padEnd(40, '0')]) {
+    const access = { roles: { app: {} }, keys: [{ name: 'app', key, role: 'app' }] };
+    const services = [{ code: 1, providers: [{ address: 'tcp://127.0.0.1:7501', serverKey: key }] }];
+    // The only problems are those about the missing "curve" section.
+    for (const problem of problemsOf({ access, services })) assert.match(problem, /"curve"/);
+  }
+});
