@@ -178,7 +178,7 @@ test('writeAccepted matches accepted.encode, and keyedAccepted decodes the resul
     fc.property(values, (value) => {
       const written = payload.accepted.encode(value);
       assert.deepEqual(writtenBytes(payload.writeAccepted(value)), [...written]);
-      const read = { ...value, epoch: paramsKey(value.epoch) };
+      const read = { ...value, epoch: paramsKey(value.epoch), reason: '', source: false };
       assert.deepEqual(payload.keyedAccepted.decode(written), read);
       assert.deepEqual(
         payload.readPayload(payload.keyedAccepted, singleMessage({ type: Type.ACCEPTED }, written), 0),

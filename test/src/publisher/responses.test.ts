@@ -142,7 +142,7 @@ test('end sends END, aborts the signal and runs the cleanup function', async () 
       { code: 'EXITED', message: '', exit: 0 },
       { code: 'EXITED', message: 'crashed', exit: -1 },
       { code: 'FORBIDDEN', message: 'm', exit: undefined },
-    ],
+    ].map((end) => ({ ...end, retryable: false })),
   );
   assert.equal(stopped, ends.length);
   assert.deepEqual(dispatcher.take().slice(0, 2), ['ACCEPTED 1/0/1', 'END 1/0/1']);

@@ -141,16 +141,15 @@ test('imports a real RabbitMQ 3.10 export and reports each skipped entry with it
 test('completes an interrupted definitions import after a restart', async () => {
   const text = await readFile(join(root, 'test', 'fixtures', 'rabbitmq-3.10.json'), 'utf8');
   const world = await MemoryAmqpBroker.start();
-  let left = 4;
-  // Parse the whole text, import and store only some entries, and then stall until the crash.
+  let completed = 2;
+  // Parse the whole text, check the permissions, import and store only some entries, and then stall until the crash.
   const pace = async (items: Iterator<unknown>) => {
-    if (left === 4) while (items.next().done !== true);
+    if (completed-- > 0) while (items.next().done !== true);
     else {
       for (let count = 0; count < 12; count++) items.next();
       await world.broker.queues.committer.flushed();
       await new Promise(() => {});
     }
-    left--;
   };
   void new BrokerOperator(world.broker, '1.0.0', pace).takeDefinitions(text, '/');
   await world.settle();
