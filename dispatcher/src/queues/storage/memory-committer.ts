@@ -3,7 +3,7 @@ import { MIB } from '../options.js';
 import type { Queue } from '../queue.js';
 
 /** Time after which storing and delivering pauses for one event-loop iteration, in milliseconds. */
-const SLICE_MS = 15;
+const SLICE_MS = 8;
 const CHUNK_BYTES = MIB;
 const CHUNK_MESSAGES = 2048;
 

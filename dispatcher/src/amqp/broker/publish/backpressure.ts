@@ -29,7 +29,12 @@ export class Backpressure {
 
   constructor(private readonly queues: Queues) {
     this.memory = queues.memory;
-    this.scheduler = new PublishScheduler(this.memory, queues.timers, () => this.storeFailure !== undefined);
+    this.scheduler = new PublishScheduler(
+      this.memory,
+      queues.timers,
+      queues.clock,
+      () => this.storeFailure !== undefined,
+    );
     this.largeMessages = new LargeMessages(this.memory, queues.timers);
     this.memory.onChange = () => this.update();
   }

@@ -1,12 +1,16 @@
-import { Fifo, Timer, type Timers } from '@trunkline/proto';
+import { type Clock, Fifo, Timer, type Timers } from '@trunkline/proto';
 import type { MemoryBudget } from '../../../memory/budget.js';
 import { type Confirm, MIB, SharedConfirm } from '../../../queues/index.js';
 import { RUN_OVERHEAD } from '../../../queues/publish/publish-buffer.js';
 import { SharedMessages } from '../../../queues/storage/shared-chunk.js';
 import type { AmqpQueue, PublishedMessages } from '../queues/amqp-queue.js';
 
-/** Maximum number of appends to queues per time slice, which take about 10 ms. */
+/** Maximum number of appends to queues per time slice. */
 const SLICE_APPENDS = 16_384;
+/** Time after which a slice ends early, in milliseconds. Appends are much slower until V8 has optimized them. */
+const SLICE_MS = 5;
+/** Number of appends of one fan-out between two readings of the clock. */
+const APPENDS_PER_READING = 128;
 /** Maximum memory for messages that queues have accepted but not yet stored, over all connections, in bytes. */
 const MAX_DISPATCHED = 64 * MIB;
 
@@ -72,6 +76,8 @@ export class PublishScheduler {
   /** The waiting message batches of each connection. The map is in round-robin order. */
   private readonly backlogs = new Map<PublishSource, Fifo<Job>>();
   private appendsLeft = SLICE_APPENDS;
+  /** Time that wide fan-outs have taken in the current slice, in milliseconds. */
+  private spent = 0;
   private dispatched = 0;
   private waitsForMemory = false;
   private closed = false;
@@ -80,6 +86,7 @@ export class PublishScheduler {
   constructor(
     private readonly memory: MemoryBudget,
     private readonly timers: Timers,
+    private readonly clock: Clock,
     private readonly isStoreFull: () => boolean,
   ) {}
 
@@ -128,6 +135,7 @@ export class PublishScheduler {
 
   private nextSlice(): void {
     this.appendsLeft = SLICE_APPENDS;
+    this.spent = 0;
     for (const [source, backlog] of this.backlogs) {
       const job = backlog.peek()!;
       const isStarted = job.next > 0;
@@ -168,8 +176,12 @@ export class PublishScheduler {
     // Hold a reference during the fan-out, because the first queues may release the messages before the last queue gets
     // them.
     if (job.next === 0) messages.shared?.retain();
+    const start = queues.length > APPENDS_PER_READING ? this.clock.now() - this.spent : 0;
     for (; job.next < queues.length && this.appendsLeft > 0; this.appendsLeft--) {
       queues[job.next++]!.publish(messages, confirm);
+      if (job.next % APPENDS_PER_READING !== 0 || job.next === queues.length) continue;
+      this.spent = this.clock.now() - start;
+      if (this.spent > SLICE_MS) this.appendsLeft = 0;
     }
     if (job.next < queues.length) return false;
     messages.shared?.release();
