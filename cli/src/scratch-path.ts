@@ -8,7 +8,7 @@ import { dirname } from 'node:path';
  * this process to exit deletes the path even after `kill -9`.
  */
 export async function withScratchPath<T>(path: string, work: () => Promise<T>): Promise<T> {
-  const watchdog = spawn('/bin/sh', ['-c', 'read -r _; rm -rf -- "$0"', path], {
+  const watchdog = spawn('/bin/sh', ['-c', 'read -r _; command -p rm -rf -- "$0"', path], {
     stdio: ['pipe', 'ignore', 'ignore'],
     detached: true,
   });
