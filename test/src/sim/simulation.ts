@@ -417,10 +417,15 @@ export async function simulateQueues(seed: number, print?: (line: string) => voi
   return outcomeOf(simulation.world, simulation.checkers.delivered);
 }
 
+/** Runs the AMQP clients. Every fourth seed is then repeated with a low memory limit. */
 export async function simulateAmqp(seed: number, print?: (line: string) => void): Promise<Outcome> {
   const simulation = new AmqpSimulation(seed);
   await simulation.run(print);
-  return outcomeOf(simulation.world, simulation.book.delivered);
+  const outcome = outcomeOf(simulation.world, simulation.book.delivered);
+  if (outcome.failure !== undefined || seed % 4 !== 0) return outcome;
+  const repeated = new AmqpSimulation(seed, true);
+  await repeated.run(print);
+  return { ...outcome, failure: repeated.world.failure };
 }
 
 export async function simulateChannels(seed: number, print?: (line: string) => void): Promise<Outcome> {

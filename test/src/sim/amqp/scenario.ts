@@ -25,8 +25,6 @@ export interface AmqpScenario {
   /** Range of the network latency, in milliseconds. */
   readonly delay: readonly [number, number];
   readonly flush: readonly [number, number];
-  /** Whether the broker has so little memory that it often blocks publishers. */
-  readonly isMemoryLow: boolean;
 }
 
 export function makeAmqpScenario(seed: number): AmqpScenario {
@@ -46,6 +44,5 @@ export function makeAmqpScenario(seed: number): AmqpScenario {
       [1, 20],
       [5, 80],
     ] as const),
-    isMemoryLow: dice.chance(0.25),
   };
 }

@@ -21,17 +21,21 @@ export class AmqpSimulation implements AmqpClientWorld {
   private readonly budget: BudgetChecker | undefined;
   private lastId = 0;
 
-  constructor(readonly seed: number) {
+  /** @param isMemoryLow Gives the broker so little memory that it often blocks publishers. */
+  constructor(
+    readonly seed: number,
+    isMemoryLow = false,
+  ) {
     const world = new SimulatedRuntime(seed);
     this.world = world;
     this.scenario = makeAmqpScenario(seed);
     const { flush, clients } = this.scenario;
-    this.book = new AmqpLedger(world, flush[1], this.scenario.isMemoryLow);
+    this.book = new AmqpLedger(world, flush[1], isMemoryLow);
     const disk = new SimulatedDisk(world.dice, (ms, run) => world.later(Math.ceil(ms), run, this.broker.process));
     disk.behaviour.flush = flush;
     this.broker = new SimBroker(world, disk, () => this.book.brokerDied());
     this.clients = clients.map((name) => new SimAmqpClient(name, this));
-    this.budget = this.scenario.isMemoryLow ? new BudgetChecker(world, this.broker) : undefined;
+    this.budget = isMemoryLow ? new BudgetChecker(world, this.broker) : undefined;
     world.afterStep = (process) => {
       if (process !== this.broker.process) return;
       this.book.brokerStep();
