@@ -76,6 +76,8 @@ export interface Claims {
   readonly role: string | readonly string[];
   /** Expiry time in milliseconds since the Unix epoch, or undefined if the token does not expire. */
   readonly expires: number | undefined;
+  /** Returns all claims, for the expressions of roles. Without this function, the only claim is `sub`. */
+  readonly readAll?: () => unknown;
 }
 
 /** A public key presented by a client, with proof that the client has the matching secret key. */
@@ -121,6 +123,8 @@ export interface Principal {
   readonly role: AccessRole;
   /** The role names in a JWT, including those that the configuration does not define yet. */
   readonly claimedRoles?: readonly string[];
+  /** Returns the claims of a JWT. */
+  readonly readClaims?: () => unknown;
   /** Authentication method, which determines how the client is checked again after a reload. */
   readonly by: 'nothing' | 'text' | 'hash' | 'signature' | 'key' | 'certificate' | 'password';
   /** The token, hash or public key with which the client is checked again. Never show or log this value. */
@@ -250,16 +254,24 @@ export class Access {
   }
 
   private roleOfCertificate(name: string): AccessRole | undefined {
-    return this.roles.find([this.definition?.certificates?.find((one) => one.name === name)?.role ?? '']);
+    return this.roles.find(
+      [this.definition?.certificates?.find((one) => one.name === name)?.role ?? ''],
+      subject(name),
+    );
   }
 
   private async verify(token: string, jwt: JwtDefinition): Promise<Principal | TrunklineError> {
     try {
-      const { name, role: claimed, expires } = await this.tools!.verify(token, jwt);
+      const {
+        name,
+        role: claimed,
+        expires,
+        readAll: readClaims = subject(name),
+      } = await this.tools!.verify(token, jwt);
       const roles = [claimed].flat();
-      const role = this.roles.find(roles);
+      const role = this.roles.find(roles, readClaims);
       if (role === undefined) return rejected(`none of the token's roles ${quoted(roles)} is in "access.roles"`);
-      return { name, role, claimedRoles: roles, by: 'signature', proof: token, expires };
+      return { name, role, claimedRoles: roles, readClaims, by: 'signature', proof: token, expires };
     } catch (error) {
       return asRejection(error);
     }
@@ -270,7 +282,7 @@ export class Access {
     by: Principal['by'],
     proof: string,
   ): Principal | TrunklineError {
-    const found = this.roles.find([role]);
+    const found = this.roles.find([role], subject(name));
     return found === undefined
       ? rejected(`the role ${quoted(role)} is not defined`)
       : { name, role: found, by, proof, expires: undefined };
@@ -286,13 +298,13 @@ export class Access {
    * the client must authenticate again. The signature and claims of a JWT are not verified again.
    */
   recheck(principal: Principal): Principal | undefined {
-    const { by, proof, name, claimedRoles = [] } = principal;
+    const { by, proof, name, claimedRoles = [], readClaims } = principal;
     if (principal === NODE) return principal;
     if (by === 'text') return this.open || this.isShared(proof) ? principal : undefined;
     if (by === 'nothing') return this.open ? ANYBODY : this.anonymous;
     if (by === 'certificate') return accepted(this.identifyCertificate(name));
     if (by === 'signature') {
-      const role = this.definition?.jwt && this.roles.find(claimedRoles);
+      const role = this.definition?.jwt && this.roles.find(claimedRoles, readClaims);
       return role && { ...principal, role };
     }
     if (by === 'password') {
@@ -304,6 +316,11 @@ export class Access {
     const known = by === 'hash' ? this.hashes.get(proof)?.find((token) => token.name === name) : this.keys.get(proof);
     return known && accepted(this.principal(known, by, proof));
   }
+}
+
+/** Returns the claims of a client that has a name but no JWT. */
+function subject(name: string): () => unknown {
+  return () => ({ sub: name });
 }
 
 function accepted(found: Principal | TrunklineError): Principal | undefined {

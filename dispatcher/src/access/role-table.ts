@@ -16,8 +16,13 @@ export class RoleTable {
   /**
    * Returns the union of the named roles, or undefined if none of them exists. Unknown names are ignored, because an
    * identity provider also lists the roles of other applications.
+   * @param readClaims Returns the client's claims. An anonymous client has none.
    */
-  find(names: readonly string[]): AccessRole | undefined {
+  find(names: readonly string[], readClaims: () => unknown = () => ({})): AccessRole | undefined {
+    return this.union(names)?.withClaims(readClaims);
+  }
+
+  private union(names: readonly string[]): AccessRole | undefined {
     const known = [...new Set(names)].filter((name) => this.roles.has(name)).sort();
     const parts = known.map((name) => this.roles.get(name)!);
     if (parts.length <= 1) return parts[0];

@@ -1,4 +1,5 @@
 import { Pattern } from '../filters/pattern.js';
+import { type Restriction, RoleExpressions } from './role-expressions.js';
 
 /** Permissions that apply to service codes. */
 export const verbs = ['subscribe', 'provide', 'publish', 'consume'] as const;
@@ -37,6 +38,8 @@ export interface RoleDefinition {
    * no filter.
    */
   readonly filter: string;
+  /** Conditions on the params of subscriptions. */
+  readonly restrictions?: readonly Restriction[];
   /** AMQP virtual hosts that the role may access. If undefined, the role has no AMQP access. */
   readonly amqp?: 'all' | readonly AllowedVirtualHost[];
   /** Set for an operator role that has no `amqp` setting. Its admin permissions apply to every virtual host. */
@@ -53,16 +56,42 @@ const NO_CODES = { subscribe: [], provide: [], publish: [], consume: [] };
  * messages.
  */
 export class AccessRole {
-  private readonly patterns = new Map<string, Pattern>();
+  private patterns: Map<string, Pattern> | undefined = undefined;
   /** The single roles that make up this role. */
   private readonly parts: readonly AccessRole[];
   private text: string | undefined = undefined;
+  private compiled: RoleExpressions | undefined = undefined;
+  /** The claims of the one client for which `withClaims` has made this role. */
+  private claims: unknown = undefined;
 
   constructor(
     readonly definition: RoleDefinition,
     parts?: readonly AccessRole[],
   ) {
     this.parts = parts ?? [this];
+  }
+
+  private get expressions(): RoleExpressions {
+    this.compiled ??= new RoleExpressions(this.definition.filter, this.definition.restrictions ?? []);
+    return this.compiled;
+  }
+
+  /**
+   * Returns the role of one client, in which expressions refer to that client's claims.
+   * @param readClaims Called only if an expression of the role uses claims.
+   */
+  withClaims(readClaims: () => unknown): AccessRole {
+    if (!this.parts.some(({ expressions }) => expressions.usesClaims)) return this;
+    const claims = readClaims();
+    const parts = this.parts.map(({ definition, expressions }) => {
+      const part = new AccessRole({ ...definition, filter: expressions.filter.bind(claims) });
+      part.compiled = expressions;
+      part.claims = claims;
+      return part;
+    });
+    const role = parts.length === 1 ? parts[0]! : new AccessRole(this.definition, parts);
+    role.patterns = this.patterns ??= new Map();
+    return role;
   }
 
   /** Returns a role that allows everything that at least one of the given single roles allows. */
@@ -85,13 +114,15 @@ export class AccessRole {
     return this.definition.name;
   }
 
-  /** Whether both roles have the same definition. */
+  /** Whether both roles have the same definition, and the same values for the claims that they use. */
   equals(other: AccessRole): boolean {
     return this === other || this.asText() === other.asText();
   }
 
   private asText(): string {
-    this.text ??= JSON.stringify(this.parts.map(({ definition }) => definition));
+    this.text ??= JSON.stringify(
+      this.parts.map((part) => [part.definition, part.expressions.fingerprint(part.claims)]),
+    );
     return this.text;
   }
 
@@ -100,10 +131,25 @@ export class AccessRole {
     return this.definition.codes[verb];
   }
 
-  /** Returns the filter that messages of a service must pass, or an empty string if the role may see all messages. */
-  filterFor(verb: 'subscribe' | 'consume', code: number): string {
+  /**
+   * Whether the role may subscribe to a stream.
+   * @param params The stream's encoded params, with one character per byte.
+   */
+  allowsStream(code: number, params: string): boolean {
+    if (this.parts.length > 1) return this.parts.some((role) => role.allowsStream(code, params));
+    if (!this.allows('subscribe', code)) return false;
+    return this.definition.restrictions === undefined || this.expressions.allows(code, params, this.claims);
+  }
+
+  /**
+   * Returns the filter that messages of a stream or queue must pass, or an empty string if the role may see all
+   * messages.
+   */
+  filterFor(verb: 'subscribe' | 'consume', code: number, params = ''): string {
     if (this.parts.length === 1) return this.definition.filter;
-    return this.filterOf(this.parts.filter((role) => role.allows(verb, code)));
+    const grants = (role: AccessRole) =>
+      verb === 'subscribe' ? role.allowsStream(code, params) : role.allows(verb, code);
+    return this.filterOf(this.parts.filter(grants));
   }
 
   /** The filter that limits the messages that admin actions on queues may touch, or an empty string. */
@@ -119,7 +165,7 @@ export class AccessRole {
 
   /** Returns the permissions that restrict an admin action, for the cluster node that runs the action. */
   forAdminAction(): RoleDefinition {
-    return { ...this.definition, codes: NO_CODES, filter: this.adminFilter };
+    return { ...this.definition, codes: NO_CODES, restrictions: [], filter: this.adminFilter };
   }
 
   /** Only the roles that grant a permission count, so a role without a filter cannot widen another role's services. */
@@ -172,6 +218,7 @@ export class AccessRole {
 
   private matches(text: string, name: string): boolean {
     if (text === '') return false;
+    this.patterns ??= new Map();
     let pattern = this.patterns.get(text);
     if (pattern === undefined) {
       pattern = new Pattern(text);

@@ -81,9 +81,15 @@ const role: Schema = {
     filter: {
       title: 'a filter expression',
       description:
-        "Filter that every message delivered to this role must match, in addition to the client's own filter.",
+        "Filter that every message delivered to this role must match, in addition to the client's own filter. May use `claims`.",
       type: 'string',
       default: '',
+    },
+    restrict: {
+      title: 'an object with an expression per service code or range, such as {"1001": "params.account == claims.sub"}',
+      description: 'Expressions over `params` and `claims` that a subscription must satisfy, by service code or range.',
+      type: 'object',
+      additionalProperties: { title: 'an expression', description: 'Expression that must be true.', type: 'string' },
     },
     amqp: {
       title: virtualHostsText,

@@ -3,6 +3,7 @@ import { curveKeyBytes } from '@trunkline/proto/keys';
 import type { AccessDefinition, TokenDefinition } from '../access/access.js';
 import { parsePasswordHash } from '../access/credentials/password-hash.js';
 import {
+  type AllowedCodes,
   type AllowedVirtualHost,
   allCodes,
   joinedCodes,
@@ -11,7 +12,8 @@ import {
   type Verb,
   verbs,
 } from '../access/role.js';
-import { FilterCompiler } from '../filters/index.js';
+import { compileRestriction } from '../access/role-expressions.js';
+import { ClaimsTemplate, FilterCompiler } from '../filters/index.js';
 import { Pattern } from '../filters/pattern.js';
 import type { CurveDefinition } from '../table/configuration.js';
 import type { Dictionary } from './dictionary.js';
@@ -67,12 +69,41 @@ function checkRole(document: JsonDocument, at: Path, role: Dictionary): void {
       if (typeof pattern === 'string') checkPattern(document, [...at, 'amqp', vhost, right], pattern);
     }
   }
-  if (typeof role.filter !== 'string' || role.filter.trim() === '') return;
+  for (const [codes, expression] of Object.entries(dictionary(role.restrict))) {
+    const path = [...at, 'restrict', codes];
+    checkRestrictedCodes(document, path, restrictedCodes(codes));
+    if (typeof expression === 'string') checkExpression(document, path, () => compileRestriction(expression));
+  }
+  const { filter } = role;
+  if (typeof filter !== 'string') return;
+  checkExpression(document, [...at, 'filter'], () =>
+    new FilterCompiler().acquire(new ClaimsTemplate(filter).placeholder),
+  );
+}
+
+/** Parses a key of `restrict`: a service code, a range or "all". */
+function restrictedCodes(text: string): AllowedCodes | undefined {
+  return text === 'all' ? allCodes()[0] : parseCode(/^\d+$/.test(text) ? Number(text) : text);
+}
+
+/** A restriction that silently applied to nothing would leave a service open, so every such key is an error. */
+function checkRestrictedCodes(document: JsonDocument, at: Path, range: AllowedCodes | undefined): void {
+  if (range === undefined || range.from > range.to || range.to > maxCode) {
+    document.report(at, `the key must be a service code from 1 to ${maxCode}, a range such as "2000-2999", or "all"`);
+    return;
+  }
+  const services = list(dictionary(document.value).services).map(dictionary);
+  if (range.from === range.to && services.some(({ code, kind }) => code === range.from && kind === 'queue')) {
+    document.report(at, `${range.from} is a queue, which has no params; use "filter" to restrict its messages`);
+  }
+}
+
+function checkExpression(document: JsonDocument, at: Path, compile: () => unknown): void {
   try {
-    new FilterCompiler({ onEvaluationError: () => undefined }).acquire(role.filter);
+    compile();
   } catch (error) {
     if (!(error instanceof TrunklineError)) throw error;
-    document.report([...at, 'filter'], error.message);
+    document.report(at, error.message);
   }
 }
 
@@ -174,11 +205,16 @@ export function buildAccess(input: AccessInput, keys: string): AccessDefinition 
 
 function buildRole(name: string, role: RoleInput): RoleDefinition {
   const codes = Object.fromEntries(verbs.map((verb) => [verb, buildCodes(role[verb])]));
+  const restrictions = Object.entries(role.restrict ?? {}).map(([key, expression]) => ({
+    ...restrictedCodes(key)!,
+    expression,
+  }));
   return {
     name,
     codes: codes as Record<Verb, ReturnType<typeof buildCodes>>,
     admin: (role.admin ?? []) as Right[],
     filter: role.filter?.trim() ?? '',
+    ...(restrictions.length > 0 && { restrictions }),
     amqp: buildVirtualHosts(role.amqp ?? {}),
     ...(role.amqp === undefined && role.admin !== undefined && { managesAllVirtualHosts: true }),
   };

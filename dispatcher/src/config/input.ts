@@ -111,6 +111,7 @@ export interface RoleInput {
   publish?: CodesInput;
   consume?: CodesInput;
   filter?: string;
+  restrict?: Record<string, string>;
   amqp?: 'all' | Record<string, 'all' | VirtualHostInput>;
   admin?: string[];
 }

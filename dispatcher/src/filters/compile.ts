@@ -2,7 +2,7 @@ import type { ASTNode } from '@marcbachmann/cel-js';
 import { UnsignedInt } from '@marcbachmann/cel-js/evaluator';
 import { type ArithmeticOperator, arithmetic, lengthCost, negate } from './arithmetic.js';
 import { compileCall, compileMethod } from './calls.js';
-import { FilterCompileError } from './environment.js';
+import { children, FilterCompileError } from './environment.js';
 import { binary, type Evaluate, Frame, type Scope, unary } from './evaluate.js';
 import {
   compare,
@@ -41,9 +41,9 @@ export function compile(node: ASTNode, scope: Scope): Evaluate {
     case 'rcall':
       return compileMethod(node, scope, compile);
     case 'list':
-      return listOf(node.args, scope);
+      return precomputed(node, listOf(node.args, scope));
     case 'map':
-      return mapOf(node.args, scope);
+      return precomputed(node, mapOf(node.args, scope));
     case '?:':
       return choose(node.args, scope);
     case '&&':
@@ -131,9 +131,17 @@ function select(from: ASTNode, name: string, scope: Scope): Evaluate {
   };
 }
 
+/** Builds a list or map that consists only of literals once, instead of for every message. */
+function precomputed(node: ASTNode, evaluate: Evaluate): Evaluate {
+  return isConstant(node) ? constant(evaluate(new Frame())) : evaluate;
+}
+
+function isConstant(node: ASTNode): boolean {
+  return node.op === 'list' || node.op === 'map' ? children(node).every(isConstant) : isLiteral(node);
+}
+
 function listOf(items: readonly ASTNode[], scope: Scope): Evaluate {
   const parts = items.map((item) => compile(item, scope));
-  if (items.every(isLiteral)) return constant(parts.map((part) => part(new Frame())));
   return (frame) => {
     const list: Value[] = [];
     for (const part of parts) {

@@ -12,7 +12,8 @@ import type { Value } from './values.js';
 const MAX_CONDITION_STEPS = 2000;
 
 /**
- * A filter expression over named values instead of message fields, used to select the rows of a list.
+ * A filter expression over named values instead of message fields. It selects the rows of a list, or the requests
+ * that a role allows.
  * @internal
  */
 export class Condition {
@@ -23,9 +24,14 @@ export class Condition {
 
   /**
    * @param types The available value names and their types.
+   * @param maxSteps Maximum number of steps per evaluation.
    * @throws TrunklineError FILTER_INVALID with a 1-based `position` in UTF-16 code units.
    */
-  constructor(text: string, types: Readonly<Record<string, TypeKind>>) {
+  constructor(
+    text: string,
+    types: Readonly<Record<string, TypeKind>>,
+    private readonly maxSteps = MAX_CONDITION_STEPS,
+  ) {
     if (text.length > DEFAULT_MAX_FILTER_LENGTH) {
       const message = `the filter has ${text.length} characters; the maximum is ${DEFAULT_MAX_FILTER_LENGTH}`;
       throw new TrunklineError('FILTER_INVALID', message, { position: DEFAULT_MAX_FILTER_LENGTH + 1 });
@@ -38,13 +44,10 @@ export class Condition {
       this.evaluate = compile(root, this.names);
     } catch (error) {
       if (!(error instanceof FilterCompileError)) throw error;
-      const position = source.offsetOf(error.offset) + 1;
       const known = error.message.endsWith('is not available in filters')
         ? `; available names: ${Object.keys(types).join(', ')}`
         : '';
-      throw new TrunklineError('FILTER_INVALID', `filter, character ${position}: ${error.message}${known}`, {
-        position,
-      });
+      throw error.at(source.offsetOf(error.offset) + 1, known);
     }
   }
 
@@ -55,7 +58,7 @@ export class Condition {
   matches<Row, At>(readers: readonly ((row: Row, at: At) => unknown)[], row: Row, at: At): boolean {
     const { frame } = this;
     for (let slot = 0; slot < readers.length; slot++) frame.locals[slot] = readers[slot]!(row, at) as Value;
-    frame.left = MAX_CONDITION_STEPS;
+    frame.left = this.maxSteps;
     try {
       return this.evaluate(frame) === true;
     } catch {

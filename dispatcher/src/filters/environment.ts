@@ -1,4 +1,5 @@
 import { type ASTNode, Environment } from '@marcbachmann/cel-js';
+import { TrunklineError } from '@trunkline/proto';
 
 /** A filter compilation error, with its 0-based offset in the filter text. */
 export class FilterCompileError extends Error {
@@ -7,6 +8,13 @@ export class FilterCompileError extends Error {
     readonly offset: number,
   ) {
     super(reason);
+  }
+
+  /** Returns the error for the user, with a 1-based position in the text as the user wrote it. */
+  at(position: number, advice = ''): TrunklineError {
+    return new TrunklineError('FILTER_INVALID', `filter, character ${position}: ${this.message}${advice}`, {
+      position,
+    });
   }
 }
 

@@ -149,8 +149,7 @@ export class FilterCompiler {
       return filter;
     } catch (error) {
       if (!(error instanceof FilterCompileError)) throw error;
-      const position = text.length - text.trimStart().length + error.offset + 1;
-      throw new TrunklineError('FILTER_INVALID', `filter, character ${position}: ${error.message}`, { position });
+      throw error.at(text.length - text.trimStart().length + error.offset + 1);
     }
   }
 

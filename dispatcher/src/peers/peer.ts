@@ -168,12 +168,14 @@ export class Peer implements TimerOwner {
   }
 
   /**
-   * Writes a denied operation to the audit log and returns a FORBIDDEN error. The error text is the same for every kind
-   * of operation.
+   * Writes a denied operation to the audit log and returns a FORBIDDEN error. The error text does not reveal whether
+   * the code is a queue or a live service.
    */
   forbidden(verb: Verb, code: number): TrunklineError {
     this.core.audit.note(this.subject, verb, `${code}`, 'FORBIDDEN');
-    return new TrunklineError('FORBIDDEN', `the role "${this.principal.role.name}" may not use ${code}`);
+    const { role } = this.principal;
+    const restricted = verb === 'subscribe' && role.allows(verb, code) ? ' with these params and claims' : '';
+    return new TrunklineError('FORBIDDEN', `the role "${role.name}" may not use ${code}${restricted}`);
   }
 
   /** Sets the rate limit quotas that the session's requests are charged to. */

@@ -29,7 +29,7 @@ export interface Admission {
    * Returns the subscription's filter and delivery options. The caller must release the filter.
    * @throws TrunklineError to refuse the request.
    */
-  laneOptions(peer: Peer, service: Service, fields: payload.Request, code: number): LaneOptions;
+  laneOptions(peer: Peer, service: Service, fields: payload.KeyedRequest, code: number): LaneOptions;
 }
 
 /** @throws TrunklineError LIMIT_EXCEEDED if the params exceed the service's `maxParams`. */
@@ -68,9 +68,10 @@ export class ClientAdmission implements Admission {
     return paramsSchema.normalize(fields.key);
   }
 
-  admit(peer: Peer, service: Service, _code: number, fields: payload.KeyedRequest): Overflow {
+  admit(peer: Peer, service: Service, code: number, fields: payload.KeyedRequest): Overflow {
     const { limits, name } = service.definition;
     checkParams(service, fields);
+    if (!peer.principal.role.allowsStream(code, fields.key)) throw peer.forbidden('subscribe', code);
     if (service.subscribers >= limits.maxSubscribers && !this.reclaimSubscriber(service)) {
       throw new TrunklineError(
         'LIMIT_EXCEEDED',
@@ -100,8 +101,8 @@ export class ClientAdmission implements Admission {
     return hasCapacity();
   }
 
-  laneOptions(peer: Peer, service: Service, fields: payload.Request, code: number): LaneOptions {
-    const required = peer.principal.role.filterFor('subscribe', code);
+  laneOptions(peer: Peer, service: Service, fields: payload.KeyedRequest, code: number): LaneOptions {
+    const required = peer.principal.role.filterFor('subscribe', code, fields.key);
     const { returnHandlers, latestRate } = service.definition;
     const returnHandler = fields.returnHandler === '' ? returnHandlers[0]! : fields.returnHandler;
     if (!returnHandlers.includes(returnHandler)) {

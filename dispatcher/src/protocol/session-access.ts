@@ -22,9 +22,11 @@ export class SessionAccess implements PrincipalHolder {
     const { peer } = this;
     const { role } = peer.principal;
     const members = new Set([...peer.requests.values()].filter((each) => each instanceof StreamMember));
-    const gone = [...members].filter(({ code }) => !role.allows('subscribe', code));
+    const gone = [...members].filter(({ code, params }) => !role.allowsStream(code, params));
     for (const member of gone) members.delete(member);
-    const isRefiltered = [...members].some(({ code }) => changesFilter(before, role, 'subscribe', code));
+    const isRefiltered = [...members].some(({ code, params }) =>
+      changesFilter(before, role, 'subscribe', code, params),
+    );
     if (isRefiltered || this.affectsProvider(before, role) || this.affectsConsumers(before, role)) {
       this.accessRevoked('the role has changed');
       return;
@@ -49,6 +51,12 @@ export class SessionAccess implements PrincipalHolder {
   }
 }
 
-function changesFilter(before: AccessRole, now: AccessRole, verb: 'subscribe' | 'consume', code: number): boolean {
-  return before.filterFor(verb, code) !== now.filterFor(verb, code);
+function changesFilter(
+  before: AccessRole,
+  now: AccessRole,
+  verb: 'subscribe' | 'consume',
+  code: number,
+  params = '',
+): boolean {
+  return before.filterFor(verb, code, params) !== now.filterFor(verb, code, params);
 }

@@ -1,5 +1,6 @@
 import type { KeyObject } from 'node:crypto';
 import {
+  base64url,
   compactVerify,
   decodeJwt,
   decodeProtectedHeader,
@@ -7,6 +8,7 @@ import {
   type JWSHeaderParameters,
   type JWTPayload,
 } from 'jose';
+import { parseJsonBody } from '../../filters/json-body.js';
 import type { Claims, JwtDefinition } from '../access.js';
 import { AuthenticationError, quoted } from '../authentication-error.js';
 import type { PublicKey } from './public-keys.js';
@@ -33,7 +35,12 @@ export async function verifyJwt(token: string, keys: readonly PublicKey[], defin
   checkRecipient(payload, definition);
   const expires = checkValidity(payload, definition);
   const name = typeof payload.sub === 'string' ? payload.sub.slice(0, MAX_NAME) : '';
-  return { name, role: rolesOf(payload, definition.role), expires };
+  return { name, role: rolesOf(payload, definition.role), expires, readAll: claimsReader(token) };
+}
+
+/** Parses the claims again when they are needed, because `JSON.parse` would round two 64-bit IDs to the same number. */
+function claimsReader(token: string): () => unknown {
+  return () => parseJsonBody(base64url.decode(token.split('.')[1]!));
 }
 
 function decode(token: string): { header: JWSHeaderParameters; payload: JWTPayload } {

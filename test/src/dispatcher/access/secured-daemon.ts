@@ -18,8 +18,11 @@ export class SigningKey {
   readonly pem = this.pair.publicKey.export({ type: 'spki', format: 'pem' }) as string;
 
   sign(claims: object): string {
-    const parts = [{ alg: 'EdDSA' }, { exp: Math.floor(Date.now() / 1000) + 3600, ...claims }];
-    const text = parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
+    return this.signJson(JSON.stringify({ exp: Math.floor(Date.now() / 1000) + 3600, ...claims }));
+  }
+
+  signJson(claims: string): string {
+    const text = ['{"alg":"EdDSA"}', claims].map((part) => Buffer.from(part).toString('base64url')).join('.');
     return `${text}.${sign(null, Buffer.from(text), this.pair.privateKey).toString('base64url')}`;
   }
 }
