@@ -59,7 +59,8 @@ export class AmqpService {
     const { codes, definitions } = configuration.amqp!;
     const date = () => subject.date();
     const isTaken = (code: number) => owners.find(code) !== undefined || subject.homes.has(code);
-    const broker = new Broker({ queues, random: context.random, log, date, codes, isTaken });
+    const lacksReplicas = configuration.cluster !== undefined;
+    const broker = new Broker({ queues, random: context.random, log, date, codes, isTaken, lacksReplicas });
     broker.open();
     if (definitions !== undefined) {
       const { left } = new DefinitionsImport(broker).runSync(definitions);

@@ -1,5 +1,6 @@
 export { Declaration, type DeclaredBy, type QueueDeclaration, type QueueName, type QueueState } from './declaration.js';
 export { backoffDelay } from './groups/backoff.js';
+export { DEAD_LETTER_DEFERRED } from './groups/dead-letterer.js';
 export { type Contender, FairShare } from './groups/fair-share.js';
 export type { Group } from './groups/group.js';
 export type { GroupRules } from './groups/group-rules.js';

@@ -31,21 +31,25 @@ test('kombu works with a simple queue and a topic exchange', requires('celery'),
   assert.match(await tool(context, findPython('kombu', 'celery')!, ['kombu_queue.py', url]), /kombu/);
 });
 
-test('a Celery worker runs tasks with retries, a countdown and remote control', requires('celery'), async (context) => {
-  const { url } = await startAmqp(context);
-  const env = { AMQP_URL: url };
-  const options = ['--pool', 'solo', '--loglevel', 'info'];
-  const worker = startClient(
-    context,
-    findPython('kombu', 'celery')!,
-    ['-m', 'celery', '-A', 'tasks', 'worker', ...options],
-    { env },
-  );
-  await until(() => worker.output.includes('ready.'), 'the worker is ready', 60_000);
-  assert.match(await succeed(startClient(context, findPython('kombu', 'celery')!, ['tasks.py'], { env })), /celery/);
-  worker.child.kill('SIGTERM');
-  assert.equal(await worker.done, 0, worker.output);
-});
+test(
+  'a Celery worker runs tasks from a quorum queue, with retries, a countdown and remote control',
+  requires('celery'),
+  async (context) => {
+    const { url } = await startAmqp(context);
+    const env = { AMQP_URL: url, QUEUE_TYPE: 'quorum' };
+    const options = ['--pool', 'solo', '--loglevel', 'info'];
+    const worker = startClient(
+      context,
+      findPython('kombu', 'celery')!,
+      ['-m', 'celery', '-A', 'tasks', 'worker', ...options],
+      { env },
+    );
+    await until(() => worker.output.includes('ready.'), 'the worker is ready', 60_000);
+    assert.match(await succeed(startClient(context, findPython('kombu', 'celery')!, ['tasks.py'], { env })), /celery/);
+    worker.child.kill('SIGTERM');
+    assert.equal(await worker.done, 0, worker.output);
+  },
+);
 
 test('a Celery worker alternates between two queues that have backlogs', requires('celery'), async (context) => {
   const { url } = await startAmqp(context);

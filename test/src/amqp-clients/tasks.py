@@ -4,11 +4,13 @@ import os
 import sys
 
 from celery import Celery
+from kombu import Queue
 
 app = Celery("tasks", broker=os.environ["AMQP_URL"], backend="rpc://")
 app.conf.task_acks_late = True
 app.conf.worker_prefetch_multiplier = 2
 app.conf.broker_connection_retry_on_startup = True
+app.conf.task_queues = [Queue("celery", queue_arguments={"x-queue-type": os.environ.get("QUEUE_TYPE", "classic")})]
 
 
 @app.task

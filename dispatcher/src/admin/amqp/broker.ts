@@ -37,7 +37,7 @@ export interface PolicyRow {
   readonly vhost: string;
   readonly name: string;
   readonly pattern: string;
-  /** Kind of object that the policy applies to: all, queues, classic_queues or exchanges. */
+  /** Kind of object that the policy applies to: all, queues, classic_queues, quorum_queues or exchanges. */
   readonly applyTo: string;
   readonly priority: number;
   readonly byOperator: boolean;

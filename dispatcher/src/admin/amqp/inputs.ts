@@ -38,7 +38,7 @@ export const policyInputs = {
     required: true,
   },
   applyTo: {
-    description: 'Kind of object that the policy applies to: all, queues, classic_queues or exchanges.',
+    description: 'Kind of object that the policy applies to: all, queues, classic_queues, quorum_queues or exchanges.',
     type: 'string',
     default: 'all',
   },

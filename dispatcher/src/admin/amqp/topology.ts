@@ -59,7 +59,7 @@ export const policies = listOfBroker<PolicyRow>(
     name: text('Name of the policy.', ({ name }) => name),
     pattern: text('Regular expression that selects queues and exchanges by name.', ({ pattern }) => pattern),
     applyTo: text(
-      'Kind of object that the policy applies to: all, queues, classic_queues or exchanges.',
+      'Kind of object that the policy applies to: all, queues, classic_queues, quorum_queues or exchanges.',
       ({ applyTo }) => applyTo,
     ),
     priority: integer(

@@ -29,6 +29,8 @@ export interface BrokerOptions {
   /** Whether a service code is used by something other than a queue, such as a live service. */
   readonly isTaken?: ((code: number) => boolean) | undefined;
   readonly limits?: Partial<BrokerLimits> | undefined;
+  /** Whether the broker runs in a cluster that keeps only one copy of each queue. */
+  readonly lacksReplicas?: boolean;
 }
 
 /** The AMQP broker: owns the virtual hosts and tracks client connections. Performs no socket I/O. */
@@ -57,6 +59,12 @@ export class Broker implements BrokerPort, BrokerContext {
     this.backpressure = new Backpressure(queues);
     this.deadLetters = new DeadLetters(date, log);
     this.limits = { ...brokerLimits, ...limits };
+  }
+
+  /** A client that declares a quorum queue relies on its durability, and in a cluster on its replicas. */
+  get quorumRefusal(): string | undefined {
+    if (this.queues.store === undefined) return 'quorum queues need "dataDirectory" in the configuration';
+    return this.options.lacksReplicas ? 'quorum queues need a list of nodes in "cluster.home"' : undefined;
   }
 
   /**

@@ -254,7 +254,7 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     const isReply = terms.queue === REPLY_TO;
     const queue = isReply ? this.openReplyQueue(terms) : this.readableQueue(terms.queue);
     const { tag, noAck, exclusive, arguments: args } = terms;
-    const priority = isReply ? 0 : consumerPriority(args, queue.place);
+    const priority = isReply ? 0 : consumerPriority(args, queue.place, queue.args.type);
     const consumer = new QueueConsumer(queue, this, { tag, noAck, exclusive, prefetch: this.prefetch, priority }, port);
     queue.add(consumer);
     this.consumers.add(consumer);

@@ -27,6 +27,8 @@ export interface BrokerContext {
   readonly random: Random;
   readonly log: Log;
   readonly deadLetters: DeadLetters;
+  /** Why quorum queues cannot be declared, or undefined if they can. */
+  readonly quorumRefusal: string | undefined;
   /** AMQP queues, keyed by the service code of each Trunkline queue that stores their messages. */
   readonly owners: Map<number, AmqpQueue>;
   /**

@@ -270,6 +270,7 @@ export class VirtualHost {
       return existing;
     }
     const args = QueueArguments.read(table, place);
+    if (args.type === 'quorum') checkQuorumQueue(terms, place, this.context.quorumRefusal);
     this.checkOtherExchange('x-dead-letter-exchange', table, 'queue', name, user);
     return this.addQueue({ name, durable, autoDelete, args, owner: exclusive ? user.connection : undefined });
   }
@@ -356,7 +357,7 @@ export class VirtualHost {
 
   private policiesChanged(changed: readonly Policy[]): void {
     for (const queue of this.queues.values()) {
-      if (changed.some((policy) => policy.appliesTo('queue', queue.name))) queue.applyPolicies();
+      if (changed.some((policy) => policy.appliesTo(queue.args.type, queue.name))) queue.applyPolicies();
     }
     this.applyToExchanges();
   }
@@ -395,6 +396,19 @@ export class VirtualHost {
 function unknownType(type: string): AmqpError {
   const kind = type === 'none' || type === 'invalid' ? 'invalid' : 'unknown';
   return new AmqpError('PRECONDITION_FAILED', `${kind} exchange type '${type}'`);
+}
+
+/** @throws AmqpError PRECONDITION_FAILED */
+function checkQuorumQueue(terms: QueueTerms, place: string, refusal: string | undefined): void {
+  const unsupported = [
+    ['server-named', cleanName(terms.name) === ''],
+    ['auto-delete', terms.autoDelete],
+    ['exclusive-owner', terms.exclusive],
+    ['non-durable', !terms.durable],
+  ] as const;
+  const [property] = unsupported.find(([, isSet]) => isSet) ?? [];
+  if (property !== undefined) throw new AmqpError('PRECONDITION_FAILED', `invalid property '${property}' for ${place}`);
+  if (refusal !== undefined) throw new AmqpError('PRECONDITION_FAILED', `${refusal}; cannot declare ${place}`);
 }
 
 function notFound(place: string): AmqpError {

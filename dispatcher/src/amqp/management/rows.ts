@@ -48,12 +48,13 @@ export function queueRow(queue: AmqpQueue): ManagementRow {
     name,
     vhost: host.name,
     ...{ durable, auto_delete: autoDelete, exclusive: owner !== undefined, arguments: plainTable(args.table) },
-    ...{ type: 'classic', node: NODE, state: 'running', consumers: consumerCount },
+    ...{ type: args.type, node: NODE, state: 'running', consumers: consumerCount },
+    ...(args.type === 'quorum' && { leader: NODE, members: [NODE], online: [NODE] }),
     ...totals(messageCount, inFlightCount),
     message_bytes: bytes,
     message_stats: { publish: published },
-    policy: host.policies.policyFor('queue', name)?.name ?? null,
-    operator_policy: host.policies.policyFor('queue', name, true)?.name ?? null,
+    policy: host.policies.policyFor(args.type, name)?.name ?? null,
+    operator_policy: host.policies.policyFor(args.type, name, true)?.name ?? null,
     effective_policy_definition: plainTable(args.policy),
   };
 }

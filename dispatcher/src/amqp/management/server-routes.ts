@@ -109,6 +109,19 @@ function* permissionRows(request: ManagementRequest): Generator<ManagementRow> {
   }
 }
 
+/** Reports the RabbitMQ features that clients check for at startup. Streams are not implemented. */
+function featureFlagRows({ broker }: ManagementRequest): ManagementRow[] {
+  const flags = [
+    ['quorum_queue', 'Queues of type quorum', broker.quorumRefusal === undefined],
+    ['implicit_default_bindings', 'Implicit bindings to the default exchange', true],
+    ['stream_queue', 'Queues of type stream', false],
+  ] as const;
+  return flags.map(([name, desc, isEnabled]) => ({
+    ...{ name, desc, doc_url: '', stability: 'stable', provided_by: 'trunkline' },
+    state: isEnabled ? 'enabled' : 'disabled',
+  }));
+}
+
 function findConnection({ connections }: Broker, name: string) {
   for (const connection of connections) if (connection.name === name) return connection;
   throw new NotFoundError();
@@ -120,6 +133,7 @@ export const serverRoutes: Readonly<Record<string, RouteOperations>> = {
   'cluster-name': { GET: { right: 'view', run: () => ({ name: 'trunkline' }) } },
   nodes: { GET: nodes },
   whoami: { GET: { right: 'view', run: ({ user }) => ({ name: user.name, tags: ['administrator'] }) } },
+  'feature-flags': { GET: list(featureFlagRows) },
   'aliveness-test/*': { GET: ok },
   'health/checks/alarms': { GET: alarmCheck('in the cluster') },
   'health/checks/local-alarms': { GET: alarmCheck('on the node') },

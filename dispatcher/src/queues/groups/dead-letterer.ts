@@ -1,5 +1,5 @@
-import { readU32 } from '@trunkline/proto';
-import type { Confirm } from '../publish/publisher.js';
+import { readU32, Timer } from '@trunkline/proto';
+import type { Confirm, PublishRefusal } from '../publish/publisher.js';
 import type { CachedChunk } from '../storage/cached-chunk.js';
 import { isForGroup } from '../storage/stored-message.js';
 import { ChunkLoader } from './chunk-loader.js';
@@ -8,6 +8,19 @@ import type { Group } from './group.js';
 /** Limits on the messages and bytes in flight to the dead letter queue. One message of any size is always allowed. */
 const MAX_SENDING = 256;
 const MAX_SENDING_BYTES = 4 * 1024 * 1024;
+
+/** Delay before deferred dead letters are sent again, in milliseconds. */
+const DEFERRAL = 1000;
+
+/**
+ * The refusal of a dead letter that has to wait for its own destination. Other dead letters are not held up.
+ * @internal
+ */
+export const DEAD_LETTER_DEFERRED: PublishRefusal = {
+  code: 'QUEUE_FULL',
+  message: 'the dead letter has no destination with room',
+  retryable: true,
+};
 
 /** The reason for dead-lettering a message, and the message's delivery count. */
 interface DeadLetterCause {
@@ -18,6 +31,8 @@ interface DeadLetterCause {
 /** Moves a consumer group's failed messages to the dead letter queue, or drops them if none is configured. */
 export class DeadLetterer {
   private readonly waiting = new Map<number, DeadLetterCause>();
+  private readonly deferred = new Map<number, DeadLetterCause>();
+  private readonly deferral = new Timer({ onTimer: () => this.retryDeferred() });
   private sending = 0;
   private sendingBytes = 0;
   private chunk: CachedChunk | undefined = undefined;
@@ -30,7 +45,7 @@ export class DeadLetterer {
 
   /** Number of messages that have not reached the dead letter queue yet. */
   get size(): number {
-    return this.waiting.size + this.sending;
+    return this.waiting.size + this.deferred.size + this.sending;
   }
 
   add(sequence: number, count: number, reason: string): void {
@@ -55,7 +70,21 @@ export class DeadLetterer {
       if (this.loader.retrying || this.loader.closed || !this.process(sequence, cause)) break;
     }
     this.running = false;
-    if (this.size === 0) this.chunk = undefined;
+    if (this.waiting.size + this.sending === 0) this.chunk = undefined;
+  }
+
+  private defer(sequence: number, cause: DeadLetterCause): void {
+    if (this.loader.closed) return;
+    this.deferred.set(sequence, cause);
+    // The delay grows with the backlog, which limits the retries to 1,000 messages per second.
+    if (!this.deferral.active) this.group.queue.timers.start(this.deferral, Math.max(DEFERRAL, this.size));
+    this.run();
+  }
+
+  private retryDeferred(): void {
+    for (const [sequence, cause] of this.deferred) this.waiting.set(sequence, cause);
+    this.deferred.clear();
+    this.run();
   }
 
   /** Dead-letters one message. Returns false if the message must be loaded from the store first. */
@@ -105,9 +134,13 @@ export class DeadLetterer {
         group.finishDeadLetter(sequence);
         this.run();
       },
-      refused: () => {
+      refused: (_number, _count, refusal) => {
         end();
         group.states.deadLetter(sequence, false);
+        if (refusal === DEAD_LETTER_DEFERRED) {
+          this.defer(sequence, cause);
+          return;
+        }
         this.waiting.set(sequence, cause);
         this.loader.retryLater();
       },
@@ -141,5 +174,6 @@ export class DeadLetterer {
 
   close(): void {
     this.loader.close();
+    this.group.queue.timers.stop(this.deferral);
   }
 }

@@ -1,17 +1,18 @@
 import { AmqpError } from '../../codec/reply.js';
 import { EMPTY_TABLE, type FieldTable, type FieldValue } from '../../codec/table.js';
-import type { NamedKind } from '../names.js';
-import { argumentError, lowerValueWins } from '../queues/queue-arguments.js';
+import { argumentError, overrides, type QueueType } from '../queues/queue-arguments.js';
 import { ALTERNATE } from '../routing/exchange.js';
 import { NamePattern } from './name-pattern.js';
 
-/**
- * Supported `apply-to` values of a policy, as in RabbitMQ 3.12 and later. All Trunkline queues count as classic queues.
- */
-const targets: Readonly<Record<string, readonly NamedKind[]>> = {
-  all: ['queue', 'exchange'],
-  queues: ['queue'],
-  classic_queues: ['queue'],
+/** The kind of object to which a policy can apply. */
+export type PolicyTarget = QueueType | 'exchange';
+
+/** Supported `apply-to` values of a policy, as in RabbitMQ 3.12 and later. */
+const targets: Readonly<Record<string, readonly PolicyTarget[]>> = {
+  all: ['classic', 'quorum', 'exchange'],
+  queues: ['classic', 'quorum'],
+  classic_queues: ['classic'],
+  quorum_queues: ['quorum'],
   exchanges: ['exchange'],
 };
 
@@ -24,6 +25,8 @@ const forQueues: ReadonlySet<string> = new Set([
   'overflow',
   'dead-letter-exchange',
   'dead-letter-routing-key',
+  'dead-letter-strategy',
+  'delivery-limit',
   'queue-mode',
   'queue-version',
 ]);
@@ -34,7 +37,7 @@ export interface PolicyTerms {
   readonly byOperator: boolean;
   /** Regular expression matched against queue and exchange names. */
   readonly pattern: string;
-  /** Kind of object that the policy applies to: all, queues, classic_queues or exchanges. */
+  /** Kind of object that the policy applies to: all, queues, classic_queues, quorum_queues or exchanges. */
   readonly applyTo: string;
   /** If several policies match a name, the policy with the highest priority applies. */
   readonly priority: number;
@@ -50,7 +53,7 @@ export class Policy implements PolicyTerms {
   readonly priority: number;
   readonly definition: FieldTable;
   private readonly names: NamePattern;
-  private readonly kinds: readonly NamedKind[];
+  private readonly kinds: readonly PolicyTarget[];
 
   /** @throws AmqpError PRECONDITION_FAILED */
   constructor(terms: PolicyTerms) {
@@ -72,7 +75,7 @@ export class Policy implements PolicyTerms {
     }
   }
 
-  appliesTo(kind: NamedKind, name: string): boolean {
+  appliesTo(kind: PolicyTarget, name: string): boolean {
     return this.kinds.includes(kind) && this.names.matches(name);
   }
 }
@@ -134,12 +137,12 @@ export class Policies {
   }
 
   /** Returns the highest-priority policy that matches a name. */
-  policyFor(kind: NamedKind, name: string, byOperator = false): Policy | undefined {
+  policyFor(kind: PolicyTarget, name: string, byOperator = false): Policy | undefined {
     return this.of(byOperator).find((policy) => policy.appliesTo(kind, name));
   }
 
   /** Returns the effective policy definition for a name, merged from the matching user policy and operator policy. */
-  definitionFor(kind: NamedKind, name: string): FieldTable {
+  definitionFor(kind: PolicyTarget, name: string): FieldTable {
     if (this.size === 0) return EMPTY_TABLE;
     const user = this.policyFor(kind, name)?.definition;
     const operator = this.policyFor(kind, name, true)?.definition;
@@ -147,8 +150,7 @@ export class Policies {
     const merged = new Map(user);
     for (const [key, value] of operator) {
       const own = user.get(key);
-      if (own === undefined || !lowerValueWins(`x-${key}`) || Number(value.value) < Number(own.value))
-        merged.set(key, value);
+      if (own === undefined || overrides(`x-${key}`, value, own)) merged.set(key, value);
     }
     return merged;
   }

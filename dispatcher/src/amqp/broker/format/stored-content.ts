@@ -1,7 +1,8 @@
 import { isAmqpForm } from '../../../queues/index.js';
+import { encodeHeader } from '../../codec/content.js';
 import type { FieldTable } from '../../codec/table.js';
 import type { StoredContent } from '../ports.js';
-import { fromNative } from './native-form.js';
+import { fromNative, readProperties } from './native-form.js';
 import { encodeNames, encodeStored, StoredForm } from './stored-form.js';
 
 const NOTHING = new Uint8Array(0);
@@ -11,8 +12,11 @@ export class StoredMessages extends StoredForm implements StoredContent {
   private source: Uint8Array = NOTHING;
   private position = 0;
   private end = 0;
+  private deliveryCount = 0;
 
-  begin(bytes: Uint8Array, start: number, end: number): this {
+  /** @param deliveryCount If above 0, the value of the `x-delivery-count` header to add to each message. */
+  begin(bytes: Uint8Array, start: number, end: number, deliveryCount = 0): this {
+    this.deliveryCount = deliveryCount;
     this.source = bytes;
     this.position = start;
     this.end = end;
@@ -30,7 +34,17 @@ export class StoredMessages extends StoredForm implements StoredContent {
     if (position >= this.end) return false;
     if (isAmqpForm(source, position)) this.position = this.read(source, position);
     else this.position = this.readNative(source, position);
+    if (this.deliveryCount > 0) this.addDeliveryCount();
     return true;
+  }
+
+  private addDeliveryCount(): void {
+    const { bytes } = this;
+    const properties = readProperties(this);
+    const headers = new Map(properties.headers).set('x-delivery-count', { type: 'l', value: this.deliveryCount });
+    const body = bytes.subarray(this.bodyStart, this.bodyEnd);
+    const header = encodeHeader({ ...properties, headers }, body.length);
+    this.read(encodeStored({ meta: NOTHING, names: bytes.subarray(this.routeStart, this.routeEnd), header, body }), 0);
   }
 
   private readNative(source: Uint8Array, position: number): number {

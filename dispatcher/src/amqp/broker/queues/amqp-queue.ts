@@ -89,7 +89,7 @@ export class AmqpQueue implements QueueDestination {
     this.name = name;
     this.durable = durable;
     this.autoDelete = autoDelete;
-    this.args = configured ? args : args.under(host.policies.definitionFor('queue', name));
+    this.args = configured ? args : args.under(host.policies.definitionFor(args.type, name));
     this.owner = owner;
     this.limit = LengthLimit.isNeeded(this.args) ? new LengthLimit(this) : undefined;
     this.lastUse = this.engine.clock.now();
@@ -157,8 +157,15 @@ export class AmqpQueue implements QueueDestination {
   }
 
   private optionsFor(storage: QueueOptions['storage']): QueueOptions {
-    const { messageTtl } = this;
-    return { ...queueDefaults, storage, ackTimeout: 0, maxBytes: 0, maxMessage: MAX_MESSAGE, messageTtl };
+    const { messageTtl, maxDeliveries } = this;
+    const unlimited = { ackTimeout: 0, maxBytes: 0, maxMessage: MAX_MESSAGE };
+    return { ...queueDefaults, ...unlimited, storage, messageTtl, maxDeliveries };
+  }
+
+  /** Number of deliveries after which a message is dead-lettered, or 0 for no limit. */
+  get maxDeliveries(): number {
+    const { deliveryLimit } = this.args;
+    return Number.isFinite(deliveryLimit) ? deliveryLimit + 1 : 0;
   }
 
   /**
@@ -227,7 +234,7 @@ export class AmqpQueue implements QueueDestination {
    * configuration.
    */
   applyPolicies(): void {
-    const args = this.args.under(this.host.policies.definitionFor('queue', this.name));
+    const args = this.args.under(this.host.policies.definitionFor(this.args.type, this.name));
     if (this.configured || args === this.args) return;
     this.args = args;
     this.limit = LengthLimit.isNeeded(args) ? new LengthLimit(this) : undefined;
@@ -377,8 +384,8 @@ export class AmqpQueue implements QueueDestination {
    * `drop-head` queue drops them.
    */
   requeue(member: Member, ranges: readonly Range[]): void {
-    if (this.isBounded) AmqpQueue.requeueTogether([this], () => member.nack(ranges, 0, ''));
-    else member.nack(ranges, 0, '');
+    if (this.isBounded) AmqpQueue.requeueTogether([this], () => member.nack(ranges, 0, 'requeued'));
+    else member.nack(ranges, 0, 'requeued');
   }
 
   /**

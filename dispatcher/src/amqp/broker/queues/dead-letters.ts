@@ -17,6 +17,7 @@ import { shareMessages } from '../publish/publish-scheduler.js';
 import type { Exchange } from '../routing/exchange.js';
 import type { VirtualHost } from '../virtual-host.js';
 import type { AmqpQueue } from './amqp-queue.js';
+import { AtLeastOnce } from './at-least-once.js';
 
 const DEATHS = 'x-death';
 
@@ -34,6 +35,8 @@ const text = (value: string): FieldValue => ({ type: 'S', value });
 
 /** Republishes dead-lettered messages to the dead letter exchange of their queue. */
 export class DeadLetters {
+  private readonly retained = new WeakMap<AmqpQueue, AtLeastOnce>();
+
   constructor(
     /** Returns the time in milliseconds since the Unix epoch. */
     private readonly date: () => number,
@@ -42,16 +45,17 @@ export class DeadLetters {
 
   /**
    * Dead-letters a message. `confirm` is called when all destination queues have stored the message, or immediately if
-   * there are none.
+   * there are none. With the `at-least-once` strategy, a message without a destination is deferred instead.
    */
-  send(queue: AmqpQueue, { bytes, at, reason: why }: DeadLetter, confirm: Confirm): void {
+  send(queue: AmqpQueue, letter: DeadLetter, confirm: Confirm): void {
+    const { bytes, at } = letter;
     const { host, name, args } = queue;
     const exchange = host.exchanges.get(args.deadLetterExchange ?? '');
     const content = new StoredMessages().begin(bytes, at, at + readU32(bytes, at));
     content.next();
     const properties = readProperties(content);
     const { headers = EMPTY_TABLE, expiration } = properties;
-    const reason = why === 'delivered too often' ? 'delivery_limit' : why;
+    const reason = reasonOf(letter, args.deliveryLimit);
     const copies = keysIn(headers, 'CC');
     const death = {
       reason,
@@ -68,7 +72,7 @@ export class DeadLetters {
     if (deadLetterRoutingKey !== undefined) dead.delete('CC');
     const found = exchange === undefined ? [] : host.router.findAll(exchange, keys, dead).queues;
     const wanted = found.filter((target) => reason === 'rejected' || !this.isCycle(target, dead));
-    if (exchange === undefined || wanted.length === 0) {
+    if (wanted.length === 0 && !args.deadLettersAtLeastOnce) {
       confirm.assigned?.();
       confirm.stored(0, 1, 0);
       return;
@@ -77,11 +81,17 @@ export class DeadLetters {
     // Remove the expiration, or the message would also expire in the destination queue.
     const header = encodeHeader({ ...properties, headers: dead, expiration: undefined }, body.length);
     // `x-dead-letter-routing-key` is a long string, so it can exceed the size of a delivery's routing key.
-    const names = encodeNames(exchange.name, decodeText(encodeText(keys[0]!).subarray(0, MAX_SHORT)));
+    const names = encodeNames(exchange?.name ?? '', decodeText(encodeText(keys[0]!).subarray(0, MAX_SHORT)));
     const buffer = encodeStored({ meta: encodeMeta(hiddenMeta(hidden)), names, header, body });
     const messages = { buffer, start: 0, end: buffer.length, count: 1, number: 0, priority: properties.priority ?? 0 };
+    const published = wanted.length <= 1 ? messages : shareMessages(messages, host.context.queues.memory);
+    if (args.deadLettersAtLeastOnce) {
+      const retained = this.retained.get(queue) ?? new AtLeastOnce(queue, this.log);
+      this.retained.set(queue, retained);
+      retained.send(letter.sequence, wanted, (target, result) => target.publish(published, result), confirm);
+      return;
+    }
     const shared = wanted.length === 1 ? confirm : new SharedConfirm(wanted.length, 0, 1, confirm);
-    const published = wanted.length === 1 ? messages : shareMessages(messages, host.context.queues.memory);
     for (const target of wanted) target.publish(published, new DeadLetterConfirm(shared));
   }
 
@@ -100,6 +110,12 @@ export class DeadLetters {
     }
     return false;
   }
+}
+
+/** Returns RabbitMQ's name for the reason. The queue engine reports the last failure of a message that is over its limit. */
+function reasonOf({ reason, count }: DeadLetter, deliveryLimit: number): string {
+  const isOverLimit = count > deliveryLimit && !['rejected', 'expired', 'maxlen'].includes(reason);
+  return isOverLimit || reason === 'delivered too often' ? 'delivery_limit' : reason;
 }
 
 /**

@@ -38,8 +38,10 @@ export class PriorityLevel {
     const { deadLetters } = owner.host.context;
     const hasExchange = owner.args.deadLetterExchange !== undefined;
     queue.onDeadLetter = hasExchange ? (dead, confirm) => deadLetters.send(owner, dead, confirm) : undefined;
-    const { messageTtl } = owner;
-    if (queue.options.messageTtl !== messageTtl) queue.reconfigure({ ...queue.options, messageTtl });
+    const { messageTtl, maxDeliveries } = owner;
+    const { options } = queue;
+    if (options.messageTtl === messageTtl && options.maxDeliveries === maxDeliveries) return;
+    queue.reconfigure({ ...options, messageTtl, maxDeliveries });
   }
 
   /** Returns the AMQP consumer group. The group is created on first use, starting at the oldest message. */

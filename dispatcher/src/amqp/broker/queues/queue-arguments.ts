@@ -1,3 +1,4 @@
+import type { DeliveryTerms } from '../../../queues/index.js';
 import { AmqpError } from '../../codec/reply.js';
 import { EMPTY_TABLE, type FieldTable, type FieldValue, textOf } from '../../codec/table.js';
 import { sameTable, sameValue } from '../routing/header-match.js';
@@ -49,8 +50,10 @@ const oneOf =
   ({ type, value }) =>
     known.some((each) => each === value) ? undefined : `unsupported value '${type === 'F' ? 'table' : value}'`;
 
-/** Validators for the supported queue arguments. Arguments that RabbitMQ does not know are ignored. */
-const checks: ReadonlyMap<string, ArgumentCheck> = new Map<string, ArgumentCheck>([
+type ArgumentChecks = ReadonlyMap<string, ArgumentCheck>;
+
+/** Validators for the arguments of both queue types. Arguments that RabbitMQ does not know are ignored. */
+const commonChecks: ArgumentChecks = new Map<string, ArgumentCheck>([
   ['x-expires', (field, args) => time(field, args) ?? (Number(field.value) === 0 ? '{value_zero,0}' : undefined)],
   ['x-message-ttl', time],
   ['x-max-length', count],
@@ -62,47 +65,69 @@ const checks: ReadonlyMap<string, ArgumentCheck> = new Map<string, ArgumentCheck
     (field, args) =>
       text(field, args) ?? (args.has('x-dead-letter-exchange') ? undefined : 'routing_key_but_no_dlx_defined'),
   ],
+  ['x-queue-type', oneOf('classic', 'quorum')],
+  ['x-single-active-consumer', flag],
+]);
+
+const classicChecks: ArgumentChecks = new Map<string, ArgumentCheck>([
+  ...commonChecks,
   [
     'x-max-priority',
     (field, args) =>
       count(field, args) ?? (Number(field.value) > MAX_PRIORITY ? `{max_value_exceeded,${field.value}}` : undefined),
   ],
-  ['x-queue-type', oneOf('classic')],
   ['x-queue-mode', oneOf('default', 'lazy')],
   ['x-queue-version', (field, args) => integer(field, args) ?? oneOf(1, 2)(field, args)],
-  ['x-single-active-consumer', flag],
   // This argument selects a node in a RabbitMQ cluster, and RabbitMQ accepts any value.
   ['x-queue-master-locator', () => undefined],
 ]);
 
-/** Arguments of quorum queues and streams. They would have no effect, so RabbitMQ rejects them for a classic queue. */
-const forOtherQueueTypes: readonly string[] = [
-  'x-dead-letter-strategy',
-  'x-delivery-limit',
-  'x-initial-cluster-size',
-  'x-max-age',
-  'x-max-in-memory-bytes',
-  'x-max-in-memory-length',
-  'x-queue-leader-locator',
-  'x-quorum-initial-group-size',
-  'x-stream-max-segment-size-bytes',
-];
+const quorumChecks: ArgumentChecks = new Map<string, ArgumentCheck>([
+  ...commonChecks,
+  // A negative limit means no limit.
+  ['x-delivery-limit', integer],
+  ['x-dead-letter-strategy', oneOf('at-most-once', 'at-least-once')],
+  // The remaining arguments place replicas and size RabbitMQ's cache, and have no effect here.
+  ['x-max-in-memory-bytes', count],
+  ['x-max-in-memory-length', count],
+  ['x-queue-leader-locator', oneOf('client-local', 'balanced', 'random', 'least-leaders')],
+  ['x-quorum-initial-group-size', count],
+]);
 
-const consumerChecks: ReadonlyMap<string, ArgumentCheck> = new Map([
+const streamArguments = ['x-initial-cluster-size', 'x-max-age', 'x-stream-max-segment-size-bytes'];
+
+/** The arguments that a queue type or a consumer accepts, and those that belong to another queue type. */
+interface ArgumentRules {
+  readonly checks: ArgumentChecks;
+  readonly rejected: readonly string[];
+}
+
+function rulesOf(checks: ArgumentChecks, other: ArgumentChecks): ArgumentRules {
+  return { checks, rejected: [...other.keys(), ...streamArguments].filter((name) => !checks.has(name)).sort() };
+}
+
+export type QueueType = 'classic' | 'quorum';
+const queueRules = { classic: rulesOf(classicChecks, quorumChecks), quorum: rulesOf(quorumChecks, classicChecks) };
+
+function typeOf(table: FieldTable): QueueType {
+  return table.get('x-queue-type')?.value === 'quorum' ? 'quorum' : 'classic';
+}
+
+const consumerChecks: ArgumentChecks = new Map([
   ['x-priority', integer],
   ['x-cancel-on-ha-failover', flag],
 ]);
 
 /** @throws AmqpError PRECONDITION_FAILED */
-function validate(table: FieldTable, queue: string, known: typeof checks, rejected: readonly string[]): void {
-  for (const [name, check] of known) {
+function validate(table: FieldTable, queue: string, type: QueueType, { checks, rejected }: ArgumentRules): void {
+  for (const [name, check] of checks) {
     const field = table.get(name);
     const fault = field && check(field, table);
     if (fault !== undefined) throw new AmqpError('PRECONDITION_FAILED', `invalid arg '${name}' for ${queue}: ${fault}`);
   }
   const name = rejected.find((each) => table.has(each));
   if (name === undefined) return;
-  throw new AmqpError('PRECONDITION_FAILED', `invalid arg '${name}' for ${queue} of queue type rabbit_classic_queue`);
+  throw new AmqpError('PRECONDITION_FAILED', `invalid arg '${name}' for ${queue} of queue type rabbit_${type}_queue`);
 }
 
 /**
@@ -110,8 +135,8 @@ function validate(table: FieldTable, queue: string, known: typeof checks, reject
  * @param queue Description of the queue for error messages.
  * @throws AmqpError PRECONDITION_FAILED
  */
-export function consumerPriority(table: FieldTable, queue: string): number {
-  validate(table, queue, consumerChecks, ['x-stream-offset']);
+export function consumerPriority(table: FieldTable, queue: string, type: QueueType): number {
+  validate(table, queue, type, { checks: consumerChecks, rejected: ['x-stream-offset'] });
   return Number(table.get('x-priority')?.value ?? 0);
 }
 
@@ -124,10 +149,17 @@ const limitArguments: ReadonlySet<string> = new Set([
   'x-message-ttl',
   'x-max-length',
   'x-max-length-bytes',
+  'x-delivery-limit',
 ]);
 
-export function lowerValueWins(name: string): boolean {
-  return limitArguments.has(name);
+/** Whether an operator policy's value of an argument replaces a user policy's value. */
+export function overrides(name: string, operator: FieldValue, user: FieldValue): boolean {
+  return !limitArguments.has(name) || limitOf(operator) < limitOf(user);
+}
+
+/** A negative value means no limit. */
+function limitOf({ value }: FieldValue): number {
+  return Number(value) < 0 ? Number.POSITIVE_INFINITY : Number(value);
 }
 
 /** Validates a queue argument set by a policy. Returns an error message, or undefined if the value is valid. */
@@ -135,7 +167,7 @@ export function argumentError(name: string, field: FieldValue): string | undefin
   // Validate a policy's dead letter routing key as if a dead letter exchange were set too, because the queue's own
   // arguments may supply the exchange.
   const args = name === 'x-dead-letter-routing-key' ? new Map([['x-dead-letter-exchange', field]]) : EMPTY_TABLE;
-  return checks.get(name)?.(field, args);
+  return (classicChecks.get(name) ?? quorumChecks.get(name))?.(field, args);
 }
 
 /** The effective arguments of a queue, combined from `queue.declare` and policies. Durations are in milliseconds. */
@@ -152,6 +184,11 @@ export class QueueArguments {
   /** Highest message priority, or 0 if the queue does not support priorities. */
   readonly maxPriority: number;
   readonly singleActiveConsumer: boolean;
+  readonly type: QueueType;
+  /** Number of redeliveries after which a message is dead-lettered. Infinity if there is no limit. */
+  readonly deliveryLimit: number;
+  /** Whether a dead letter stays in the queue until every destination has stored it. */
+  readonly deadLettersAtLeastOnce: boolean;
 
   private constructor(
     /** The arguments given in `queue.declare`. */
@@ -159,17 +196,24 @@ export class QueueArguments {
     /** The effective policy definition, keyed by argument name without the `x-` prefix. */
     readonly policy: FieldTable,
   ) {
-    const given = (name: string) => policy.get(name.slice(2))?.value;
     const number = (name: string) => {
-      const values = [table.get(name)?.value, given(name)].filter((value) => value !== undefined);
-      return values.length === 0 ? undefined : Math.min(...values.map(Number));
+      const fields = [table.get(name), policy.get(name.slice(2))].filter((field) => field !== undefined);
+      return fields.length === 0 ? undefined : Math.min(...fields.map(limitOf));
     };
     const string = (name: string) => textOf(table.get(name) ?? policy.get(name.slice(2)));
     this.expires = number('x-expires');
     this.messageTtl = number('x-message-ttl');
     this.maxLength = number('x-max-length');
     this.maxLengthBytes = number('x-max-length-bytes');
-    this.overflow = (string('x-overflow') as QueueOverflow | undefined) ?? 'drop-head';
+    this.type = typeOf(table);
+    const isQuorum = this.type === 'quorum';
+    const overflow = (string('x-overflow') as QueueOverflow | undefined) ?? 'drop-head';
+    // RabbitMQ's quorum queues accept `reject-publish-dlx`, but treat it as `drop-head`.
+    this.overflow = isQuorum && overflow === 'reject-publish-dlx' ? 'drop-head' : overflow;
+    this.deliveryLimit = (isQuorum ? number('x-delivery-limit') : undefined) ?? Number.POSITIVE_INFINITY;
+    // As in RabbitMQ, the strategy needs `reject-publish`, because `drop-head` could not free any room.
+    this.deadLettersAtLeastOnce =
+      isQuorum && overflow === 'reject-publish' && string('x-dead-letter-strategy') === 'at-least-once';
     this.deadLetterExchange = string('x-dead-letter-exchange');
     this.deadLetterRoutingKey = string('x-dead-letter-routing-key');
     this.maxPriority = number('x-max-priority') ?? 0;
@@ -182,13 +226,19 @@ export class QueueArguments {
    * @throws AmqpError PRECONDITION_FAILED
    */
   static read(table: FieldTable, queue: string): QueueArguments {
-    validate(table, queue, checks, forOtherQueueTypes);
+    validate(table, queue, typeOf(table), queueRules[typeOf(table)]);
     return QueueArguments.stored(table);
   }
 
   /** Reads stored arguments without validating them, because an earlier release may have accepted more. */
   static stored(table: FieldTable): QueueArguments {
     return table.size === 0 ? QueueArguments.none : new QueueArguments(table, EMPTY_TABLE);
+  }
+
+  /** Returns the value of a delivery's `x-delivery-count` header, or 0 if the delivery has no such header. */
+  deliveryCount({ delivery, redelivered }: DeliveryTerms): number {
+    // After a crash, a message may have been delivered although no attempt was recorded.
+    return redelivered && this.type === 'quorum' ? Math.max(1, delivery - 1) : 0;
   }
 
   /** Returns the same declared arguments combined with a different policy definition. */
@@ -201,7 +251,8 @@ export class QueueArguments {
    * @throws AmqpError PRECONDITION_FAILED
    */
   checkSame(given: FieldTable, queue: string): void {
-    for (const name of checks.keys()) checkSameArgument(name, this.table.get(name), given.get(name), queue);
+    for (const name of queueRules[this.type].checks.keys())
+      checkSameArgument(name, this.table.get(name), given.get(name), queue);
   }
 }
 

@@ -187,11 +187,12 @@ class LevelMember implements MemberPort, DeliveryOrigin {
     return this.member.inFlight.size;
   }
 
-  deliver(bytes: Uint8Array, start: number, end: number, { count, redelivered }: DeliveryTerms): void {
+  deliver(bytes: Uint8Array, start: number, end: number, terms: DeliveryTerms): void {
+    const { count, redelivered } = terms;
     const { consumer, content } = this;
     consumer.delivered(count);
     const first = readU53(bytes, start + OFFSET.sequence);
-    content.begin(bytes, start, end);
+    content.begin(bytes, start, end, consumer.queue.args.deliveryCount(terms));
     consumer.port.deliver({ origin: this, first, count, redelivered, content });
     content.release();
   }

@@ -75,9 +75,11 @@ class GettingMember implements MemberPort, DeliveryOrigin {
     });
   }
 
-  deliver(bytes: Uint8Array, start: number, end: number, { count, redelivered }: DeliveryTerms): void {
+  deliver(bytes: Uint8Array, start: number, end: number, terms: DeliveryTerms): void {
+    const { count, redelivered } = terms;
     const first = readU53(bytes, start + OFFSET.sequence);
-    this.got = { origin: this, first, count, redelivered, content: new StoredMessages().begin(bytes, start, end) };
+    const content = new StoredMessages().begin(bytes, start, end, this.queue.args.deliveryCount(terms));
+    this.got = { origin: this, first, count, redelivered, content };
   }
 
   recall(): void {}

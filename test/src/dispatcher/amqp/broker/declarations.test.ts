@@ -37,7 +37,6 @@ test('rejects invalid queue arguments', async () => {
     { 'x-max-length': int(-5) },
     { 'x-max-priority': int(256) },
     { 'x-overflow': text('explode') },
-    { 'x-queue-type': text('quorum') },
     { 'x-queue-type': text('stream') },
     { 'x-dead-letter-routing-key': text('without an exchange') },
     { 'x-dead-letter-exchange': int(1) },

@@ -22,7 +22,7 @@ const exported = {
   ],
   queues: [
     { name: 'jobs', vhost: '/', durable: true, auto_delete: false, arguments: { 'x-max-length': 5 } },
-    { name: 'safe', vhost: '/', durable: true, auto_delete: false, arguments: { 'x-queue-type': 'quorum' } },
+    { name: 'safe', vhost: '/', durable: true, auto_delete: false, arguments: { 'x-queue-type': 'stream' } },
     { name: 'jobs', vhost: 'staging', durable: true, auto_delete: false, arguments: {} },
   ],
   exchanges: [

@@ -119,12 +119,10 @@ test('imports a real RabbitMQ 3.10 export and reports each skipped entry with it
   const { world, operator } = await start();
   const text = await readFile(join(root, 'test', 'fixtures', 'rabbitmq-3.10.json'), 'utf8');
   const report = (await world.done(operator().takeDefinitions(text, '/'))) as { taken: object; left: string[] };
-  assert.deepEqual(report.taken, { vhosts: 2, exchanges: 4, queues: 5, bindings: 5, policies: 4 });
+  assert.deepEqual(report.taken, { vhosts: 2, exchanges: 4, queues: 6, bindings: 6, policies: 4 });
   const left = report.left.join('\n');
   for (const part of [
     /policy "all", partially imported: ha-mode is not supported/,
-    /queue "ledger".*x-queue-type/,
-    /binding from "orders" to "ledger"/,
     /user "worker"/,
     /permission of "worker".*"configure":"\^tasks"/,
     /parameter "limits".*vhost-limits/,
@@ -133,8 +131,12 @@ test('imports a real RabbitMQ 3.10 export and reports each skipped entry with it
   }
   // A message that matches no header binding goes to the alternate exchange.
   const paid = operator().route('/', 'orders', 'order.7.paid', {});
-  assert.deepEqual(paid.toSorted(), ['failed', 'invoices', 'tasks.mail']);
-  assert.deepEqual(operator().route('/', 'orders', 'order.7', { copies: 2 }).toSorted(), ['tasks.mail', 'tasks.print']);
+  assert.deepEqual(paid.toSorted(), ['failed', 'invoices', 'ledger', 'tasks.mail']);
+  assert.deepEqual(operator().route('/', 'orders', 'order.7', { copies: 2 }).toSorted(), [
+    'ledger',
+    'tasks.mail',
+    'tasks.print',
+  ]);
   assert.deepEqual(operator().route('/', 'orders', 'nothing', { copies: 3 }), ['failed']);
 });
 
@@ -155,7 +157,7 @@ test('completes an interrupted definitions import after a restart', async () => 
   await world.settle();
   assert.ok(world.broker.vhosts.get('/')!.queues.size < 4);
   await world.crash();
-  assert.deepEqual([...world.broker.vhosts.get('/')!.queues.keys()].length, 4);
+  assert.deepEqual([...world.broker.vhosts.get('/')!.queues.keys()].length, 5);
   const whole = await world.done(new BrokerOperator(world.broker, '1.0.0').definitions());
   await world.crash();
   assert.equal(await world.done(new BrokerOperator(world.broker, '1.0.0').definitions()), whole);
