@@ -1,23 +1,9 @@
 import { shown } from '@trunkline/proto';
-import { Ajv, type ErrorObject } from 'ajv';
+import type { ErrorObject } from 'ajv';
 import type { JsonDocument } from './document.js';
 import { hint, type Path } from './problems.js';
-import { configurationSchema, editorKeywords } from './schema.js';
 import type { Schema } from './schema-parts.js';
-
-const validate = new Ajv({
-  strict: true,
-  keywords: [...editorKeywords],
-  allErrors: true,
-  verbose: true,
-  coerceTypes: false,
-  useDefaults: false,
-  // Skip Ajv's optimizer and its check of the schema, to speed up startup. The validator runs rarely, and a test checks
-  // the schema.
-  validateSchema: false,
-  meta: false,
-  code: { optimize: false },
-}).compile(configurationSchema);
+import { validate } from './validator.js';
 
 /** Reports every JSON Schema violation in the document. Returns true if there are none. */
 export function checkSchema(document: JsonDocument): boolean {
@@ -74,7 +60,7 @@ function messageOf(error: ErrorObject): string {
   const guess =
     error.keyword === 'enum' && typeof error.data === 'string' ? hint(error.data, schema.enum as string[]) : '';
   const found = schema.writeOnly === true ? '' : `, not ${shown(error.data)}`;
-  return `must be ${schema.title ?? error.message ?? 'something else'}${found}${guess}`;
+  return `must be ${schema.title ?? 'something else'}${found}${guess}`;
 }
 
 /** Converts an Ajv JSON pointer to a path. A segment becomes a numeric index only if its parent is an array. */

@@ -44,12 +44,24 @@ export interface QueueState {
   readonly freed?: number;
 }
 
+const OPTION_NAMES = Object.keys(queueDefaults) as (keyof QueueOptions)[];
+
 function isSameOption(one: unknown, other: unknown): boolean {
   return one === other || (typeof one === 'object' && JSON.stringify(one) === JSON.stringify(other));
 }
 
 function unlessDefault(options: Required<QueueOptions>, name: keyof QueueOptions): unknown {
   return isSameOption(options[name], queueDefaults[name]) ? undefined : options[name];
+}
+
+/** The result of the latest `withDefaults` call. */
+let latestOptions = queueDefaults;
+
+/** Applies the defaults. Consecutive queues with equal options, such as most AMQP queues, share one object. */
+function withDefaults(options: QueueOptions): Required<QueueOptions> {
+  const isSame = OPTION_NAMES.every((name) => (options[name] ?? queueDefaults[name]) === latestOptions[name]);
+  if (!isSame) latestOptions = { ...queueDefaults, ...options };
+  return latestOptions;
 }
 
 const encoder = new TextEncoder();
@@ -72,14 +84,13 @@ export class Declaration implements QueueDeclaration {
     this.code = code;
     this.name = name;
     this.amqp = amqp;
-    this.options = { ...queueDefaults, ...options };
+    this.options = withDefaults(options);
   }
 
   equals(other: Declaration): boolean {
     const { options } = this;
-    const keys = Object.keys(queueDefaults) as (keyof QueueOptions)[];
     if (this.name !== other.name || this.by !== other.by || !this.hasSameName(other)) return false;
-    return keys.every((key) => isSameOption(options[key], other.options[key]));
+    return OPTION_NAMES.every((key) => isSameOption(options[key], other.options[key]));
   }
 
   /** Whether AMQP clients can consume from the queue. */

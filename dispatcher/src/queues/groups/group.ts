@@ -180,7 +180,7 @@ export class Group extends DeprecatedGroup implements TimerOwner {
 
   /** Replaces the group's delivery options and resumes delivery. Omitted options get their defaults. */
   setRules(rules: Partial<GroupRules>): void {
-    this.currentRules = { ...groupDefaults, ...rules };
+    this.currentRules = isComplete(rules) ? rules : { ...groupDefaults, ...rules };
     this.pump();
   }
 
@@ -452,6 +452,11 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     this.stopTimers();
     this.storage.close();
   }
+}
+
+function isComplete(rules: Partial<GroupRules>): rules is GroupRules {
+  const { deal, expireHead, maxReady, maxReadyBytes } = rules;
+  return deal !== undefined && expireHead !== undefined && maxReady !== undefined && maxReadyBytes !== undefined;
 }
 
 function overlap({ first, last }: Range, from: number, to: number): number {

@@ -26,6 +26,8 @@ function hexAt(bytes: Uint8Array, offset: number): number {
 interface Part {
   readonly batch: Buffer;
   readonly offsets: readonly number[];
+  /** The first bytes of the keys in the blob, which let a search skip most blobs. */
+  readonly initials: ReadonlySet<number>;
 }
 
 /** Records that stay packed in the blobs read at startup. The values that the set yields share memory with the blobs. */
@@ -41,13 +43,17 @@ export class PackedRecords implements RecordSet {
     const taken: Part[] = [];
     const left: Part[] = [];
     for (const part of this.parts) {
-      const { batch, offsets } = part;
+      const { batch, offsets, initials } = part;
+      if (wanted.length > 0 && !initials.has(wanted[0]!)) {
+        left.push(part);
+        continue;
+      }
       const matching = offsets.filter((at) => hasPrefix(batch, at, wanted));
       if (matching.length === 0) left.push(part);
       else if (matching.length === offsets.length) taken.push(part);
       else {
-        taken.push({ batch, offsets: matching });
-        left.push({ batch, offsets: offsets.filter((at) => !hasPrefix(batch, at, wanted)) });
+        taken.push({ ...part, offsets: matching });
+        left.push({ ...part, offsets: offsets.filter((at) => !hasPrefix(batch, at, wanted)) });
       }
     }
     this.parts = left;
@@ -92,7 +98,7 @@ export function unpackRecords(batches: readonly Uint8Array[]): { records: Packed
       }
       at = end;
     }
-    parts.push({ batch, offsets });
+    parts.push({ batch, offsets, initials: new Set(offsets.map((at) => batch[at + HEAD]!)) });
   }
   return { records: new PackedRecords(parts), damages };
 }

@@ -30,7 +30,7 @@ export class PriorityLevel {
   /** Applies the queue's new arguments after a policy change. */
   applyArguments(): void {
     this.applyToQueue();
-    this.group = this.queue.groupSet.ensure(AMQP_GROUP, this.rules());
+    this.group = this.queue.groupSet.ensure(AMQP_GROUP, new LevelRules(this.owner, this));
   }
 
   private applyToQueue(): void {
@@ -47,7 +47,7 @@ export class PriorityLevel {
   /** Returns the AMQP consumer group. The group is created on first use, starting at the oldest message. */
   consumers(): Group {
     if (this.group === undefined) {
-      this.group = this.queue.groupSet.ensure(AMQP_GROUP, this.rules());
+      this.group = this.queue.groupSet.ensure(AMQP_GROUP, new LevelRules(this.owner, this));
       if (this.priority > 0) this.group.pause(this.owner.paused);
     }
     return this.group;
@@ -60,26 +60,6 @@ export class PriorityLevel {
 
   pause(paused: boolean): void {
     this.consumers().pause(paused);
-  }
-
-  private rules(): Partial<GroupRules> {
-    const { owner } = this;
-    const { maxLength = 0, maxLengthBytes = 0 } = owner.args;
-    // Use the consumer group's built-in queue length limits only if `LengthLimit` does not enforce the limits. The
-    // built-in limits cannot be 0 or cover several message priorities.
-    const bounds = owner.limit === undefined ? { maxReady: maxLength, maxReadyBytes: maxLengthBytes } : undefined;
-    return {
-      deal: 'turns',
-      expireHead: true,
-      sizeOf: bodySize,
-      // A message with a TTL of 0 is either delivered or expires at once, so it never counts against a length limit
-      // above 0.
-      defersLimits: () => owner.defersLimits || (owner.args.messageTtl === 0 && owner.args.maxLength !== 0),
-      drained: () => owner.drained(this),
-      pauseChanged: (paused) => owner.pauseChanged(this, paused),
-      ...bounds,
-      ...(owner.limit?.dropsOldest && { checked: () => owner.limit?.enforce() }),
-    };
   }
 
   /** Number of messages that await delivery. Messages on their way to the dead letter exchange have left the queue. */
@@ -121,6 +101,46 @@ export class PriorityLevel {
   publish(messages: PublishedMessages, confirm: Confirm): void {
     const { buffer, start, end, count, number, shared } = messages;
     this.queue.publishBuffer.append(buffer, start, end, count, number, confirm, shared);
+  }
+}
+
+/** The delivery options of one priority level. A class, because an object with closures would cost 400 bytes per queue. */
+class LevelRules implements GroupRules {
+  readonly deal = 'turns';
+  readonly expireHead = true;
+  readonly sizeOf = bodySize;
+  readonly maxReady: number;
+  readonly maxReadyBytes: number;
+
+  constructor(
+    private readonly owner: AmqpQueue,
+    private readonly level: PriorityLevel,
+  ) {
+    // Use the consumer group's built-in queue length limits only if `LengthLimit` does not enforce the limits. The
+    // built-in limits cannot be 0 or cover several message priorities.
+    const isBuiltIn = owner.limit === undefined;
+    this.maxReady = isBuiltIn ? (owner.args.maxLength ?? 0) : 0;
+    this.maxReadyBytes = isBuiltIn ? (owner.args.maxLengthBytes ?? 0) : 0;
+  }
+
+  defersLimits(): boolean {
+    const { defersLimits, args } = this.owner;
+    // A message with a TTL of 0 is either delivered or expires at once, so it never counts against a length limit
+    // above 0.
+    return defersLimits || (args.messageTtl === 0 && args.maxLength !== 0);
+  }
+
+  drained(): void {
+    this.owner.drained(this.level);
+  }
+
+  pauseChanged(paused: boolean): void {
+    this.owner.pauseChanged(this.level, paused);
+  }
+
+  checked(): void {
+    const { limit } = this.owner;
+    if (limit?.dropsOldest) limit.enforce();
   }
 }
 
